@@ -214,7 +214,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'offset: floor - logIndex',
     replace: 'offset: 0',
     test: 'test/cli/backup.test.ts',
-    title: 'no index of the old cluster names a write of a restored one',
+    title: 'a restored cluster reuses no index of the old cluster',
   },
   // A stream resumes without a gap.
   {
@@ -278,7 +278,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'if (vector !== null) return vector;',
     replace: 'if (vector !== null) return node.versions(key).map(({ actor, count }) => [actor, count]);',
     test: 'test/server/routes/conflict-store.test.ts',
-    title: 'deletes only what the context has seen',
+    title: 'deletes only the writes that the context covers',
   },
   // Nothing uncommitted is visible.
   {
@@ -307,7 +307,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'actor.writes += 1;',
     replace: 'actor.writes += 1; this.#invocations.follow(actor.name, result.row, result, null);',
     test: 'test/actors/owner/owner.test.ts',
-    title: 'shows nothing before the commit',
+    title: 'exposes nothing before the commit',
   },
   // An event is applied once.
   {
@@ -531,7 +531,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: '`${LEASED}${id}/`',
     replace: 'LEASED + id',
     test: 'test/server/guarantees/one-interface.test.ts',
-    title: 'keeps leases apart whose ids begin alike',
+    title: 'distinguishes leases whose ids have the same prefix',
   },
   // A lock has one holder at a time.
   {
@@ -601,7 +601,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: '    this.clock.start(term, monotonicMs);\n    this.#nextDue = DUE;',
     replace: '    this.clock.start(term, monotonicMs);',
     test: 'test/stores/raft/lease-timer.test.ts',
-    title: 'a leader that is elected again',
+    title: 'a re-elected leader retries an expiry',
   },
   // Only its owner can use a lease.
   {

@@ -6,7 +6,7 @@ import scenario, { order } from './order.ts';
 // The model check and the diagram can take longer than Vitest's default of 5 seconds.
 vi.setConfig({ testTimeout: 300_000 });
 
-it('keeps its properties in every order of events', () => {
+it('satisfies its properties for every order of events', () => {
   expect(check(scenario)).toMatchObject({ verdict: 'holds', property: null });
 });
 
@@ -22,6 +22,6 @@ it('is paid, cancelled and refunded', async () => {
   await node.stop();
 });
 
-it('has a fresh diagram; "npx vitest run -u examples/order" redraws it', async () => {
+it('has an up-to-date diagram; "npx vitest run -u examples/order" redraws it', async () => {
   await expect(await drawChart(order, { overview: true })).toMatchFileSnapshot('order.svg');
 });

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import scenario, { booking, seat } from './seats.ts';
 
 // This check takes seconds, so it runs only if the environment variable MORE is set.
-it.runIf(process.env.MORE)('keeps its properties in every order of events', () => {
+it.runIf(process.env.MORE)('satisfies its properties for every order of events', () => {
   expect(check(scenario)).toMatchObject({ verdict: 'holds', property: null });
 });
 

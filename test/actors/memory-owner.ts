@@ -21,7 +21,7 @@ import type { Timers } from '../../src/runtime/ports.ts';
 import { STILL } from '../../src/testing/scenario/world.ts';
 import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
 
-/** An answer as HTTP would give it. */
+/** A response as HTTP would give it. */
 export type Answer = Partial<ActorView> & {
   index: number;
   emitted?: unknown[];
@@ -30,7 +30,7 @@ export type Answer = Partial<ActorView> & {
 };
 
 /**
- * An owner in virtual time, on a store that answers late and keeps its data as JSON. It is a second implementation of the
+ * An owner in virtual time, on a store with latency that keeps its data as JSON. It is a second implementation of the
  * store interface. The wall clock moves only with `advance`. Promises and actions of the machines really run.
  */
 export class MemoryOwner {
@@ -91,7 +91,7 @@ export class MemoryOwner {
     }
   }
 
-  /** Lets exactly this much time pass, on the wall clock, too. Promises go on after each event. */
+  /** Lets exactly this much time pass, on the wall clock, too. Promises run after each event. */
   async run(ms: number): Promise<void> {
     const [beganMs, wallMs] = [this.#schedule.nowMs, this.wallMs];
     this.#schedule.after(ms, () => {});
@@ -127,7 +127,7 @@ export class MemoryOwner {
     await this.settle();
   }
 
-  /** Begins a request, whose step must start within `withinMs`. The list gets its answer. */
+  /** Begins a request, whose step must start within `withinMs`. The list gets its response. */
   begin(
     name: string,
     op: object,

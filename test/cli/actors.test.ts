@@ -58,7 +58,7 @@ it.each([
   ['replace job a', 'replace needs --value or --context'],
   ['replace job --all --context [1]', '--context is [1]'],
   ['send job a {type}', 'EVENT is {type}'],
-])('refuses "%s" before it asks a node', async (line, message) => {
+])('rejects "%s" before it contacts a node', async (line, message) => {
   const refused = run('http://127.0.0.1:1', ...line.split(' ').filter(Boolean));
   await expect(refused).rejects.toMatchObject({
     message: expect.stringContaining(message),

@@ -50,7 +50,7 @@ const nodes: EmbeddedNode[] = [];
 const KEYS = ['a', 'a b', 'ü/\n\u2028', '\u{1f600}', '\uffff', 'k'.repeat(8192)];
 let errors = '';
 let source: EmbeddedNode;
-/** Answers of the source before the backup, and the index of a write after it. */
+/** Responses of the source before the backup, and the index of a write after it. */
 const seen = { put: {}, add: {}, history: {}, alarm: {}, lost: 0 };
 
 async function start(name = `n${nodes.length}`): Promise<EmbeddedNode> {
@@ -125,7 +125,7 @@ it('a restored cluster has keys, actors, timers, invocations, outbox, history an
   await expect.poll(() => new Set(calls).size).toBe(2);
 });
 
-it('no index of the old cluster names a write of a restored one, also after a restart', async () => {
+it('a restored cluster reuses no index of the old cluster, even after a restart', async () => {
   let target = await start('restarted');
   expect(await restoreCommand([target.url, file]), errors).toBe(0);
   const first = await put(target, 'b', 1);
@@ -146,7 +146,7 @@ it('no index of the old cluster names a write of a restored one, also after a re
   expect((await put(again, 'b', 1)).index).toBeGreaterThan(second.index);
 });
 
-it('two restores use different indexes, also if those of the backup have just jumped to the clock', async () => {
+it("two restores use different indexes, even if the backup's index was just derived from the clock", async () => {
   const index = chooseUnusedIndex(0, Date.now());
   const firstWrite = async () => {
     const target = await start();
@@ -162,15 +162,18 @@ it('two restores use different indexes, also if those of the backup have just ju
   expect(await firstWrite()).toBeGreaterThan(first);
 });
 
-it.each([1970, 2025, 2027, 2053, 2200])('indexes rise and keep to 14 digits with a clock in %i', (year) => {
-  for (const used of [5, 8.9e13]) {
-    const first = chooseUnusedIndex(used, Date.UTC(year, 0));
-    const second = chooseUnusedIndex(used, Date.UTC(year, 0) + 1000);
-    expect(first).toBeGreaterThan(used + 2 ** 32);
-    expect(second - first).toBe(100_000);
-    expect(second).toBeLessThan(1e14);
-  }
-});
+it.each([1970, 2025, 2027, 2053, 2200])(
+  'indexes increase and have at most 14 digits when the clock is in the year %i',
+  (year) => {
+    for (const used of [5, 8.9e13]) {
+      const first = chooseUnusedIndex(used, Date.UTC(year, 0));
+      const second = chooseUnusedIndex(used, Date.UTC(year, 0) + 1000);
+      expect(first).toBeGreaterThan(used + 2 ** 32);
+      expect(second - first).toBe(100_000);
+      expect(second).toBeLessThan(1e14);
+    }
+  },
+);
 
 it('refuses a cluster that has a key or an actor', async () => {
   const target = await start();

@@ -62,7 +62,7 @@ describe('actorum charts', () => {
     expect(printed).toBe(['a-b.mmd', 'a-b-2.mmd'].map((name) => `${join(folder, name)}\n`).join(''));
   });
 
-  it('writes pixels that other programs can show', async () => {
+  it('writes a PNG image', async () => {
     await run('session', '--format', 'png', '--out', folder);
     const png = readFileSync(join(folder, 'session.png'));
     expect(png.subarray(1, 4).toString()).toBe('PNG');

@@ -13,7 +13,7 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const PAGE = readFileSync(join(ROOT, 'docs/test-your-actors.md'), 'utf8');
 const block = (language: string) =>
   new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'ms').exec(PAGE)?.[1] as string;
-/** The order of docs/test-your-actors.md, which has a bug, and what the page says about it. */
+/** The order of docs/test-your-actors.md, which has a bug, and the page's description of it. */
 const [ORDER, PRINTED] = [block('ts'), block('text')];
 const FIXED = ORDER.replace(/^ {2}after: .*\n/m, '').replace(
   'open: {',
@@ -55,7 +55,7 @@ describe('actorum check', () => {
     expect(code).toBe(1);
   });
 
-  it('suggests --test, and says how to run the test once it is written', async () => {
+  it('suggests --test, and explains how to run the test once it is written', async () => {
     expect((await run(file('order.ts'))).text).toContain('--test FILE');
     const test = file('saved.ts');
     const { text } = await run(file('order.ts'), '--test', test);
@@ -69,7 +69,7 @@ describe('actorum check', () => {
     expect(code).toBe(0);
   });
 
-  it('exits with 2 when it was cut off, and says what is covered', async () => {
+  it('exits with 2 when the search is cut short, and reports what it covered', async () => {
     const { code, text } = await run('requests', '--max-states', '500');
     expect(text).toMatch(/no violation so far, .* cut off.*Every run of up to \d+ steps is covered/s);
     expect(code).toBe(2);
@@ -157,7 +157,7 @@ describe('actorum check', () => {
     [['nothing.ts'], /no file "nothing.ts"/],
     [[join(ROOT, 'examples/order/order.ts'), '--nodes', '3'], /--nodes applies only to protocols/],
     [[join(ROOT, 'machines/json.ts')], /exports no machine/],
-  ])('%j: says what is wrong', async (args, message) => {
+  ])('explains what is wrong with %j', async (args, message) => {
     const error = await run(...args).catch((reason: unknown) => reason);
     expect(error).toMatchObject({
       name: 'UsageError',

@@ -70,7 +70,7 @@ test.each([
   expect(refusal(...args)).toBe(line);
 });
 
-test('--help needs no arguments, and only names what --help-all explains', () => {
+test('--help works without arguments, and only names the options that --help-all explains', () => {
   const help = (flag: string) => {
     const written = vi.spyOn(process.stdout, 'write').mockClear().mockReturnValue(true);
     expect(parse(TRY, [flag])).toBeNull();

@@ -52,7 +52,7 @@ function project() {
 }
 
 // It starts five processes one after the other, and each compiles the machine.
-it('reloads when an import changes, keeps actors and timers, and outlasts a syntax error', {
+it('reloads when an import changes, keeps actors and timers, and survives a syntax error', {
   timeout: 400_000,
 }, async () => {
   const { save, start } = project();
@@ -124,13 +124,16 @@ it('reloads when an import changes, keeps actors and timers, and outlasts a synt
   expect(await dev.exit()).toBe(0);
 });
 
-it.runIf(SOAK)('exits with 2 if there is no old code that could run on', async () => {
-  const { save, start } = project();
-  save('counter.ts', machine('./absent.ts'));
-  const { dev } = start('counter.ts');
-  expect(await dev.exit()).toBe(2);
-  expect(dev.log).toContain('imports "./absent.ts", which was not found; correct the import');
-});
+it.runIf(SOAK)(
+  'exits with 2 if the code does not load and there is no earlier code to keep running',
+  async () => {
+    const { save, start } = project();
+    save('counter.ts', machine('./absent.ts'));
+    const { dev } = start('counter.ts');
+    expect(await dev.exit()).toBe(2);
+    expect(dev.log).toContain('imports "./absent.ts", which was not found; correct the import');
+  },
+);
 
 it.runIf(SOAK)(
   'lets a debugger hold a step and a promise for longer than their deadlines',

@@ -38,7 +38,7 @@ async function run(...args: string[]): Promise<string> {
 }
 
 describe('actorum lab', () => {
-  it('says in plain language which write is lost, and how to see it', async () => {
+  it('explains in plain language which write is lost, and how to see it', async () => {
     const text = await run(...QUICK);
     expect(text).toMatch(/^A fast clock beats a later write \(skew-loss\)\n\nAlice writes at a node/);
     expect(text).toMatch(/\n {2}Wall clock, last writer wins +Bob's later write is lost\n/);

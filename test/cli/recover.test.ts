@@ -34,8 +34,8 @@ async function left(name: string, voters: readonly string[], outgoing: readonly 
   return directory;
 }
 
-// They were refused as a majority, and told to start. But they cannot elect a leader without one of n1 and n2.
-it('nodes that are a majority of the new voters only can be recovered during a change of members', async () => {
+// These nodes look like a majority, but they cannot elect a leader without one of n1 and n2.
+it('recovers a cluster during a membership change from nodes that are a majority of only the new voters', async () => {
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   const [voters, outgoing] = [
     ['n3', 'n4', 'n5'],

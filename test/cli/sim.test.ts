@@ -28,7 +28,7 @@ describe('actorum sim', () => {
     expect(printed).toMatch(/\nLINEARIZABLE: \d+ operations, .*\.\n$/);
   });
 
-  it('replays exactly by the command that it names', async () => {
+  it('replays a run exactly with the command that it prints', async () => {
     const first = JSON.parse((await run('--seed', '9', '--time-limit', SOAK ? '2' : '1', '--json')).printed);
     const args = (first.replay as string)
       .split(' ')
@@ -60,7 +60,7 @@ describe('actorum sim', () => {
     expect(JSON.parse((await run(...again, '--json')).printed).traceHash).toBe(first.traceHash);
   });
 
-  it('has the names of Maelstrom, and --nodes N for links', async () => {
+  it("uses Maelstrom's option names, and accepts --nodes N as an alias", async () => {
     const load = '-w lin-kv --seed 7 --time-limit 1 --rate 30 --key-count 2 --concurrency 2n --json'.split(
       ' ',
     );
@@ -71,7 +71,7 @@ describe('actorum sim', () => {
       await expect(run(old, '2')).rejects.toThrow(`there is no option ${old}`);
   });
 
-  it('takes what is given and draws the rest', async () => {
+  it('uses the given options, and chooses the others at random', async () => {
     const { printed } = await run(
       '--seed',
       '7',
@@ -88,7 +88,7 @@ describe('actorum sim', () => {
     expect(options.nemesis).toEqual([{ fault: 'loss', parameter: 0.5, perSecond: null }]);
   });
 
-  it('replays a run with sessions, and says what became of them', async () => {
+  it('replays a run with sessions, and reports their outcome', async () => {
     const args = [
       '--workload',
       'ryw-kv',
@@ -114,7 +114,7 @@ describe('actorum sim', () => {
     expect(again.traceHash).toBe(first.traceHash);
   });
 
-  it('runs many seeds and says which', async () => {
+  it('runs many seeds, and prints their range', async () => {
     const { code, printed } = await run(
       '--seed',
       '100',
@@ -159,7 +159,7 @@ describe('actorum sim', () => {
     await expect(refused).rejects.toThrow(message);
   });
 
-  it('reports one run, or of several the last, as a page, and says where it is', async () => {
+  it('writes an HTML report of the last run, and prints its path', async () => {
     const file = join(mkdtempSync(join(tmpdir(), 'sim-')), 'deep', 'page.html');
     const many = ['--seed', '100', '--test-count', '2', '--jobs', '1', '--time-limit', '1'];
     const one = await run(...many, '--report', file);

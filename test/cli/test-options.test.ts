@@ -10,7 +10,7 @@ function read(...args: string[]): TestOptions {
 const runOf = (...args: string[]) => read(...args).runs[0];
 
 describe('options of Maelstrom', () => {
-  test('have its defaults', () => {
+  test('have the same defaults as in Maelstrom', () => {
     expect(runOf()).toMatchObject({
       nodes: ['n1', 'n2', 'n3', 'n4', 'n5'],
       concurrency: 5,
@@ -35,7 +35,7 @@ describe('options of Maelstrom', () => {
     expect(read(...line.split(' '), '--bin', process.execPath).ignored).toEqual([]);
   });
 
-  test('have its meaning', () => {
+  test('have the same meaning as in Maelstrom', () => {
     expect(runOf('--node-count', '3')?.nodes).toEqual(['n0', 'n1', 'n2']);
     expect(runOf('--nodes', 'a,b')?.nodes).toEqual(['a', 'b']);
     expect(runOf('--node-count', '3', '--concurrency', '4n')?.concurrency).toBe(12);
@@ -111,10 +111,10 @@ test.each([
   expect(() => read(...args)).toThrow(message);
 });
 
-describe('what nodes need for the faults', () => {
+describe('node options that faults require', () => {
   const theirs = ['--bin', process.execPath];
 
-  test('our own get a directory, and let themselves be broken', () => {
+  test('built-in nodes get a data directory and allow fault injection', () => {
     expect(runOf('--nemesis', 'partition,pause,loss')?.durableArgs).toBeNull();
     expect(runOf('--nemesis', 'kill-all')?.durableArgs).toEqual(['--data-dir', '{dir}']);
     expect(runOf('--data-dir', '/x')?.durableArgs).toEqual(['--data-dir', '{dir}']);
@@ -122,7 +122,7 @@ describe('what nodes need for the faults', () => {
     expect(runOf('--nemesis', 'membership')?.spares).toEqual(['n6', 'n7']);
   });
 
-  test('for others the user has to say how they keep their state', () => {
+  test('for other nodes, the user must specify how they persist their state', () => {
     expect(() => read(...theirs, '--nemesis', 'kill')).toThrow('--nemesis kill needs nodes that keep');
     expect(() => read(...theirs, '--data-dir', '/x')).toThrow('--data-dir /x needs nodes that keep');
     const durable = runOf(...theirs, '--nemesis', 'kill', '--durable-args', '--db  {dir}/db');

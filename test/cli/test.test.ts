@@ -23,7 +23,7 @@ function tested(fault: string | null, args: readonly string[], interruptAfterMs?
   return ran(['--bin', NODE, '--rate', '300', ...args, ...forNode], interruptAfterMs);
 }
 
-describe.concurrent('a cluster that keeps its word', () => {
+describe.concurrent('a correct cluster', () => {
   test('is found linearizable, and the run leaves history, results and a report', async () => {
     const { code, text, results, history, files, directory } = await tested(null, ['--time-limit', '1']);
     expect(code).toBe(0);
@@ -40,7 +40,7 @@ describe.concurrent('a cluster that keeps its word', () => {
     expect(files.get('report.html')).toContain('LINEARIZABLE: ');
   });
 
-  test('says the same on the terminal, in the results and on the page', async () => {
+  test('gets the same figures on the terminal, in the results and in the report', async () => {
     const args = ['--time-limit', '1', '--nemesis', 'partition', ...TWO_NODES, ...LOW_RATE];
     const { text, results, files } = await tested(null, args);
     const page = (files.get('report.html') ?? '').replaceAll('\u00a0', ' ');
@@ -53,7 +53,7 @@ describe.concurrent('a cluster that keeps its word', () => {
     expect(page).toMatch(/<small>after the load: \d+ more</);
   });
 
-  test('does not respond while n1 is cut off, and comes back', async () => {
+  test('does not respond while n1 is partitioned, and recovers afterwards', async () => {
     const args = ['--time-limit', '5', '--nemesis', 'partition:leader', '--mix', '1:2:2', ...LOW_RATE];
     const { code, results, history, text } = await tested(null, [...args, '--nemesis-interval', '0.5']);
     expect(code).toBe(0);
@@ -63,7 +63,7 @@ describe.concurrent('a cluster that keeps its word', () => {
     expect(results.recoveryMs).not.toBeNull();
   });
 
-  test('runs at the rate that was asked for', async () => {
+  test('runs at the requested rate', async () => {
     const { results } = await tested(null, ['--time-limit', '1.5', '--rate', '200', ...ONE_NODE]);
     expect(results.operations.all.total).toBeGreaterThan(40);
     const { fromMs = 0, toMs = 0 } = results.load ?? {};
@@ -87,7 +87,7 @@ describe.concurrent('a cluster that keeps its word', () => {
     expect(results).toMatchObject({ interrupted: true, valid: 'unknown' });
   });
 
-  test('carries messages with the latency that was asked for', async () => {
+  test('delivers messages with the requested latency', async () => {
     const { history } = await tested(null, ['--time-limit', '0.6', '--latency', '20', ...TWO_NODES]);
     const tookMs = (nodes: readonly string[]) =>
       operations(history)
@@ -108,8 +108,8 @@ describe.concurrent('a cluster that keeps its word', () => {
   });
 });
 
-describe.concurrent('a cluster that does not', () => {
-  test('is not linearizable when each node keeps its own values, and is told why', async () => {
+describe.concurrent('a faulty cluster', () => {
+  test('is not linearizable when each node keeps its own values, and the output explains why', async () => {
     const page = join(root, 'pages', 'local.html');
     const { code, text, results, files } = await tested('local', ['--time-limit', '0.4', '--report', page]);
     expect(code).toBe(1);
@@ -124,14 +124,14 @@ describe.concurrent('a cluster that does not', () => {
     expect(text).toContain('The smallest contradiction found');
   });
 
-  test('is refuted when it acknowledges every write and finds no key', async () => {
+  test('is not valid when it acknowledges every write but finds no key', async () => {
     const { code, text } = await tested('amnesia', ['--time-limit', '0.5', ...ONE_NODE]);
     expect(code).toBe(1);
     expect(text).toContain('NOT LINEARIZABLE');
   });
 
   // The crash ends the run. Otherwise this test would time out.
-  test('has crashed when a process ends, with the end of its stderr', async () => {
+  test('is reported as crashed when a process exits, with the tail of its stderr', async () => {
     const { code, text, results } = await tested('crash', ['--time-limit', '1000', ...TWO_NODES]);
     expect(code).toBe(1);
     expect(results.anomalies.map(({ type, node }) => [type, node])).toEqual([['crash', 'n2']]);
@@ -153,7 +153,7 @@ describe.concurrent('a cluster that does not', () => {
     expect(text).toContain('FAILED: the protocol was violated');
   });
 
-  test('did not recover when a node answers nobody after the network is whole', async () => {
+  test('is reported as not recovered when a node responds to no client after the network has healed', async () => {
     const args = ['--time-limit', '1', '--nemesis', 'partition:leader@5'];
     const { code, results, text } = await tested('sulk', [...args, '--recovery-timeout', '0.5']);
     expect(code).toBe(1);
@@ -162,7 +162,7 @@ describe.concurrent('a cluster that does not', () => {
     expect(results.recoveryMs).toBeNull();
   });
 
-  test('does not implement the workload, and is not said to have recovered or not', async () => {
+  test('that does not implement the workload gets no verdict on recovery', async () => {
     const args = ['--time-limit', '0.3', '--nemesis', 'pause:leader@9', ...TWO_NODES];
     const { text, results } = await tested('echo', args);
     expect(text).toContain('n2 replies with code 10 (not supported) to read: does it implement lin-kv?');
@@ -171,17 +171,17 @@ describe.concurrent('a cluster that does not', () => {
     expect(results.notes.join()).toContain('no leader was detected');
   });
 
-  test('is less available than was asked for', async () => {
+  test('is reported as less available than required', async () => {
     const args = ['--time-limit', '0.6', '--nemesis', 'loss:1', '--availability', 'total', ...TWO_NODES];
     const { code, text } = await tested(null, args);
     expect(code).toBe(1);
     expect(text).toMatch(/^FAILED: .* of the operations were served, less than --availability\.$/m);
   });
 
-  test('is unknown when nothing was ever served', async () => {
+  test('gets the verdict unknown when no request was ever served', async () => {
     const args = ['--time-limit', '0.2', '--recovery-timeout', '0.1', '--rate', '50', ...ONE_NODE];
     const { code, results } = await tested('refusing', args);
-    // Nothing can be checked, and that no node ever answered is a failure of its own.
+    // Nothing can be checked, and that no node ever replied is a failure of its own.
     expect(results.operations.all.ok).toBe(0);
     expect(code).toBe(1);
     const interrupted = await tested('refusing', ['--time-limit', '60', '--rate', '50', ...ONE_NODE], 500);
@@ -190,7 +190,7 @@ describe.concurrent('a cluster that does not', () => {
   });
 });
 
-test('a write without an answer is unknown, and its client goes on as a new process', async () => {
+test('a write without a reply has an unknown outcome, and its client continues as a new process', async () => {
   const args = ['--time-limit', '1.2', '--mix', '0:1:0', '--concurrency', '3', ...ONE_NODE];
   const { code, history, results, text } = await tested('silent', args);
   const lost = operations(history).filter(({ f }) => f === 'write');
@@ -206,7 +206,7 @@ test('a write without an answer is unknown, and its client goes on as a new proc
   expect(code).toBe(2);
 });
 
-test('the leader is learned from the traffic, and cut off when that is asked for', async () => {
+test('the nemesis identifies the leader from the traffic, and partitions it on request', async () => {
   const args = ['--time-limit', '1', '--nemesis', 'partition:leader', '--nemesis-interval', '0.6'];
   const { text, results } = await tested('leader', [...args, ...LOW_RATE]);
   expect(results.leaderships.map(({ node, term }) => [node, term])).toEqual([['n3', 7]]);
@@ -214,7 +214,7 @@ test('the leader is learned from the traffic, and cut off when that is asked for
   expect(text).toMatch(/partition: n3 (\(leader\) )?\| /);
 });
 
-test('wrong usage is told in one line, before the run', async () => {
+test('a usage error is reported in one line, before the run', async () => {
   await expect(tested(null, ['--report', join(NODE, 'a.html')])).rejects.toThrow(
     /--report is .*cannot be written/,
   );

@@ -223,7 +223,7 @@ describe.each([
     expect(await verify(history, ...args)).toMatchObject({ status: expected, stderr: '' });
   });
 
-  it('lead to the option, unless the unwritten value comes after a write', async () => {
+  it('get a hint to use --initial-value, unless the unwritten value is read after a write', async () => {
     const early = await verify(read('7') + write, '-w', workload);
     expect(early.status).toBe(1);
     expect(early.stdout).toContain(`verify h.edn -w ${workload} --initial-value 7\n`);
@@ -239,7 +239,7 @@ it('never writes the report over the history, also through a link', async () => 
 });
 
 it.runIf(SOAK)(
-  'shows progress on a large file, and says which part the report shows',
+  'shows progress on a large file, and states which part the report shows',
   async () => {
     const events = simulateTransactions({ seed: 1, count: 61_000, write: 'w', isolation: 'serial' });
     const text = events.map((event) => JSON.stringify(event)).join('\n');

@@ -23,7 +23,7 @@ test('results come in the order of the tasks, and a task starts only after the r
     ),
   ));
 
-test('the error of a task comes in its turn', async () => {
+test('the error of a task is thrown after the results of earlier tasks', async () => {
   const slow = () => new Promise((resolve) => setImmediate(resolve, 'first'));
   const results = inOrder(3, 3, (index) =>
     index === 0 ? slow() : Promise.reject(new Error(`task ${index}`)),

@@ -32,7 +32,7 @@ function reached(actor: ClusterActor<typeof order>, state: 'paid' | 'refunded') 
   return firstValueFrom(actor.pipe(filter((snapshot) => snapshot.matches(state))));
 }
 
-test('an actor takes events, and its subscribers see every state', async () => {
+test('an actor accepts events, and its subscribers see every state', async () => {
   const actor = cluster.actor<typeof order>('order', 'a/ü?');
   expect(await actor.getSnapshot()).toBeUndefined();
   const charging = await actor.send({ type: 'PAY', amount: 5 });
@@ -56,7 +56,7 @@ test('an actor takes events, and its subscribers see every state', async () => {
   expect(await actor.getSnapshot()).toMatchObject({ value: 'refunded', output: undefined });
 });
 
-test('an event that the state does not take is refused, with what it takes', async () => {
+test('an event that the state does not accept is rejected with the list of accepted events', async () => {
   const actor = cluster.actor<typeof order>('order', 'refused');
   await actor.send({ type: 'PAY', amount: 5 });
   const paid = await reached(actor, 'paid');
@@ -136,7 +136,7 @@ test('actors are listed over all pages, or by their state', async () => {
   ]);
 });
 
-test('an unknown type is refused with those that there are', async () => {
+test('an unknown actor type is rejected with the list of known types', async () => {
   const actor = cluster.actor('oder', 'o-1');
   const text = 'there is no actor type "oder": the types are order';
   await expect(actor.getSnapshot()).rejects.toThrow(text);
@@ -145,7 +145,7 @@ test('an unknown type is refused with those that there are', async () => {
   expect(() => cluster.actor('order', '..')).toThrow('the id ".." cannot be part of a URL');
 });
 
-test('the machine gives an actor its types', () => {
+test('the types of an actor are inferred from its machine', () => {
   // Only the compiler reads this function.
   const typed = async (actor: ClusterActor<typeof order>) => {
     // @ts-expect-error: the machine has no such event
@@ -170,7 +170,7 @@ test.each([
   [Promise.resolve(), 'event.note.0 is a Promise'],
   [new Map([['a', new Float32Array(1)]]), 'event.note.0.0.1 is a Float32Array'],
   [{ toJSON: () => 1 }, 'event.note.0 is an object with toJSON'],
-])('an event that would arrive as something else is not sent: %s', async (value, text) => {
+])('an event that serialization would change is not sent: %s', async (value, text) => {
   const actor = cluster.actor('order', 'exact');
   await expect(actor.send({ type: 'PAY', amount: 5, unset: undefined, note: [value] })).rejects.toThrow(text);
   await expect(actor.create({ input: { note: [value] } })).rejects.toThrow(text.replace('event', 'input'));

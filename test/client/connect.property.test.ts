@@ -8,7 +8,7 @@ afterEach(() => {
 });
 
 test.each(Array.from({ length: 3 * MORE }, (_, i) => i))(
-  'writes are applied once, failures say so, and sessions never go back (seed %i)',
+  'writes are applied once, errors report their outcome correctly, and sessions are monotonic (seed %i)',
   async (seed) => {
     const prng = virtualTime(seed);
     const nodes = new FakeCluster();

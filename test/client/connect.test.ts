@@ -59,7 +59,7 @@ describe('the operations', () => {
     expect(nodes.log.map(({ value }) => value)).toEqual([1, 2, undefined, 4]);
   });
 
-  test('an update is repeated when another client was faster', async () => {
+  test('an update is retried after a concurrent write of another client', async () => {
     const cluster = client();
     const add = (count = 0) => count + 1;
     await settled(Promise.all([1, 2, 3, 4].map(() => cluster.update<number>('visits', add))));
@@ -68,7 +68,7 @@ describe('the operations', () => {
     expect(nodes.at('visits').value).toBeUndefined();
   });
 
-  test('a list is an array or a loop, over all pages', async () => {
+  test('a list can be read as an array or iterated, over all pages', async () => {
     for (const key of ['a/1', 'a/2', 'a/3', 'a/4', 'b/1']) nodes.write(key, key);
     nodes.pageSize = 2;
     const cluster = client();
@@ -107,7 +107,7 @@ describe('the operations', () => {
 });
 
 describe('failures', () => {
-  test('the client leaves a node that fails, and stays with the next one', async () => {
+  test('the client fails over to the next node, and stays with it', async () => {
     const cluster = client();
     await settled(cluster.get('x'));
     const failed = nodes.asked[0]?.node;
@@ -119,7 +119,7 @@ describe('failures', () => {
     expect(others).not.toContain(failed);
   });
 
-  test('many requests that fail at once do not keep the client away for longer', async () => {
+  test('many simultaneous failures do not lengthen the back-off', async () => {
     nodes.faultOf = () => (nodes.asked.length <= 50 ? 'refused' : undefined);
     const cluster = connect('http://n1', { fetch: nodes.fetch });
     const startMs = performance.now();
@@ -174,7 +174,7 @@ describe('failures', () => {
     });
   });
 
-  test('a request is aborted with its signal, and all are with the client', async () => {
+  test('a signal aborts its request, and closing the client aborts all requests', async () => {
     nodes.faultOf = () => 'lost';
     const cluster = client();
     const controller = new AbortController();
@@ -188,7 +188,7 @@ describe('failures', () => {
     expect(await errorOf(cluster.put('x', 1))).toMatchObject({ applied: false, attempts: 0 });
   });
 
-  test('answers that are not from a node are refused', async () => {
+  test('responses that do not come from a node are rejected', async () => {
     const fetch = async () => new Response('<h1>It works!</h1>');
     const error = await errorOf(client({ fetch }).get('x'));
     expect(error.message).toContain('the response is not JSON: "<h1>It works!</h1>"');
@@ -206,7 +206,7 @@ describe('the session', () => {
     expect(nodes.asked.at(-1)?.node).toBe('http://n2');
   });
 
-  test('another client continues it', async () => {
+  test('can be continued by another client', async () => {
     const first = client();
     await settled(first.put('x', 1));
     nodes.appliedBy['http://n1'] = 0;
@@ -214,7 +214,7 @@ describe('the session', () => {
     expect((await settled(second.get('x'))).value).toBe(1);
   });
 
-  test('an older state is never shown', async () => {
+  test('never returns an older state', async () => {
     const error = await errorOf(client({ index: 7 }).get('x'));
     expect(error.message).toContain('the response is from index 0, but this client has seen index 7');
   });

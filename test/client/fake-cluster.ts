@@ -2,9 +2,9 @@ import { vi } from 'vitest';
 import { Prng } from '../../src/util/prng.ts';
 
 /**
- * - `refused`: nothing listens. `busy`: 503, not applied. `unrouted`: a proxy answers 404.
- * - `lost`: the request never arrives. `late`: it is applied after two seconds, without an answer.
- * - `cut`: it is applied, and the connection breaks before the answer. `unsure`: it is applied, and the answer is 504.
+ * - `refused`: nothing listens. `busy`: 503, not applied. `unrouted`: a proxy returns 404.
+ * - `lost`: the request never arrives. `late`: it is applied after two seconds, without a response.
+ * - `cut`: it is applied, and the connection breaks before the response. `unsure`: it is applied, with status 504.
  */
 export type Fault = 'refused' | 'busy' | 'unrouted' | 'lost' | 'late' | 'cut' | 'unsure';
 export const FAULTS: readonly Fault[] = ['refused', 'busy', 'lost', 'late', 'cut', 'unsure'];
@@ -32,7 +32,7 @@ export class FakeCluster {
   readonly historyOf: Record<string, number> = {};
   pageSize = 100;
   faultOf: (asked: Asked) => Fault | undefined = () => undefined;
-  /** The answers to the writes of each client, from the oldest that it may repeat. */
+  /** The responses to the writes of each client, from the oldest that it may retry. */
   readonly #series = new Map<string, { floor: number; readonly answers: Map<number, Response> }>();
 
   readonly fetch = async (url: unknown, init: RequestInit = {}): Promise<Response> => {
@@ -205,7 +205,7 @@ export async function settled<T>(promise: PromiseLike<T>): Promise<T> {
 
 const delay = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
-/** No answer, until the client gives up. */
+/** No response, until the client gives up. */
 function silence(signal: RequestInit['signal']): Promise<never> {
   return new Promise((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)));
 }

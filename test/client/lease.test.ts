@@ -13,7 +13,7 @@ test('a lease stays alive, and aborts its signal before a TTL has passed since i
   const fetch = async () => {
     if (isCut) throw new Error('no route to the node');
     renewedMs = performance.now();
-    // The answer is slow. That must not extend the time for which the client relies on it.
+    // The response is slow. That must not extend the time for which the client relies on it.
     await new Promise((resolve) => setTimeout(resolve, 900));
     return Response.json({ id: '7', index: 1 });
   };

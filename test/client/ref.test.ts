@@ -169,7 +169,7 @@ test('the stock useSelector, waitFor and toPromise work, with one read and one s
   await new Promise((resolve) => setTimeout(resolve, 20));
 });
 
-test('a snapshot answers as that of a local actor does', async () => {
+test('a snapshot behaves like that of a local actor', async () => {
   const local = createActor(lamp).start();
   local.send({ type: 'GO' });
   const actor = client().cluster.actor<typeof lamp>('lamp', 'b');
@@ -190,7 +190,7 @@ test('a snapshot answers as that of a local actor does', async () => {
   expect(['dim.up', 'dimmer'].map((type) => remote[0]?.can({ type }))).toEqual([true, false]);
 });
 
-test('dates and maps travel both ways, and plain clients get plain JSON', async () => {
+test('dates and maps survive in both directions, and plain clients get plain JSON', async () => {
   const item = new Map<unknown, unknown>([[new Date(5), new Set([7n, Number.NaN, [undefined], 'a\tb'])]]);
   const actor = client().cluster.actor<typeof notes>('notes', 'rich');
   const ref = await actor.ref();
@@ -209,7 +209,7 @@ test('dates and maps travel both ways, and plain clients get plain JSON', async 
   }
 });
 
-test('any value comes back from its rich text, which has the plain text in it', () => {
+test('any value round-trips through rich JSON, which is its plain JSON plus type annotations', () => {
   const options = { withDate: true, withMap: true, withSet: true, withBigInt: true };
   const key = fc.constantFrom('a', '', '$types', '0', '\t', 'length');
   const leaves = [
@@ -246,7 +246,7 @@ test.each([
   expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining('does not fit')]);
 });
 
-test('a node refuses values that may take long to parse, and takes their usual forms', async () => {
+test('a node rejects values that are expensive to parse, and accepts their usual forms', async () => {
   const actor = client().cluster.actor<typeof notes>('notes', 'costly');
   for (const item of [/a/, 10n ** 1000n, new URL(`https://${'a.'.repeat(200)}example/`)])
     await expect(actor.send({ type: 'ADD', item })).rejects.toMatchObject({ status: 400 });
@@ -266,7 +266,7 @@ test("an event's own field $types stays data", async () => {
   expect(await answer.json()).toMatchObject({ items: [{ event: plain, emitted: [plain] }] });
 });
 
-test('an event gets its number when it is sent, so a queue does not make the cluster forget it', async () => {
+test('a queued event gets its sequence number only when it is sent, so the cluster still deduplicates it', async () => {
   const sent: string[] = [];
   const { cluster } = client(node.url, {
     batch: false,
@@ -380,7 +380,7 @@ test('100 actors share their connections, each with its own cursor', async () =>
   expect(net.streams.size).toBe(0);
 });
 
-test('a ref shows a failure, goes on after the repair, and ends with the deletion', async () => {
+test('a ref shows a failure, continues after the repair, and ends with the deletion', async () => {
   const ref = await client().cluster.actor<typeof notes>('notes', 'failing').ref();
   const calls: unknown[] = [];
   const observer = {
@@ -396,7 +396,7 @@ test('a ref shows a failure, goes on after the repair, and ends with the deletio
   expect(ref.getSnapshot()).toMatchObject({ value: 'open', context: { items: [] } });
 });
 
-test('a ref creates its actor, unless the type or the caller says no', async () => {
+test('a ref creates its actor, unless the type or the caller disables that', async () => {
   const { cluster } = client();
   await expect(cluster.actor('lamp', 'c').ref({ create: false })).rejects.toMatchObject({ status: 404 });
   await expect(cluster.actor('explicit', 'c').ref()).rejects.toThrow('ref({ input }) creates it');
@@ -405,7 +405,7 @@ test('a ref creates its actor, unless the type or the caller says no', async () 
   expect((await both[0])?.getSnapshot().getMeta()).toEqual({});
 });
 
-test('after a gap, a ref goes on from the present snapshot, and a missing actor gets no 410 for the deletion of another', async () => {
+test('after a gap, a ref resumes from the current snapshot, and a missing actor gets no 410 for the deletion of another', async () => {
   const { set } = NamedTimers.prototype;
   let keepAlives = 0;
   const timers = vi.spyOn(NamedTimers.prototype, 'set').mockImplementation(function (
@@ -474,7 +474,7 @@ test('a plain client waits for a state, a tag or the end', async () => {
     expect(await get(query)).toMatchObject({ code: 400 });
 });
 
-test('the machine gives a ref and an embedded node their types', () => {
+test('the types of a ref and of an embedded node are inferred from the machine', () => {
   // Only the compiler reads this function.
   const typed = async () => {
     const ref = await connect().actor<typeof notes>('notes', 'a').ref();

@@ -46,7 +46,7 @@ it('gets, puts, deletes and lists in mode lww, and refuses what needs another st
   cluster.close();
 });
 
-it('repeats a write only if it was certainly not applied', async () => {
+it('retries a write only if it was definitely not applied', async () => {
   const { url } = await startConflictNode();
   /** What happens to the next writes without an idempotency key. */
   const faults = ['unsent', 'lost answer'];

@@ -44,7 +44,7 @@ test('a watch shows the present state of a key, and then its changes', async () 
   ]);
 });
 
-test('it is an observable and an async iterable', async () => {
+test('a watch is an observable and an async iterable', async () => {
   nodes.write('x', 1);
   const watch = client().watch<number>('x');
   const doubled = watch.pipe(
@@ -85,7 +85,7 @@ test('a watch ends with its subscription, its signal, and the client', async () 
   expect([three.end, nodes.streams.size]).toEqual(['complete', 0]);
 });
 
-test('a node that no longer has the changes is left for one that has them', async () => {
+test('a watch moves from a node that no longer has the changes to one that has them', async () => {
   const watched = record(client().watch('x', { since: 0 }));
   await vi.advanceTimersByTimeAsync(100);
   const [first] = nodes.streams;
@@ -95,7 +95,7 @@ test('a node that no longer has the changes is left for one that has them', asyn
   nodes.write('x', 2);
   await vi.advanceTimersByTimeAsync(1000);
   expect(watched.entries.map(({ value }) => value)).toEqual([1, 2]);
-  // Later it is the other way round. The others answer only when the first one has refused.
+  // Later it is the other way round. The others respond only when the first one has refused.
   for (const url of nodes.urls) nodes.historyOf[url] = url === first?.node ? 3 : 0;
   nodes.faultOf = ({ node }) => {
     if (node === first?.node) nodes.faultOf = () => undefined;
@@ -141,7 +141,7 @@ test.each([0, 1, 2])(
   },
 );
 
-test('a quiet stream can be continued when its last change is long ago', async () => {
+test('an idle watch can resume although its last change has left the history', async () => {
   const watched = record(client().watch('x'));
   await vi.advanceTimersByTimeAsync(100);
   for (let i = 0; i < 10; i += 1) nodes.write('y', i);
@@ -195,7 +195,7 @@ test.each(Array.from({ length: 50 }, (_, i) => i))(
   },
 );
 
-test('a slow loop sets the pace, keeps its connection, and can leave while it waits', async () => {
+test('a slow consumer applies back-pressure, keeps its connection, and can exit its loop while it waits', async () => {
   const cluster = client();
   const loop = cluster.watch('x', { since: 0 })[Symbol.asyncIterator]();
   const first = loop.next();

@@ -34,7 +34,7 @@ describe('a cluster of real processes', () => {
     await expect.poll(write, { timeout: 60_000 }).toBe(true);
   });
 
-  it('refuses to remove an unknown node, and says why', async () => {
+  it('refuses to remove an unknown node, and explains why', async () => {
     const { status, stdout, stderr } = await ask('remove', 'n33', '--json');
     const text = 'n33 is not a member; the members are n1, n2';
     expect([status, JSON.parse(stdout)]).toEqual([1, { error: { code: 14, text } }]);

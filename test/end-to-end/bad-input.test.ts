@@ -34,7 +34,7 @@ async function expectServing(): Promise<void> {
 }
 
 describe('lin-kv as its specification describes it', () => {
-  it('answers the sample requests line by line', async () => {
+  it('replies to the sample requests line by line', async () => {
     useProcess();
     node.sendLines(
       '{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}',
@@ -124,7 +124,7 @@ describe('lin-kv as its specification describes it', () => {
     expect(node.output).toHaveLength(2);
   });
 
-  it.runIf(SOAK)('answers thousands of requests in one burst exactly once each', async () => {
+  it.runIf(SOAK)('replies exactly once to each of thousands of requests in one burst', async () => {
     node.init();
     const count = 5000;
     node.send(
@@ -143,7 +143,7 @@ describe('lin-kv as its specification describes it', () => {
 });
 
 describe('before init', () => {
-  it('answers every request with error 11 under the name in dest, ignores messages of nodes, and then starts normally', async () => {
+  it('replies to every request with error 11 under the name in dest, ignores messages of nodes, and then starts normally', async () => {
     node.sendLines(
       '{"src":"c9","dest":"n5","body":{"type":"read","msg_id":7,"key":1}}',
       '{"src":"c9","dest":"n5","body":{"type":"echo","msg_id":8,"echo":1}}',
@@ -166,7 +166,7 @@ describe('before init', () => {
     await expectServing();
   });
 
-  it('answers an invalid init with error 12, and accepts a valid one afterwards', async () => {
+  it('replies to an invalid init with error 12, and accepts a valid one afterwards', async () => {
     node.send(
       { type: 'init', msg_id: 2, node_ids: ['n1'] },
       { type: 'init', msg_id: 3, node_id: 'n1', node_ids: ['n2'] },
@@ -209,7 +209,7 @@ describe('after bad input, the node still serves', () => {
     }
   });
 
-  it('answers an unknown type with error 10', async () => {
+  it('replies to an unknown type with error 10', async () => {
     node.send({ type: 'frobnicate', msg_id: 2 }, { type: 'append.request', msg_id: 3, term: 99 });
     for (const msgId of [2, 3])
       expect((await node.reply(msgId)).body).toMatchObject({ type: 'error', code: 10 });
@@ -234,7 +234,7 @@ describe('after bad input, the node still serves', () => {
     ['msg_id', '{"type":"write","msg_id":-2,"key":"k","value":"effect"}'],
     ['msg_id', '{"type":"write","msg_id":"2","key":"k","value":"effect"}'],
   ] as const;
-  it('answers a bad field with error 12, and executes no part of the request', async () => {
+  it('replies to a bad field with error 12, and executes no part of the request', async () => {
     node.send({ type: 'write', msg_id: 50, key: 'k', value: 'before' });
     await node.reply(50);
     for (const [field, body] of BAD_FIELDS) {
@@ -251,7 +251,7 @@ describe('after bad input, the node still serves', () => {
     }
   });
 
-  it('answers a second init with error 14, and keeps its name', async () => {
+  it('replies to a second init with error 14, and keeps its name', async () => {
     node.send({ type: 'init', msg_id: 2, node_id: 'n7', node_ids: ['n7', 'n8'] });
     expect(await node.reply(2)).toMatchObject({ src: 'n1', body: { type: 'error', code: 14 } });
     await expectServing();
@@ -299,7 +299,7 @@ describe('a node exits', () => {
     expect(node.output).toEqual([]);
   });
 
-  it('with 0 when its input ends, after it has answered all requests, also a last line without a line end', async () => {
+  it('with 0 when its input ends, after it has replied to all requests, also to a last line without a line end', async () => {
     node.init();
     node.stdin.write('{"src":"c1","dest":"n1","body":{"type":"write","msg_id":2,"key":1,"value":2}}');
     expect(await node.end()).toBe(0);
@@ -315,7 +315,7 @@ describe('a node exits', () => {
     expect(node.output).toHaveLength(3);
   });
 
-  it('with 0 when its peers do not answer, and drops the requests that wait for them', async () => {
+  it('with 0 when its peers do not respond, and drops the requests that wait for them', async () => {
     useProcess();
     node.init(['n1', 'n2', 'n3']);
     await node.reply(1);

@@ -81,7 +81,7 @@ export async function billUnderKills(folder: string, store: Store): Promise<void
   }
 }
 
-/** Delivers each webhook twice, at random times to random servers, and repeats it until the answer is 200. */
+/** Delivers each webhook twice, at random times to random servers, and retries it until the response is 200. */
 class Provider {
   failures = 0;
   readonly #servers: readonly Server[];

@@ -211,7 +211,7 @@ it('concurrent writes share a sync, however slow it is', async () => {
   expect(performance.now() - sinceMs).toBeLessThan(5000);
 });
 
-it('a node with a full disk stops acknowledging, says why, and has lost nothing when there is space again', async () => {
+it('a node with a full disk stops acknowledging, reports why, and has lost nothing when there is space again', async () => {
   cluster = new DurableCluster(['n1'], []);
   // No file may grow above 500 KB, which the node sees as a full disk.
   await cluster.start('n1', ['sh', '-c', 'ulimit -f 1000; exec "$0" "$@"']);

@@ -103,7 +103,7 @@ describe.each(STORES)('on %s', { timeout: 300_000 }, (store) => {
   });
 
   it.runIf(SOAK || store === STORES.at(-1))(
-    'a node hands over while its code does not load, and exits if that has changed or is gone',
+    'a node hands over its actors while its code does not load, and exits if the code has changed or is gone',
     async () => {
       const ids = ['n1', 'n2', ...(store === 'Raft' ? ['n3'] : [])];
       const { nodes, client, start } = await plan(ids);

@@ -97,7 +97,7 @@ describe.each(STORES)('on %s', (store) => {
   const offences = OFFENCES.filter(([name]) => SOAK || storeOf(name) === store);
   const itOnce = it.runIf(SOAK || store === 'Raft');
   it.each(offences)(
-    '%s suspends its actor, and all others go on',
+    '%s suspends its actor, and all other actors keep running',
     async (offence, reason, top, maxRestarts) => {
       const [restarts, ownerships] = [await metric('executor_restarts_total'), await countOwnerships()];
       await send(`hostile/${offence}`, offence);
@@ -143,11 +143,14 @@ describe.each(STORES)('on %s', (store) => {
     expect(await read('bystander/listener')).toMatchObject({ value: 'listening' });
   });
 
-  it.runIf(store === 'Raft')('runs a promise once that computes for longer than a step may', async () => {
-    await send('bystander/slow', 'COMPUTE');
-    await expect.poll(() => read('bystander/slow'), PATIENCE).toMatchObject({ value: 'over' });
-    expect(listStarts('slow')).toHaveLength(1);
-  });
+  it.runIf(store === 'Raft')(
+    'runs a promise only once, even if it computes for longer than the step timeout',
+    async () => {
+      await send('bystander/slow', 'COMPUTE');
+      await expect.poll(() => read('bystander/slow'), PATIENCE).toMatchObject({ value: 'over' });
+      expect(listStarts('slow')).toHaveLength(1);
+    },
+  );
 
   it.runIf(SOAK || store === STORES.at(-1))(
     'lets a promise finish after SIGHUP and before a planned stop, and ends the executor with a killed node',

@@ -11,7 +11,7 @@ let cluster: ByteCluster | null = null;
 afterEach(() => cluster?.kill());
 
 it.runIf(SOAK)(
-  'a cluster that gets more large values than it can take goes on serving large and small ones',
+  'a cluster that is overloaded with large values keeps serving large and small ones',
   async () => {
     cluster = await ByteCluster.start({ file: process.execPath, args: [BUNDLE] });
     const { names } = cluster;

@@ -84,7 +84,7 @@ it.runIf(SOAK)(
   },
 );
 
-it('a moment of a wrong clock moves only the key that was written then', async () => {
+it('a brief clock jump affects only the timestamps of the key that was written during it', async () => {
   const { ask } = bound(await start(['n1'], '--mode', 'lww', '--allow-faults'));
   const stampOf = async (key: string, offsetMs: number) => {
     await ask('c1', 'n1', { type: 'inject', clock_offset_ms: offsetMs });
@@ -119,7 +119,7 @@ it.runIf(SOAK)('a deletion reaches all nodes, and does not delete a concurrent w
   }
 });
 
-it('a node answers all requests and exits when its input ends, also without its peers', async () => {
+it('a node replies to all requests and exits when its input ends, even without its peers', async () => {
   const { ask } = bound(await startProcesses(['n1', 'n2']));
   await cluster.kill('n2');
   await ask('c1', 'n1', write('alone'));

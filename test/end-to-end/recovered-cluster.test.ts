@@ -26,7 +26,7 @@ async function byLog(names: readonly string[]): Promise<readonly string[]> {
 }
 
 it.runIf(SOAK)(
-  'the last node of a cluster serves all its writes again, and old members do no harm',
+  "a cluster that is recovered from its last node serves all that node's writes, and old members do no harm",
   async () => {
     cluster = new DurableCluster(['n1', 'n2', 'n3'], []);
     await cluster.startAll();

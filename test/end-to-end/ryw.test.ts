@@ -81,7 +81,7 @@ describe('ryw-kv as its specification describes it', () => {
     ]);
   });
 
-  it('serves a read by the token of its write, by the token 0, and by the token that it remembers', async () => {
+  it('serves a read with the token of its write, with the token 0, and with the token that the node remembers', async () => {
     const node = alone();
     const reads = [
       { last_write_index: 2 },
@@ -118,7 +118,7 @@ describe('ryw-kv as its specification describes it', () => {
   });
 
   it.each([3, ...soakOnly(999, Number.MAX_SAFE_INTEGER)])(
-    'answers a token after the end of its log (%d) with error 11 within 900 ms, and continues',
+    'replies to a token beyond the end of its log (%d) with error 11 within 900 ms, and keeps running',
     async (token) => {
       const node = alone();
       node.send({ type: 'write', msg_id: 2, key: 'x', value: 1 });
@@ -132,7 +132,7 @@ describe('ryw-kv as its specification describes it', () => {
     },
   );
 
-  it('answers a token after the end of its log as soon as the log reaches it', async () => {
+  it('replies to a token beyond the end of its log as soon as the log reaches it', async () => {
     const node = alone();
     node.send(
       { type: 'ryw_read', msg_id: 2, key: 'x', last_write_index: 2 },
@@ -143,7 +143,7 @@ describe('ryw-kv as its specification describes it', () => {
 
   // After the end of the input, the log cannot grow any more. So the node replies at once with a definite
   // error.
-  it('answers a read after the end of the log when the input ends, and exits with 0', async () => {
+  it('replies to a read beyond the end of the log when the input ends, and exits with 0', async () => {
     const node = alone();
     node.send({ type: 'ryw_read', msg_id: 2, key: 'x', last_write_index: 999 });
     expect(await node.end()).toBe(0);

@@ -75,7 +75,7 @@ function createClients(cluster: ServedCluster, mode: Mode) {
       return result;
     } catch (error) {
       const { applied, status } = error as RequestFailed;
-      // A node that is catching up answers 503.
+      // A node that is catching up returns 503.
       if (status !== undefined && status !== 503) throw error;
       record({ ...event, type: applied === false ? 'fail' : 'info' });
       return undefined;

@@ -3,7 +3,7 @@ import { DurableCluster } from './durable-cluster.ts';
 
 // Real nodes. `slow-disks-stop-the-cluster.test.ts` explains the bug, and checks the times.
 
-it('a leader whose disk has stalled hands over, and the cluster serves writes', async () => {
+it('a leader whose disk has stalled hands over leadership, and the cluster serves writes', async () => {
   const cluster = new DurableCluster(['n1', 'n2', 'n3'], ['--allow-faults']);
   onTestFinished(() => cluster.destroy());
   await cluster.startAll();

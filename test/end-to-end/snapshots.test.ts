@@ -18,7 +18,7 @@ it('a node without a data directory gets a snapshot from other nodes without one
   const write = (key: number) =>
     cluster.until('c1', 'n1', { type: 'write', key, value: key }, ({ type }) => type === 'write_ok');
   await write(0);
-  // The leader keeps its log for a follower that has answered recently. So each round cuts n3 off for longer.
+  // The leader keeps its log for a follower that has responded recently. So each round cuts n3 off for longer.
   for (let round = 1; !cluster.sent.has('snapshot.request'); round += 1) {
     expect(round, 'the number of rounds without a snapshot').toBeLessThan(6);
     cluster.cut('n3', 'n1');

@@ -46,7 +46,7 @@ const refused = (request: object, code: number, text: string): Exchange => [
 const txn = (request: string, reply = request) =>
   ok('txn', { txn: JSON.parse(request) }, { txn: JSON.parse(reply) });
 
-describe('a node answers as Maelstrom requires, also after kill -9:', () => {
+describe('a node replies as Maelstrom requires, also after kill -9:', () => {
   const stories: { [workload: string]: { before: Exchange[]; after: Exchange[] } } = {
     broadcast: {
       before: [

@@ -8,7 +8,7 @@ import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
-/** The tests for vitest that readers of a page are told to copy. */
+/** The tests for vitest that the documentation offers for copying. */
 function recipesIn(page: string): string[] {
   const text = readFileSync(join(ROOT, 'docs', page), 'utf8');
   const codes = [...text.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code as string);

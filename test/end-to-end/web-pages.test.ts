@@ -18,7 +18,7 @@ function start(...args: readonly string[]): NodeProcess {
   return program;
 }
 
-/** @returns null if the server closes the connection without an answer */
+/** @returns null if the server closes the connection without a response */
 async function statusOf(url: string | URL, request: RequestInit = {}): Promise<number | null> {
   const response = await fetch(url, request).catch(() => null);
   await response?.body?.cancel();

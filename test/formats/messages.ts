@@ -96,7 +96,7 @@ function describe(path: string, value: unknown): string[] {
 }
 
 function describeArray(path: string, values: readonly unknown[]): string[] {
-  // The first part of an item's name says what it is.
+  // The first part of an item's name gives its kind.
   if (path === '(snapshot.request).items[]')
     return describe(`item ${/^[a-z]*/i.exec(String(values[0]))}`, values[1]);
   const isList = new Set(values.map((value) => typeof value)).size === 1;

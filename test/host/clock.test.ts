@@ -4,7 +4,7 @@ import { NamedTimers } from '../../src/host/clock.ts';
 // The bug: large messages filled a follower's input pipe. The election timer fired before the follower had
 // read the heartbeats in it.
 
-it('an expired timer waits until the input is read', async () => {
+it('an expired timer fires only after pending input is read', async () => {
   const asked: number[] = [];
   const timers = new NamedTimers((name, delays) => {
     if (name === 'election') asked.push(delays);
@@ -14,7 +14,7 @@ it('an expired timer waits until the input is read', async () => {
   expect(asked).toEqual([0, 1, 2, 3]);
 });
 
-it('a timer that is set again while it waits starts again', async () => {
+it('an expired timer that is set again before it fires restarts its delay', async () => {
   const fired: string[] = [];
   const timers = new NamedTimers((_name, delays) => {
     // The input that the timer waits for contains a heartbeat.
@@ -30,7 +30,7 @@ it('a timer that is set again while it waits starts again', async () => {
   expect(fired).toEqual(['heartbeat', 'second']);
 });
 
-it('an expired timer does not wait for ever', async () => {
+it('an expired timer is not postponed indefinitely', async () => {
   const timers = new NamedTimers(() => true);
   await new Promise<void>((resolve) => timers.set('election', 1, resolve));
 });

@@ -9,7 +9,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test('everything arrives when it is due, in the order of due times and then of sending', () => {
+test('delivers each message when it is due, ordered by due time and then by send order', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(20), fc.nat(5)), { maxLength: 60 }), (sends) => {
       const line = new DelayLine(() => performance.now());

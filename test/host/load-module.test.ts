@@ -139,7 +139,7 @@ it.each([
   expect(await loadAll(['own/app.ts'], flags.split(' '))).toMatchObject({ 'own/app.ts': { by } });
 });
 
-it('takes a file with top-level await for an ES module, although package.json has no type', async () => {
+it('treats a file with top-level await as an ES module, although package.json has no type', async () => {
   expect(await loadAll(['waits.ts'])).toEqual({ 'waits.ts': { y: 'light' } });
 });
 

@@ -26,6 +26,6 @@ describe('the list of mutants', () => {
   });
 });
 
-it('the made-up successor of "npm run upgrade" matches the sources', () => {
+it('the simulated next release of "npm run upgrade" has edits that match the sources', () => {
   expect(listEdits('true').filter(([file, search]) => !read(file).includes(search))).toEqual([]);
 });

@@ -51,7 +51,7 @@ const CODE = {
 };
 
 it.runIf(SOAK)(
-  'has only commands that work as it says',
+  'the commands of the runbook work as it describes',
   async () => {
     const directory = mkdtempSync(join(tmpdir(), 'runbook-'));
     onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
@@ -127,7 +127,7 @@ it.runIf(SOAK)(
   600_000,
 );
 
-it('says where to begin for each example alert', () => {
+it('the runbook has an entry for each example alert', () => {
   const alerts = (text: string) => new Set(text.match(/\bActorum[A-Z]\w+/g));
   expect(alerts(PAGE)).toEqual(alerts(readFileSync('examples/alerts.yml', 'utf8')));
 });

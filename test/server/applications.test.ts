@@ -149,7 +149,7 @@ it('gives an actor that an event creates the defaults of its input', async () =>
   expect(body.context.input).toEqual({ id: 'a', limit: 3 });
 });
 
-it('refuses a value for which a schema throws, so that no client repeats it', async () => {
+it('rejects a value for which a schema throws, so that no client retries it', async () => {
   expect(await ask('POST', '/actors/throwing/a', { type: 'ADD', url: 'none' })).toMatchObject({
     status: 400,
     body: { applied: false, text: 'event: its schema throws TypeError for this value' },
@@ -187,7 +187,7 @@ describe('a node in the server of an application', () => {
   });
 });
 
-describe('pages', () => {
+describe('web pages', () => {
   const raw = (path: string, method: string, headers: Record<string, string>, url = node.url) =>
     new Promise<IncomingMessage>((resolve, reject) => {
       request(url + path, { method, headers, agent: false }, (answer) => resolve(answer.destroy()))
@@ -223,13 +223,13 @@ describe('pages', () => {
     }
   });
 
-  it('reach a node through a proxy that passes its name on', async () => {
+  it('reach a node through a proxy that forwards the Host header', async () => {
     const through = (name: string) => raw('/actors', 'GET', { host: name, origin: `https://${name}` });
     expect((await through('app.example.com')).statusCode).toBe(200);
     expect((await through('evil.example.com')).statusCode).toBe(403);
   });
 
-  it('of any origin pass with *, but not with cookies', async () => {
+  it('of any origin are allowed by *, but not with cookies', async () => {
     const server = await startServer({ origins: ['*'] });
     onTestFinished(() => server.close());
     const { statusCode, headers } = await raw('/kv/a', 'DELETE', { origin }, server.url);
@@ -277,7 +277,7 @@ describe('the OpenAPI document', () => {
     ]);
   });
 
-  it('describes the requests that a node takes, and its answers', async () => {
+  it('describes the requests that a node accepts, and its responses', async () => {
     const ajv = new Ajv2020({ strict: false, validateFormats: false }).addSchema(
       (await ask('GET', '/openapi.json')).body,
       'api',
@@ -349,7 +349,7 @@ describe('batches', () => {
     expect(asked).toEqual([`${node.url}/batch`, `${node.url}/batch`]);
   });
 
-  it('apply each call once when their answer is lost', async () => {
+  it('apply each call once when their response is lost', async () => {
     const lossy: typeof fetch = async (url, init) => {
       const answer = await fetch(url, init);
       return String(url).endsWith('/batch') ? Promise.reject(new TypeError('fetch failed')) : answer;
@@ -360,7 +360,7 @@ describe('batches', () => {
     for (const actor of all) expect(await actor.history()).toHaveLength(1);
   });
 
-  it('are given up behind a proxy that lacks their path', async () => {
+  it('are disabled behind a proxy that does not forward /batch', async () => {
     const url = await listening((request, response) =>
       request.url === '/batch' ? response.end('<html>') : node.handler()(request, response),
     );
@@ -369,7 +369,7 @@ describe('batches', () => {
     expect(asked.filter((one) => one.endsWith('/batch'))).toHaveLength(1);
   });
 
-  it('split large calls, and leave large answers to single requests', async () => {
+  it('split large calls, and leave large responses to single requests', async () => {
     const { cluster } = clientOf(node.url);
     const small = '\u0001'.repeat(5000);
     await Promise.all([
@@ -380,7 +380,7 @@ describe('batches', () => {
     expect(entries.map(({ value }) => value?.length)).toEqual(Array(12).fill(900_000));
   });
 
-  it('stop reading actors when their answers are too long', async () => {
+  it('stop reading actors when their responses are too long', async () => {
     await node.create('large', 'a');
     const reads = vi.spyOn(RaftActors.prototype, 'readActor');
     onTestFinished(() => reads.mockRestore());
@@ -422,7 +422,7 @@ describe('batches', () => {
   });
 });
 
-it('a client moves to the leader', async () => {
+it('a client switches to the leader', async () => {
   const own = await ownNodes({ plain: createMachine({}) }, 3);
   const clients = Array.from({ length: 8 }, () => clientOf(own.urls));
   const wrongOnes = async () => {

@@ -38,7 +38,7 @@ function call(url: string, options: RequestOptions, body?: object): Promise<stri
   );
 }
 
-it('a node follows its token file, and keeps its tokens while the file is invalid', async () => {
+it('a node reloads its token file, and keeps its tokens while the file is invalid', async () => {
   const tokenFile = writeTemporary('old read');
   const { ask, reload, logged } = await startGuardedNode({ tokenFile });
   const listStatuses = () =>

@@ -20,7 +20,7 @@ function checkUpgrade({ urls, directory }: Pick<OwnNodes, 'urls' | 'directory'>,
   return runCommand(actorsCommand, ['check-upgrade', 'next.mjs', '--via', urls[0] as string], directory);
 }
 
-it('a deploy gives no timer and no call to another transition, and check-upgrade says what it drops', async () => {
+it('a deploy reassigns no timer or invocation to another transition, and check-upgrade reports what it drops', async () => {
   const calls: string[] = [];
   const service = (name: string, isAnswering: boolean) =>
     fromPromise(({ input, self }) => {

@@ -151,7 +151,7 @@ export class EmbeddedCluster {
     }
   }
 
-  /** Drops the leader's appends to a follower, until `heal`. The leader still answers the requests that it forwards. */
+  /** Drops the leader's appends to a follower, until `heal`. The leader still serves the requests that it forwards. */
   withholdLog(id: string): void {
     const node = this.#nodes.get(id)?.node as NetworkNode;
     node.deliver = (messages) =>

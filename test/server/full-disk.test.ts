@@ -60,7 +60,7 @@ async function fill(url: string, prefix = '') {
   return { written, refusal };
 }
 
-it('a cluster refuses growth before a disk is full, serves all else, and gets the space back', async ({
+it('a cluster rejects growth before a disk is full, serves all other requests, and reclaims the space', async ({
   skip,
 }) => {
   const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
@@ -132,7 +132,7 @@ it('a cluster refuses growth before a disk is full, serves all else, and gets th
 });
 
 it.for([...soakOnly('n3'), 'n1'])(
-  'a member that alone runs out of space stops by itself, and catches up with more (leader: %s)',
+  'the only member that runs out of space stops itself, and catches up once it has more (leader: %s)',
   async (leader, { skip }) => {
     const ids = ['n1', 'n2', 'n3'];
     const cluster = await EmbeddedCluster.plan(ids);
@@ -380,7 +380,7 @@ const crawler = setup({ actors: { download: fromPromise(() => setTimeout(1, VALU
   },
 });
 
-it('actors that grow without requests wait before the disk is full, and go on after deletions', async ({
+it('actors that grow without requests are throttled before the disk is full, and continue after deletions', async ({
   skip,
 }) => {
   const cluster = await EmbeddedCluster.plan([]);
@@ -440,7 +440,7 @@ it.runIf(SOAK).for([1, 40])(
     expect(await deleteAll()).toMatch(/no space to record.*"applied":false/);
     await node.stop();
     node = await startNode({ ...options, actors: { diary } });
-    // Small actors make room for each other. A single one needs a larger disk.
+    // Small actors free space for each other. A single one needs a larger disk.
     if (count === 1) spawnSync('mount', ['-o', 'remount,size=96m', root]);
     await expect.poll(deleteAll, PATIENCE).toBeUndefined();
     rmSync(other);

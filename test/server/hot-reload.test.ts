@@ -57,7 +57,7 @@ describe('a node that starts again in the same process', () => {
     },
   );
 
-  it('answers each call that is made meanwhile', async () => {
+  it('responds to each call that is made during the restart', async () => {
     const place = await openStore('raft');
     const node = await evaluate(place, 'a');
     const reloaded = evaluate(place, 'b');
@@ -113,7 +113,7 @@ describe('a build', () => {
     ['node_modules/.bin/vitest run', { npm_lifecycle_event: 'build', NODE_ENV: 'test' }, false],
     ['node_modules/.bin/next start', { npm_lifecycle_event: 'start', NODE_ENV: 'production' }, false],
     ['server.js build', {}, false],
-  ])('is told from other commands: %s', (line, env, expected) => {
+  ])('is distinguished from other commands: %s', (line, env, expected) => {
     expect(isBuilding({ argv: ['node', ...line.split(' ')], env })).toBe(expected);
   });
 });

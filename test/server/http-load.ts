@@ -21,7 +21,7 @@ const PATIENCE_MS = 1000;
 
 /**
  * Clients that read and write a few keys over HTTP, each through any node, and the history of what they saw. They retry
- * nothing, so that the history shows what the nodes really answered.
+ * nothing, so that the history shows what the nodes really returned.
  */
 export class HttpLoad {
   readonly events: HistoryEvent[] = [];

@@ -31,7 +31,7 @@ async function committing() {
 }
 
 describe('requests that reach a leader during a commit', () => {
-  it('wait for its end', async () => {
+  it('wait until the commit ends', async () => {
     const { write, appended, endSyncs } = await committing();
     const answers = [write(), write()];
     expect(await appended()).toBe(1);
@@ -48,7 +48,7 @@ describe('requests that reach a leader during a commit', () => {
     expect(endTurn).not.toHaveBeenCalled();
   });
 
-  it('wait no longer when there are many', async () => {
+  it('stop waiting when there are many', async () => {
     const { write, appended } = await committing();
     for (let count = 1; count < 24; count += 1) void write();
     expect(await appended()).toBe(1);
@@ -66,7 +66,7 @@ describe('requests that reach a leader during a commit', () => {
     expect(await appended()).toBe(3);
   });
 
-  it('wait no longer when the node begins to stop', async () => {
+  it('stop waiting when the node begins to stop', async () => {
     const { node, write, appended } = await committing();
     void write();
     expect(await appended()).toBe(1);

@@ -55,7 +55,7 @@ export class MemoryNode implements ServedNode {
   readonly init = async () => false;
   readonly compact = async () => ({ beforeBytes: 0, afterBytes: 0 });
   index = 0;
-  /** The answers to the next requests, instead of their outcomes. */
+  /** The responses to the next requests, instead of their outcomes. */
   failures: { code: number; text: string }[] = [];
   /** Requests wait for this. */
   stepper: Promise<void> = Promise.resolve();

@@ -68,7 +68,7 @@ async function survive(faults: { readonly [name: string]: Fault }): Promise<void
 }
 
 it.runIf(SOAK && reason === null)(
-  'three machines keep all promises while links and processes fail',
+  'three hosts uphold all guarantees while links and processes fail',
   { timeout: 600_000 },
   async () => {
     network = new Namespaces(IDS);

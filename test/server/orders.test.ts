@@ -12,7 +12,7 @@ import { leaderOf, ServedCluster } from './served-cluster.ts';
 
 /**
  * Orders on three processes, whose leader is killed and cut off in turn. Without network namespaces it is paused instead
- * of cut off. `MORE=8 npx vitest run test/server/orders` goes on for more than a minute.
+ * of cut off. `MORE=8 npx vitest run test/server/orders` runs for more than a minute.
  */
 
 const IDS = ['n1', 'n2', 'n3'];

@@ -7,7 +7,7 @@ export type PlainRequest = {
 };
 
 /**
- * Sends a request, and resolves when the head of its answer has arrived. This costs a fraction of the CPU time of
+ * Sends a request, and resolves when the head of its response has arrived. This costs a fraction of the CPU time of
  * `fetch`, so tests with many requests use it.
  */
 export function sendPlainly(
@@ -28,7 +28,7 @@ export function sendPlainly(
   });
 }
 
-/** Reads an answer to its end, or until the text so far is enough. Then it closes the connection. */
+/** Reads a response to its end, or until the text so far is enough. Then it closes the connection. */
 export function readText(answer: IncomingMessage, isEnough = (_text: string) => false): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = '';

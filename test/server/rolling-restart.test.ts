@@ -15,12 +15,12 @@ it.runIf(SOAK)(
     const written: number[] = [];
     const refusals: unknown[] = [];
     let isOver = false;
-    /** The last writes have their answers. */
+    /** The last writes have their responses. */
     let isWritten = false;
 
     /**
      * Writes through one node, and through the next one if it is gone. A node may close a connection at the moment when a
-     * request is on its way. So every write has a name, and can be repeated.
+     * request is in flight. So every write has an idempotency key, and can be retried.
      */
     const write = async (name: string, first: number) => {
       let isRepeated = false;

@@ -29,7 +29,7 @@ async function send(url: string, method = 'GET', value?: unknown, headers = {}):
 
 describe('actorum serve', () => {
   it.runIf(SOAK)(
-    'is a durable node without any options but places, and a second one on its port ends',
+    'is durable with only addresses and a directory as options, and a second node on its port exits',
     async () => {
       cluster = await ServedCluster.start(['n1']);
       const key = `${cluster.url('n1')}/kv/greeting`;
@@ -87,7 +87,7 @@ describe('actorum serve', () => {
     expect(ids.filter((id) => id !== leader)).toContain(leaders?.at(-1));
   });
 
-  it.runIf(SOAK)('joins a running cluster with one command, and is a voter in the end', async () => {
+  it.runIf(SOAK)('joins a running cluster with one command, and becomes a voter', async () => {
     cluster = await ServedCluster.start(['n1']);
     await send(`${cluster.url('n1')}/kv/a`, 'PUT', 1);
     await cluster.join('n2', 'n1');

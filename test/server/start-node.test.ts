@@ -29,7 +29,7 @@ afterEach(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-it('runs machines inside another program, and remembers them', async () => {
+it('runs machines inside another program, and persists their actors', async () => {
   const options = { ...USUAL, actors: { order } };
   node = await startNode(options);
   const paying = await node.send('order', 'o-1', { type: 'PAY', amount: 5 });
@@ -106,7 +106,7 @@ it('refuses to start a larger cluster on the directory of a single node, and kee
   expect(await (await fetch(`${node.url}/kv/greeting`)).json()).toBe('hello');
 });
 
-it('says when the outcome of a call is unknown', async () => {
+it('reports when the outcome of a call is unknown', async () => {
   const [one, other] = await freePorts(2);
   const cluster = { n1: `127.0.0.1:${one}`, n2: `127.0.0.1:${other}` };
   const [n1, n2] = await Promise.all(
@@ -141,7 +141,7 @@ it('stops, even if its disk fails during the last sync', async () => {
   expect(serving.node?.failure).toBe('the disk is full');
 });
 
-it('says which option is wrong', async () => {
+it('names the invalid option', async () => {
   await expect(startNode({ http: 'here' })).rejects.toThrow('http is "here"');
   await expect(startNode({ actors: [7] as never })).rejects.toThrow(
     'it takes the path of a module, or machines',
@@ -169,7 +169,7 @@ it('runs the machines of a module in another process, with their schemas', async
   expect(components.schemas).toHaveProperty(['bystander.event', 'properties', 'to', 'type'], 'string');
 });
 
-it('is not ready while its module fails to load again, and then goes on', async () => {
+it('is not ready while its module fails to reload, and recovers afterwards', async () => {
   mkdirSync(directory, { recursive: true });
   const [actors, flag] = [join(directory, 'flaky.mjs'), join(directory, 'broken')];
   writeFileSync(
@@ -191,7 +191,7 @@ it('is not ready while its module fails to load again, and then goes on', async 
   expect(await started.send('lamp', 'a', { type: 'PING' })).toMatchObject({ status: 'active' });
 });
 
-it('shows no step and no invocation the async context of a request', async () => {
+it('does not leak the async context of a request into steps or invocations', async () => {
   const tenant = new AsyncLocalStorage<string>();
   // While it is enabled, each promise of this process costs more.
   onTestFinished(() => tenant.disable());

@@ -213,7 +213,7 @@ describe('events', () => {
     expect((await actor.history()).at(-1)?.emitted).toMatchObject([{ batch: [1, 2] }]);
   });
 
-  it('actions send from a shared queue that a cancelled promise has started', async () => {
+  it('actions can send events through a shared queue whose consumer a cancelled promise has started', async () => {
     const queue = new EventEmitter();
     const src = fromPromise(async () => {
       for await (const [job] of iterate(queue, 'job')) job();
@@ -299,7 +299,7 @@ describe('events', () => {
   it.each(['a timeout', 'a pause'])('an attempt sends nothing after %s', async (reason) => {
     const parents: Any[] = [];
     const decide = fromPromise(({ input }) => {
-      // The second attempt lets the first one answer before it answers itself.
+      // The second attempt lets the first one finish before it finishes itself.
       if (parents.push(input) === 2)
         for (const [at, parent] of parents.entries()) parent.send({ type: 'ROWS', rows: [at] });
       return new Promise(() => {});
@@ -390,7 +390,7 @@ describe('events', () => {
     await expect.poll(() => received, PATIENT).toEqual(['RELEASE']);
   });
 
-  it("a suspended actor keeps its callback's events, and takes them while that callback is open", async () => {
+  it("a suspended actor keeps its callback's events, and later processes them until that callback is stopped", async () => {
     const src = fromCallback(({ sendBack, receive }) =>
       receive(() => {
         for (const [row, type] of ['ROWS', 'ROWS', 'CLOSE', 'ROWS'].entries())
@@ -472,7 +472,7 @@ describe('exports', () => {
     expect((await client.actor('t', 'b').getSnapshot())?.invocations).toMatchObject([{ attempts: 1 }]);
   });
 
-  it('a large body must be an import by an operator, and only a few are read at a time', async () => {
+  it('a large body is accepted only as an import by an operator, and only a few are read at a time', async () => {
     const input = 'x'.repeat(1_100_000);
     let admitted = 0;
     const authorize: Authorize = ({ headers }) => {

@@ -57,7 +57,7 @@ function shown(reader: SnapshotReader | null): { [value: string]: number } {
 }
 
 describe('a checkpoint that takes many commits', () => {
-  it('stays in slices if a single entry has changed all its items', () => {
+  it('is still written in slices if a single entry has changed all its items', () => {
     const { engine, disk } = begun();
     const commit = vi.spyOn(engine, 'commit');
     disk.checkpoint(at(2), toChanges(items('new', 0, 1000)), () => {});
@@ -68,7 +68,7 @@ describe('a checkpoint that takes many commits', () => {
     expect(Math.max(...commit.mock.calls.map(([puts]) => puts.length))).toBeLessThan(MANY);
   });
 
-  it('lets a reader of the one before it pause among its new items', () => {
+  it('lets a reader of the previous checkpoint yield while it skips the new items', () => {
     const { engine, disk } = begun();
     const reader = disk.openSnapshot() as SnapshotReader;
     disk.checkpoint(
@@ -81,7 +81,7 @@ describe('a checkpoint that takes many commits', () => {
     expect(shown(reader)).toEqual({ old: MANY });
   });
 
-  it('costs a reader of an earlier one no further search', () => {
+  it('adds no lookup for a reader of an earlier checkpoint', () => {
     const { engine, disk } = begun();
     const reader = disk.openSnapshot() as SnapshotReader;
     disk.checkpoint(at(2), toChanges(items('new')), () => {});
@@ -232,7 +232,7 @@ describe('a snapshot that is being received', () => {
 it.each([
   ['letters', 'p'.repeat(2000)],
   ['high bytes', '\xff'.repeat(620)],
-])('keys with a long common prefix of %s are found in order, and in steps', (_, prefix) => {
+])('keys with a long common prefix of %s are listed in order, and incrementally', (_, prefix) => {
   const { engine, disk } = begun();
   const state = new StateItems();
   const keys = Array.from({ length: MANY }, (_, i) => prefix + i).sort();

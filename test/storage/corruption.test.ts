@@ -177,7 +177,7 @@ describe('corruption of the records of a disk', () => {
     }
   });
 
-  it('corruption of both copies of the newest superblock stops the node, and the error says so', () => {
+  it('corruption of both copies of the newest superblock stops the node with an error that names it', () => {
     const [first] = records.filter(([key]) => key.startsWith('B0')).map(([key]) => key);
     const corrupt = records.map(([key, value]) =>
       key.startsWith(first?.slice(0, 2) ?? '') ? ([key, value.slice(1)] as const) : ([key, value] as const),

@@ -279,7 +279,7 @@ class Incarnations {
 }
 
 describe('a durable disk', () => {
-  it('has after any crash the state before the current batch or after it', () => {
+  it('recovers from any crash to the state before or after the current batch', () => {
     fc.assert(
       fc.property(fc.array(happening, { maxLength: 120 }), (happenings) => {
         const incarnations = new Incarnations();

@@ -131,7 +131,7 @@ describe('a key', () => {
   });
 });
 
-describe('the engine in memory', () => {
+describe('the in-memory engine', () => {
   it('is a sorted map', () => {
     const key = fc.integer({ min: 0, max: 999 }).map((n) => `k${n}`);
     const put = fc.tuple(

@@ -51,7 +51,7 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ do: fc.constant('close' as const) }) },
 );
 
-describe('a disk in memory', () => {
+describe('an in-memory disk', () => {
   it('shows each reader the checkpoint that was current at its start, in order, whatever is written later', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), fc.integer({ min: 1, max: 200 }), (steps, maxBytes) => {

@@ -12,14 +12,14 @@ function owner() {
   return { requests, admit, answers };
 }
 
-it('gives each copy of a request its temporary refusal, until its node has the answer', () => {
+it('repeats a temporary rejection for each duplicate of a request, until the sender has the response', () => {
   const { admit, answers } = owner();
   admit()?.(BUSY, 5);
   expect([admit(), admit(2), admit()]).toEqual([null, null, null]);
   expect(answers).toEqual([BUSY, BUSY]);
 });
 
-it('drops a copy while the request runs, and leaves a later one to the idempotency record', () => {
+it('drops a duplicate while the request is in flight, and leaves a later one to the idempotency record', () => {
   const { admit } = owner();
   const reply = admit();
   expect(admit()).toBeNull();
@@ -28,7 +28,7 @@ it('drops a copy while the request runs, and leaves a later one to the idempoten
   expect(admit()).not.toBeNull();
 });
 
-it('runs a copy if the owner of the first one has ended', () => {
+it('runs a duplicate if the owner of the original request has stopped', () => {
   const { requests, admit } = owner();
   admit();
   requests.abandon();

@@ -72,7 +72,7 @@ describe.each([
     expect(n2.from('n1')[1]).toBe(JSON.stringify(snapshot));
   });
 
-  it('a node that starts again is reached again', async () => {
+  it('a restarted node is reachable again', async () => {
     const [n1, n2] = (await openNodes(2)) as [TestNode, TestNode];
     await n2.close();
     const again = await openNode('n2', [n1]);

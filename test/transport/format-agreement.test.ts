@@ -67,7 +67,7 @@ it.each([0, LARGE_BYTES])(
   },
 );
 
-it('a connected node of the previous release takes no message in a newer format, and says why', async () => {
+it('a connected node of the previous release rejects messages in a newer format, and logs why', async () => {
   const old = await start('old', 5, 5);
   const n1 = await start('n1', 6, 5, { peers: { old: old.address } });
   await delivers(n1, old, 'old');
@@ -80,7 +80,7 @@ it('a connected node of the previous release takes no message in a newer format,
   expect([old.messages, old.format.current]).toEqual([[], 5]);
 });
 
-it('a node that has reached a newer format alone does not lock a member out', async () => {
+it("a lone node with a newer format does not raise the cluster's format beyond what a member can read", async () => {
   const n1 = await start('n1', 6, 5);
   const peers = { n1: n1.address };
   await delivers(await start('old', 5, 5, { peers }), n1, 'n1');
@@ -91,7 +91,7 @@ it('a node that has reached a newer format alone does not lock a member out', as
   expect(n1.format.current).toBe(5);
 });
 
-it('a node that has skipped a release is told so', async () => {
+it("a node that has skipped a release logs that it cannot read the cluster's format", async () => {
   const n1 = await start('n1', 5, 5);
   const late = await start('late', 7, 6);
   n1.learn({ late: late.address });

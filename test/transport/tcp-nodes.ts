@@ -21,7 +21,7 @@ export async function open(id: string, options: NodeOptions = {}): Promise<TestN
   return node;
 }
 
-/** A server on a free port that does what it is told with each connection. */
+/** A server on a free port that passes each connection to a callback. */
 export async function serve(onSocket: (socket: Socket) => void): Promise<string> {
   const server = createServer((socket) => {
     keep(socket);

@@ -14,7 +14,7 @@ function portOf(address: string): number {
   return Number(address.split(':').at(-1));
 }
 
-/** Connects to a node as a stranger, sends a text, and returns the answer until the node closes the connection. */
+/** Connects to a node as a stranger, sends a text, and returns the response until the node closes the connection. */
 async function say(node: TestNode, text: string): Promise<string> {
   const socket = keep(connect(portOf(node.address), '127.0.0.1'));
   let answer = '';
@@ -32,7 +32,7 @@ function closed(socket: Socket): Promise<void> {
 }
 
 describe('connections', () => {
-  it('a network that silently stops carrying packets is noticed, and the connection made anew', async () => {
+  it('a network that silently drops packets is detected, and the connection is reestablished', async () => {
     let isFrozen = false;
     // What it carried before it froze stays open, as after a firewall has lost its memory.
     const n2 = await openBehind('n2', (socket, target) => {
@@ -47,7 +47,7 @@ describe('connections', () => {
     await delivers(n1, n2, 'n2');
   });
 
-  it('both ends know that a long message is on its way', async () => {
+  it('both ends know that a long message is in flight', async () => {
     let isSlow = true;
     const n2 = await openBehind('n2', (socket, target) => {
       target.pipe(socket);
@@ -67,14 +67,14 @@ describe('connections', () => {
     await eventually(() => expect([n1.isTransferring, n2.isTransferring]).toEqual([false, false]));
   });
 
-  it('a report about a blocked peer counts only with the start of that peer', async () => {
+  it('a report about a blocked peer is ignored if it names another incarnation of that peer', async () => {
     const n2 = await open('n2', { heartbeatMs: 60_000 });
     await delivers(await open('n1', { peers: { n2: n2.address } }), n2, 'n2');
     await say(n2, 'blocked {"id":"n1","start":"another"}\n');
     expect(n2.isBlocked('n1')).toBe(false);
   });
 
-  it('a node that does not read delays no other, and takes a limited amount of memory', async () => {
+  it('a node that does not read delays no other node, and its buffer is bounded', async () => {
     const n2 = await open('n2');
     const handshake = {
       format: FORMAT,
@@ -106,7 +106,7 @@ describe('connections', () => {
     expect(n3?.dropped).toBeGreaterThan(60);
   });
 
-  it('messages for a node that is away do not pile up until it returns', async () => {
+  it('messages for a node that is down do not accumulate until it returns', async () => {
     const address = await serve((socket) => socket.destroy());
     const n1 = await open('n1', { peers: { n2: address } });
     for (let count = 0; count < 10; count += 1) n1.send('n2', `{"old":${count}}`);
@@ -127,7 +127,7 @@ describe('addresses', () => {
     expect(known).toContain('n3');
   });
 
-  it('a node that starts again elsewhere is found there', async () => {
+  it('a node that restarts at another address is found there', async () => {
     const n1 = await open('n1');
     const n2 = await open('n2', { peers: { n1: n1.address } });
     const n3 = await open('n3', { peers: { n1: n1.address } });
@@ -187,14 +187,14 @@ describe('mistakes in the configuration', () => {
     );
   });
 
-  it('an address that another process uses, or that is none', async () => {
+  it('an address that another process uses, or that is invalid', async () => {
     const { address } = await open('n1');
     await expect(tcpNode('n2', { listen: address })).rejects.toThrow('another process uses this port');
     await expect(tcpNode('n2', { listen: 'n2' })).rejects.toThrow('n2 is not an address');
   });
 });
 
-describe('strangers', () => {
+describe('connections that are not from a node', () => {
   it.each([
     ['a web page', 'POST / HTTP/1.1\r\n\r\n', 'it sent "POST / HTTP/1.1", which is not a peer message'],
     ['a message before the handshake', '{"src":"n2"}\n', 'it sent messages before its handshake'],
@@ -223,7 +223,7 @@ describe.runIf(isInstalled('openssl'))('certificates', () => {
     foreign = createAuthority();
   });
 
-  it('a certificate of another authority is refused, and both nodes say why', async () => {
+  it('a certificate of another authority is rejected, and both nodes log why', async () => {
     const n1 = await open('n1', { tls: issue('n1') });
     const { ca } = issue('n2');
     // It trusts the authority of n1, but has no certificate of it.
@@ -314,8 +314,11 @@ describe('nodes with shared keys', () => {
 it.each([
   ['{"toString":1}', 'it refused: it gave no reason'],
   ['"one\\ntwo"', 'it refused: one two'],
-])('a stranger at the address of a node refuses with %s', async (reason, warning) => {
-  const address = await serve((socket) => socket.resume().end(`refused ${reason}\n`));
-  const node = await open('n1', { peers: { n2: address } });
-  await eventually(() => expect(node.warnings.join()).toContain(warning));
-});
+])(
+  "a node logs a sanitized reason when the server at a peer's address refuses with %s",
+  async (reason, warning) => {
+    const address = await serve((socket) => socket.resume().end(`refused ${reason}\n`));
+    const node = await open('n1', { peers: { n2: address } });
+    await eventually(() => expect(node.warnings.join()).toContain(warning));
+  },
+);

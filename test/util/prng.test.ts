@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { Prng } from '../../src/util/prng.ts';
 
-it('draws waits as with Math.log, without calling it', () => {
+it('draws the same delays as with Math.log, without calling it', () => {
   const [prng, copy] = [new Prng(1), new Prng(1)];
   const log = vi.spyOn(Math, 'log');
   const waits = Array.from({ length: 50_000 }, () => prng.waitMs(1000));
@@ -11,7 +11,7 @@ it('draws waits as with Math.log, without calling it', () => {
   expect(Math.max(...errors)).toBeLessThan(1e-15);
 });
 
-it('rerolls the forks of its forks, in the same way for the same variant', () => {
+it('reseeding changes nested forks, deterministically for each variant', () => {
   const drawn = (variant?: number) => {
     const prng = new Prng(1);
     const inner = prng.fork().fork();

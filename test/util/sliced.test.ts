@@ -18,7 +18,7 @@ function start() {
   return { slicer, turns, steps, work };
 }
 
-it('a turn has about two slices, however many tasks wait', async () => {
+it('a turn runs about two slices of work, however many tasks wait', async () => {
   const { slicer, turns, steps, work } = start();
   const ids = Array.from({ length: 200 }, (_, id) => id);
   const results = ids.map((id) => slicer.run(work(id, id)));

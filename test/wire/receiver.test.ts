@@ -66,7 +66,7 @@ describe('senders that count as nodes', () => {
     expect(start(null).receive(vote('n9', 1))).toMatchObject([{ type: 'peers.received' }]);
   });
 
-  it('every sender that names a cluster, because members change. Clients get error 10, or a warning', () => {
+  it('every sender that names a cluster, because members change, while clients get error 10 or a warning', () => {
     const { receive, warnings } = start();
     const clients = [{ msg_id: 5 }, {}].map((id) => line('c1', { type: 'campaign.request', term: 9, ...id }));
     expect(receive(vote('n2', 1), ...clients, vote('n1', 9))).toMatchObject([

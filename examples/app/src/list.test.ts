@@ -2,7 +2,7 @@ import { check, startTestNode } from 'actorum/testing';
 import { expect, it } from 'vitest';
 import scenario, { list } from './list.ts';
 
-it('keeps its properties in every order of events', () => {
+it('satisfies its properties for every order of events', () => {
   expect(check(scenario)).toMatchObject({ verdict: 'holds', property: null });
 }, 60_000);
 

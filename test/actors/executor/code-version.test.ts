@@ -10,6 +10,6 @@ it.each([
   ['a link to an equal release', { '/2/order': 'a', '/2/tax': 'b' }, undefined],
   ['a background import that has finished sooner', { ...FIRST, '/1/lazy': 'c' }, undefined],
   ['a background import that has not finished', { '/1/order': 'a' }, undefined],
-])('compares two loads with %s', (_, later, replaced) => {
+])('finds the replaced file, if any, between two loads of the code: %s', (_, later, replaced) => {
   expect(findReplacedFile(new Map(Object.entries(FIRST)), new Map(Object.entries(later)))).toBe(replaced);
 });

@@ -49,7 +49,7 @@ function openChannel() {
   };
 }
 
-it('both ends agree on each row, also if a command crosses a report, or the node discards results', () => {
+it('node and executor agree on each row, even if their messages cross or the node discards results', () => {
   const fields = fc.dictionary(fc.constantFrom('a', 'b'), fc.constantFrom(1, '1', null));
   const row = fc.tuple(fc.constantFrom('on', 'off'), fc.nat(600), fields).map((parts) => createRow(...parts));
   const turn = fc.record({

@@ -54,7 +54,7 @@ export const parcel = createMachine({ initial: 'new', states: {
   shipping: { invoke: { src: fromPromise(async () => process.exit(3)) } },
 } });`;
 
-it('an exported hook gets the original and the option a copy, also of a crash of the executor', async () => {
+it('an exported onError hook gets the original error, and the onError option a copy, also for an executor crash', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-hook-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   symlinkSync(resolve('node_modules'), join(directory, 'node_modules'));

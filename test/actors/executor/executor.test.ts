@@ -33,7 +33,7 @@ const event = (type: string) => ({ type: 'send', event: JSON.stringify({ type })
 
 const FLOOD_EVENTS = SOAK ? 3000 : 1000;
 
-/** An owner of actors whose steps take `clock.stepMs`, and whose calls end when the test says so. */
+/** An owner of actors whose steps take `clock.stepMs`, and whose calls the test completes. */
 function shop() {
   const calls: { readonly key: string; end(): void }[] = [];
   const steps: string[] = [];
@@ -65,8 +65,8 @@ function shop() {
   return { owner, calls, steps, stored };
 }
 
-describe('the end of an executor', () => {
-  it('starts the promises of bystanders again at once, under their keys, and uses up no retry', async () => {
+describe('an executor crash', () => {
+  it('restarts the promises of other actors at once, with the same idempotency keys, and consumes no retry', async () => {
     const { owner, calls, stored } = shop();
     for (let id = 0; id < 100; id += 1) owner.begin(`t/${id}`, event('PAY'));
     await owner.run(20);
@@ -80,7 +80,7 @@ describe('the end of an executor', () => {
     expect(stored('t/0')).toEqual({ kind: 'promise', sinceMs: expect.any(Number), epoch: 'e1', attempts: 9 });
   });
 
-  it('suspends the culprit with its stack, and does not start its promise again', async () => {
+  it('suspends the actor that caused it, with the stack trace, and does not restart its promise', async () => {
     const { owner, calls } = shop();
     for (const name of ['t/a', 't/b']) await owner.send(name, { type: 'PAY' });
     owner.endExecutor({
@@ -97,7 +97,7 @@ describe('the end of an executor', () => {
     });
   });
 
-  it('runs a promise again whose result it had kept, and loses no request', async () => {
+  it('reruns a promise whose result was still in the executor, and loses no request', async () => {
     const { owner, calls, steps } = shop();
     await owner.send('t/a', { type: 'PAY' });
     owner.isExecutorHeld = true;
@@ -132,7 +132,7 @@ describe('the end of an executor', () => {
     return new MemoryOwner([machine]);
   }
 
-  it('gives each actor its own result, at whatever moment the executor ends', async () => {
+  it('gives each actor its own result, whenever it happens', async () => {
     const names = ['t/a', 't/b', 't/c'];
     for (let moment = 0; moment < 15; moment += 1) {
       const owner = echoes();
@@ -148,8 +148,8 @@ describe('the end of an executor', () => {
   });
 });
 
-describe('a step for the result of a promise that ends the executor', () => {
-  it('suspends its actor, although it is a new step each time, and takes no event of another actor', async () => {
+describe('a step that crashes the executor while it handles the result of a promise', () => {
+  it('suspends its actor, although each attempt is a new step, and consumes no event of another actor', async () => {
     let ends = 0;
     // Each executor holds more events than the one before, so it uses the number of the culprit's event again.
     const listen = fromCallback(({ sendBack }) => {
@@ -217,8 +217,8 @@ it('fails a call whose promise never settles', () => {
   expect(results).toEqual([{ failure: 'it timed out after 30000 ms' }]);
 });
 
-describe('while the executor is held', () => {
-  it('`pause` passes the running step of its actor, whose result is then ignored', async () => {
+describe('while the executor is blocked', () => {
+  it('`pause` overtakes the running step of its actor, whose result is then ignored', async () => {
     const { owner } = shop();
     await owner.create('t/a');
     owner.isExecutorHeld = true;
@@ -231,7 +231,7 @@ describe('while the executor is held', () => {
     expect(owner.readActor('t/a')).toMatchObject({ value: 'idle', status: 'paused' });
   });
 
-  it('`pause` also passes an earlier one that changes nothing', async () => {
+  it('`pause` also overtakes an earlier `pause` whose precondition fails', async () => {
     const { owner } = shop();
     await owner.create('t/a');
     owner.isExecutorHeld = true;
@@ -255,8 +255,8 @@ describe('while the executor is held', () => {
   });
 });
 
-describe('actors take turns', () => {
-  it('a slow actor lets others pass, and its client is told to send fewer events', async () => {
+describe('fair scheduling of actors', () => {
+  it('a slow actor does not starve others, and its excess requests are rejected as too fast', async () => {
     const { owner, steps } = shop();
     await owner.send('t/other', { type: 'QUICK' });
     const flood = Array.from({ length: 40 }, () => owner.begin('t/slow', event('SLOW'), undefined, 4500));
@@ -273,7 +273,7 @@ describe('actors take turns', () => {
     expect(refused.length + steps.filter((name) => name === 't/slow').length).toBe(40);
   });
 
-  it('an actor whose callback sends too many events is suspended before it has taken them', async () => {
+  it('an actor whose callback sends too many events is suspended before it has processed them', async () => {
     let steps = 0;
     const flood = fromCallback(({ sendBack }) => {
       for (let count = 0; count <= 100_000; count += 1) sendBack({ type: 'NOISE' });
@@ -383,7 +383,7 @@ describe('a burst of events from an invocation or an action', () => {
     expect(owner.readActor('t/a')).toMatchObject({ value: 'paid' });
   });
 
-  it('has no gap if the actor is paused and resumed', async () => {
+  it('loses no event if the actor is paused and resumed', async () => {
     const { owner, taken, start } = counter(1000);
     await start('LISTEN');
     owner.begin('t/a', { type: 'pause' });
@@ -403,7 +403,7 @@ describe('a burst of events from an invocation or an action', () => {
     expect(owner.readActor('t/a')).toMatchObject({ context: { taken: 0 } });
   });
 
-  it('does not pass a request that is still loading', async () => {
+  it('does not overtake a request that is still loading its actor', async () => {
     const { owner, taken } = counter(10);
     await owner.create('t/a');
     owner.isStalled = true;
@@ -426,7 +426,7 @@ describe('a burst of events from an invocation or an action', () => {
     expect(taken).toEqual([]);
   });
 
-  it('is heard again after the flood of an action and `retry`', async () => {
+  it('is delivered again after an action has flooded the actor and `retry` has resumed it', async () => {
     const { owner, taken, setCount } = counter(100_001);
     await owner.ask('t/a', event('ACT'));
     await owner.ask('t/a', { type: 'retry' });
@@ -506,7 +506,7 @@ describe('a flood from a callback', () => {
     expect(taken).toHaveLength(10);
   });
 
-  it('is not heard again if `retry` comes before the suspension is committed', async () => {
+  it('stays muted if `retry` arrives before the suspension is committed', async () => {
     const { owner, taken, send } = await listener();
     owner.isStalled = true;
     send(100_001);
@@ -546,7 +546,7 @@ it('a planned stop waits until the result of a promise is committed', async () =
   expect([owner.windDown(), owner.readActor('t/a')?.value]).toEqual([false, 'paid']);
 });
 
-describe('a step that ends each of its owners', () => {
+describe('a step that crashes every owner that runs it', () => {
   /** Actors whose timer, or whose message, ends the owner if they are named `bad`. */
   function deadly() {
     const world = { runs: 0, isFixed: false };
@@ -571,7 +571,7 @@ describe('a step that ends each of its owners', () => {
   }
 
   it.each(['timer', 'message'])(
-    'is suspended after five attempts of its %s, and no other is',
+    'suspends its actor after five attempts of its %s, and no other actor',
     async (cause) => {
       const { owner, world } = deadly();
       for (const id of ['a', 'bad', 'z'])
@@ -591,7 +591,7 @@ describe('a step that ends each of its owners', () => {
     },
   );
 
-  it('is found among many inherited messages for one actor, which otherwise share one attempt', async () => {
+  it('is identified among many messages that a new owner inherits for one actor, which otherwise share one attempt', async () => {
     let runs = 0;
     const tell = (_: unknown, number: number) =>
       sendTo(({ system }) => system.get('t/busy'), { type: 'HIT', number } as never);
@@ -634,7 +634,7 @@ describe('a step that ends each of its owners', () => {
   });
 });
 
-it('a search finds the one invocation that ends the executor from shared code, and blames none for a timer of a module', () => {
+it("bisection finds the invocation that crashes the executor from shared code, and blames none for a module's timer", () => {
   const property = fc.property(fc.integer({ min: 1, max: 300 }), fc.option(fc.nat()), (count, place) => {
     const names = Array.from({ length: count }, (_, at) => `t/${at}`);
     const guilty = place === null ? undefined : names[place % count];

@@ -69,11 +69,11 @@ it.each([
     `sandbox.limit(() => sandbox.as(task, () => { for (;;); })); setTimeout(() => new ChartActor('a').snapshot)`,
     [1, ''],
   ],
-])('a stray error %s', (_, ownsProcess, code, ending) => {
+])('an uncaught error %s', (_, ownsProcess, code, ending) => {
   expect(run(ownsProcess, code)).toEqual(ending);
 });
 
-it('lets a minor collection free the objects of a batch and of its actors', () => {
+it('lets a minor garbage collection free the objects of a batch and of its actors', () => {
   const code = `
     const { getHeapSpaceStatistics, setFlagsFromString } = await import('node:v8');
     setFlagsFromString('--expose-gc');
@@ -122,7 +122,7 @@ it('does not count loading and saving against the deadline of a step', () => {
   expect(run(false, code)).toEqual([0, 'true\n']);
 });
 
-it('gives a step its own deadline after the runtime has recorded a late one', () => {
+it('charges a new step to user code, even if time was last charged to the runtime', () => {
   const code = `
     sandbox.chargeTo('runtime');
     console.log(sandbox.as(task, () => sandbox.chargeTo('user')))`;

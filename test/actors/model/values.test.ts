@@ -97,7 +97,7 @@ it('keeps errors with their class, fields, cause and stack', () => {
   expect([copy.reason, copy.cause]).toStrictEqual([error.reason, error.cause]);
 });
 
-it('gives the decode of a class complete instances of other classes', () => {
+it('passes fully decoded instances of other classes to the `decode` of a class', () => {
   const own = new Codec();
   own.register('Point', Point);
   own.register('Money', { class: Money, encode: () => new Point(), decode: ({ x }: Point) => new Money(x) });
@@ -187,7 +187,7 @@ it.each<[string, object, object, string[]?]>([
     { text: 'postgres://u:k@h/d, Bearer abcdefgh1, {"secret":"k"}' },
     { text: 'postgres://u:***@h/d, Bearer ***, {"secret":"***"}' },
   ],
-])('keeps an error without its %s, and says so', (_, given, kept, leftOut) => {
+])('keeps an error without its %s, and marks the omission', (_, given, kept, leftOut) => {
   const copy = stored(new Error('outer', { cause: Object.assign(new Error('inner'), given) }));
   for (const { cause } of [copy, stored(copy)])
     expect({ ...(cause as Error) }).toEqual({ ...kept, ...(leftOut && { leftOut }) });
@@ -253,7 +253,7 @@ it('reads a Temporal value through a polyfill that the application has installed
   expect(stored(installed.from('2027-01-31'))).toBeInstanceOf(installed);
 });
 
-it('stores nothing that it cannot read', () => {
+it('stores no value that it cannot decode', () => {
   const own = new Codec();
   own.register('Money', { class: Money, encode: () => '{', decode: (text: string) => JSON.parse(text) });
   expect(() => own.encode(new Money(1), () => 'context')).toThrow('context could not be read again');
@@ -322,7 +322,7 @@ it.each([
   });
 });
 
-it('stores a row that customizes its printing, but none with data under a symbol', () => {
+it('stores an object with a custom inspect function, but not one with data under a symbol', () => {
   const row = { id: 1, at: new Date(1), [Symbol.for('nodejs.util.inspect.custom')]: () => 'row' };
   const codec = new Codec();
   expect(codec.decode(codec.encode([new Proxy(row, {})], String))).toStrictEqual([

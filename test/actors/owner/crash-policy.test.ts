@@ -67,31 +67,37 @@ describe('healthy invocations that run out of memory together', () => {
     ['promises that the kernel kills', {}, { ms: 10_000 }, 8],
     ['promises that take minutes', FULL_HEAP, { ms: 150_000 }, 8],
     ['callbacks', FULL_HEAP, { ms: 10_000, isCallback: true }, 5],
-  ] as const)('all finish, and the limit ends: %s', async (_, ending, job, maxCrashes) => {
-    const { running, counts, add, run, list } = workshop(ending);
-    add('listener', 5, LISTENER);
-    add('heavy', 80, { size: 1, ...job });
-    await run(10 * job.ms);
-    expect([list('done').length, list('error')]).toEqual([80, []]);
-    expect(counts.crashes).toBeLessThanOrEqual(maxCrashes);
-    add('light', 100, { size: 0, ...job });
-    await run(ROUND_MS);
-    expect(running.size).toBe(105);
-  });
+  ] as const)(
+    'all finish, and the concurrency limit is lifted afterwards: %s',
+    async (_, ending, job, maxCrashes) => {
+      const { running, counts, add, run, list } = workshop(ending);
+      add('listener', 5, LISTENER);
+      add('heavy', 80, { size: 1, ...job });
+      await run(10 * job.ms);
+      expect([list('done').length, list('error')]).toEqual([80, []]);
+      expect(counts.crashes).toBeLessThanOrEqual(maxCrashes);
+      add('light', 100, { size: 0, ...job });
+      await run(ROUND_MS);
+      expect(running.size).toBe(105);
+    },
+  );
 });
 
 it.each([
   ['a promise', FULL_HEAP, {}],
   ['a callback', FULL_HEAP, { isCallback: true }],
   ['a listener in shared code', { suspect: 'module' }, { isCallback: true }],
-] as const)('suspends only the actor that dies alone: %s', async (_, ending, kind) => {
-  const { running, add, run, list } = workshop(ending);
-  add('listener', 10, LISTENER);
-  add('healthy', 20, { size: 1, ms: 2000 });
-  add('greedy', 1, { size: CAPACITY + 1, ms: 1e9, ...kind });
-  await run(90_000);
-  expect([list('error'), list('done').length, running.size]).toEqual([['t/greedy0'], 20, 10]);
-});
+] as const)(
+  'suspends only the actor that runs out of memory when it runs alone: %s',
+  async (_, ending, kind) => {
+    const { running, add, run, list } = workshop(ending);
+    add('listener', 10, LISTENER);
+    add('healthy', 20, { size: 1, ms: 2000 });
+    add('greedy', 1, { size: CAPACITY + 1, ms: 1e9, ...kind });
+    await run(90_000);
+    expect([list('error'), list('done').length, running.size]).toEqual([['t/greedy0'], 20, 10]);
+  },
+);
 
 it('blames no actor that happens to run at each kill, and soon runs all work again', async () => {
   const { owner, running, add, run, list } = workshop({});
@@ -106,7 +112,7 @@ it('blames no actor that happens to run at each kill, and soon runs all work aga
   expect([list('error'), running.size]).toEqual([[], 50]);
 });
 
-it('blames no actor for the death of nodes that have an executor process', async () => {
+it('blames no actor for crashes of nodes that have a separate executor process', async () => {
   const { owner, running, add, run, list } = workshop({});
   owner.hasExecutorProcess = true;
   add('listener', 40, LISTENER);
@@ -120,22 +126,25 @@ it('blames no actor for the death of nodes that have an executor process', async
 it.each([
   [100, false],
   [3000, true],
-])('an embedded node that loses its actors %i ms after a ping suspects them: %s', (silentMs, isSuspected) => {
-  const ignore = () => {};
-  const link = { send: ignore, ping: ignore, finish: ignore, kill: ignore };
-  let nowMs = 0;
-  const ports = { timers: { set: ignore, clear: ignore }, defer: ignore, nowMs: () => nowMs };
-  const executor = new InProcessExecutor(() => link, ports);
-  expect(executor.mayHaveEndedOwner).toBe(true);
-  nowMs = silentMs;
-  executor.detach();
-  expect(executor.mayHaveEndedOwner).toBe(isSuspected);
-});
+])(
+  'an embedded node that loses its actors %i ms after a ping suspects them of causing the crash: %s',
+  (silentMs, isSuspected) => {
+    const ignore = () => {};
+    const link = { send: ignore, ping: ignore, finish: ignore, kill: ignore };
+    let nowMs = 0;
+    const ports = { timers: { set: ignore, clear: ignore }, defer: ignore, nowMs: () => nowMs };
+    const executor = new InProcessExecutor(() => link, ports);
+    expect(executor.mayHaveEndedOwner).toBe(true);
+    nowMs = silentMs;
+    executor.detach();
+    expect(executor.mayHaveEndedOwner).toBe(isSuspected);
+  },
+);
 
 it.each([
   { fate: 'is delivered after one crash', maxCrashes: 1, crashes: 1, kept: [] },
   { fate: 'becomes a dead letter after two crashes', maxCrashes: 9, crashes: 2, kept: [true] },
-])('an event from SQL $fate in its schema', async ({ maxCrashes, ...expected }) => {
+])('an event from SQL whose schema crashes the executor $fate', async ({ maxCrashes, ...expected }) => {
   let crashes = 0;
   let suspect: Task | null = null;
   const validate = (value: unknown) => {

@@ -18,7 +18,7 @@ type Call = {
   end(error?: unknown): void;
 };
 
-/** An owner of actors that call the services `a`, `b` and `c`, or listen. A call ends when the test says so. */
+/** An owner of actors that call the services `a`, `b` and `c`, or listen. The test completes each call. */
 function services(
   sources: { [name: string]: SourceOptions } = {},
   maxPromises?: number,
@@ -83,8 +83,8 @@ function services(
 // biome-ignore lint/suspicious/noExplicitAny: the machine has no types.
 const tell = (self: any) => self.getSnapshot().children.work.send({ type: 'told' });
 
-describe('slots', () => {
-  it('by default a slow source gets 512, and another source goes on', async () => {
+describe('concurrency slots', () => {
+  it('are limited to 512 per source by default, so a slow source does not block another', async () => {
     const { owner, open, invoke, stored } = services();
     await invoke('a', 600);
     await invoke('b');
@@ -103,7 +103,7 @@ describe('slots', () => {
     expect(owner.committed).toHaveLength(2);
   });
 
-  it('go to waiting promises in order, but not to one whose state was left', async () => {
+  it('are given to waiting promises in order, but not to one whose state was exited', async () => {
     const { owner, calls, open, invoke } = services({ a: { concurrency: 1 } });
     await invoke('a', 4);
     for (const id of [0, 2]) await owner.send(`t/${id}`, { type: 'STOP' });
@@ -114,7 +114,7 @@ describe('slots', () => {
     expect(calls.map(({ id }) => id)).toEqual(['0', '1', '3', '4']);
   });
 
-  it('go to the source that holds the fewest, when all are taken', async () => {
+  it('are given to the source that holds the fewest, when all are taken', async () => {
     const { owner, open, invoke } = services({ a: { concurrency: 9 }, b: { concurrency: 9 } }, 4);
     await invoke('a', 20);
     await invoke('b', 20);
@@ -132,7 +132,7 @@ describe('slots', () => {
     expect([listeners.length, open().length]).toEqual([10, 1]);
   });
 
-  it('of a child machine, and of a logic in place, follow their own options', async () => {
+  it("of a child machine with inline logic follow that machine's own options", async () => {
     let calls = 0;
     const src = fromPromise(() => new Promise(() => void calls++));
     const child = createMachine({
@@ -144,7 +144,7 @@ describe('slots', () => {
     expect(calls).toBe(2);
   });
 
-  it('never exceed their limits and never leak, whatever happens', async () => {
+  it('never exceed their limits and never leak under random operations', async () => {
     const place = fc.nat(30);
     const action = fc.oneof(
       { weight: 3, arbitrary: fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.nat(5)) },
@@ -210,7 +210,7 @@ describe('a new owner', () => {
     expect([open('a').length, listeners.length, listeners.includes('told')]).toEqual([300, 301, true]);
   });
 
-  it('answers a request before it has read all actors, also if that is slow', async () => {
+  it('responds to a request before it has read all actors, even if reading is slow', async () => {
     let isSlow = false;
     const nowMs = tickingClock(() => (isSlow ? 30 : 0));
     const { owner, invoke } = services({ a: { concurrency: 1 } }, undefined, { nowMs });
@@ -235,7 +235,7 @@ describe('a new owner', () => {
     expect(open()).toHaveLength(25);
   });
 
-  it('neither counts nor suspends nor writes an invocation that only waits', async () => {
+  it('counts no attempt, suspends no actor and writes nothing for an invocation that is waiting for a slot', async () => {
     const { owner, invoke, stored } = services({ a: { concurrency: 1 } });
     await invoke('a', 20);
     const before = owner.rows.get('t/19');
@@ -266,7 +266,7 @@ describe('retries', () => {
     expect(calls.map(({ key }) => key)).toEqual(Array(4).fill(calls[0]?.key));
   });
 
-  it('and their back-off survive failovers, which use up none', async () => {
+  it('and their back-off survive failovers, which consume no retry', async () => {
     const { owner, calls, open, invoke, stored } = services({ a: { retries: 1, backoffMs: 10_000 } });
     await invoke('a');
     await owner.failover();

@@ -65,7 +65,7 @@ it.each([
   ['ab', false],
   ['A.b', false],
   ['CHILD', false],
-])('a machine knows %s: %s', (type, isKnown) => {
+])('whether a machine knows the event %s: %s', (type, isKnown) => {
   const machine = createMachine({
     on: { A: { actions: 'a' }, forbidden: undefined },
     invoke: { src: createMachine({ on: { CHILD: {} } }) },
@@ -94,7 +94,7 @@ describe('an event that the machine does not know', () => {
     expect([heard(owner), kept(owner)]).toEqual([['OLD', 'OLD', 'B', 'A', 'B'], 1]);
   });
 
-  it('does not create its receiver, and waits for a type that the code lacks', async () => {
+  it("does not create its receiver, and is kept while the code lacks the receiver's type", async () => {
     const owner = new MemoryOwner([teller, inbox(['OLD'])]);
     await tell(owner, 'NEW');
     await owner.failover(teller);
@@ -103,7 +103,7 @@ describe('an event that the machine does not know', () => {
     expect([heard(owner), owner.outbox.size]).toEqual([['NEW'], 0]);
   });
 
-  it('is judged by the machine of a child, if it is for that child', async () => {
+  it("is checked against the child's machine if it is addressed to a child", async () => {
     const parent = (...types: string[]) =>
       inbox(['NEW'], {
         invoke: {
@@ -126,7 +126,7 @@ describe('an event that the machine does not know', () => {
     expect([heard(owner), kept(owner)]).toEqual([['NEW'], 0]);
   });
 
-  it('includes one with an instance of a class that the code lacks', async () => {
+  it('is also one that carries an instance of a class that the code lacks', async () => {
     class Money {}
     const withClass = inbox(['PAY', 'OLD'], { meta: { classes: { Money } } });
     const owner = new MemoryOwner([teller, withClass]);
@@ -141,7 +141,7 @@ describe('an event that the machine does not know', () => {
     expect(heard(owner)).toEqual(['OLD', 'PAY']);
   });
 
-  it('includes a delayed event of the actor for itself that is due after a rollback', async () => {
+  it("can be an actor's own delayed event that falls due after a rollback", async () => {
     const later = inbox(['NEW'], { entry: raise({ type: 'NEW' }, { delay: 100 }) });
     const owner = new MemoryOwner([later]);
     await owner.create('inbox/a');
@@ -152,7 +152,7 @@ describe('an event that the machine does not know', () => {
     expect([heard(owner), owner.outbox.size]).toEqual([['NEW'], 0]);
   });
 
-  it.each(['discard', 'remove'])('goes when an operator asks to %s', async (type) => {
+  it.each(['discard', 'remove'])('is dropped when an operator sends "%s"', async (type) => {
     const owner = new MemoryOwner([teller, inbox(['OLD'])]);
     await tell(owner, 'OLD', 'NEW');
     await owner.ask('inbox/a', { type });
@@ -165,7 +165,7 @@ describe('an event that the machine does not know', () => {
   });
 });
 
-it('a known event that the state ignores is a step of the history, also after the end', async () => {
+it('a known event that the state ignores is recorded in the history, even after the actor has finished', async () => {
   const owner = new MemoryOwner([teller, inbox(['OLD'])]);
   await tell(owner, 'ELSEWHERE', 'OLD', 'END', 'OLD', 'NEW');
   expect(ignored(owner)).toMatchObject([
@@ -302,7 +302,7 @@ describe('the outbox', () => {
     expect(delivered.at(-1)?.to).toBe('c/quiet');
   });
 
-  it('gives the capacity of receivers that hold their messages to the others', () => {
+  it('reassigns the capacity of receivers that hold back their messages to other receivers', () => {
     const { outbox, delivered } = flooded(1000, 100, 100_000);
     for (const message of delivered) {
       const cause = { type: 'message', message } as const;

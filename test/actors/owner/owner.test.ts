@@ -51,7 +51,7 @@ const invoking = (src: unknown, invoke: object, config: object = {}) =>
 const never = () => new Promise(() => {});
 
 describe('requests', () => {
-  it('refuses an event that the state does not take, says what it takes, and creates nothing', async () => {
+  it('rejects an event that the state does not accept, lists the accepted ones, and creates nothing', async () => {
     const owner = new MemoryOwner([order]);
     expect((await owner.send('order/a', { type: 'PAY', amount: 0 })).text).toBe(
       'order a does not exist, and would start as open: a guard refuses this PAY',
@@ -63,7 +63,7 @@ describe('requests', () => {
     );
   });
 
-  it('runs no more steps than its host allows, and asks for a turn for the others', async () => {
+  it('runs no more steps per turn than its host allows, and requests another turn for the rest', async () => {
     const { work } = Owner.prototype;
     const left: number[] = [];
     const spy = vi.spyOn(Owner.prototype, 'work').mockImplementation(function (this: Owner) {
@@ -88,7 +88,7 @@ describe('requests', () => {
     expect(calls).toEqual(['guard', 'action']);
   });
 
-  it('creates an actor with its input, once, and lets it begin by itself', async () => {
+  it('creates an actor with its input only once, and starts its initial invocation', async () => {
     const states = {
       sending: { invoke: { src: fromPromise(async () => 1), onDone: 'sent' } },
       sent: { type: 'final' },
@@ -105,7 +105,7 @@ describe('requests', () => {
     expect((await owner.send('t/a', GO)).text).toBe('t a is done: it accepts no events');
   });
 
-  it('creates no actor of an explicit type by an event', async () => {
+  it('does not create an actor implicitly if its type requires explicit creation', async () => {
     const owner = new MemoryOwner([
       machineOf({ meta: { creation: 'explicit' }, on: { GO: { actions() {} } } }),
     ]);
@@ -117,7 +117,7 @@ describe('requests', () => {
     expect(await owner.send('t/a', GO)).toMatchObject({ status: 'active' });
   });
 
-  it('runs ahead of the store, and shows nothing before the commit', async () => {
+  it('runs steps ahead of the store, but exposes nothing before the commit', async () => {
     let started = 0;
     const owner = new MemoryOwner([
       invoking(
@@ -143,7 +143,7 @@ describe('requests', () => {
     expect(started).toBe(1);
   });
 
-  it('drops uncommitted steps with the ownership', async () => {
+  it('drops uncommitted steps when it loses ownership', async () => {
     const owner = new MemoryOwner([counter]);
     await owner.send('t/a', { type: 'ADD' });
     owner.isStalled = true;
@@ -154,7 +154,7 @@ describe('requests', () => {
     expect([lost, await owner.send('t/a', { type: 'ADD' })]).toMatchObject([[], { context: { n: 2 } }]);
   });
 
-  it('answers all copies of a request alike, also while the first is in flight, and under a new owner', async () => {
+  it('gives all duplicates of a request the same response, also while the first is in flight and under a new owner', async () => {
     const owner = new MemoryOwner([counter]);
     const once = { clientId: 'k', number: 0, ackedBelow: 0 };
     const copies = [1, 2].map(() => owner.begin('t/a', { type: 'send', event: '{"type":"ADD"}' }, once));
@@ -168,7 +168,7 @@ describe('requests', () => {
     expect(owner.readActor('t/a')?.context).toEqual({ n: 2 });
   });
 
-  it('lets one of two conditional requests pass', async () => {
+  it('lets only one of two conditional requests succeed', async () => {
     const owner = new MemoryOwner([counter]);
     const { index } = await owner.create('t/a');
     const both = [1, 2].map(() =>
@@ -178,7 +178,7 @@ describe('requests', () => {
     expect(both.flat()).toMatchObject([{ context: { n: 1 } }, { code: 22 }]);
   });
 
-  it('deletes an actor with its invocations, and gives the next one other keys', async () => {
+  it('aborts the invocations of a deleted actor, and gives its successor different idempotency keys', async () => {
     const calls: string[] = [];
     const work = fromPromise(({ self, signal }) => {
       calls.push(self.id);
@@ -240,7 +240,7 @@ describe('the same result as in XState', () => {
     expect((await owner.send('t/a', GO)).context).toEqual({ id: 't/a', n: 3, seen: 2 });
   });
 
-  it('keeps the clock and the random numbers that clients have seen', async () => {
+  it('keeps the timestamps and random values that clients have seen across a failover', async () => {
     const actions = assign({ at: () => Date.now(), token: () => crypto.randomUUID() });
     const owner = new MemoryOwner([
       invoking(
@@ -254,7 +254,7 @@ describe('the same result as in XState', () => {
     expect([before?.value, owner.readActor('t/a')]).toEqual(['ok', before]);
   });
 
-  it('gives the machine the error of a promise as it is', async () => {
+  it('passes the error of a promise to the machine unchanged', async () => {
     class Busy extends Error {
       status = 503;
     }
@@ -318,7 +318,7 @@ describe('the same result as in XState', () => {
     expect(owner.readActor('t/a')?.value).toBe('failed');
   });
 
-  it('ignores what a callback sends while its end waits for the commit', async () => {
+  it('ignores what a callback sends while its stop is waiting for the commit', async () => {
     let send = (_event: { type: string }) => {};
     const src = fromCallback(({ sendBack }) => {
       send = sendBack;
@@ -394,7 +394,7 @@ describe('the same result as in XState', () => {
         }),
       ),
     ],
-  ])('serves an invocation that %s', async (_, src) => {
+  ])('supports an invocation that %s', async (_, src) => {
     const kid = machineOf({
       context: { n: 0 },
       initial: 'open',
@@ -434,7 +434,7 @@ describe('the same result as in XState', () => {
     expect(owner.readActor('t/a')?.context).toEqual(stock.getSnapshot().context);
   });
 
-  it('finds a child that is spawned in place, if the code shows it', async () => {
+  it("restores a child that is spawned with inline logic, if the machine's config contains that logic", async () => {
     const child = createMachine({
       initial: 'a',
       states: { a: { after: { 50: 'b' } }, b: { type: 'final' } },
@@ -613,7 +613,7 @@ describe('a bug', () => {
     expect((await owner.ask('t/a', { type: 'retry' })).text).toContain('is not suspended');
   });
 
-  it('is repaired by a later version', async () => {
+  it('is repaired by deploying a later version', async () => {
     const owner = new MemoryOwner([parcel(({ label }) => label.code, { version: '1' })]);
     await owner.send('t/a', GO);
     await owner.failover(
@@ -656,7 +656,7 @@ describe('a bug', () => {
       'crashes with time in between',
       (owner: MemoryOwner) => owner.settle(10_000).then(() => owner.failover()),
     ],
-  ])('is not suspected after many %s', async (_, stop) => {
+  ])('is not suspected in a healthy actor after many %s', async (_, stop) => {
     let starts = 0;
     const owner = new MemoryOwner([
       invoking(
@@ -754,14 +754,14 @@ describe('events between actors', () => {
     ]);
   });
 
-  it('go with their receiver when that is deleted', async () => {
+  it('are deleted with their receiver', async () => {
     const owner = new MemoryOwner([noting(failsAt2)]);
     for (const n of [1, 2]) await owner.send('t/a', { type: 'TELL', to: 'b', n });
     await owner.ask('t/b', { type: 'remove' });
     expect([owner.readActor('t/b'), owner.outbox.size]).toEqual([null, 0]);
   });
 
-  it('wait for the creation of an actor of an explicit type', async () => {
+  it("wait for their receiver's creation if its type requires explicit creation", async () => {
     const owner = new MemoryOwner([noting(() => {}, { meta: { creation: 'explicit' } })]);
     await owner.create('t/a');
     await owner.send('t/a', { type: 'TELL', to: 'b', n: 1 });

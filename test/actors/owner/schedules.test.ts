@@ -39,7 +39,7 @@ it('a schedule follows its time zone, and runs each occurrence that an outage ha
   expect(billed).toEqual(['04', '05', '06'].map((month) => `2030-${month}-01T07:00:00.000Z`));
 });
 
-it('a schedule that counts from now runs the first missed occurrence, and skips the others', async () => {
+it('a schedule that is computed from the current time runs the first missed occurrence, and skips the others', async () => {
   const { billed, advanceTo } = await start(
     EXAMPLE.replace('nextAfter(context.dueMs)', 'nextAfter(Date.now())'),
   );

@@ -108,7 +108,7 @@ class Run {
   /** Deploys builds of one source. Nothing may wait, stop or change its meaning. */
   async rebuild(): Promise<void> {
     const [prng, owner] = [this.#prng, this.#owner];
-    // Only their functions tell these children apart.
+    // Only their functions distinguish these children.
     for (const child of this.#code.states.flatMap(({ children }) => children))
       Object.assign(child, { input: null, target: null, id: undefined });
     await owner.restart(this.#build(this.#code), sender);
@@ -223,7 +223,7 @@ class Run {
     this.#origins.set(key, { work, code: this.#code });
     if (old === undefined) return;
     expect(work.target, `the target of the timer ${key}`).toBe(old.work.target);
-    // Without a target, only the action tells where a timer leads.
+    // Without a target, only the action shows where a timer leads.
     if (work.target === null && !this.#hasClosures && !isHeir(old, work, this.#code))
       expect(work.uid, `the action of the timer ${key}`).toBe(old.work.uid);
     this.seen.movedTimers += (old.work as After).delay === (work as After).delay ? 0 : 1;
@@ -236,7 +236,7 @@ function keysOf(row: ActorRow): readonly string[] {
   return [...timers, ...children.filter(({ hasEnded }) => !hasEnded)].map(({ key }) => key);
 }
 
-it('no deploy gives running work another meaning or loses an event, and check-upgrade predicts each wait and each loss', async () => {
+it('no deploy misassigns a running timer or invocation or loses an event, and check-upgrade predicts each wait and each loss', async () => {
   const totals = { waits: 0, drops: 0, movedTimers: 0, movedCalls: 0, kept: 0 };
   for (let seed = 1; seed <= (SOAK ? 12 * MORE : 5); seed += 1) {
     const run = new Run(seed);

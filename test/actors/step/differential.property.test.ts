@@ -359,20 +359,20 @@ async function compare(x: unknown, usual: readonly number[], rate = 0.4, widths:
 
 const TIMEOUT = { timeout: process.env.SEED === undefined ? 120_000 * MORE : 0 };
 
-it('a durable actor equals a stock actor of the newest supported XState', TIMEOUT, () =>
+it('a durable actor behaves like a plain actor of the newest supported XState', TIMEOUT, () =>
   compare(newest, SOAK ? range(1, 26 * MORE) : WITH_PLANTED_BUGS),
 );
 
-it('a durable actor equals a stock actor of the oldest supported XState', TIMEOUT, () =>
+it('a durable actor behaves like a plain actor of the oldest supported XState', TIMEOUT, () =>
   compare(oldest, range(1, SOAK ? 6 * MORE : 2)),
 );
 
-it.each(soakOnly('xstate-5.32'))('a durable actor equals a stock actor of %s', TIMEOUT, async (name) =>
+it.each(soakOnly('xstate-5.32'))('a durable actor behaves like a plain actor of %s', TIMEOUT, async (name) =>
   compare(await import(name), range(1, 6 * MORE)),
 );
 
 it.each([['newest', newest], ...soakOnly<[[string, unknown]]>(['oldest', oldest])])(
-  'wide and nested children equal those of the %s XState',
+  'many children and nested children behave as in the %s XState',
   TIMEOUT,
   async (_, x) => {
     for (const rate of SOAK ? [0, 1] : [0.3]) await compare(x, range(1, SOAK ? 8 * MORE : 1), rate, [20, 3]);

@@ -117,7 +117,7 @@ describe('migrations', () => {
     expect((await owner.send('t/a', { type: 'ADD', amount: 1 })).context).toEqual({ amount: 501 });
   });
 
-  it('are checked at the start', () => {
+  it('are validated at startup', () => {
     const typesOf = (...all: AnyStateMachine[]) =>
       new ActorTypes(all.map((machine) => ({ name: 't', machine })));
     expect(() => typesOf(wallet('2', { 3: toCents }))).toThrow(
@@ -183,7 +183,7 @@ describe('a deploy', () => {
     expect(owner.readActor('t/a')?.value).toBe('done');
   });
 
-  it('keeps the key of an open promise when its state is renamed', async () => {
+  it('keeps the idempotency key of a pending promise when its state is renamed', async () => {
     const state = { invoke: { src: 'work', onDone: 'done' } };
     const owner = await ownerWith(waiting('a', state), GO);
     await owner.failover(waiting('b', state, '1', end));
@@ -210,7 +210,7 @@ describe('a deploy', () => {
     expect([keys.length, new Set(keys.splice(0)).size]).toEqual([2, 1]);
   });
 
-  it('leaves a timer that is due to code that can read its actor', async () => {
+  it('keeps a due timer until code is deployed that can read its actor', async () => {
     const first = waiting('a', { after: { 100: 'done' } });
     const owner = await ownerWith(first, GO);
     await owner.failover(waiting('b', {}));
@@ -231,7 +231,7 @@ describe('a deploy', () => {
   });
 });
 
-describe('running work', () => {
+describe('running work (timers and invocations)', () => {
   const calls: string[] = [];
   const service = (name: string) =>
     fromPromise(({ self }) => new Promise(() => calls.push(`${name} ${self.id}`)));
@@ -284,11 +284,11 @@ describe('running work', () => {
       { 2: { target: 'x', guard: () => 1 }, 3: { target: 'x', guard: () => 2 } },
       UNCLEAR,
     ],
-  ])('follows its timers through %s', async (_, before, after, expected) => {
+  ])('keeps its timers across %s', async (_, before, after, expected) => {
     expect(await deploy(code({ after: before }), code({ after }))).toEqual(expected);
   });
 
-  it('gives no timer to a reminder that has fired', async () => {
+  it('does not reassign a pending timer to a delayed transition that has already fired', async () => {
     expect(await deploy(code({ after: { 1: remind, 9: warn } }), code({ after: { 1: remind } }), 5)).toBe('');
   });
 
@@ -334,18 +334,18 @@ describe('running work', () => {
     ['other logic under its id', [{ id: 'pay', src: 'http' }], [{ id: 'pay', src: 'other' }], UNCLEAR],
     ['a twin in front', [charge], [audit, charge], UNCLEAR],
     ['a new step in front', [{ ...charge, onDone: 'x' }], [{ ...audit, onDone: 'y' }], UNCLEAR],
-  ])('follows its invocations through %s', async (_, before, after, expected) => {
+  ])('keeps its invocations across %s', async (_, before, after, expected) => {
     expect(await deploy(code({ invoke: before }), code({ invoke: after }))).toEqual(expected);
   });
 
-  it('follows a spawned child with inline logic', async () => {
+  it('includes a spawned child with inline logic', async () => {
     const [first, second] = ['first', 'second'].map((id) => spawnChild(service(id), { id }));
     const owner = await ownerWith(code({ entry: [first] }));
     await owner.failover(code({ entry: [second, first] }));
     expect(calls.slice(-2)).toEqual([expect.stringMatching(/^first /), calls.at(-2)]);
   });
 
-  it('goes on, stops and starts as a migration says', async () => {
+  it('continues, stops and starts as a migration specifies', async () => {
     const before = code({ after: { 10: 'x' }, invoke: [{ id: 'pay', src: 'http' }, charge] });
     const next = {
       after: { 99: 'y' },
@@ -375,7 +375,7 @@ describe('running work', () => {
     expect(owner.readActor('t/a')?.value).toBe('y');
   });
 
-  it('appears in a read only once it exists, and the pass that starts it has a bounded rate', async () => {
+  it('appears in a read only after it has started, and is started in the background at a limited rate', async () => {
     const owner = new MemoryOwner([code({})]);
     for (let id = 0; id < 200; id += 1) owner.begin(`t/${id}`, { type: 'create' });
     await owner.create('t/a');

@@ -100,7 +100,7 @@ describe('a systemId', () => {
       on: { WORK: { actions: sendTo(({ system }) => system.get(to), { type: 'NOTE', value: to } as never) } },
     });
 
-  it('names the root, if meta has it', async () => {
+  it("in the machine's meta addresses the root actor", async () => {
     const machine = machineOf({
       meta: { systemId: 'root' },
       context: {},
@@ -111,7 +111,7 @@ describe('a systemId', () => {
     expect(() => new MemoryOwner([machineOf({ meta: { systemId: 1 } })])).toThrow('meta.systemId of t is 1');
   });
 
-  it('follows a deploy for an invoke that is running', async () => {
+  it('of a running invocation is updated by a deploy', async () => {
     const machine = (systemId?: string) =>
       machineOf(
         {
@@ -214,7 +214,7 @@ describe('an invocation', () => {
     ['system.getSnapshot does not work', ({ system }) => system.getSnapshot()],
     ['schedule does not work', ({ system, self }) => system.scheduler.schedule(self, self, { type: 'A' }, 1)],
     ['createActor without "parent"', ({ self }) => createActor(createMachine({}), { parent: self })],
-  ])('gets an error that says: %s', async (text, use) => {
+  ])('gets an explanatory error for an unsupported call: %s', async (text, use) => {
     expect(await notesAfter(using(use), ['GO'])).toEqual([expect.stringContaining(text)]);
   });
 });

@@ -17,7 +17,7 @@ type Acknowledged = { readonly exists: boolean; readonly position: number };
  * once, with its name as the value. Keys whose state is unknown have no record.
  */
 export class Ledger {
-  /** The wrong answers that the clients have seen. */
+  /** The wrong responses that the clients have seen. */
   readonly violations: string[] = [];
   /** The number of acknowledged writes and deletions. */
   position = 0;
@@ -129,7 +129,7 @@ export class Ledger {
     const node = this.#prng.pick(this.#urls());
     const url = `${node}/kv/key-first-${this.#prng.below(FIRST_KEYS)}`;
     const isRaft = this.#highestIndex > 0;
-    // An empty node of the conflict store answers by itself until it reaches a peer, but it is not ready then.
+    // An empty node of the conflict store responds by itself until it reaches a peer, but it is not ready then.
     if (!isRaft && (await ask(`${node}/ready`))?.status !== 200) return;
     const answer = await ask(url, 'GET', '', isRaft ? { 'actorum-index': '0' } : {});
     if (answer !== null && answer.status !== 200 && answer.status < 500)

@@ -13,7 +13,7 @@ export const PATIENCE = { timeout: 300_000, interval: 300 };
 
 export type Procedures = { readonly [name: string]: () => Promise<void> };
 
-/** Maintains a cluster of real processes as the documentation says. This class has what both stores share. */
+/** Maintains a cluster of real processes as documented. This class has what both stores share. */
 export abstract class Operator {
   readonly cluster = new ServedCluster();
   readonly ledger: Ledger;
@@ -98,7 +98,7 @@ export abstract class Operator {
     for (const id of this.members) await this.awaitAnswer(id, '/ready');
   }
 
-  /** Repeats a request until the node answers it with 200 and a body that `fits`. */
+  /** Repeats a request until the node responds with 200 and a body that `fits`. */
   protected async awaitAnswer(
     id: string,
     path: string,

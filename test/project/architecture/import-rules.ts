@@ -98,7 +98,7 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
   ];
 }
 
-/** The rules for dependency-cruiser. Imports of types count, unless a rule says otherwise. */
+/** The rules for dependency-cruiser. Imports of types count, unless a rule excludes them. */
 export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   ...ordered('layers', 'src', LAYERS),
   ...ordered('actors-layers', 'src/actors', ACTORS),

@@ -38,7 +38,7 @@ class Side {
     const response = await this.#client[way](path, this.#translate(request));
     const revision = Number(response.header?.revision);
     if (revision > (this.revisions.at(-1) as number)) this.revisions.push(revision);
-    // Some builds of etcd 3.4 have a gateway that maps FAILED_PRECONDITION to 412. That of 3.5 answers 400.
+    // Some builds of etcd 3.4 have a gateway that maps FAILED_PRECONDITION to 412. That of 3.5 returns 400.
     if (response.status === 412) response.status = 400;
     response.keys?.sort();
     response.leases?.sort((a: Message, b: Message) => a.ID.localeCompare(b.ID));
@@ -94,7 +94,7 @@ async function startBoth(): Promise<readonly [ours: Side, theirs: Side]> {
 }
 
 it.skipIf(!isInstalled('etcd'))(
-  `answers random calls and watches as etcd does (seed ${SEED})`,
+  `responds to random calls and watches as etcd does (seed ${SEED})`,
   { timeout: 180_000 * MORE },
   async () => {
     const sides = await startBoth();
@@ -168,7 +168,7 @@ async function contend(side: Side, prng: Prng): Promise<Message[]> {
       await send(...prng.pick(Object.entries(ways)));
       await send('election/proclaim', { leader, value });
     }
-    // etcd answers a campaign with the header of its start, and a node with that of its victory.
+    // etcd responds to a campaign with the header of its start, and a node with that of its victory.
     const winner = await queue[0]?.won;
     responses.push(winner?.leader ?? winner);
     await send('election/leader', { name });

@@ -53,8 +53,8 @@ async function expectLeasesAndLock(client: EtcdClient) {
   expect(await findHolder()).toBe('job/-5');
 }
 
-describe.skipIf(!isInstalled('etcd'))('a move', () => {
-  it('from etcd names what does not fit, and then keeps bytes, revisions and leases', async () => {
+describe.skipIf(!isInstalled('etcd'))('a migration', () => {
+  it('from etcd lists the keys that exceed the limits, and otherwise keeps bytes, revisions and leases', async () => {
     const { etcd, node, http, file, directory } = await startBoth();
     await fill(etcd);
     await put(etcd, 'large', '\x80'.repeat(1_600_000));
@@ -83,7 +83,7 @@ describe.skipIf(!isInstalled('etcd'))('a move', () => {
     await expectLeasesAndLock(node);
   });
 
-  it('from an etcd that takes writes copies one revision, without the keys of a lease that has ended', async () => {
+  it('from an etcd that is receiving writes copies one revision, without the keys of an expired lease', async () => {
     const { directory } = await EmbeddedCluster.plan(['n1']);
     const etcd = new EtcdClient(`http://${await startRealEtcd(directory)}`);
     await fill(etcd);
@@ -98,7 +98,7 @@ describe.skipIf(!isInstalled('etcd'))('a move', () => {
     expect(warnings).toEqual([expect.stringContaining('stop its clients')]);
   });
 
-  it('to etcd needs an empty one with a higher revision, and keeps bytes, leases and the queue of a lock', async () => {
+  it('to etcd needs an empty etcd with a higher revision, and keeps bytes, leases and the queue of a lock', async () => {
     const { etcd, node, http, file } = await startBoth();
     await fill(node);
     expect(await runCommand(backupCommand, [node.url, file])).toMatchObject({

@@ -93,7 +93,7 @@ it('shares its keys with HTTP, and a backup keeps their bytes, revisions and lea
 });
 
 describe('streams', () => {
-  it('report progress only behind the backlog, and split a large revision on request', async () => {
+  it('report progress only after the backlog is sent, and split a large revision on request', async () => {
     const { client, node } = await start();
     const written = Array.from({ length: 30 }, (_, i) => node.write(`k${i}`, 'x'.repeat(100_000)));
     const stream = await watch(client, { ...ALL, start_revision: 1, prev_kv: true, fragment: true });
@@ -187,7 +187,7 @@ describe('limits', () => {
     expect(node.requests.map((op) => isKeyOperation(op))).toEqual([true]);
   });
 
-  it('refuse calls beyond the open ones and beyond the rate', async () => {
+  it('reject calls beyond the in-flight limit and the rate limit', async () => {
     const { client, node } = await start({ openRequests: 1 });
     let proceed = () => {};
     node.stepper = new Promise((resolve) => {

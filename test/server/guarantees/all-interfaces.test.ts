@@ -448,7 +448,7 @@ describe('locks', () => {
 
 describe('faults', () => {
   guarantee(
-    'a lagging node never answers from before an acknowledged write',
+    'a lagging node never serves a state older than an acknowledged write',
     async ({ leader, follower, key, inject }) => {
       await follower.put(key, 'old');
       await inspect(follower, key);
@@ -499,7 +499,7 @@ describe('faults', () => {
   );
 
   guarantee(
-    'keys, leases and the history outlast a restart of all nodes',
+    'keys, leases and the history survive a restart of all nodes',
     async ({ follower, open, prefix, key, inject }) => {
       const lease = await follower.grant(LONG_MS);
       const created = await follower.put(key, 1, lease.id);

@@ -85,7 +85,7 @@ it.each<[request: string, questions: string[], body?: unknown]>([
   expect(asked).toEqual(new Set(questions));
 });
 
-it('a lagging node asks about a key that it has not applied yet, before it deletes a prefix or a lease', async () => {
+it('a lagging node authorizes a key that it has not applied yet, before it deletes a prefix or a lease', async () => {
   const lease = await putLeased('late/known');
   await cluster.nodes.ask('n2', 'GET', `/leases/${lease}`);
   cluster.nodes.withholdLog('n2');
@@ -98,7 +98,7 @@ it('a lagging node asks about a key that it has not applied yet, before it delet
   expect(await Promise.all(deletions)).toMatchObject([{ status: 403 }, { status: 403 }]);
 });
 
-it('the deletion of a prefix asks about each key, also beyond the first page', async () => {
+it('the deletion of a prefix authorizes each key, also beyond the first page', async () => {
   const keys = Array.from({ length: 300 }, (_, i) => `many/${i}`);
   for (const first of [0, 100, 200])
     await askLeader('POST', '/txn', {
@@ -109,7 +109,7 @@ it('the deletion of a prefix asks about each key, also beyond the first page', a
   expect(keys.filter((key) => !asked.has(`kv.write ${key}`))).toEqual([]);
 });
 
-it('a lease lists its keys in pages, and its revocation asks about the last one, too', async () => {
+it('a lease lists its keys in pages, and its revocation authorizes the last page, too', async () => {
   const lease = await putLeased('paged/');
   const keys = Array.from({ length: 150 }, (_, i) => `paged/${100 + i}`.padEnd(8000, 'k')).concat('paged/z');
   for (const first of [0, 100])

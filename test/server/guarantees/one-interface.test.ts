@@ -26,7 +26,7 @@ function clientOf(ids: readonly string[], options: ConnectOptions = {}) {
 }
 
 describe('the client', () => {
-  it('applies each kind of write once, although its answer is lost and another node gets the retry', async () => {
+  it('applies each kind of write once, although its response is lost and another node gets the retry', async () => {
     const firstAnswers: Message[] = [];
     const sent = new Set<string | null>([null]);
     const client = clientOf(['n1', 'n2', 'n3'], {
@@ -64,7 +64,7 @@ describe('the client', () => {
     expect(await one.list({ prefix: 'scoped/' })).toMatchObject([{ value: 2 }, { value: 1 }]);
   });
 
-  it('repeats an update that would delete a key which has changed meanwhile', async () => {
+  it('retries an update that would delete a key which has changed meanwhile', async () => {
     const rival = clientOf(['n3']);
     await rival.put('stock', 1);
     const client = clientOf(['n2'], {
@@ -77,7 +77,7 @@ describe('the client', () => {
     expect((await rival.get('stock')).value).toBe(4);
   });
 
-  it('does not repeat an update whose outcome is unknown', async () => {
+  it('does not retry an update whose outcome is unknown', async () => {
     const client = clientOf(['n2'], {
       async fetch(url, init) {
         const response = await fetch(url, init);
@@ -111,7 +111,7 @@ describe('the client', () => {
     expect((await read).value).toBe(1);
   });
 
-  it('keeps a lock beyond its TTL, and tells a holder that is cut off before the next one gets it', async () => {
+  it('keeps a lock beyond its TTL, and notifies a partitioned holder before the next one acquires it', async () => {
     const ttlMs = TTL_MS.min;
     const rival = clientOf(['n2']);
     const held = await clientOf(['n3']).lock('cut', { ttlMs });
@@ -125,7 +125,7 @@ describe('the client', () => {
     expect((await rival.transaction({ compare: [lock.isHeld] })).succeeded).toBe(true);
   });
 
-  it('keeps renewing a new lease while its first renewal is unanswered', async () => {
+  it('keeps renewing a new lease while its first renewal has no response', async () => {
     let renewals = 0;
     const client = clientOf(['n1'], {
       async fetch(url, init) {
@@ -196,7 +196,7 @@ describe('the client', () => {
     expect(open.signal.aborted).toBe(true);
   });
 
-  it('does not rely on a repeated grant whose lease has ended', async () => {
+  it('rejects a retried grant whose lease has ended', async () => {
     const grant = () => clientOf(['n2']).lease({ ...LONG, idempotencyKey: 'grant' });
     await (await grant()).revoke();
     await expect(grant()).rejects.toMatchObject({ status: 404 });
@@ -214,7 +214,7 @@ describe('HTTP', () => {
     expect((await readPage()).status).toBe(410);
   });
 
-  it('never answers a renewal from its idempotency key', async () => {
+  it('never serves a renewal from the idempotency record', async () => {
     const lease = await clientOf(['n2']).lease(LONG);
     const renew = () =>
       cluster.nodes.ask('n3', 'POST', `/leases/${lease.id}/renew`, {}, { 'idempotency-key': 'renewal' });
@@ -289,7 +289,7 @@ describe('gRPC', () => {
     expect((await etcdOf('n2').call('kv/range', { key })).count).toBe('1');
   });
 
-  it('leaves the queue when a retry is cancelled before its turn', async () => {
+  it('leaves the queue of a lock when a retry is cancelled while it waits', async () => {
     const { key, request } = await queueBehindClient('abandoned', 'n2');
     const etcd = etcdOf('n3');
     const retry = etcd.open('lock/lock').end(request);
@@ -328,7 +328,7 @@ describe('gRPC', () => {
     expect(await etcd.call('lease/timetolive', { ID })).toMatchObject({ code: status.UNAVAILABLE });
   });
 
-  it('keeps leases apart whose ids begin alike', async () => {
+  it('distinguishes leases whose ids have the same prefix', async () => {
     const etcd = etcdOf('n2');
     for (const ID of ['1', '12']) {
       await etcd.call('lease/grant', { ID, TTL });

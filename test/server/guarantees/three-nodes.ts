@@ -5,7 +5,7 @@ import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { INTERFACES, type Session } from './interfaces.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
-/** How long a test waits for a wrong answer. On a slow machine it may miss one, but never fails a right one. */
+/** How long a test waits for a wrong response. On a slow machine it may miss one, but never fails a right one. */
 export const WINDOW_MS = 150;
 
 /** What the test of a guarantee gets for one interface. */

@@ -330,7 +330,7 @@ it("lists and repairs a user's own actors, page by page", async () => {
   });
 });
 
-it('stops asking about the actors of a list when its client has gone', async () => {
+it('stops authorizing the actors of a list when its client has disconnected', async () => {
   await asOperator(...['a', 'b'].map((id): Call => ['PUT', `/actors/account/0gone-${id}`, {}]));
   const [controller, asked] = [new AbortController(), [] as unknown[]];
   hook = async ({ action, id, request }) => {
@@ -372,9 +372,9 @@ it('keeps the steps of an earlier owner out of a history', async () => {
   expect(steps.map(({ context }) => context.card)).toEqual(['new']);
 });
 
-// PostgreSQL keeps the steps of a deleted actor for a while, so it still has the first answer.
+// PostgreSQL keeps the steps of a deleted actor for a while, so it still has the first response.
 it.skipIf(onPostgres())(
-  "shows nothing of another user's actor in the answer to a repeated request",
+  "shows nothing of another user's actor in the response to a retried request",
   async () => {
     const path = '/actors/account/again';
     // The record of this request lacks its large snapshot, and the history goes with the actor.
@@ -396,7 +396,7 @@ it.skipIf(onPostgres())(
 );
 
 it.each(['read', 'snapshot', 'limit'])(
-  'goes on with the other refs of a client while the hook fails for one, in its %s',
+  'keeps serving the other refs of a client while the hook fails for one, in its %s',
   async (where) => {
     const [cluster, ids] = [clientOf(''), [`${where}-bad`, `${where}-good`]];
     let isBroken = false;
@@ -441,7 +441,7 @@ it('does not prepare hundreds of large snapshots for a client that reads none', 
   expect(shown).toBeLessThan(200);
 });
 
-it("keeps a user from spoiling another's numbered requests", async () => {
+it('keeps the request sequence numbers of one user from invalidating those of another', async () => {
   const numbered = (n: number) => ({ 'idempotency-key': `client-${n}`, 'idempotency-floor': `${n}` });
   for (const path of ['/actors/account/USER/n', ...(onPostgres() ? [] : ['/kv/USER/n'])]) {
     await ask('bob', ['PUT', path.replace('USER', 'bob'), {}, numbered(900)]);

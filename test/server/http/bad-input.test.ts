@@ -8,7 +8,7 @@ describe('the HTTP interface under bad input', () => {
   let server: TestServer;
   afterEach(() => server.close());
 
-  /** Sends text, and returns everything that the node answers until it closes the connection. */
+  /** Sends text, and returns everything that the node sends until it closes the connection. */
   function send(...parts: readonly string[]): Promise<string> {
     return new Promise((resolve) => {
       const { hostname, port } = new URL(server.url);
@@ -30,7 +30,7 @@ describe('the HTTP interface under bad input', () => {
     return { status: Number(head.split(' ')[1]), body: JSON.parse(body) };
   };
 
-  it('answers text that is not HTTP, and headers that are too long', async () => {
+  it('responds to text that is not HTTP, and to headers that are too long', async () => {
     server = await startServer();
     expect(answerIn(await send('garbage\r\n\r\n'))).toMatchObject({ status: 400, body: { applied: false } });
     expect(answerIn(await send('\u0016\u0003\u0001\u0002\u0000\u0001'.repeat(20)))).toMatchObject({
@@ -92,7 +92,7 @@ describe('the HTTP interface under bad input', () => {
     expect(server.node.requests).toEqual([]);
   });
 
-  it('answers unknown paths and methods with JSON', async () => {
+  it('responds to unknown paths and methods with JSON', async () => {
     server = await startServer();
     const ask = async (path: string, method = 'GET') => {
       const response = await fetch(`${server.url}${path}`, { method });
@@ -107,7 +107,7 @@ describe('the HTTP interface under bad input', () => {
     expect(await ask('/health', 'POST')).toMatchObject({ status: 405 });
   });
 
-  it('answers 429 while too many requests are open', async () => {
+  it('responds with 429 while too many requests are in flight', async () => {
     server = await startServer({ limits: { openRequests: 1 } });
     let release = () => {};
     server.node.stepper = new Promise((resolve) => {

@@ -4,7 +4,7 @@ import { buildRow, explainActor, viewText } from '../../../src/actors/model/reco
 import { Codec } from '../../../src/actors/model/values.ts';
 import { formatSnapshot } from '../../../src/server/http/actor-responses.ts';
 
-/** The answer to a read of an actor whose child machines have these contexts. */
+/** The response to a read of an actor whose child machines have these contexts. */
 function answerOf(...contexts: unknown[]): JsonText {
   const view = viewText('open', 'active', {});
   const children = contexts.map((context, position) => ({

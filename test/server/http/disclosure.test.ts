@@ -45,7 +45,7 @@ async function set({ ask }: OwnNodes, id: string, text: string, more = {}): Prom
   return (await ask('POST', `/actors/note/${id}`, { type: 'SET', text, ...more })).body.index;
 }
 
-/** Returns all that a node answers, with the headers. It reads a stream until that shows `last`. */
+/** Returns all that a node sends, with the headers. It reads a stream until that shows `last`. */
 async function receive(
   url: string,
   { method, path, body, headers = {} }: Call,
@@ -56,7 +56,7 @@ async function receive(
   return JSON.stringify(answer.headers) + (await readText(answer, (text) => isStream && text.includes(last)));
 }
 
-/** Reads the actor `a` as the guest of `receive`, and returns the cursor of the answer. */
+/** Reads the actor `a` as the guest of `receive`, and returns the cursor of the response. */
 async function readCursor(url: string): Promise<string | undefined> {
   const answer = await sendPlainly(`${url}/actors/note/a`, { headers: GUEST });
   return answer.resume().headers['actorum-cursor']?.toString();
@@ -79,7 +79,7 @@ const BODIES: { readonly [operation: string]: (id: string, since: number) => rea
   ],
 };
 
-/** Builds calls of an operation against one actor, with each parameter that could widen the answer. */
+/** Builds calls of an operation against one actor, with each parameter that could widen the response. */
 function buildCalls(
   method: string,
   pattern: string,
@@ -156,7 +156,7 @@ describe('a client without the permission `history`', () => {
   const textsIn = (answer: string) =>
     [...answer.matchAll(/"context":\{"text":"(\w+)"/g)].map(([, text]) => text);
 
-  it('resumes without a gap from what it has seen, and from nothing else', async () => {
+  it('resumes without a gap only from a position that it has seen', async () => {
     const nodes = await ownNodes({ note }, onPostgres() ? 2 : 3, { authorize });
     const [first, second] = nodes.urls as [string, string];
     const resume = async (url: string, since: unknown, id = 'a', user = {}) => {
@@ -194,7 +194,7 @@ describe('a client without the permission `history`', () => {
     expect(textsIn(await resume(first, opening, 'a', { cookie: 'new' }))).toEqual(['three']);
   });
 
-  it('gets every step through our client, while its requests reach changing nodes', async () => {
+  it('receives every step through the client library, although its requests reach different nodes', async () => {
     let requests = 0;
     const nodes = await ownNodes({ note }, 1, { authorize });
     await set(nodes, 'a', 'draft');
@@ -262,7 +262,7 @@ it('shows nothing of a deleted actor to a client that resumes with the permissio
   expect(await resume('second')).toEqual(['stopped', 'first', 'first', 'second', 'second']);
 });
 
-it('asks again before a stream goes on with the successor of a deleted actor', async () => {
+it('authorizes again before a stream continues with the successor of a deleted actor', async () => {
   let isShared = true;
   const nodes = await ownNodes({ note }, 1, { authorize: ({ headers }) => isShared || !headers['x-refuse'] });
   await set(nodes, 'a', 'shared');

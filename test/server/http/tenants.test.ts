@@ -222,7 +222,7 @@ describe('streams', () => {
   });
 
   it.skipIf(onPostgres())(
-    'end with the latest index, because an earlier one may have left the history',
+    'end with the latest index, because an earlier one may no longer be in the history',
     async () => {
       const tokenFile = writeTemporary('ann read\nbob write');
       const limits = { streamMs: 50, keepAliveMs: 600_000 };

@@ -37,7 +37,7 @@ const countStreams = async () =>
   Number(/^actorum_watchers (\d+)/m.exec(await (await ask('/metrics')).text())?.[1]);
 
 describe('node.fetch', () => {
-  it('answers as the port does', async () => {
+  it('responds as the HTTP port does', async () => {
     await ask('/kv/a%2F%2Fb', { method: 'PUT', body: '"grüße"' });
     const requests: [string, RequestInit][] = [
       ['/kv/a%2F%2Fb', {}],

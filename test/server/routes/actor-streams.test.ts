@@ -197,7 +197,7 @@ it('lets authorize decide on deltas and on progress, by the step before each eve
   expect(bob.text).not.toContain('for-ann');
 });
 
-it('replays no progress of earlier steps, or of a deleted actor, to a client that makes up a serial', async () => {
+it('replays no progress of earlier steps, or of a deleted actor, to a client that forges a serial number', async () => {
   const { chat, awaitCall } = buildChat();
   const { urls, client, ask } = await ownNodes({ chat }, 1, {
     authorize: ({ action }) => action !== 'history',

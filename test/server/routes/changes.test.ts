@@ -72,7 +72,7 @@ describe('watching keys', () => {
     expect([...seen, ...last.events.map(({ id }) => id)]).toEqual(expected);
   });
 
-  it('answers 410 when changes may be missing, and only then', async () => {
+  it('responds with 410 when changes may be missing, and only then', async () => {
     server = await startServer({}, new MemoryNode(1000));
     const early = server.node.write('quiet', 1);
     for (let count = 0; count < 100; count += 1) server.node.write('busy', count);
@@ -100,7 +100,7 @@ describe('watching keys', () => {
     expect((await watch('/kv/a', String(server.node.index))).status).toBe(200);
   });
 
-  it('moves the position of a quiet watcher forward, so that it can resume later', async () => {
+  it('advances the position of an idle watcher, so that it can resume later', async () => {
     server = await startServer({ limits: { keepAliveMs: 1 } }, new MemoryNode(1000));
     const watcher = await watch('/kv/missing');
     for (let count = 0; count < 100; count += 1) server.node.write('busy', count);

@@ -78,7 +78,7 @@ function captureLog(): () => string {
 }
 
 describe('mode vv', () => {
-  it('answers alone, keeps concurrent writes, and takes a context of another node', async () => {
+  it('serves requests without its peer, keeps concurrent writes, and accepts a context of another node', async () => {
     const [first, second] = await pair();
     const dataDir = join(makeFolder(), 'n1');
     let n1 = await startConflictNode({ ...first, dataDir });
@@ -113,7 +113,7 @@ describe('mode vv', () => {
     expect(metrics).toMatch(/^actorum_conflict_store_keys 1$.*^actorum_peer_connected\{peer="n2"\} 1$/ms);
   });
 
-  it('deletes only what the context has seen, and lets a client write on', async () => {
+  it('deletes only the writes that the context covers, and accepts a write after the deletion', async () => {
     const node = await startConflictNode();
     const state = async () => (await ask(node, 'GET /registers/k')).body.state;
     expect(await state()).toBe('absent');
@@ -154,7 +154,7 @@ describe('mode vv', () => {
     expect(await ask(node, 'GET /registers/k')).toEqual(before);
   });
 
-  it('refuses one sibling too many for good, and resolves them all in one write', async () => {
+  it('rejects a sibling beyond the limit with a definite error, and resolves all siblings in one write', async () => {
     const node = await startConflictNode((await pair())[0]);
     const calls = Array.from({ length: MAX_SIBLINGS }, () => ({ method: 'PUT', path: '/kv/k', body: '1' }));
     await ask(node, 'POST /batch', calls);
@@ -199,7 +199,7 @@ describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
     expect(listed).toEqual(keys);
   });
 
-  it('refuses what belongs to the Raft store, and says why', async () => {
+  it('rejects requests that need the Raft store, and explains why', async () => {
     const node = await startConflictNode({ mode });
     const refused: [string, Headers?][] = [
       ['PUT /kv/k', { 'if-match': '"1"' }],
@@ -262,7 +262,7 @@ it.skipIf(!isInstalled('openssl'))('serves and replicates over TLS', async () =>
 });
 
 describe('maintenance', () => {
-  it('replaces every node, and no node denies a key meanwhile', async () => {
+  it('replaces every node, and no node reports an existing key as missing meanwhile', async () => {
     const nodes = await startPair();
     const body = JSON.stringify('x'.repeat(8000));
     for (const part of 'abc') {
@@ -300,7 +300,7 @@ describe('maintenance', () => {
     await startConflictNode(options);
   });
 
-  it('denies no key after its refill was interrupted', async () => {
+  it('reports no key as missing after its initial sync was interrupted', async () => {
     const [n1, n2] = await startPair();
     await Promise.all([n1.stop(), n2.stop()]);
     const storage = await directoryStorage(n2.options.dataDir, 'lww-kv', () => {});
@@ -400,7 +400,7 @@ describe('maintenance', () => {
   });
 });
 
-describe('another kind of cluster', () => {
+describe('a mismatched cluster', () => {
   it.each([
     ['--workload lww-kv --actors order.ts', '--actors and --workload lww-kv are mutually exclusive'],
     [
@@ -411,7 +411,7 @@ describe('another kind of cluster', () => {
     ['--workload lww-kv --heartbeat-ms 5', '--heartbeat-ms and --workload lww-kv are mutually exclusive'],
     ['--mode vv', '--mode is for the conflict store'],
     ['--clock-offset-ms -500', '--clock-offset-ms is for the conflict store'],
-  ])('has other options: %s', (args, text) => {
+  ])('is rejected in the options: %s', (args, text) => {
     expect(() => readServeOptions(args.split(' '), {})).toThrow(text);
   });
 
@@ -433,14 +433,14 @@ describe('another kind of cluster', () => {
     expect(JSON.stringify((await ask(again, 'GET /kv/k')).body)).toContain('kept');
   });
 
-  it('cannot get other members from its options', async () => {
+  it('cannot change the members of a directory through its options', async () => {
     const dataDir = join(makeFolder(), 'data');
     await (await startConflictNode({ dataDir })).stop();
     await expect(startConflictNode({ ...(await pair())[0], dataDir })).rejects.toThrow('cluster n1, n2');
     await startConflictNode({ dataDir });
   });
 
-  it('cannot lend its directory, even with the same options', async () => {
+  it('cannot have its directory used by a node, even with the same options', async () => {
     const [[n1, n2], strangers] = await Promise.all([startPair(), startPair()]);
     const { dataDir } = strangers[1].options;
     await ask(strangers[1], 'PUT /kv/foreign', 1);
@@ -461,7 +461,7 @@ describe('another kind of cluster', () => {
     await expect(startConflictNode({ ...RAFT, id: 'n3', join: n1.url })).rejects.toThrow('admin add');
   });
 
-  it('refuses a context, if it is Raft', async () => {
+  it('rejects a context if it runs Raft', async () => {
     const node = await startConflictNode(RAFT);
     expect((await ask(node, 'PUT /kv/k', 1, { 'actorum-context': 'x' })).status).toBe(400);
     expect((await ask(node, 'GET /registers/k')).body).toMatchObject({

@@ -37,7 +37,7 @@ const [BEFORE, AFTER] = [bank('CREDIT'), bank('CREDIT', 'REFUND')];
 const SILENT = { logLevel: 'silent' } as const;
 const pay = (to: string, as: string, count: number, first = 0) => ({ type: 'PAY', to, as, count, first });
 
-it('events that a rollback does not know are shown, backed up, and delivered once after the next deploy', async () => {
+it('events that rolled-back code does not know are shown, backed up, and delivered once after the next deploy', async () => {
   // More than one window of the outbox.
   const COUNT = 300;
   const { ask, client, restart, urls, directory } = await ownNodes(AFTER, 1, SILENT);
@@ -82,7 +82,7 @@ it('events that a rollback does not know are shown, backed up, and delivered onc
   expect(await copied()).not.toHaveProperty('deadLetters');
 });
 
-it('an operator sees and discards them, and the history has the events that the state has ignored', async () => {
+it('an operator can list and discard dead letters, and the history has the events that the state has ignored', async () => {
   const { ask, client, urls } = await ownNodes(BEFORE, 1, SILENT);
   const actors = (...words: string[]) => runCommand(actorsCommand, [...words, '--via', urls[0] as string]);
   const read = (id: string) => ask('GET', `/actors/account/${id}`);
@@ -110,7 +110,7 @@ it('an operator sees and discards them, and the history has the events that the 
   expect((await read('a/b')).body).not.toHaveProperty('deadLetters');
 });
 
-it('an operator sees and discards those for a type that the code lacks', async () => {
+it('an operator can list and discard the dead letters for a type that the code lacks', async () => {
   const entry = enqueueActions(({ enqueue, system }) =>
     enqueue.sendTo(system.get('audit/a'), { type: 'NOTE' }),
   );

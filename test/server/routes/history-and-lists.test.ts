@@ -71,7 +71,7 @@ it('keeps only the type of a long event from another actor, so that the step fit
   expect([event.type, event.truncated, 'text' in event]).toEqual(['ADD', true, false]);
 });
 
-it('keeps odd ids apart, in histories, repairs and lists', async () => {
+it('distinguishes unusual ids in histories, repairs and lists', async () => {
   const long = ['x'.repeat(1024), '😀'.repeat(256), `${'\uffff'.repeat(341)}a`];
   const ids = [
     'a',
@@ -123,7 +123,7 @@ it('keeps odd ids apart, in histories, repairs and lists', async () => {
   expect(await client.actors(type).count()).toEqual({ count: 0, groups: [] });
 });
 
-it('answers 400 to unknown parameters and wrong values', async () => {
+it('responds with 400 to unknown parameters and wrong values', async () => {
   const { ask } = await ownNodes({ c: counterWith() });
   await ask('POST', '/actors/c/a', ADD);
   const lists = [
@@ -149,7 +149,7 @@ it('answers 400 to unknown parameters and wrong values', async () => {
   expect((await ask('GET', '/actors/c/a')).body.status).toBe('active');
 });
 
-it('resumes a stream from the history after a restart, and says 410 rather than skip a step', async () => {
+it('resumes a stream from the history after a restart, and responds with 410 rather than skip a step', async () => {
   const { client, restart, forgetRecentSteps } = await ownNodes({ c: counterWith({ meta: { history: 3 } }) });
   const add = async (id: string) => (await client.actor('c', id).send(ADD)).index;
   const next = async (id: string, since: number | undefined, count: number) =>
@@ -172,7 +172,7 @@ it('resumes a stream from the history after a restart, and says 410 rather than 
   expect((await client.actor('c', 'again').history()).map(({ index }) => index)).toEqual(fresh);
 });
 
-it('gives an idempotency key to one actor, for good', async () => {
+it('scopes an idempotency key to one actor, and remembers it after a deletion and a restart', async () => {
   const { ask, restart } = await ownNodes({ c: counterWith() });
   const add = async (id: string) =>
     (await ask('POST', `/actors/c/${id}`, ADD, { 'idempotency-key': 'k' })).body;

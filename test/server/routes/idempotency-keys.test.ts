@@ -24,7 +24,7 @@ const wallet = createMachine({
   on: { ADD: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
 });
 
-it('a webhook that comes early, and again, is applied once when the actor takes it', async () => {
+it('a webhook that arrives early and is retried is applied once, when the actor accepts it', async () => {
   // On PostgreSQL, some of these bills belong to the other worker.
   const { client } = await ownNodes({ bill }, onPostgres() ? 2 : 1);
   const pay = async (id: string) => {
@@ -47,7 +47,7 @@ it('a webhook that comes early, and again, is applied once when the actor takes 
   expect(await put()).toEqual(await put());
 });
 
-it('a repetition may have another order of fields, and other defaults of its schema', async () => {
+it('a retry may have a different field order, and different defaults from its schema', async () => {
   let defaults = 0;
   const schemas = { events: { ADD: z.object({ number: z.number().default(() => ++defaults) }) } };
   const checked = setup({ schemas }).createMachine({
@@ -103,7 +103,7 @@ it('a promise asks another actor once, and keys keep their retention through a r
   expect([hoursOf('wallet/w'), hoursOf('bill/b')]).toEqual([24, 72]);
 });
 
-it("a refusal says nothing about an earlier attempt with the caller's key", async () => {
+it("a rejected retry leaves the outcome of an earlier attempt with the caller's key unknown", async () => {
   const answers = [504, 409].map((status) =>
     Response.json(
       { applied: status === 409 ? false : 'unknown', ...(status === 409 && { accepts: [] }) },

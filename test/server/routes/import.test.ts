@@ -150,7 +150,7 @@ it('fires a timer at the given deadline, and otherwise after its whole delay', a
   await node.stop();
 });
 
-it('runs an open promise again only if the caller says so', async () => {
+it('reruns a pending promise only if the caller requests it', async () => {
   const { ticket, calls, persistAfter } = buildTicket();
   const { client } = await ownNodes({ ticket });
   const snapshot = persistAfter('BILL');

@@ -38,7 +38,7 @@ const set = ({ client }: OwnNodes, id: string, fields: object) =>
 const idsOf = ({ items }: { items: { id: string }[] }) => items.map(({ id }) => id);
 const range = (count: number) => Array.from({ length: count }, (_, position) => position);
 
-/** Looks up until the index is filled. Returns the first answer, which must be complete. */
+/** Looks up until the index is filled. Returns the first response, which must be complete. */
 async function lookUp({ ask }: OwnNodes, query: string): Promise<readonly string[]> {
   for (;;) {
     const { status, body } = await ask('GET', `/actors/account?limit=1000&${query}`);
@@ -115,7 +115,7 @@ it('finds what a scan of all actors finds, after any steps, in pages and with ot
   );
 });
 
-it('fills an index that a deploy adds or changes, and never answers in part', async () => {
+it('backfills an index that a deploy adds or changes, and never returns partial results', async () => {
   const nodes = await ownNodes(account(OWNER));
   const { client, ask, restart } = nodes;
   const ids = range(MORE > 1 ? 450 : 30).map((number) => String(1000 + number));
@@ -210,7 +210,7 @@ it('lists and counts the actors that retry an invocation, until it ends', async 
   expect(await listRetrying()).toEqual([]);
 });
 
-it('lets a function that fails harm only its actor', async () => {
+it('confines a failing index function to its actor', async () => {
   const nodes = await ownNodes(account({}), 1, { logLevel: 'silent' });
   await set(nodes, 'bad', { owner: null });
   await set(nodes, 'good', { owner: { name: 'ada' } });

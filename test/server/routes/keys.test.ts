@@ -103,7 +103,7 @@ describe('/kv', () => {
     expect([head.status, head.body, head.headers.get('etag')]).toEqual([200, null, etag]);
   });
 
-  it('lets any node answer that has the index of the client', async () => {
+  it("lets any node serve a read if it has reached the client's index", async () => {
     await ask('PUT', '/kv/seen', 1);
     const { body } = await ask('GET', '/kv/seen', undefined, { 'Actorum-Index': '3' });
     expect(body).toBe(1);
@@ -115,7 +115,7 @@ describe('/kv', () => {
     });
   });
 
-  it('applies repeated requests with the same Idempotency-Key once', async () => {
+  it('applies retried requests with the same Idempotency-Key once', async () => {
     const headers = { 'Idempotency-Key': 'order 17' };
     const first = await ask('PUT', '/kv/idempotencyKey', 1, headers);
     await ask('PUT', '/kv/idempotencyKey', 2);
@@ -123,7 +123,7 @@ describe('/kv', () => {
     expect((await ask('GET', '/kv/idempotencyKey')).body).toBe(2);
   });
 
-  it('passes on the number of a repeatable request, and what the client no longer repeats', async () => {
+  it('forwards the sequence number of a request and its Idempotency-Floor to the store', async () => {
     const headers = { 'Idempotency-Key': 'client-a-17', 'Idempotency-Floor': '12' };
     await ask('PUT', '/kv/idempotencyKey', 1, headers);
     expect(server.node.requests.at(-1)).toMatchObject({
@@ -204,7 +204,7 @@ describe('/kv', () => {
     [13, 504, 'unknown'],
     [12, 400, false],
     [14, 409, false],
-  ])('answers error %i of the cluster with %i', async (code, status, applied) => {
+  ])('maps error %i of the cluster to status %i', async (code, status, applied) => {
     server.node.failures = [{ code, text: 'why' }];
     const answer = await ask('PUT', '/kv/a', 1);
     expect([answer.status, answer.body]).toEqual([status, { code, text: 'why', applied }]);

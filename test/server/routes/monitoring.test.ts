@@ -49,7 +49,7 @@ afterEach(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-it('every way to fail is a log line with the type and the id', async () => {
+it("every kind of failure is logged with the actor's type and id", async () => {
   const spin = () => {
     for (;;);
   };
@@ -162,7 +162,7 @@ describe('spans', () => {
     });
   const own = (name: string) => trace.getTracer('shop').startSpan(name).end();
 
-  /** @param charge the promise. The order tells the stock when it has resolved */
+  /** @param charge the promise. The order notifies the stock when it has resolved */
   const shop = (charge: () => Promise<unknown>) => ({
     order: setup({ actors: { charge: fromPromise(charge) } }).createMachine({
       meta: { sources: { charge: { retries: 1, backoffMs: 1 } } },

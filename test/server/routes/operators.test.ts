@@ -15,7 +15,7 @@ describe('the HTTP interface for operators', () => {
     return { status: response.status, body: await response.json() };
   }
 
-  it('is healthy until the node fails, and ready while a leader answers', async () => {
+  it('is healthy until the node fails, and ready while a leader responds', async () => {
     server = await startServer();
     expect(await ask('/health')).toMatchObject({ status: 200, body: { node: 'n1', leader: 'n1' } });
     expect(await ask('/ready')).toMatchObject({ status: 200 });

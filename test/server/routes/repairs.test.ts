@@ -20,7 +20,7 @@ ignoreStalls();
 const PATIENT = { timeout: 60_000, interval: 50 };
 type Call = { src: string; key: string; input: unknown; signal: AbortSignal; resolve(output: unknown): void };
 
-/** A machine whose promises end when the test says so. */
+/** A machine whose promises the test settles. */
 function fixture(edit: (config: { states: Record<string, object> }) => object = (config) => config) {
   const world = { calls: [] as Call[], listeners: 0, isBroken: false, delayMs: 3_600_000 };
   const service = (src: string) =>
@@ -87,7 +87,7 @@ const sender = createMachine({
 });
 
 describe('pause', () => {
-  it('holds timers, promises, callbacks and messages across a failover, and resume lets all go on', async () => {
+  it('holds timers, promises, callbacks and messages across a failover, until resume continues them all', async () => {
     const { world, job, call } = fixture();
     const { client, restart } = await ownNodes({ job, sender }, 3);
     const actor = client.actor('job', 'a');
@@ -195,7 +195,7 @@ describe('replace', () => {
     expect(world.calls).toHaveLength(1);
   });
 
-  it('does not call another service under the key of the state that it leaves', async () => {
+  it('does not reuse the idempotency key of the exited state for another service', async () => {
     const { job, call } = fixture();
     const { client } = await ownNodes({ job });
     const actor = client.actor('job', 'a');

@@ -90,7 +90,7 @@ describe('transactions', () => {
     expect([(await read(4)).status, (await read(5)).status]).toEqual([200, 409]);
   });
 
-  it('with large results bring on a checkpoint, so that neither memory nor a replay holds many', async () => {
+  it('with large results trigger a checkpoint, so that neither memory nor a replay holds many', async () => {
     const cluster = await EmbeddedCluster.start(['n1']);
     const client = clientOf(cluster.url('n1'));
     const { index } = await client.put('jobs/1', 'x'.repeat(1e6));
@@ -198,7 +198,7 @@ describe('locks', () => {
     expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
   });
 
-  it('leave the queue with their signal, and tell a holder that has lost its key', async () => {
+  it('leave the queue when their signal aborts, and notify a holder that has lost its key', async () => {
     const { client } = await start();
     const lock = await client.lock('l', LONG);
     const controller = new AbortController();
@@ -214,7 +214,7 @@ describe('locks', () => {
   });
 });
 
-it('idempotency keys, leases and the history outlast a restart, and a lease then ends its keys together', async () => {
+it('idempotency keys, leases and the history survive a restart, and a lease then deletes its keys together', async () => {
   const cluster = await EmbeddedCluster.start(['n1']);
   const client = clientOf(cluster.url('n1'));
   const idempotencyKey = 'k';

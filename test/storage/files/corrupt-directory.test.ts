@@ -119,7 +119,7 @@ function isReported(read: () => void): boolean {
   }
 }
 
-/** Flips one bit of the database. Returns whether that is reported, and throws for a wrong answer. */
+/** Flips one bit of the database. Returns whether that is reported, and throws for a wrong response. */
 async function flip(byte: number, bit: number, isRunning = false): Promise<boolean> {
   const bytes = Buffer.from(whole);
   bytes[byte] = (bytes[byte] as number) ^ (1 << bit);

@@ -96,7 +96,7 @@ describe('the check of a database file', () => {
     expect(seen.told).toBeGreaterThan(10);
   });
 
-  it('without its leaves still accepts a valid file, and reports one that lacks a half', async () => {
+  it('still accepts a valid file when it skips the leaves, and reports one that is truncated to half', async () => {
     const whole = await fill();
     expect(fault(whole, 0)).toBe(null);
     expect(fault(whole.subarray(0, whole.length / 2), 0)).toContain('truncated');
@@ -114,7 +114,7 @@ describe('the check of a database file', () => {
     expect(seen.free).toBeGreaterThan(1);
   });
 
-  it('without its leaves reports a pointer to any other page, such as an older version of the right one', async () => {
+  it('reports a pointer to a wrong page, such as an older version of the right one, even when it skips the leaves', async () => {
     const whole = await fill();
     const pointer = findPointerToFirstLeaf(whole);
     const right = whole.readUInt32LE(pointer);

@@ -9,7 +9,7 @@ import { MORE } from '../../support/more.ts';
 const SHOP = { name: 'shop', id: 'a' };
 const vectors = fc.array(fc.tuple(fc.string(), fc.integer({ min: 1, max: MAX_COUNT })), { size: 'medium' });
 
-it('is valid only unchanged, for its key and in its cluster', () => {
+it('a context is valid only if it is unmodified, for its own key and in its own cluster', () => {
   fc.assert(
     fc.property(vectors, fc.string(), fc.nat(), (vector, key, number) => {
       const context = encodeContext(SHOP, key, vector);
@@ -31,7 +31,7 @@ it.each([0, 1.5, MAX_COUNT + 1, 1e300])('refuses the count %d, also with a corre
   expect(decodeContext(SHOP, 'k', encodeContext(SHOP, 'k', [['n1', count]]))).toBeNull();
 });
 
-it('fits into the headers of a request with the most actors that a key can have', () => {
+it('a context with the maximum number of actors fits into the headers of a request', () => {
   const prng = new Prng(1);
   const vector = Array.from(
     { length: MAX_ACTORS },

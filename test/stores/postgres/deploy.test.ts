@@ -9,7 +9,7 @@ import { listener, register } from './machines.ts';
 import { PATIENT, range, worker, write } from './workers.ts';
 
 describe.skipIf(!hasPostgres)('workers with different code', () => {
-  it('answer 503 for types and versions that only some have, and apply the repetition after the deploy', async () => {
+  it('respond with 503 for types and versions that only some have, and apply the retry after the deploy', async () => {
     const cart = (version: string) => createMachine({ ...(register.config as object), version });
     const { store, storeSchema } = await newSchema();
     const next = await worker({ store, storeSchema, actors: { cart: cart('2'), listener } });
@@ -52,7 +52,7 @@ describe.skipIf(!hasPostgres)('workers with different code', () => {
     await expect(alone.send('cart', cartId, write(2))).rejects.toMatchObject({ status: 409 });
   });
 
-  it('say that a new index is being filled for as long as a worker without it owns actors', async () => {
+  it('report a new index as being backfilled for as long as a worker without it owns actors', async () => {
     const { store, storeSchema } = await newSchema();
     const indexes = { value: ({ context }: { context: { value: number } }) => context.value };
     const indexed = createMachine({ ...(register.config as object), meta: { indexes } });
@@ -73,7 +73,7 @@ describe.skipIf(!hasPostgres)('workers with different code', () => {
     await expect.poll(find, PATIENT).toBe(20);
   });
 
-  it('answer 503 for an event that their machine does not know, and apply it after the deploy', async () => {
+  it('respond with 503 for an event that their machine does not know, and apply it after the deploy', async () => {
     const { store, storeSchema } = await newSchema();
     const door = (on: object, more = {}) =>
       createMachine({

@@ -154,7 +154,7 @@ class Load {
     }
   }
 
-  /** The status is 0 without an answer, and 503 if no worker took the connection. */
+  /** The status is 0 without a response, and 503 if no worker took the connection. */
   async #ask(
     number: number,
     path: string,
@@ -168,7 +168,7 @@ class Load {
     };
     try {
       const answer = await fetch(`${this.#urls[Math.floor(number / 12) % 3]}/actors/${path}`, request);
-      // A worker that was stopped for long may answer 408. Like 503, that promises that nothing is applied.
+      // A worker that was stopped for long may return 408. Like 503, that promises that nothing is applied.
       return { ...((await answer.json()) as object), status: answer.status === 408 ? 503 : answer.status };
     } catch (error) {
       return { status: (error as { cause?: { code?: string } }).cause?.code === 'ECONNREFUSED' ? 503 : 0 };
@@ -208,7 +208,7 @@ class Load {
 }
 
 it.runIf(SOAK && hasPostgres)(
-  'loses and doubles nothing, whatever happens to workers, connections and the database',
+  'loses and duplicates nothing under faults of workers, connections and the database',
   async () => {
     const primary = await PostgresServer.start();
     const standby = await primary.copy();

@@ -7,7 +7,7 @@ import { PATIENT, range, worker, workers, write } from './workers.ts';
 /** What PostgreSQL's own tools copy of a store, and what they leave out. */
 
 describe.skipIf(!hasPostgres)('the tables', () => {
-  it('open send to no role after a restore without privileges', async () => {
+  it('grant the function `send` to no other role after a restore without privileges', async () => {
     const { server, store, storeSchema } = await newSchema();
     const sql = (text: string) => server.sql(text.replaceAll('$schema', storeSchema));
     await (await worker({ store, storeSchema })).stop();
@@ -74,7 +74,7 @@ describe.skipIf(!hasPostgres)('the tables', () => {
     },
   );
 
-  it('lose the answers of a deleted actor, however many it had', async () => {
+  it('erase the stored responses of a deleted actor, however many it had', async () => {
     const { client, sql } = await workers();
     const actor = client.actor('register', 'r');
     await actor.send(write('personal'), { idempotencyKey: 'first' });

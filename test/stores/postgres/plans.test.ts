@@ -38,26 +38,29 @@ const fill = (first: number, last: number) =>
     )
     .join(';');
 
-it.skipIf(!hasPostgres).each([0, 3])('plans that are made for %i rows fit large tables', async (rows) => {
-  const { store, storeSchema } = await newSchema();
-  const client = new pg.Client(store);
-  await client.connect();
-  onTestFinished(() => client.end());
-  await client.query(`create schema ${storeSchema}; set search_path = ${storeSchema};
+it.skipIf(!hasPostgres).each([0, 3])(
+  'query plans that are made for %i rows stay efficient on large tables',
+  async (rows) => {
+    const { store, storeSchema } = await newSchema();
+    const client = new pg.Client(store);
+    await client.connect();
+    onTestFinished(() => client.end());
+    await client.query(`create schema ${storeSchema}; set search_path = ${storeSchema};
     ${MIGRATIONS.join().replaceAll('$schema', storeSchema)}; insert into store values (true, 1, '', ''); ${fill(-rows, -1)}`);
-  await client.query('vacuum analyze actor_rows, steps, index_entries, requests, outbox');
-  // Autovacuum cannot see the rows of an open transaction.
-  await client.query('begin');
-  for (const call of CALLS) await client.query(`select * from ${call}`);
-  await client.query(fill(1, 2500));
-  const costly = [];
-  for (const call of CALLS) {
-    // A call may also have to read the catalog again.
-    await client.query(`select * from ${call}`);
-    const { rows } = await client.query(`explain (analyze, buffers, format json) select * from ${call}`);
-    const [{ Plan: plan }] = rows[0]['QUERY PLAN'];
-    const pages = plan['Shared Hit Blocks'] + plan['Shared Read Blocks'];
-    if (pages > MAX_PAGES) costly.push([call, pages]);
-  }
-  expect(costly).toEqual([]);
-});
+    await client.query('vacuum analyze actor_rows, steps, index_entries, requests, outbox');
+    // Autovacuum cannot see the rows of an open transaction.
+    await client.query('begin');
+    for (const call of CALLS) await client.query(`select * from ${call}`);
+    await client.query(fill(1, 2500));
+    const costly = [];
+    for (const call of CALLS) {
+      // A call may also have to read the catalog again.
+      await client.query(`select * from ${call}`);
+      const { rows } = await client.query(`explain (analyze, buffers, format json) select * from ${call}`);
+      const [{ Plan: plan }] = rows[0]['QUERY PLAN'];
+      const pages = plan['Shared Hit Blocks'] + plan['Shared Read Blocks'];
+      if (pages > MAX_PAGES) costly.push([call, pages]);
+    }
+    expect(costly).toEqual([]);
+  },
+);

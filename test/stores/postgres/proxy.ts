@@ -11,7 +11,7 @@ export class DatabaseProxy {
    * `hold` keeps it back until `release`, even if its worker gives up.
    */
   onCommit: () => 'pass' | 'cut' | 'drop' | 'hold' = () => 'pass';
-  /** The delay of each answer of the database. */
+  /** The delay of each response of the database. */
   latencyMs = 0;
   /** Called with each chunk that a worker sends. */
   onRequest: (chunk: Buffer) => void = () => {};
@@ -34,7 +34,7 @@ export class DatabaseProxy {
     return `postgres://app@127.0.0.1:${(this.#server.address() as AddressInfo).port}/postgres`;
   }
 
-  /** Passes the held commits on, and waits for the answers of the database. @returns their number */
+  /** Passes the held commits on, and waits for the responses of the database. @returns their number */
   async release(): Promise<number> {
     return (await Promise.all(this.#held.splice(0).map((send) => send()))).length;
   }
@@ -44,7 +44,7 @@ export class DatabaseProxy {
     for (const socket of this.#sockets) socket.removeAllListeners('data').removeAllListeners('close');
   }
 
-  /** Holds all answers of the database back for this long. */
+  /** Holds all responses of the database back for this long. */
   stall(ms: number): void {
     this.#stalledUntilMs = performance.now() + ms;
   }

@@ -51,7 +51,7 @@ it.each([
   ['sslaccept=strict', /does not support sslaccept; .*sslmode=verify-full/],
   ['oauth_client_secret=s3cret', /does not support oauth_client_secret; remove/],
   ['gssencmode=disable&sslsni=1&sslcompression=0&sslcrl=&application_name=a', /ECONNREFUSED/],
-])('answers the parameter %s', async (query, text) => {
+])('accepts or explicitly rejects the URL parameter %s', async (query, text) => {
   const outcome = await outcomeOf(`${NOWHERE}?${query}`);
   expect(outcome).toMatch(text);
   expect(outcome).not.toContain('s3cret');
@@ -149,11 +149,11 @@ describe.runIf(hasPostgres && isInstalled('openssl'))('a server with TLS', () =>
     ['app', 'sslmode=require&ssl_min_protocol_version=TLSv1.2', /^TLSv1.2/],
     ['app', 'sslmode=require&ssl_min_protocol_version=TLSv1.3', /protocol version/],
     ['app', 'ssl_min_protocol_version=TLSv1.2', /unable to verify|self.signed/],
-  ])('answers the user %s with %s', async (user, query, text) => {
+  ])('accepts or rejects the user %s with %s, as the parameters require', async (user, query, text) => {
     expect(await as(user, query)).toMatch(text);
   });
 
-  it('must bind the channel if PGCHANNELBINDING says so, also when it offers SCRAM', async () => {
+  it('must bind the channel if PGCHANNELBINDING requires it, also when it offers SCRAM', async () => {
     vi.stubEnv('PGCHANNELBINDING', 'require');
     let [offer, choice] = ['SCRAM-SHA-256', ''];
     const proxy = createServer((socket) => {

@@ -170,7 +170,7 @@ describe.skipIf(!hasPostgres)('send', () => {
     expect(await sql('select from $schema.waiting_events')).toEqual([]);
   });
 
-  it('drops a duplicate that waits for longer than its key lasts', async () => {
+  it('drops a duplicate that is queued for longer than its idempotency key is retained', async () => {
     const { send, connect, read, expectSeen, client, sql } = await start(1);
     const actor = client.actor('a/b', 'x');
     const keys = ['dead letter', 'waiting', ` long 😀${'é'.repeat(100)}`, 'uncommitted', 'no duplicate'];
@@ -207,7 +207,7 @@ describe.skipIf(!hasPostgres)('send', () => {
     await expectKeys(0);
   });
 
-  it('keeps what it cannot deliver, and goes on', async () => {
+  it('keeps an event that it cannot deliver, and continues with the next', async () => {
     const { send, query, read, expectSeen, ask, role, restart } = await start(1);
     for (const event of [
       null,

@@ -20,7 +20,7 @@ async function turns(): Promise<void> {
   for (let turn = 0; turn < 5; turn += 1) await setImmediate();
 }
 
-/** @param read answers the statements on the connections for clients */
+/** @param read serves the statements on the connections for clients */
 function scripted(read: () => Promise<unknown[]>) {
   const commits: (() => void)[] = [];
   const lookups: unknown[] = [];
@@ -48,7 +48,7 @@ function scripted(read: () => Promise<unknown[]>) {
   return { store, commits, lookups };
 }
 
-it('does not take a numbered request for new if its commit has queued behind the read of its series', async () => {
+it("does not treat a numbered request as new if its commit was queued behind the lookup of its client's series", async () => {
   const { store, commits, lookups } = scripted(async () => []);
   const load = (clientId: string, number: number) => {
     store.load('a/b', once(clientId, number), () => {});

@@ -77,7 +77,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
       return { serving, warnings, startDatabase };
     }
 
-    it('waits, and is not ready until the database answers', async () => {
+    it('waits, and is not ready until the database responds', async () => {
       const { serving, warnings, startDatabase } = await startEarly('postgres');
       const statuses = () =>
         Promise.all(

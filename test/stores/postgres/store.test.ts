@@ -40,7 +40,7 @@ import {
   write,
 } from './workers.ts';
 
-it('keeps the partitions of names, which databases have stored', () => {
+it('maps actor names to the same partitions as existing databases have stored', () => {
   expect(['order/o-17', 'a/', 'counter/😀'].map(partitionOf)).toEqual([104, 106, 118]);
 });
 
@@ -77,27 +77,30 @@ it('escapes any text for PostgreSQL, and keeps the order of well-formed ones', (
 it.each([
   [1, ERROR.temporarilyUnavailable],
   [2, ERROR.timeout],
-])('gives the refusal of an older owner for one of %i copies the code %i', async (copies, code) => {
-  const events = new Subject<WorkerEvent>();
-  const peers = () => ['a', 'b'].map((id) => ({ id, isConnected: true }));
-  const transport = { send() {}, keep() {}, peers };
-  const router = new Router('own', { events, owner: null } as never, null as never);
-  router.transport = transport as never;
-  onTestFinished(() => router.close());
-  const answer = router.request({ type: 'create', actor: 'new', id: '1' });
-  for (const session of ['a', 'b'].slice(0, copies)) {
-    const topology = { sessions: [{ session, process: session }], owners: Array(256).fill(session) };
-    events.next({ type: 'topology', topology: topology as never });
-  }
-  const text = JSON.stringify({
-    type: 'answer',
-    number: 1,
-    outcome: buildDeployError('no machine'),
-    index: 1,
-  });
-  router.receive([{ text, bytes: text.length }], 'a');
-  expect((await answer).outcome).toMatchObject({ code });
-});
+])(
+  'when a former owner rejects one of %i copies of a request, the client gets the code %i',
+  async (copies, code) => {
+    const events = new Subject<WorkerEvent>();
+    const peers = () => ['a', 'b'].map((id) => ({ id, isConnected: true }));
+    const transport = { send() {}, keep() {}, peers };
+    const router = new Router('own', { events, owner: null } as never, null as never);
+    router.transport = transport as never;
+    onTestFinished(() => router.close());
+    const answer = router.request({ type: 'create', actor: 'new', id: '1' });
+    for (const session of ['a', 'b'].slice(0, copies)) {
+      const topology = { sessions: [{ session, process: session }], owners: Array(256).fill(session) };
+      events.next({ type: 'topology', topology: topology as never });
+    }
+    const text = JSON.stringify({
+      type: 'answer',
+      number: 1,
+      outcome: buildDeployError('no machine'),
+      index: 1,
+    });
+    router.receive([{ text, bytes: text.length }], 'a');
+    expect((await answer).outcome).toMatchObject({ code });
+  },
+);
 
 it('runs no copy of a forwarded request after its refusal, so the client gets the definite error', async () => {
   const replies: Reply[] = [];
@@ -129,7 +132,7 @@ it('runs no copy of a forwarded request after its refusal, so the client gets th
 });
 
 describe.skipIf(!hasPostgres)('a worker', () => {
-  it('stores what PostgreSQL cannot hold as it is, in one batch with others, and its views stay readable', async () => {
+  it('stores values that PostgreSQL cannot hold verbatim, in one batch with others, and its views stay readable', async () => {
     const { server, store, storeSchema } = await newSchema();
     const sql = (text: string) => server.sql(text.replaceAll('$schema', storeSchema));
     const odd = createMachine({
@@ -219,7 +222,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     ]);
   });
 
-  it('reads no view of a step that keeps the state for a long poll, which still finds each state', async () => {
+  it('serves a long poll without reading the views of steps that keep the state, and still finds each state', async () => {
     const states = { shut: { on: { FLIP: 'open' } }, open: { on: { FLIP: 'shut' } } };
     const door = createMachine({
       ...(register.config as object),
@@ -230,7 +233,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     const { ask, sql } = await warmWorker({ door });
     const flip = { type: 'FLIP' };
     const indexes: number[] = [];
-    // More steps than one query reads, so that the poll goes on with a query for states.
+    // More steps than one query reads, so that the poll continues with a query for states.
     for (const event of [...Array.from({ length: 105 }, (_, n) => write(n)), flip, write('last'), flip])
       indexes.push((await ask('POST', '/actors/door/a', event)).body.index);
     const poll = async (since: number) =>
@@ -308,7 +311,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await expect.poll(sizes, PATIENT).toEqual({ steps: 4, requests: 0 });
   });
 
-  it('deletes the counts of shards that cancel out, but none beside a commit that is in flight', async () => {
+  it('deletes shard counts that sum to zero, except those that a commit in flight is updating', async () => {
     const { sql, store, storeSchema } = await warmWorker();
     const rows =
       "('a', 1, 2), ('a', 2, -2), ('b', 1, 2), ('b', 2, -1), ('b', 3, 0), ('c', 1, 2), ('c', 2, -2)";
@@ -326,7 +329,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await expect.poll(left, PATIENT).toEqual(['b1', 'b2', 'c1', 'c2']);
   });
 
-  it('does not apply a numbered request again after its client has declared it answered', async () => {
+  it('does not reapply a numbered request after its client has acknowledged the response', async () => {
     const { ask, sql } = await warmWorker();
     const send = (number: number) =>
       ask(
@@ -346,7 +349,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     const rows = vi.spyOn(Database.prototype, 'rows');
     onTestFinished(() => rows.mockRestore());
     let node = await worker({ store, storeSchema });
-    /** The index of the answer, and whether the worker has looked for a record. */
+    /** The index of the response, and whether the worker has looked for a record. */
     const send = async (id: string, idempotencyKey: string) => {
       rows.mockClear();
       const { index } = await node.send('register', id, write(1), { idempotencyKey });
@@ -401,7 +404,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     ).toEqual([{ value: '\ufffd' }]);
   });
 
-  it('says that keys belong to the Raft store, and has metrics', async () => {
+  it('reports that keys need the Raft store, and has metrics', async () => {
     const { ask, urls, client } = await warmWorker();
     await expect(client.get('a')).rejects.toMatchObject({
       status: 400,
@@ -442,7 +445,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     expect((await pool.query('select 1 as one')).rows).toEqual([{ one: 'mine' }]);
   });
 
-  it('repeats a commit whose connection breaks, and applies it once', async () => {
+  it('retries a commit whose connection breaks, and applies it once', async () => {
     const { server, storeSchema } = await newSchema();
     const proxy = await DatabaseProxy.start(server.port);
     const node = await worker({ store: proxy.url, storeSchema });
@@ -515,7 +518,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await client.actor('alarm', 'a').send({ type: 'ARM', number: 1, ms: 1e6 + 2 / 3 });
     const { timers = [] } = (await client.actor('alarm', 'a').getSnapshot()) ?? {};
     const database = connected(`${store}?options=-c%20extra_float_digits%3D0`, storeSchema);
-    // The search for timers goes on after this time. A rounded one would skip others.
+    // The search for timers continues after this time. A rounded one would skip others.
     const rows = [
       ...(await database.rows('due_timers', [range(256), 0, '', 0, 1])),
       ...(await database.rows('load_actors', [['alarm/a']])),
@@ -631,7 +634,7 @@ describe.skipIf(!hasPostgres)('several workers', () => {
     await expect.poll(heard, PATIENT).toEqual(ids.map((number) => 3 * number));
   });
 
-  it('that wait for partitions do not keep each other renewing', async () => {
+  it("that wait for partitions do not trigger each other's lease renewals in a loop", async () => {
     const { server, store, storeSchema } = await newSchema();
     await (await worker({ store, storeSchema })).stop();
     await server.sql(`set local search_path = ${storeSchema};
@@ -674,7 +677,7 @@ describe.skipIf(!hasPostgres)('several workers', () => {
     await node.send('register', `${idIn(true)}`, write(2));
   });
 
-  it('take no request from a stranger on their peer port', async () => {
+  it('accept no request from an unauthenticated connection on their peer port', async () => {
     const { ask } = await workers(1, ACTORS, { logLevel: 'silent' });
     const [host, port] = (await ask('GET', '/members')).body.workers[0].address.split(':');
     const op = { type: 'send', actor: 'register', id: 'a', event: JSON.stringify(write(1)) };
@@ -699,7 +702,7 @@ describe.skipIf(!hasPostgres)('several workers', () => {
 });
 
 it.skipIf(!hasPostgres)(
-  'moves actors from Raft to PostgreSQL and back, with all that they wait for',
+  'migrates actors from Raft to PostgreSQL and back, with all their pending work',
   async () => {
     const directory = mkdtempSync(join(tmpdir(), 'actorum-move-'));
     onTestFinished(() => rmSync(directory, { recursive: true, force: true }));

@@ -12,8 +12,8 @@ import { isInstalled } from '../../support/programs.ts';
 import { DatabaseProxy } from './proxy.ts';
 import { ACTORS, captured, connected, PATIENT, range, worker, workers, write } from './workers.ts';
 
-describe.skipIf(!hasPostgres)('trouble', () => {
-  it('gets one line with what to do, and without the password', async () => {
+describe.skipIf(!hasPostgres)('operational failures', () => {
+  it('a failure is reported in one line, with advice and without the password', async () => {
     const { server, store, storeSchema } = await newSchema();
     await server.sql(
       `create user ${storeSchema} password 'right'; create schema ${storeSchema}_own authorization ${storeSchema}`,
@@ -63,7 +63,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     await worker({ store: 'postgres:///postgres', storeSchema: `${storeSchema}_own` });
   });
 
-  it('with a missing password leaves no connection open, so the process can end', async () => {
+  it('a missing password leaves no connection open, so the process can exit', async () => {
     const { server, storeSchema } = await newSchema();
     await server.sql(`create user ${storeSchema} password 'right'`);
     await server.authenticate(`host all ${storeSchema} 127.0.0.1/32 scram-sha-256`);
@@ -74,7 +74,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     expect(clients.map(({ connection }) => connection.stream.destroyed)).toEqual([true]);
   });
 
-  it('with other commands is explained, without the password', async () => {
+  it('other commands explain a failure, too, without the password', async () => {
     const { urls } = await workers();
     await expect(adminCommand(['members', '--via', `${urls[0]}`])).rejects.toThrow(
       'is a worker on PostgreSQL',
@@ -88,71 +88,78 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       await expect(run()).rejects.toThrow(/^(?!.*cret).*postgres:\/\/…/);
   });
 
-  it('does not come from a URL without a user: that of the system connects', () => {
+  it("a URL without a user connects as the operating system's user", () => {
     onTestFinished(() => void vi.unstubAllEnvs());
     vi.stubEnv('PGUSER', undefined);
     expect(parseUrl('postgres://localhost/shop', 'store')[0].user).toBe(userInfo().username);
   });
 
-  it('with the HTTP port ends a worker before it takes partitions', async () => {
+  it('an unusable HTTP port stops a worker before it takes partitions', async () => {
     const { server, store, storeSchema } = await newSchema();
     const { url } = await worker({ store, storeSchema });
     await expect(worker({ store, storeSchema, http: new URL(url).host })).rejects.toThrow('EADDRINUSE');
     expect(await server.sql(`select 1 from ${storeSchema}.sessions`)).toHaveLength(1);
   });
 
-  it.runIf(isInstalled('openssl'))('with TLS is explained, and the PG variables name the CA', async () => {
-    const { cert, key, ca } = createAuthority()('database');
-    const server = await PostgresServer.start();
-    onTestFinished(() => server.end());
-    server.write('server.crt', cert);
-    server.write('server.key', key);
-    /** Whether the connections use TLS, if several are opened at once. */
-    const usesTls = async (user: string, mode: string) => {
-      const database = connected(`${server.urlOf(user)}?sslmode=${mode}`, 'none');
-      const text = 'select ssl from pg_stat_ssl where pid = pg_backend_pid()';
-      const rows = await Promise.all(range(3).map(() => database.read<{ ssl: boolean }>(text)));
-      return [...new Set(rows.flat().map(({ ssl }) => ssl))].join();
-    };
-    expect(await usesTls('app', 'prefer')).toBe('false');
-    await server.sql('create user plain');
-    await server.sql('alter system set ssl = on');
-    await server.authenticate('hostnossl all app 127.0.0.1/32 reject\nhostssl all plain 127.0.0.1/32 reject');
-    await expect.poll(() => server.sql('show ssl'), PATIENT).toEqual([{ ssl: 'on' }]);
-    for (const [user, prefer, allow] of [
-      ['admin', 'true', 'false'],
-      ['app', 'true', 'true'],
-      ['plain', 'false', 'false'],
-    ] as const)
-      expect([user, await usesTls(user, 'prefer'), await usesTls(user, 'allow')]).toEqual([
-        user,
-        prefer,
-        allow,
-      ]);
-    await expect(usesTls('plain', 'require')).rejects.toThrow('rejects connection');
-    await expect(worker({ store: server.url })).rejects.toThrow(/no encryption.*sslmode/);
-    await expect(worker({ store: `${server.url}?sslmode=verify-full` })).rejects.toThrow(/sslrootcert=FILE/);
-    await expect(worker({ store: `${server.url}?sslrootcert=system` })).rejects.toThrow(/unable to verify/);
-    await expect(worker({ store: `${server.url}?sslrootcert=system&sslmode=require` })).rejects.toThrow(
-      /needs sslmode=verify-full/,
-    );
-    await (await worker({ store: `${server.url}?sslmode=require` })).stop();
-    onTestFinished(() => void vi.unstubAllEnvs());
-    // The URL asks for TLS in the way of JDBC, and the environment must not weaken that.
-    for (const mode of ['disable', 'allow', 'prefer']) {
-      vi.stubEnv('PGSSLMODE', mode);
-      await expect(worker({ store: `${server.urlOf('plain')}?ssl=true` })).rejects.toThrow(
-        /unable to verify/,
+  it.runIf(isInstalled('openssl'))(
+    'a TLS failure is explained, and the PG variables name the CA',
+    async () => {
+      const { cert, key, ca } = createAuthority()('database');
+      const server = await PostgresServer.start();
+      onTestFinished(() => server.end());
+      server.write('server.crt', cert);
+      server.write('server.key', key);
+      /** Whether the connections use TLS, if several are opened at once. */
+      const usesTls = async (user: string, mode: string) => {
+        const database = connected(`${server.urlOf(user)}?sslmode=${mode}`, 'none');
+        const text = 'select ssl from pg_stat_ssl where pid = pg_backend_pid()';
+        const rows = await Promise.all(range(3).map(() => database.read<{ ssl: boolean }>(text)));
+        return [...new Set(rows.flat().map(({ ssl }) => ssl))].join();
+      };
+      expect(await usesTls('app', 'prefer')).toBe('false');
+      await server.sql('create user plain');
+      await server.sql('alter system set ssl = on');
+      await server.authenticate(
+        'hostnossl all app 127.0.0.1/32 reject\nhostssl all plain 127.0.0.1/32 reject',
       );
-    }
-    vi.stubEnv('PGSSLROOTCERT', server.write('ca.crt', ca));
-    await (await worker({ store: `${server.url}?sslmode=verify-full` })).send('register', 'a', write(1));
-  });
+      await expect.poll(() => server.sql('show ssl'), PATIENT).toEqual([{ ssl: 'on' }]);
+      for (const [user, prefer, allow] of [
+        ['admin', 'true', 'false'],
+        ['app', 'true', 'true'],
+        ['plain', 'false', 'false'],
+      ] as const)
+        expect([user, await usesTls(user, 'prefer'), await usesTls(user, 'allow')]).toEqual([
+          user,
+          prefer,
+          allow,
+        ]);
+      await expect(usesTls('plain', 'require')).rejects.toThrow('rejects connection');
+      await expect(worker({ store: server.url })).rejects.toThrow(/no encryption.*sslmode/);
+      await expect(worker({ store: `${server.url}?sslmode=verify-full` })).rejects.toThrow(
+        /sslrootcert=FILE/,
+      );
+      await expect(worker({ store: `${server.url}?sslrootcert=system` })).rejects.toThrow(/unable to verify/);
+      await expect(worker({ store: `${server.url}?sslrootcert=system&sslmode=require` })).rejects.toThrow(
+        /needs sslmode=verify-full/,
+      );
+      await (await worker({ store: `${server.url}?sslmode=require` })).stop();
+      onTestFinished(() => void vi.unstubAllEnvs());
+      // The URL asks for TLS in the way of JDBC, and the environment must not weaken that.
+      for (const mode of ['disable', 'allow', 'prefer']) {
+        vi.stubEnv('PGSSLMODE', mode);
+        await expect(worker({ store: `${server.urlOf('plain')}?ssl=true` })).rejects.toThrow(
+          /unable to verify/,
+        );
+      }
+      vi.stubEnv('PGSSLROOTCERT', server.write('ca.crt', ca));
+      await (await worker({ store: `${server.url}?sslmode=verify-full` })).send('register', 'a', write(1));
+    },
+  );
 
   it.each([
     ['version = 99', 'a newer version of actorum'],
     ["cluster = 'other'", 'was created again'],
-  ])('stops a worker when its schema gets %s', async (change, text) => {
+  ])('a worker stops when its schema gets %s', async (change, text) => {
     const { ask, sql } = await workers(1, ACTORS, { logLevel: 'silent' });
     await sql(`update $schema.store set ${change}`);
     await expect
@@ -163,7 +170,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       .toEqual([]);
   });
 
-  it('with a silent database ends the open reads, and the worker does not try its other old connections', async () => {
+  it('a silent database fails the reads in flight, and the worker does not try its other old connections', async () => {
     const { server, storeSchema } = await newSchema();
     const proxy = await DatabaseProxy.start(server.port);
     onTestFinished(() => proxy.end());
@@ -174,7 +181,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     };
     await Promise.all(range(6).map(list));
     proxy.silence();
-    // Refuse new connections, too. A worker that has reconnected before the read would rightly answer it.
+    // Refuse new connections, too. A worker that has reconnected before the read would rightly serve it.
     proxy.target = 1;
     // The read does not wait for its own timeout. On a busy machine, the lease may end before the read begins.
     expect(await list()).toMatch(/^503 (?!.*within 30000 ms)/);
@@ -183,7 +190,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     expect((await Promise.all(range(6).map(list))).join()).not.toContain('within 30000 ms');
   });
 
-  it('with an exhausted pool does not keep a worker from stopping', async () => {
+  it('an exhausted pool does not keep a worker from stopping', async () => {
     const { store, storeSchema } = await newSchema();
     const pool = new pg.Pool({ connectionString: store, max: 1 });
     const node = await worker({ store: pool, storeSchema, leaseMs: 500 });
@@ -197,7 +204,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     await pool.end();
   });
 
-  it('makes running workers join again after each start of the server, and skips indexes once', async () => {
+  it('running workers rejoin after each start of the server, and skip indexes only once', async () => {
     const { client, sql } = await workers(2, ACTORS, { logLevel: 'silent' });
     await sql("update $schema.store set server = 'an earlier one'");
     const live = 'select from $schema.sessions where ended_at is null and last_index between 1e12 and 1e14';
@@ -208,7 +215,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     ]);
   });
 
-  it('uses no index twice when the same copy is restored twice, soon after a restart', async () => {
+  it('no index is used twice when the same copy is restored twice, soon after a restart', async () => {
     const { server, store, storeSchema } = await newSchema();
     await (await worker({ store, storeSchema })).stop();
     /** Starts from the sessions up to an index, as on another server. */
@@ -225,7 +232,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     expect(await writeAfter(copied)).toBeGreaterThan(lost);
   });
 
-  it('keeps the indexes exact when a server starts with its clock centuries ahead', async () => {
+  it('indexes stay exact when a server starts with its clock centuries ahead', async () => {
     const { server, store, storeSchema } = await newSchema();
     await (await worker({ store, storeSchema })).stop();
     await server.sql(`set local search_path = ${storeSchema};
@@ -237,7 +244,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     expect(index).toBeLessThan(1e14);
   });
 
-  it('is noticed after all workers have restarted: a new timeline, and an index of a lost commit', async () => {
+  it('data loss is detected after all workers have restarted: by a new timeline, and by the index of a lost commit', async () => {
     const server = await PostgresServer.start();
     const log = captured();
     const first = await worker({ store: server.url });
@@ -270,7 +277,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
   });
 
   it.each([['--clean', ''], ...soakOnly(['--data-only', 'truncate'], ['--data-only', 'delete from'])])(
-    'is noticed by a new worker after pg_restore %s %s',
+    'a new worker detects pg_restore %s %s',
     async (option, emptying) => {
       const { server, store, storeSchema } = await newSchema();
       const log = captured();
@@ -293,7 +300,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
       const next = await start();
       const later = await next.send('register', 'a', { type: 'CAS', from: 'kept', value: 'later' });
       expect([warnings(), later.index > lost.index]).toEqual([1, true]);
-      // The index of a stream does not tell whether its client has seen a lost step.
+      // The index of a stream does not show whether its client has seen a lost step.
       const headers = { accept: 'text/event-stream' };
       const stream = await fetch(`${next.url}/actors/register/a?since=${kept.index}`, { headers });
       await stream.body?.cancel();
@@ -301,7 +308,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     },
   );
 
-  it('is noticed by a running worker that has no commit of its own, when a dump is restored', async () => {
+  it('a running worker without a commit of its own detects that a dump is restored', async () => {
     const { server, store, storeSchema } = await newSchema();
     const log = captured();
     const first = await worker({ store, storeSchema });
@@ -322,7 +329,7 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     expect((await next.send('register', 'a', write('later'))).index).toBeGreaterThan(lost.index);
   });
 
-  it('is survived: an outage gives 503, and a database that went back in time is noticed', async () => {
+  it('an outage causes 503, and a database that has reverted to an earlier state is detected', async () => {
     const server = await PostgresServer.start('synchronous_commit=off');
     const proxy = await DatabaseProxy.start(server.port);
     const log = captured();
@@ -359,14 +366,14 @@ describe.skipIf(!hasPostgres)('trouble', () => {
     proxy.target = earlier.port;
     await server.crash();
     await expect.poll(() => log.join(), PATIENT).toContain('has gone back in time');
-    // The worker does not go on from its cache, and uses no index twice.
+    // The worker does not continue from its cache, and uses no index twice.
     const after = await node.send('register', 'a', { type: 'CAS', from: 'kept', value: 'later' });
     expect(after.index).toBeGreaterThan(latest);
     const stream = await fetch(`${node.url}/actors/register/a?since=${index}`, {
       headers: { accept: 'text/event-stream' },
     });
     expect(stream.status).toBe(410);
-    // A stream that was open ends, and does not go on as if nothing was lost.
+    // A stream that was open ends, and does not continue as if nothing was lost.
     for await (const chunk of open.body ?? []) expect(Buffer.from(chunk).toString()).not.toContain('later');
   });
 });

@@ -68,13 +68,13 @@ function startLeader(count = 1, decideFate = (): Fate => 'succeeds') {
 it.each([
   ['is paused', { stepMs: 60_000 }],
   ['applies nothing', { commits: false }],
-])('a minute in which the leader %s costs a lease one second', (_, options) => {
+])("a minute in which the leader %s counts as only one second of a lease's TTL", (_, options) => {
   const { pass, timers } = startLeader();
   expect([pass(60_000, options), pass(4000), pass(200), pass(100), timers]).toEqual([1, 1, 0, 0, []]);
 });
 
 describe.each<Fate>(['is refused', 'is lost', 'loses its response'])('if a proposal %s', (fate) => {
-  it('a lease still ends, and not early, whichever proposal that is', () => {
+  it('a lease still expires, and not early, whichever proposal is affected', () => {
     const proposals = vi.fn((): Fate => 'succeeds');
     expect(startLeader(1, proposals).pass(5100)).toBe(0);
     for (const failing of proposals.mock.calls.keys()) {
@@ -84,7 +84,7 @@ describe.each<Fate>(['is refused', 'is lost', 'loses its response'])('if a propo
     }
   });
 
-  it('for each expiry of a full batch, later leases still end', () => {
+  it('for each expiry of a full batch, later leases still expire', () => {
     const decideFate = vi.fn((): Fate => 'succeeds');
     const { pass } = startLeader(MAX_OPEN_EXPIRIES + 1, decideFate);
     pass(5000);
@@ -104,7 +104,7 @@ it('a lease ends, and not early, although the leader changes every 300 ms', () =
   expect(lastedMs).toBeLessThan(10_000);
 });
 
-it('a leader that is elected again repeats an expiry that has lost its time in the election', () => {
+it('a re-elected leader retries an expiry that was not committed before the election', () => {
   const { elect, pass } = startLeader();
   pass(5000);
   pass(100, { commits: false });
@@ -130,7 +130,7 @@ it('an election reads the same number of items with any number of leases', () =>
   expect(many).toBe(few);
 });
 
-it('leases that run out together end in batches', () => {
+it('leases that are due together expire in batches', () => {
   const { pass } = startLeader(MAX_OPEN_EXPIRIES + 7);
   expect([pass(5100), pass(100)]).toEqual([7, 0]);
 });

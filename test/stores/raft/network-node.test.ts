@@ -33,7 +33,7 @@ async function startCluster() {
 }
 
 describe('a blocked follower', () => {
-  it('delays a quorum check that would fail, until the reports end', async () => {
+  it('postpones a failing quorum check for as long as it is reported as blocked', async () => {
     const { node, blocked, disconnect } = await startCluster();
     disconnect();
     await vi.advanceTimersByTimeAsync(WAIT_MS);
@@ -43,7 +43,7 @@ describe('a blocked follower', () => {
     expect(node.status().role).not.toBe('leader');
   });
 
-  it('delays no other check, so a leader with a hung disk hands over', async () => {
+  it('postpones no other check, so a leader with a hung disk hands over leadership', async () => {
     const { node, disk } = await startCluster();
     onTestFinished(hang(disk));
     void node.request({ type: 'write', key: 'a', value: 1 }, 100);

@@ -20,7 +20,7 @@ async function started(machineAt: ConstructorParameters<typeof RaftCluster>[0]):
   return cluster;
 }
 
-it('a leader whose code does not load hands over', async () => {
+it('a leader whose code does not load hands over leadership', async () => {
   const cluster = await started(() => counter(1));
   const { name, node } = cluster.leader;
   const core = node?.core as ClusterNode;
@@ -45,7 +45,7 @@ it('only the leader runs the machine, so other code on other nodes and a restart
   expect([ran, cluster.stored('a')]).toMatchObject([[leader.name], all(Number(leader.name[1]))]);
 });
 
-it('the log carries the changes of a long state, and the whole state only when they outweigh it', async () => {
+it('the log carries deltas of a large state, and the whole state only when they exceed its size', async () => {
   const machine = createMachine({
     context: { n: 0, text: 'long '.repeat(400) },
     on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
@@ -68,7 +68,7 @@ it('the log carries the changes of a long state, and the whole state only when t
   expect([wholeAt, cluster.stored('a')]).toMatchObject([[1, 61], all(100)]);
 });
 
-it('the buffer of a follower has the steps of a long state, also after the actor is deleted', async () => {
+it("a follower's change buffer has the steps of a large state, even after the actor is deleted", async () => {
   const text = 'long '.repeat(400);
   const machine = createMachine({
     context: { n: 0, text },
@@ -88,7 +88,7 @@ it('the buffer of a follower has the steps of a long state, also after the actor
   ]);
 });
 
-it('the buffer counts the base that a shortened state still holds', async () => {
+it('the change buffer counts the size of the delta base that a shortened state still references', async () => {
   const machine = createMachine({
     context: { text: 'long '.repeat(20_000) },
     on: { CUT: { actions: assign({ text: ({ context }) => context.text.slice(0, 1000) }) } },
@@ -103,7 +103,7 @@ it('the buffer counts the base that a shortened state still holds', async () => 
   expect(buffer.floor).toBe(answer?.index);
 });
 
-it('the leader marks a plain key as new only if no record of it is stored or on its way', async () => {
+it('the leader marks a plain idempotency key as new only if no record of it is stored or in flight', async () => {
   const cluster = await started(() => counter(1));
   const marks: boolean[] = [];
   cluster.leader.node?.applied.subscribe(({ entries }) => {
@@ -122,7 +122,7 @@ it('the leader marks a plain key as new only if no record of it is stored or on 
   expect(marks).toEqual([true, false, false, false, false]);
 });
 
-it('a leader that is cut off answers nothing, and its steps are gone', async () => {
+it('a partitioned leader acknowledges nothing, and its uncommitted steps are discarded', async () => {
   const cluster = await started(() => counter(1));
   const idempotencyKey = { clientId: 'k', number: 0, ackedBelow: 0 };
   await cluster.send('a', 'ADD', idempotencyKey);
@@ -168,7 +168,7 @@ it('the same idempotency key for two actors is two requests', async () => {
   expect([cluster.stored('a'), cluster.stored('b')]).toMatchObject([all(1), all(1)]);
 });
 
-it('a follower reports the skew of its clock, once, and a pause is no skew', async () => {
+it('a follower reports its clock skew once, and does not mistake a pause for skew', async () => {
   const cluster = await started(() => counter(1));
   const [paused, wrong] = cluster.hosts.filter((host) => !host.leads) as [SimulatedHost, SimulatedHost];
   wrong.clockOffsetMs = -5000;

@@ -68,13 +68,13 @@ export class RaftCluster {
     return this.hosts.find((host) => host.leads && host !== this.isolated) as SimulatedHost;
   }
 
-  /** Lets virtual time pass. Promises go on in between. */
+  /** Lets virtual time pass. Promises run in between. */
   async run(ms = 3000): Promise<void> {
     const untilMs = this.#schedule.nowMs + ms;
     while (this.#schedule.runNext(untilMs)) await new Promise(setImmediate);
   }
 
-  /** Begins a request. The list gets its answer. */
+  /** Begins a request. The list gets its response. */
   begin(op: ClientOperation, { node }: SimulatedHost = this.leader): StoreResponse[] {
     const answers: StoreResponse[] = [];
     if (node?.core instanceof ClusterNode) node.core.ask(op, 100, (answer) => answers.push(answer));

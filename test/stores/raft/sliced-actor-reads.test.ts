@@ -19,7 +19,7 @@ async function start(onInvoke = () => {}): Promise<RaftCluster> {
   return cluster;
 }
 
-it('a page of actors pauses between its rows, and shows the moment at which it began', async () => {
+it('a page of actors is read in slices, and shows the state at which the read began', async () => {
   const cluster = await start();
   const node = cluster.leader.node?.core as ClusterNode;
   const page = node.actors.list('t', {}, { after: null, limit: 10, withRows: false });

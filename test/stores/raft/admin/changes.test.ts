@@ -101,7 +101,7 @@ describe('a change of members', () => {
     expect(cluster.nowMs - startMs).toBeGreaterThan(5000);
   });
 
-  it('fails after its deadline, and says what it waited for', async () => {
+  it('fails after its deadline, and reports what it waited for', async () => {
     cluster.isolate('n4');
     const adding = changeMembers(transport, { add: ['n4'] }, { deadlineMs: 2000 });
     await expect(adding).rejects.toThrow(
@@ -221,7 +221,7 @@ describe('a request for the members', () => {
     expect(typeof members === 'string' ? members : voters(members)).toBe('n1 n2 n3');
   });
 
-  it('says why it failed when there is no leader', async () => {
+  it('reports why it failed when there is no leader', async () => {
     for (const name of ['n1', 'n3']) cluster.host(name).crash();
     expect(await fetchMembers(transport, ['n2'])).toMatch(
       /^(no leader was found|the leader n1 did not confirm it)/,
