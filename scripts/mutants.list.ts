@@ -205,7 +205,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'if (page.length === ABORTED_ITEMS) return page.at(-1)?.[0] ?? null;',
     replace: '',
     test: 'test/replica/raft/backup.test.ts',
-    title: 'a restore whose client has gone leaves an empty cluster',
+    title: 'a restore whose client has disconnected leaves an empty cluster',
   },
   // No index is issued twice.
   {
@@ -250,7 +250,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: "if (this.#catchUp === 'done') return",
     replace: 'if (members.length > 0) return',
     test: 'test/testing/simulator/conflict-store-run.test.ts',
-    title: 'keeps its promises under an operator',
+    title: 'keeps its guarantees under operator actions',
   },
   // No event of a version vector is issued twice.
   {
@@ -260,7 +260,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace:
       'const { restored, isServed } = options.store, { life } = resumeCounting(restored ?? null, options.store.incarnationId, options.incarnation), incarnationId = life ?? options.store.incarnationId; this.#hasWritten = life !== null;',
     test: 'test/testing/simulator/conflict-store-run.test.ts',
-    title: 'keeps its promises under an operator',
+    title: 'keeps its guarantees under operator actions',
   },
   // A deleted value stays deleted.
   {
@@ -269,7 +269,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'this.#deleted.filter(received, from)',
     replace: 'received',
     test: 'test/replica/gossip/maintenance.test.ts',
-    title: 'brings no deleted key back',
+    title: 'resurrects no deleted key',
   },
   // A write replaces only the versions that its context covers.
   {

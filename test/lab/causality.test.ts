@@ -51,7 +51,7 @@ describe('the true causal order', () => {
     ]);
   });
 
-  it('reports a version that is still shown although a write has replaced it', () => {
+  it('reports a version that is still returned although a write has replaced it', () => {
     const writes: Writes = new Map();
     note(writes, 'a', 0, []);
     note(writes, 'b', 10, ['a']);

@@ -76,7 +76,7 @@ describe('commit-wait, compared with the true time', () => {
     );
   });
 
-  it('shows no write before its acknowledgement', () => {
+  it('makes no write visible before its acknowledgement', () => {
     fc.assert(
       fc.property(histories, uncertainty, (script, ms) => {
         const acked = new Set<string>();

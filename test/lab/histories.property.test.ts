@@ -118,7 +118,7 @@ describe('the smallest history for which a strategy fails', () => {
     expect({ shown, left }).toEqual({ shown: ['w2'], left: ['w1', 'w2'] });
   });
 
-  it('a third client replaces two writes, and its vector has space for only one of them: pruned', () => {
+  it('a replaced write remains as a false sibling if the vector has capacity for only one of two clients: pruned', () => {
     const { shown, left } = outcome(
       'pruned',
       scriptOf([
@@ -145,7 +145,7 @@ describe('the smallest history for which a strategy fails', () => {
     expect(outcome('dotted', { ...script, skewMs: { n2: -1000 } })).toMatchObject({ shown: left, left });
   });
 
-  it('a write at another node replaces one that a write without a context keeps: server-vectors', () => {
+  it("a client's earlier write remains as a false sibling of its write at another node: server-vectors", () => {
     const { shown, left } = outcome(
       'server-vectors',
       scriptOf([

@@ -34,7 +34,7 @@ describe('the report of the lab', () => {
     expect(surprises(results)).toEqual([]);
   });
 
-  it.runIf(SOAK)('has the same data as before', () => {
+  it.runIf(SOAK)('matches the recorded data', () => {
     const hashes = dataOf(results).experiments.map((data) => {
       const hash = createHash('sha256').update(JSON.stringify(data)).digest('hex').slice(0, 16);
       return `${data.name} ${hash}`;

@@ -16,7 +16,7 @@ import { createReceiver } from '../../src/wire/receiver.ts';
 
 type Body = { readonly [name: string]: Json };
 
-/** A storage engine whose commits end when the test says so. It survives the restart of a node. */
+/** A storage engine whose commits complete on demand. It survives the restart of a node. */
 class Drive implements Engine<Uint8Array> {
   readonly #records = new MemoryEngine<Uint8Array>();
   #pending: (() => void)[] = [];
@@ -148,7 +148,7 @@ describe('a durable node', () => {
     expect(machine.send(read(4))).toMatchObject([{ type: 'read_ok', value: 'a' }]);
   });
 
-  it('that is a cluster of one commits requests together that arrive together or during a commit', () => {
+  it('in a cluster of one batches the requests that arrive together or during a commit', () => {
     const machine = new Machine(drive);
     machine.send(init('n1'));
     // Without a disk, each message would have its own turn.
@@ -173,7 +173,7 @@ describe('a durable node', () => {
     expect(second.send(read(3)).at(-1)).toMatchObject({ type: 'read_ok', value: 'b' });
   });
 
-  it('has all acknowledged writes after a restart, and never shows an older index', () => {
+  it('has all acknowledged writes after a restart, and never returns an older index', () => {
     const first = new Machine(drive);
     const [, written] = first.send(init('n1'), write(2, 'a'));
     drive.crash();
@@ -189,7 +189,7 @@ describe('a durable node', () => {
     expect(answer?.follower_applied_index).toBeGreaterThanOrEqual(index);
   });
 
-  it('whose disk fails answers open requests, refuses all later ones with the reason, and exits when told to', () => {
+  it('whose disk fails replies to requests in flight, refuses all later ones with the reason, and exits when its input ends', () => {
     const machine = new Machine(drive);
     machine.send(init('n1'));
     drive.isInstant = false;
@@ -271,7 +271,7 @@ describe('a durable node', () => {
     expect(written).toEqual(['a', 'b']);
   });
 
-  it('refuses an init with the name of another node, says what to do, and accepts the correct one', () => {
+  it('refuses an init with the name of another node, suggests a fix, and accepts the correct one', () => {
     new Machine(drive).send(init('n1'));
     const machine = new Machine(drive);
     for (const wrong of [init('n2'), init('n1', 'n2')]) {

@@ -17,7 +17,7 @@ it.for<[string, (id: string) => Partial<ActorChange>]>([
     'many dead letters',
     (id) => ({ sent: [{ id, from: name, to: name, sentMs: 0, event: '{}', isDeadLetter: true }] }),
   ],
-])('an actor with %s is deleted in slices, and stays whole until the last one', ([, grow]) => {
+])('an actor with %s is deleted in slices, and stays intact until the last one', ([, grow]) => {
   const state = new ReplicatedState();
   const apply = (change: Partial<ActorChange>) => {
     const op = encodeChange({ name, timeMs: 0, ...change });

@@ -11,7 +11,7 @@ import { ReplicaCluster } from '../support/replica-cluster.ts';
  * Cause: the number of versions was not limited, only their size. A write costs time for each version of its key, and the
  * version vector keeps an entry for each.
  */
-it('a key takes a limited number of versions, and keeps every acknowledged one', () => {
+it('a key accepts a limited number of versions, and keeps every acknowledged one', () => {
   const cluster = new ReplicaCluster({ nodes: 3, seed: 1 });
   const write = (
     node: string,
@@ -46,7 +46,7 @@ it('a key takes a limited number of versions, and keeps every acknowledged one',
     ).toEqual(acknowledged.toSorted());
   }
 
-  // The error tells the client to resolve the conflict. That makes room for new versions.
+  // The error tells the client to resolve the conflict. That frees capacity for new versions.
   const context = vectorOf(read('n1').flatMap(({ vc }) => vc));
   expect(write('n1', 'resolved', context)).toMatchObject({ type: 'versioned' });
   expect(read('n1').map(({ value }) => value)).toEqual(['resolved']);

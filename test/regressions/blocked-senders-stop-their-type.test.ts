@@ -54,7 +54,7 @@ it.each(['timers', ...soakOnly('earlier events')])(
   },
 );
 
-it('an event passes the backlogs of blocked actors, which keep their order', async () => {
+it('an event is delivered despite the backlogs of blocked actors, which keep their order', async () => {
   const { owner, names } = await createOrders(8);
   const notes = Array.from({ length: 200 }, (_, note) => note);
   owner.wallMs += 20;

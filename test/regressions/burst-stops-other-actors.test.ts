@@ -10,7 +10,7 @@ import { MemoryOwner } from '../actors/memory-owner.ts';
 const CUSTOMERS = Array.from({ length: 1500 }, (_, id) => `customer/${id}`);
 
 it.each(['a broadcast', 'many senders', 'timers', 'results', 'requests'])(
-  'other work passes a burst of %s',
+  'other work is not blocked by a burst of %s',
   async (burst) => {
     let steps = 0;
     const work = { actions: () => (steps += 1) };

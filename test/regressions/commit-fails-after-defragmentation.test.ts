@@ -7,7 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { LmdbFile } from '../../src/storage/files/lmdb-file.ts';
 
-it('a compacted database has a list of unused pages, and no further record', async () => {
+it('a defragmented database has a free list, and no additional record', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-compacted-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const engine = await LmdbEngine.open(directory);

@@ -15,7 +15,7 @@ import { createReceiver } from '../../src/wire/receiver.ts';
  *
  * Cause: `isAlone` did not expect a node that fails before its actors start.
  */
-it('a node that cannot read its checkpoint replies that it takes no part, and why', () => {
+it('a node that cannot read its checkpoint replies with error 11 and the reason', () => {
   const disk: Disk = {
     write: () => {},
     sync: (done) => done(null),

@@ -24,7 +24,7 @@ async function corruptWorker() {
 }
 
 describe.skipIf(!hasPostgres)('a corrupt step on PostgreSQL', () => {
-  it('is answered like a trimmed one, when its event is repeated', async () => {
+  it('is treated like a trimmed step when its event is retried', async () => {
     const { send, second } = await corruptWorker();
     await send('bad', `${LONG}3`);
     expect(await send('bad', `${LONG}2`, KEY)).toMatchObject({

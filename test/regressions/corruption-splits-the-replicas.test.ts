@@ -41,7 +41,7 @@ it('the next scrub finds a missing record that no client reads', async () => {
   await expect.poll(() => String(cluster.failure('n1')), PATIENCE).toMatch(/should have \d+ items/);
 });
 
-it('a node stops for good if a majority has other data, and only warns without a majority', async () => {
+it('a node stops permanently if its data differs from a majority, and only warns if no majority agrees', async () => {
   const cluster = await EmbeddedCluster.start(['n1', 'n2', 'n3']);
   const { index } = (await cluster.ask('n1', 'PUT', '/kv/seat', 'Ann')).body;
   await cluster.node('n1').reaches(index, PATIENCE.timeout);

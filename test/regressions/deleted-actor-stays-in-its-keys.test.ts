@@ -7,9 +7,9 @@ import { type OwnNodes, ownNodes } from '../server/own-nodes.ts';
 import { runCommand } from '../support/command.ts';
 
 /**
- * The context of a deleted actor was still in new backups, and in the answers to repeated requests.
+ * The context of a deleted actor was still in new backups, and in the responses to repeated requests.
  *
- * Cause: an idempotency record holds the whole answer, and outlives its actor.
+ * Cause: an idempotency record holds the whole response, and outlives its actor.
  */
 
 const customer = createMachine({
@@ -46,7 +46,7 @@ async function backUp({ urls, directory }: OwnNodes, name: string): Promise<stri
   return join(directory, name);
 }
 
-it('a deletion erases answers and backups, and no request is applied again', async () => {
+it("a deletion erases the actor's data from stored responses and new backups, and no request is applied again", async () => {
   const source = await ownNodes({ customer }, 1, { logLevel: 'silent' });
   await source.ask('POST', PATH, { type: 'SIGN_UP', mail: 'ann@example.com' });
   const first = await sendAll(source);

@@ -36,7 +36,7 @@ function createStore(names: readonly string[], historyBytes = HISTORY_BYTES) {
   };
 }
 
-it('watches of other keys get a write at once, while many watches work through a deletion', () => {
+it('watches of other keys get a write at once, while many watches process a deletion', () => {
   const store = createStore(JOB_KEYS);
   const busy = Array.from({ length: 20 }, () => store.watch(JOBS));
   const others = [store.watch(rangeOfKey('config/a')), store.watch(rangeOfPrefix('config/'))];
@@ -55,15 +55,18 @@ it('a large deletion, which cannot pause at its end, compares few of its keys wi
   expect(readStart.mock.calls.length).toBeLessThan(JOB_KEYS.length / 10);
 });
 
-it.each([0, 200])('a deletion that overflows the history ends only its own watches (%i more)', (count) => {
-  const store = createStore(JOB_KEYS.slice(0, 100), 4000);
-  for (let i = 0; i < count; i += 1) store.watch(rangeOfKey(`locks/${i}`));
-  const watches = [JOBS, rangeOfKey('jobs/99'), rangeOfKey('config/a')].map((range) => store.watch(range));
-  store.deleteJobs();
-  store.write('config/a');
-  expect(watches.map(({ onCompacted }) => onCompacted.mock.calls.length)).toEqual([1, 1, 0]);
-  expect(watches.map(({ seen }) => seen)).toEqual([[], [], ['config/a']]);
-});
+it.each([0, 200])(
+  'a deletion that overflows the history ends only the watches of its range (%i more)',
+  (count) => {
+    const store = createStore(JOB_KEYS.slice(0, 100), 4000);
+    for (let i = 0; i < count; i += 1) store.watch(rangeOfKey(`locks/${i}`));
+    const watches = [JOBS, rangeOfKey('jobs/99'), rangeOfKey('config/a')].map((range) => store.watch(range));
+    store.deleteJobs();
+    store.write('config/a');
+    expect(watches.map(({ onCompacted }) => onCompacted.mock.calls.length)).toEqual([1, 1, 0]);
+    expect(watches.map(({ seen }) => seen)).toEqual([[], [], ['config/a']]);
+  },
+);
 
 it('a watch that starts in the past compares its range with few other keys', () => {
   const store = createStore(['config/a', ...JOB_KEYS]);

@@ -16,7 +16,7 @@ function measureHeap(): number {
   return process.memoryUsage().heapUsed;
 }
 
-it('keeps nothing of a finished child', () => {
+it('retains no memory for a finished child', () => {
   const child = createMachine({ initial: 'done', states: { done: { type: 'final' } } });
   const serving = { on: { go: { actions: spawnChild(child, { id: ({ event }) => Object(event).id }) } } };
   const node = createMachine({ initial: 'serving', states: { serving } } as never);

@@ -35,7 +35,7 @@ async function restartEmpty(id: string, ...options: readonly string[]): Promise<
 }
 
 // The node listens for one second of real time, which the others can miss on a stalled machine.
-it('the first node returns to its cluster without its directory', { retry: 2 }, async () => {
+it('the first node rejoins its cluster after losing its data directory', { retry: 2 }, async () => {
   await grow('n2', 'n3');
   await fetch(`${cluster.url('n1')}/kv/a`, { method: 'PUT', body: '7' });
   await cluster.stop('n1');
@@ -46,7 +46,9 @@ it('the first node returns to its cluster without its directory', { retry: 2 }, 
   await expect.poll(() => admin('n2', 'members'), PATIENCE).not.toMatch(/unreachable|not voting/);
 });
 
-it('the first node notices a member that has no leader, and sends nothing', { retry: 2 }, async () => {
+it('the first node detects an existing member that has no leader and sends no messages', {
+  retry: 2,
+}, async () => {
   await grow('n2');
   await cluster.stop('n2');
   await cluster.run('n2', '--join', cluster.url('n1'), '--election-timeout-ms', '60000');
@@ -56,7 +58,7 @@ it('the first node notices a member that has no leader, and sends nothing', { re
   expect(cluster.log('n1')).toContain('belongs to an existing cluster');
 });
 
-it('the first node stops when the members that it could not hear return', async () => {
+it('the first node stops if it has bootstrapped a second cluster and the original members return', async () => {
   await grow('n2', 'n3');
   expect(cluster.log('n1')).toContain('add --manual-init');
   await fetch(`${cluster.url('n1')}/kv/a`, { method: 'PUT', body: '7' });
@@ -76,7 +78,7 @@ it('the first node stops when the members that it could not hear return', async 
   expect(await (await fetch(`${cluster.url('n1')}/kv/a`)).json()).toBe(7);
 });
 
-it('with --manual-init, a first node that began alone does not start without its directory and its members', async () => {
+it('with --manual-init, an empty first node without peers refuses to start', async () => {
   cluster = await EmbeddedCluster.plan(['n1']);
   await expect(cluster.run('n1', '--manual-init')).rejects.toThrow('prevents bootstrapping a new cluster');
 });
@@ -106,7 +108,7 @@ it('with --manual-init, only an operator bootstraps a cluster, and a majority wi
 });
 
 /** Cause: only `--cluster` named the first members, so such a node knew none, and never started an election. */
-it('a first member that returns empty with --join is a voter again', async () => {
+it('a bootstrap member that restarts empty with --join becomes a voter again', async () => {
   cluster = await EmbeddedCluster.start(['n1', 'n2', 'n3']);
   await cluster.stop('n3');
   await restartEmpty('n3', '--join', cluster.url('n1'));

@@ -18,9 +18,9 @@ it('the identity of the cluster does not block a checkpoint', () => {
  * Found by the simulator. A follower with an old copy of its disk rejected the leader's entries for ever.
  *
  * Cause: the follower noticed a loss only if its log was shorter than what it had acknowledged. This copy was long
- * enough, with uncommitted entries of an earlier term. The leader took the rejections for late answers.
+ * enough, with uncommitted entries of an earlier term. The leader took the rejections for late responses.
  */
-it('a follower notices an old copy whose log is long enough, but of an earlier term', () => {
+it('a follower detects that its disk is an old copy if its log is long enough, but from an earlier term', () => {
   expect(simulate(drawOptions(122008375, 'ryw-kv')).failure).toBeNull();
 });
 
@@ -28,7 +28,7 @@ it('a follower notices an old copy whose log is long enough, but of an earlier t
  * A follower whose link was twice as fast as the writes received one snapshot after the other, and applied nothing.
  *
  * Cause: the leader kept only a few checkpoint distances of log for it. And it kept none if a checkpoint ended between
- * a check of the quorum and the follower's next answer. The simulator checked followers only after the writes had ended.
+ * a check of the quorum and the follower's next response. The simulator checked followers only after the writes had ended.
  */
 it('a follower catches up during the writes if its link is faster than they are', () => {
   const options = {

@@ -8,7 +8,7 @@ import { runCommand } from '../support/command.ts';
 import { counter } from '../support/counter.ts';
 
 /**
- * A node that was refilling answered 404 for old keys, and a removed node served stale lists.
+ * A node that was refilling returned 404 for old keys, and a removed node served stale lists.
  *
  * Cause: a local read checked only the session's token, and every node has applied the token 0 of a new session.
  */
@@ -27,7 +27,7 @@ async function startFilled(): Promise<EmbeddedCluster> {
   return cluster;
 }
 
-/** The distinct statuses with which n3 answers the reads of a new session, alone and in a batch. */
+/** The distinct statuses with which n3 responds to the reads of a new session, alone and in a batch. */
 async function readStatuses(cluster: EmbeddedCluster): Promise<number[]> {
   const calls = ['/kv/tea', '/actors/counter/c'].map((path) => ({
     method: 'GET',
@@ -42,7 +42,7 @@ async function readStatuses(cluster: EmbeddedCluster): Promise<number[]> {
 }
 
 it.each(['an empty directory', 'its directory'])(
-  'a node that starts with %s first catches up',
+  'a node that starts with %s catches up before it serves local reads',
   async (start) => {
     const cluster = await startFilled();
     await Promise.all(['n1', 'n2'].map((id) => cluster.stopAbruptly(id)));

@@ -31,22 +31,25 @@ async function join(
 const members = (...voters: string[]) => ({ type: 'members_ok', voters, outgoing: [], learners: ['n2'] });
 const NOT_NOW = { type: 'error', code: 11, text: 'n2 has not caught up' };
 
-it.each([true, false])('a node gives up on a dead address (added before: %s)', async (wasAdded) => {
-  expect(await join(wasAdded, () => null)).toEqual([expect.any(NoResponse), 30]);
-});
+it.each([true, false])(
+  'a joining node stops retrying an unreachable address (added before: %s)',
+  async (wasAdded) => {
+    expect(await join(wasAdded, () => null)).toEqual([expect.any(NoResponse), 30]);
+  },
+);
 
-it('a node gives up on a member that only knows its own view', async () => {
+it('a joining node stops retrying a member that can serve only its local membership', async () => {
   const answer = (_: number, { local }: Body) => (local ? members('n1') : NOT_NOW);
   expect(await join(false, answer)).toEqual([expect.any(NoResponse), 30]);
 });
 
-it('a learner may take longer to catch up', async () => {
+it('a joining learner may exceed the join timeout while it catches up', async () => {
   const answer = (ms: number, { type }: Body) =>
     type !== 'members' ? NOT_NOW : ms < 100_000 ? members('n1') : members('n1', 'n2');
   expect(await join(false, answer)).toEqual([undefined, 100]);
 });
 
-it('a node that stops asks no more', async () => {
+it('a joining node stops retrying when it shuts down', async () => {
   const stop = new AbortController();
   const answer = () => {
     stop.abort();

@@ -10,7 +10,7 @@ import { ScriptedCluster } from '../maelstrom/golden/cluster.ts';
  * start, so it also assumed that it had never answered a client before. Now a node that is not a member
  * refuses these reads. A node that has joined asks the leader first, until it has answered that client once.
  */
-it('a node that joins under the name of an earlier one never shows a client an older state', () => {
+it('a node that joins under the name of an earlier one never returns an older state to a client', () => {
   const cluster = new ScriptedCluster({ nodes: ['n1', 'n2', 'n3'] }, () => {});
   cluster.lead('n1');
   const read = (more: object = {}) =>

@@ -40,7 +40,7 @@ it('a backlog stays on disk, also across a restart, and is sent from there', asy
   expect(countInMemory()).toBeLessThan(10);
 });
 
-it('a snapshot that pins too many replaced records is given up', () => {
+it('a snapshot that pins too many replaced records is aborted', () => {
   const state = new ReplicatedState();
   const host = { maxPinnedBytes: 1000, onCheckpoint() {}, endTurn() {}, onFailure() {} };
   const applied = new AppliedState(state, new VolatileDisk(), host);
@@ -54,7 +54,7 @@ it('a snapshot that pins too many replaced records is given up', () => {
   expect([areReadable[5], areReadable[19]]).toEqual([true, false]);
 });
 
-it('a follower whose snapshots are given up repeatedly counts as too slow', () => {
+it('a follower whose snapshots are aborted repeatedly counts as too slow', () => {
   const meter = new LagMeter();
   const verdicts = [1, 1, 1, 1, 2, 2, 3, 3].map((index, second) => {
     const context = {
@@ -68,7 +68,7 @@ it('a follower whose snapshots are given up repeatedly counts as too slow', () =
   expect(verdicts.slice(-3)).toEqual([false, true, true]);
 });
 
-it('the limit of the heap leaves out the young generation', () => {
+it('the heap limit excludes the young generation', () => {
   const script =
     "import('./src/host/heap.ts').then((heap) => console.log(String(heap.HEAP_BYTES / 2 ** 20)))";
   const options = { env: { ...process.env, NODE_OPTIONS: SMALL_HEAP }, encoding: 'utf8' } as const;
@@ -76,7 +76,7 @@ it('the limit of the heap leaves out the young generation', () => {
 });
 
 it.runIf(SOAK)(
-  'a small leader keeps more than its heap for a follower that is down',
+  'a leader with a small heap retains a log larger than that heap for a follower that is down',
   { timeout: 600_000 },
   async () => {
     vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS ?? ''} ${SMALL_HEAP}`);

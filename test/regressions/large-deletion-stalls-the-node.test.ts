@@ -51,7 +51,7 @@ function countDeletions(): number[] {
 }
 
 it.each(['deletion', ...soakOnly('revocation')])(
-  'a large %s takes many turns, is atomic, and brings on a checkpoint',
+  'a large %s takes many turns, is atomic, and triggers a checkpoint',
   async (kind) => {
     const cluster = await EmbeddedCluster.plan(['n1']);
     if (!SOAK) cluster.settings = { checkpointEntries: 500 };
@@ -92,7 +92,7 @@ it.each(['deletion', ...soakOnly('revocation')])(
   },
 );
 
-it('a backup can pause while it passes deleted keys, and has no lines for them', async () => {
+it('a backup can pause while it skips deleted keys, and has no lines for them', async () => {
   const items = new StateItems();
   for (let number = 0; number < 1000; number += 1) items.set(`kv/${number}`, undefined);
   items.set('kv/last', [1, 'kept', 1, 1]);
@@ -102,7 +102,7 @@ it('a backup can pause while it passes deleted keys, and has no lines for them',
   expect(pieces.slice(1, 4)).toEqual(['', '', expect.stringContaining('kept')]);
 });
 
-it('the slices of a long entry end by the clock when each step takes 1 ms', () => {
+it('the slices of a long entry end at their time limit when each step takes 1 ms', () => {
   const turns: (() => void)[] = [];
   let nowMs = 0;
   const queue = new ApplyQueue({
@@ -226,7 +226,7 @@ it.runIf(SOAK)(
 );
 
 it.runIf(SOAK)(
-  'a small heap takes a lease with many long keys, and refuses to list or delete them at once',
+  'a node with a small heap accepts a lease with many long keys, and refuses to list or delete them at once',
   { timeout: 900_000 },
   async () => {
     const address = `127.0.0.1:${await freePorts(1)}`;

@@ -68,7 +68,7 @@ class SlowPipes {
     this.repeat(client, name, op, bytes, untilMs, count);
   }
 
-  /** Asks again and again, each time after the last answer, until `untilMs`. */
+  /** Asks again and again, each time after the last response, until `untilMs`. */
   repeat(client: string, name: string, op: Operation, bytes: number, untilMs: number, count: Count): void {
     const next = () => {
       if (this.schedule.nowMs >= untilMs) return;
@@ -154,7 +154,7 @@ describe('a cluster whose clients write large values', () => {
     expect(shareOf(small)).toBeGreaterThan(0.99);
   });
 
-  it('serves what it can when they write more than that, and small ones, too', () => {
+  it('keeps serving some large writes and most small ones under overload', () => {
     const { large, small, after } = load(10_000, 90, 200_000);
     expect(large.served).toBeGreaterThan(20);
     expect(shareOf(small)).toBeGreaterThan(0.9);

@@ -17,7 +17,7 @@ function blockUntilEnded(pid: number | undefined): void {
   spawnSync('sh', ['-c', script], { timeout: 60_000 });
 }
 
-it("the node hears the watchdog's reason, also if it pings the ended executor first", async () => {
+it("the node receives the watchdog's reason, also if it pings the ended executor first", async () => {
   const files = ['test/support/bystander.ts'];
   const settings = {
     files,

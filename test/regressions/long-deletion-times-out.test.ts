@@ -7,7 +7,7 @@ import { rangeOfPrefix } from '../../machines/keys/values.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 
 it.for(['leader', 'follower'])(
-  'a %s answers a deletion that takes longer than the deadline',
+  'a %s responds to a deletion that takes longer than the deadline',
   async (role) => {
     const cluster = new RaftCluster(() => createMachine({}), {}, { sliceCost: 10 });
     await cluster.run();

@@ -6,7 +6,7 @@ import { CALM, drawOptions, replayCommand } from '../../src/testing/simulator/op
 /**
  * Found by the simulator (seed 5040504). It reported that "none of 3 reads succeeded" at a node that had served them.
  *
- * Cause: the check of availability counted operations whose request or answer the client's own link had lost.
+ * Cause: the check of availability counted operations whose request or response the client's own link had lost.
  */
 const LOSSY = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 3, seconds: 10, concurrency: 3 };
 const FOUND = {
@@ -16,13 +16,13 @@ const FOUND = {
   ),
 };
 
-it("operations that a client's link loses are no outage", () => {
+it("operations lost on a client's link do not count as an outage", () => {
   for (const options of [FOUND, { ...LOSSY, nemesis: readNemesis('client-loss:0.9') }]) {
     expect(simulate(options).failure, replayCommand(options)).toBeNull();
   }
 });
 
-it('a real outage is still found behind such links', () => {
+it('a real outage is still detected when client links are lossy', () => {
   const options = { ...LOSSY, syncMs: 5000, seconds: 30, nemesis: readNemesis('client-loss:0.2') };
   expect(simulate(options).failure, replayCommand(options)).toMatch(/none of \d+ \w+ succeeded/);
 });

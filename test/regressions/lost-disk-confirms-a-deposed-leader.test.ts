@@ -14,7 +14,7 @@ import { type Envelope, partition, RaftNetwork } from '../support/raft-network.t
  * node returned an overwritten value.
  *
  * Cause: only an `append.response` said that its sender was recovering. A forwarded read, an operator's request and the
- * answer to a snapshot counted as well. So did late copies of votes and of vote requests (decision 0029).
+ * response to a snapshot counted as well. So did late copies of votes and of vote requests (decision 0029).
  */
 
 const IDS = ['a', 'b', 'c'];
@@ -24,7 +24,7 @@ function createCluster(settings = {}): RaftNetwork {
   return new RaftNetwork(IDS, Object.fromEntries(IDS.map((id) => [id, { incarnation: 1, settings }])));
 }
 
-/** `b` and `c` elect `b`, and `a` hears nothing of it. Then `c` loses its disk. */
+/** `b` and `c` elect `b`, and `a` does not learn of it. Then `c` loses its disk. */
 function deposeAndWipe(network: RaftNetwork): RaftNetwork {
   network.elect('b', partition(['b', 'c']));
   expect(network.node('b').state).toBe('leader.serving');
@@ -48,7 +48,7 @@ function recordElection(network: RaftNetwork, id: string): Envelope[] {
   return messages;
 }
 
-describe('a deposed leader does not count a node without its disk', () => {
+describe('a deposed leader does not count a node that has lost its disk towards a quorum', () => {
   it('for a read that it forwards, also if all its other messages are lost', () => {
     const network = deposeAndWipe(electFirst(createCluster()));
     network.heartbeat('a', (from, to) => from !== 'a' || to !== 'c');
@@ -79,7 +79,7 @@ describe('a deposed leader does not count a node without its disk', () => {
     expect(network.node('a').context.reads.pending).toHaveLength(1);
   });
 
-  it('for its answer to a snapshot', () => {
+  it('for its response to a snapshot', () => {
     const network = electFirst(createCluster({ checkpointEntries: 2, trailingEntries: 0, retainedBytes: 0 }));
     const withoutC = partition(['a', 'b']);
     for (let number = 1; number <= 4; number += 1) {
@@ -111,7 +111,7 @@ describe('a deposed leader does not count a node without its disk', () => {
   });
 });
 
-it('a recovering node does not lead alone when it has only the start of a cluster that has grown', () => {
+it('a recovering node does not elect itself when its partial log lists it as the only voter', () => {
   const chart = new RaftChart({ id: 'a', voters: [], incarnation: 2 });
   const alone = { voters: ['a'], outgoing: [], learners: ['b'] };
   const first = { ...entry(1), op: { type: 'members', membership: alone } } as const;
@@ -120,14 +120,14 @@ it('a recovering node does not lead alone when it has only the start of a cluste
   expect([chart.state, chart.context.snapshots.recovering]).toEqual(['follower.waiting', 2]);
 });
 
-it('a recovering node says so in its answer to a message of an earlier term', () => {
+it('a recovering node reports that it is recovering in its response to a message of an earlier term', () => {
   const chart = new RaftChart({ id: 'c', incarnation: 2 });
   chart.hear(appendRequest({ from: 'a', term: 3 }));
   const [answer] = sent(chart.hear(appendRequest({ from: 'a', term: 1 })), 'append.response');
   expect(answer?.message).toMatchObject({ term: 3, recovering: 2 });
 });
 
-describe('late copies of the first election', () => {
+describe('late duplicates of messages from the first election', () => {
   it('do not end the recovery of a voter', () => {
     const network = createCluster();
     const late = recordElection(network, 'a').filter(({ to }) => to === 'c');

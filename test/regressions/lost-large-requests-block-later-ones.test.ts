@@ -10,7 +10,7 @@ import { LeaderLink } from '../../src/replica/raft/leader-link.ts';
  * towards that limit until the leader had been silent for two seconds. As long as the leader answered small
  * requests, the node forwarded no large one.
  */
-it('lost large requests no longer count towards the limit once the leader answers later requests', () => {
+it('lost large requests no longer count towards the limit once the leader responds to later requests', () => {
   const link = new LeaderLink({ retryMs: 300, maxWaitMs: 700, maxForwardedBytes: 500_000 });
   const write = (first: number, bytes: number, forwardedMs: number | null) => {
     const op = { type: 'write', key: 'x', value: 1 } as const;

@@ -22,6 +22,6 @@ it.each([
   'postgres://me@azure:a@b@host:5432/shop',
   'postgres://host:5432/shop?password=a@b&user=me@azure',
   'postgres://host:5432?user=me@azure&password=a@b',
-])('a worker takes %s', (url) => {
+])('a worker accepts %s', (url) => {
   expect(parseUrl(url, 'store')).toMatchObject([{ host: 'host', user: 'me@azure', password: 'a@b' }]);
 });

@@ -38,12 +38,12 @@ function applySlice(prefixOf: (user: number) => string) {
   return { writes: entries.length, ownCost: cost - watchCost, watchCost };
 }
 
-it('a slice applies fewer writes when many ranges contain their key', () => {
+it('a slice applies fewer writes when many watched ranges contain their key', () => {
   const { writes, ownCost } = applySlice(() => 'a');
   expect(writes).toBeLessThan(10);
   expect(ownCost).toBeLessThan(10);
 });
 
-it('watches of other ranges cost a write nothing', () => {
+it('watches of other ranges add no cost to a write', () => {
   expect(applySlice((user) => `${user}/`).watchCost).toBe(0);
 });

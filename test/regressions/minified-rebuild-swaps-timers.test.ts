@@ -30,33 +30,33 @@ function deploy(old: object, next: object): readonly number[] {
   return before.map(({ id }) => Number(matches.get(id)?.match(/\d+/)));
 }
 
-describe('running work', () => {
+describe('running timers and invocations after a deploy', () => {
   it.each([
     ['swaps names', '()=>a()', '()=>b()', '()=>b()', '()=>a()'],
     ['shifts names', '()=>Xte()', '()=>Yte()', '()=>Yte()', '()=>Zte()'],
     ['swaps suffixes', '() => send()', '() => send2()', '() => send2()', '() => send()'],
     ['inlines the other helper', '()=>a()', '()=>d.cancel()', '()=>d.remind()', '()=>a()'],
     ['starts to minify', '() => remind()', '() => cancel()', '()=>(0,r.A)()', '()=>(0,r.B)()'],
-  ])('stays in place if a build %s', (_, first, second, newFirst, newSecond) => {
+  ])('are kept if a build %s', (_, first, second, newFirst, newSecond) => {
     expect(deploy(timers({ 1: first, 2: second }), timers({ 1: newFirst, 2: newSecond }))).toEqual([1, 2]);
     expect(deploy(invokes(first, second), invokes(newFirst, newSecond))).toEqual([0, 1]);
   });
 
-  it('follows functions that an edit has reordered', () => {
+  it('follow functions that an edit has reordered', () => {
     expect(deploy(invokes('() => pay()', '() => log()'), invokes('() => log()', '() => pay()'))).toEqual([
       1, 0,
     ]);
     expect(deploy(invokes('()=>a("x")', '()=>a("y")'), invokes('()=>b("y")', '()=>b("x")'))).toEqual([1, 0]);
   });
 
-  it('follows a new delay of a minified timer, and waits if another timer may have taken the old one', () => {
+  it('follow a changed delay of a minified timer, and are reported as ambiguous if another timer may have the old delay', () => {
     const old = timers({ 1: '()=>a()', 2: '()=>b()' });
     expect(deploy(old, timers({ 1: '()=>b()', 3: '()=>a()' }))).toEqual([1, 3]);
     expect(() => deploy(old, timers({ 2: '()=>b()', 3: '()=>a()' }))).toThrow('it is unclear');
   });
 });
 
-describe('an index', () => {
+describe('a field index', () => {
   function build(source: string, options = {}) {
     const { code } = transformSync(`const clean = (text) => text; indexes.key = ${source}`, {
       format: 'iife',
@@ -79,12 +79,12 @@ describe('an index', () => {
     'function ({ context, value }) { if (!(value === "paid")) return false; return context["id"] + "-"; }',
   ];
 
-  it.each(sources)('keeps its mark in every build of %s', (source) => {
+  it.each(sources)('keeps its fingerprint in every build of %s', (source) => {
     for (const options of [{ minify: true }, { target: 'es2016' }, { minify: true, target: 'es2016' }])
       expect(build(source, options).indexes.marks).toEqual(build(source).indexes.marks);
   });
 
-  it('gets another mark from an edit', () => {
+  it('gets a different fingerprint after an edit', () => {
     const marks = sources.map((source) => build(source, { minify: true }).indexes.marks.get('key'));
     expect(new Set(marks).size).toBe(sources.length);
   });

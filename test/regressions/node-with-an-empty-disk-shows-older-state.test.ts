@@ -9,7 +9,7 @@ import { ScriptedCluster } from '../maelstrom/golden/cluster.ts';
  * before, until a message of the leader arrived. Now such a node forwards reads without a token to the
  * leader.
  */
-it('a node with an empty disk never shows a client an older state, even without contact to others', () => {
+it('a node with an empty disk never returns an older state to a client, even when it is partitioned', () => {
   const cluster = new ScriptedCluster({ nodes: ['n1', 'n2', 'n3'] }, () => {});
   cluster.lead('n1');
   const read = () => cluster.ask('c1', 'n3', { type: 'ryw_read', key: 'x', prefer_follower: true });

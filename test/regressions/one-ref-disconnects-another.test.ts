@@ -51,7 +51,7 @@ function scripted(...urls: string[]) {
 
 const refusal = (actor: number, status: number) => `data: ${JSON.stringify({ actor, status, error: {} })}`;
 
-it('connects an actor at once that joins a stream whose only actor fails', async () => {
+it('connects an actor immediately when it joins a stream whose only actor is failing', async () => {
   const { follow, after } = scripted('http://a');
   const bad = follow('bad');
   const first = await after(20);
@@ -64,7 +64,7 @@ it('connects an actor at once that joins a stream whose only actor fails', async
   expect([second.ids, good, bad.includes(true)]).toEqual([['bad', 'good'], [true], false]);
 });
 
-it('asks the next node after a second if all actors have failed', async () => {
+it('tries the next node after one second if all actors have failed', async () => {
   const { follow, after } = scripted('http://a', 'http://b');
   follow('bad');
   const first = await after(20);
@@ -74,7 +74,7 @@ it('asks the next node after a second if all actors have failed', async () => {
   expect((await after(200)).url).not.toBe(first.url);
 });
 
-it('moves to another node for one actor without a word to the others, and tries all nodes at each gap', async () => {
+it('fails over to another node for one actor without notifying the other refs, and tries all nodes at each gap', async () => {
   const { follow, after } = scripted('http://a', 'http://b');
   const [late, other] = [follow('late'), follow('other')];
   for (let gap = 0; gap < 2; gap += 1) {
@@ -99,7 +99,7 @@ it('subscribes each of 1,500 actors a few times, over few connections, if they j
   expect(requests.flatMap((request) => request.ids).length).toBeLessThan(25 * ids.length);
 });
 
-it('retries after 401 at each renewal of a token, and fails only if that lasts', async () => {
+it('retries after 401 at each renewal of a token, and fails only if the 401 persists', async () => {
   const { follow, after } = scripted('http://a');
   const seen = follow('a');
   const refuse = async () => {

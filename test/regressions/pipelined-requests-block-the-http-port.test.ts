@@ -6,7 +6,7 @@ import { startServer } from '../server/test-server.ts';
 
 /**
  * Found by a review. A client pipelined requests and disconnected. The node then answered 429 to all clients, until it
- * was restarted. And one connection with 500 unread answers of 1 MB took 500 MB of memory.
+ * was restarted. And one connection with 500 unread responses of 1 MB took 500 MB of memory.
  *
  * Cause: Node emits no `close` for a response that waits behind another one, so it counted as open for ever.
  * Neither the number of such responses nor their size had a limit.
@@ -25,7 +25,7 @@ async function pipeline(count: number, openRequests: number) {
   return { requests: server.node.requests, socket, health };
 }
 
-it('the requests of a closed connection do not count as open', async () => {
+it('the requests of a closed connection do not count as in flight', async () => {
   const { requests, socket, health } = await pipeline(10, 5);
   await expect.poll(() => requests.length, PATIENCE).toBe(5);
   expect(await health()).toBe(429);
@@ -33,15 +33,15 @@ it('the requests of a closed connection do not count as open', async () => {
   await expect.poll(health, PATIENCE).toBe(200);
 });
 
-it('a node closes a connection with more than 1,000 open requests', async () => {
+it('a node closes a connection with more than 1,000 requests in flight', async () => {
   const { requests, socket, health } = await pipeline(1500, 1200);
   await expect.poll(() => socket.closed, PATIENCE).toBe(true);
   expect(requests.length).toBeLessThanOrEqual(1000);
   await expect.poll(health, PATIENCE).toBe(200);
 });
 
-it('a node closes the connection with the oldest unread answer, and keeps serving clients that read', async () => {
-  // One answer is larger than the buffers of the operating system, and two fit into the limit.
+it('a node closes the connection with the oldest unread response, and keeps serving clients that read', async () => {
+  // One response is larger than the buffers of the operating system, and two fit into the limit.
   const value = 'x'.repeat(16e6);
   const server = await startServer({ limits: { unreadBytes: 2.5 * value.length } });
   onTestFinished(() => server.close());
@@ -57,7 +57,7 @@ it('a node closes the connection with the oldest unread answer, and keeps servin
 
 // Streams bypassed both limits: three connections with 900 of them took a gigabyte.
 it.each(['/kv/a', '/trace'])(
-  'a node closes a connection with a request behind the stream %s',
+  'a node closes a connection with a request pipelined behind the stream %s',
   async (path) => {
     const server = await startServer();
     onTestFinished(() => server.close());
@@ -113,7 +113,7 @@ async function countBytes(answer: IncomingMessage): Promise<number> {
   return bytes;
 }
 
-/** Reads an answer, and keeps its last 80 bytes. */
+/** Reads a response, and keeps its last 80 bytes. */
 async function readEnd(answer: IncomingMessage): Promise<string> {
   let end = Buffer.alloc(0);
   for await (const chunk of answer) end = Buffer.concat([end, chunk.subarray(-80)]).subarray(-80);

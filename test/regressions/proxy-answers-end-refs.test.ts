@@ -7,16 +7,16 @@ import { ownNodes } from '../server/own-nodes.ts';
 import { listener } from '../stores/postgres/machines.ts';
 
 /**
- * Traefik answers 404 while a node restarts. That closed all refs for good, and dropped their events.
+ * Traefik returns 404 while a node restarts. That closed all refs for good, and dropped their events.
  *
- * Cause: the client judged an answer by its status alone, and not by who had sent it.
+ * Cause: the client judged a response by its status alone, and not by who had sent it.
  */
 
 const PATIENT = { timeout: 60_000, interval: 20 };
 const STATUSES = [200, 400, 403, 404, 409, 410, 412, 501, 521];
 const buildPage = (status: number) => new Response('no route\n\nid: 999999\n\n', { status });
 
-it('refs and watches outlast any answer of a proxy', async () => {
+it('refs and watches survive any response from a proxy', async () => {
   const { urls } = await ownNodes({ listener });
   const outlast = async (status: number) => {
     let refusals: number | null = null;

@@ -7,7 +7,7 @@ import { EmbeddedCluster } from '../server/embedded-cluster.ts';
 import { freePorts } from '../support/ports.ts';
 
 /**
- * A follower that had applied nothing answered `/ready` with 200. A rolling restart then stopped the next node, and all
+ * A follower that had applied nothing responded to `/ready` with 200. A rolling restart then stopped the next node, and all
  * writes waited for that follower. Nothing said that it was behind, or that its link was slower than the writes.
  *
  * Cause: `/ready` only asked the leader for a read.
@@ -37,7 +37,7 @@ async function openLink(port: number, target: number) {
   return link;
 }
 
-it('a follower is ready only when it has caught up, and says how far it is', async () => {
+it('a follower is ready only when it has caught up, and reports its progress', async () => {
   const cluster = await EmbeddedCluster.plan(['n1', 'n2', 'n3']);
   const [hidden = 0] = await freePorts(1);
   const link = await openLink(cluster.peerPort('n3'), hidden);
@@ -76,7 +76,7 @@ it('a follower is ready only when it has caught up, and says how far it is', asy
   await expect.poll(() => cluster.log('n3'), PATIENCE).toContain('n3 has caught up');
 });
 
-it('a follower still says how far it is after its election timeout has expired on the slow link', () => {
+it('a follower still reports its progress after its election timeout has expired on the slow link', () => {
   const membership = { voters: ['n1', 'n3'], outgoing: [], learners: [] };
   const context = {
     leader: null,

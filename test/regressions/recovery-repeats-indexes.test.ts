@@ -63,11 +63,11 @@ it('indexes grow through repeated recoveries of one directory and restores of on
   }
 });
 
-it('entries that the survivor may hold alone get new indexes, also on a node that joins', async () => {
+it('entries that only the surviving node may hold get new indexes, also on a node that joins', async () => {
   const cluster = await EmbeddedCluster.plan(IDS, [counter]);
   await start(cluster, IDS);
   const veteran = await cluster.ask('n3', 'PUT', '/kv/veteran', 1);
-  // A follower can pass on the leader's answer before it has applied the write itself.
+  // A follower can pass on the leader's response before it has applied the write itself.
   await cluster.ready('n3');
   await succeed(adminCommand, 'compact', '--via', cluster.url('n3'));
   await cluster.ask('n3', 'PUT', '/kv/waiter', 0);

@@ -68,6 +68,6 @@ describe.each([
   });
 });
 
-it('a voter counts while its answer to the latest check of the quorum is on its way', () => {
+it('a voter counts as available while its response to the latest quorum check is in flight', () => {
   expect(told(ask(silenceB(1), 'a', { remove: ['c'] }))).toEqual([]);
 });

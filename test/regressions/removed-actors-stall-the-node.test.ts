@@ -20,7 +20,7 @@ function createState(nameOf: (number: number) => string): ReplicatedState {
   return state;
 }
 
-it('a list of actors pauses between removed ones, and shows the moment at which it began', () => {
+it('a list of actors pauses while it skips removed ones, and returns the state at its start', () => {
   const { tables, items } = createState((id) => `actors/t/${id}`);
   const list = tables.view((view) => view.ids('t/', null, null, 1));
   expect(advance(list, 100).done).toBe(false);
@@ -28,14 +28,14 @@ it('a list of actors pauses between removed ones, and shows the moment at which 
   expect(runToEnd(list)).toEqual(['9000']);
 });
 
-it('a restore pauses between removed items, and finds the data behind them', () => {
+it('a restore pauses while it skips removed items, and finds the data after them', () => {
   const state = createState((id) => `actors/t/${id}`);
   const restore = applyRestore(state, { type: 'restore', id: 'r', action: 'load', part: 0, records: [] }, 1);
   expect(advance(restore, 100).done).toBe(false);
   expect(runToEnd(restore)).toMatchObject({ text: expect.stringContaining('not empty') });
 });
 
-it('a poll for timers ends between removed ones, and the next one continues there', () => {
+it('a poll for timers can stop among removed ones, and the next poll continues there', () => {
   const { tables } = createState((dueMs) => `timers/${timeField(dueMs)}/t/a`);
   const timers = new DueTimers<string>();
   const poll = (nowMs: number) => timers.take(nowMs, 10, tables.timers(timers.position));
@@ -80,7 +80,7 @@ it('a list pauses between the groups of actors that it merges', () => {
   expect(runToEnd(list)).toEqual(['1005', '1006']);
 });
 
-it('the expiry of idempotency records pauses between removed ones, and finds the record behind them', () => {
+it('the expiry of idempotency records pauses while it skips removed ones, and finds the record after them', () => {
   const { idempotency, items } = new ReplicatedState();
   runToEnd(idempotency.forget(1, 1));
   for (let number = 0; number < MANY; number += 1)
@@ -95,7 +95,7 @@ it('the expiry of idempotency records pauses between removed ones, and finds the
   expect(idempotency.has('last')).toBe(false);
 });
 
-it('messages and dead letters behind many removed ones are read in slices, delivered and shown', async () => {
+it('messages and dead letters after many removed ones are read in slices, delivered and shown', async () => {
   const cluster = new RaftCluster(() =>
     createMachine({ initial: 'a', states: { a: { on: { GO: 'b' } }, b: {} } }),
   );

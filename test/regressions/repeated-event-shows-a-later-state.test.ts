@@ -3,10 +3,10 @@ import { assign, createMachine } from 'xstate';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 
 /**
- * The cluster did not remember the state in the answer to an event. A client that repeated its event got the present
+ * The cluster did not remember the state in the response to an event. A client that repeated its event got the present
  * state: for a lease, the token of the next holder.
  */
-it('a repeated event gets its first answer', async () => {
+it('a retried event gets its original response', async () => {
   const machine = createMachine({
     context: { token: 0 },
     on: { NEXT: { actions: assign({ token: ({ context }) => context.token + 1 }) } },

@@ -14,7 +14,7 @@ import { soakOnly } from '../support/more.ts';
  * Found by the simulator. With values of 20 KB on lossy links of 1 MB/s, a healthy majority served no write for 6 s.
  *
  * Cause: the leader repeated an unanswered probe, or chunk of a snapshot, with each heartbeat. That is up to 256 KiB
- * every 80 ms. The copies queued up on the link and delayed the next answer, which caused still more copies.
+ * every 80 ms. The copies queued up on the link and delayed the next response, which caused still more copies.
  * After each rejection it also sent up to 1 MiB of entries again. And the values for forwarded reads of less than
  * 64 KiB had no limit at all.
  */

@@ -9,7 +9,7 @@ import { loneNode } from '../server/lone-node.ts';
  * Cause: the request waited for further ones, so the replica did not know it. A stopped node takes no more turns.
  */
 
-it('a node that closes refuses the requests that wait for a commit', async () => {
+it('a node that shuts down fails the requests that wait for a commit', async () => {
   const { node, disk } = await loneNode(['n1']);
   await node.ready();
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });

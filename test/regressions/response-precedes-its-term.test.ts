@@ -6,7 +6,7 @@ import { type ReplicaOptions, Streams } from '../../src/replica/replica.ts';
 import type { Ports } from '../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 
-it('a leader answers a forwarded request only once its term is durable', () => {
+it('a leader responds to a forwarded request only once its term is durable', () => {
   const disk = new VolatileDisk();
   const sync = vi.spyOn(disk, 'sync').mockImplementation(() => {});
   const send = vi.fn();

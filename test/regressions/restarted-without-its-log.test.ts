@@ -43,7 +43,7 @@ function heartbeats(network: RaftNetwork): void {
 }
 
 describe('a node that has lost its log', () => {
-  it('gets its log back, and writes succeed after every node has lost its log in turn', () => {
+  it('recovers its log, and writes succeed after every node has lost its log in turn', () => {
     const network = cluster();
     for (const [i, id] of ['b', 'c', 'b'].entries()) {
       for (let n = 0; n < 3; n += 1) put(network);
@@ -72,7 +72,7 @@ describe('a node that has lost its log', () => {
     expect(network.node('c').disk.recovering).toBe(false);
   });
 
-  it('counts towards a majority only after an entry later than its return is committed', () => {
+  it('counts towards a majority only after an entry appended since its return is committed', () => {
     const network = cluster();
     put(network);
     network.restartWith('c', null, 2);

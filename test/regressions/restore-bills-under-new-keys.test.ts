@@ -31,7 +31,7 @@ function createService() {
   return { calls, call, keys: () => new Set(calls.map(({ key }) => key)) };
 }
 
-it('all work that follows from a stored timer has the same keys after a restore', async () => {
+it('all work that follows from a stored timer has the same idempotency keys after a restore', async () => {
   const { calls, call, keys } = createService();
   const subscription = setup({ actors: { call } }).createMachine({
     initial: 'waiting',
@@ -58,7 +58,7 @@ it('all work that follows from a stored timer has the same keys after a restore'
   expect(keys().size).toBe(4);
 });
 
-it('after a restore, only the same work shares a key', async () => {
+it('after a restore, only the same work shares an idempotency key', async () => {
   const { calls, call, keys } = createService();
   const payroll = setup({ actors: { call } }).createMachine({
     id: 'payroll',
@@ -111,7 +111,7 @@ async function runFromBackup(machine: AnyStateMachine, ...lists: string[][]): Pr
   }
 }
 
-it('different logics that are spawned without a name share no key', async () => {
+it('different actor logics that are spawned without a name share no idempotency key', async () => {
   const [charge, refund] = [createService(), createService()];
   const job = setup({ actors: { charge: charge.call, refund: refund.call } }).createMachine({
     id: 'job',
@@ -129,7 +129,7 @@ it('different logics that are spawned without a name share no key', async () => 
   expect(new Set([...charge.keys(), ...refund.keys()]).size).toBe(2);
 });
 
-it('the work of a child without an id keeps its key if the child has other siblings', async () => {
+it('the work of a child without an id keeps its idempotency key when its siblings change', async () => {
   const { calls, call, keys } = createService();
   const payment = setup({ actors: { call } }).createMachine({
     context: ({ input }) => ({ payee: input }),

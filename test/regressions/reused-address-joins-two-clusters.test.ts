@@ -36,7 +36,7 @@ it.each([
   }
 });
 
-it('an empty node carries no addresses from one cluster to another, also after it has joined one', async () => {
+it('an empty node leaks no addresses from one cluster to another, also after it has joined one', async () => {
   const n1 = await open('n1', { getClusterId: () => 'production' });
   const n2 = await open('n2', { getClusterId: () => 'production', peers: { n1: n1.address } });
   await delivers(n2, n1, 'n1');

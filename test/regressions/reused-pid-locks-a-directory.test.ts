@@ -8,7 +8,7 @@ import { isInstalled } from '../support/programs.ts';
  * Cause: the start time of a process was read only from /proc.
  */
 
-it.skipIf(!isInstalled('ps'))('the start time from ps tells two processes with one pid apart', () => {
+it.skipIf(!isInstalled('ps'))('the start time from ps distinguishes two processes with the same pid', () => {
   const stat = readStatFromPs(process.pid);
   expect(stat?.began).toMatch(/^\w{3} \w{3} \d+ [\d:]{8} \d{4}$/);
   const mark = { pid: process.pid, boot: null, began: stat?.began ?? null };

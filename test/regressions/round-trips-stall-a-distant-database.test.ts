@@ -12,7 +12,7 @@ import { hasPostgres, newSchema } from '../support/postgres.ts';
 /**
  * With the database 20 ms away, most events failed for good after one short stall.
  *
- * Cause: each repeated request read its answer with a round trip of its own, which caused more repetitions. Other work
+ * Cause: each repeated request read its response with a round trip of its own, which caused more repetitions. Other work
  * also took a round trip for each item.
  */
 
@@ -85,7 +85,7 @@ it('reads that arrive one by one share a query while the database is slow', asyn
   expect(sizes).toEqual([1, 1, 1, 47]);
 });
 
-it('polls for timers do not pile up in a slow store, and none is lost', () => {
+it('polls for timers do not accumulate in a slow store, and none is lost', () => {
   const schedule = new Schedule();
   const polls: Parameters<ActorStore['dueTimers']>[2][] = [];
   const store: Partial<ActorStore> = { dueTimers: (_nowMs, _limit, done) => void polls.push(done) };

@@ -11,7 +11,7 @@ import { SlowDiskCluster, servedShare } from '../support/slow-disks.ts';
  *   election after 400 to 800 ms, however long the syncs took. So one node with syncs of a second could block
  *   elections in a cluster of three after the leader had failed. Now the timeout grows with each failed
  *   election (`drawElectionTimeout`).
- * - Followers answered a new leader only after their first sync. If that took longer than an election
+ * - Followers responded to a new leader only after their first sync. If that took longer than an election
  *   timeout, the leader stepped down. Now they acknowledge the leader at once (`Outlet`).
  * - The leader's disk was not compared with the others. Now a leader transfers its leadership if its disk has
  *   stalled and the disks of a majority have not (`hasStalledDisk`).

@@ -18,7 +18,7 @@ const createCaller = (src: AnyActorLogic) =>
     states: { calling: { invoke: { id: 'call', src }, on: { AGAIN: { target: 'calling', reenter: true } } } },
   });
 
-it('an invocation that starts with its actor shares its key with no later one', async () => {
+it('an invocation that starts with its actor shares its idempotency key with no later one', async () => {
   const keys: string[] = [];
   const machine = createCaller(fromPromise(async ({ self }) => void keys.push(self.id)));
   // Attempts and results take numbers, too. Ignored events move the later steps to other numbers.
@@ -33,7 +33,7 @@ it('an invocation that starts with its actor shares its key with no later one', 
   }
 });
 
-it('the simulator, which did not compare the keys, finds none twice', () => {
+it('the simulator finds no duplicate idempotency key', () => {
   const scenario = new Scenario({
     actors: { t: createCaller(fromPromise(async () => {})) },
     events: { t: [{ type: 'AGAIN' }] },

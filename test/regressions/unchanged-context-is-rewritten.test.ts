@@ -5,7 +5,7 @@ import { assign, createMachine, emit } from 'xstate';
 import { workers } from '../stores/postgres/workers.ts';
 import { hasPostgres } from '../support/postgres.ts';
 
-it.runIf(hasPostgres)('a step that only emits leaves the stored context where it is', async () => {
+it.runIf(hasPostgres)('a step that only emits does not rewrite the stored context', async () => {
   const chat = createMachine({
     context: { text: randomBytes(20_000).toString('hex'), count: 0 },
     on: { TOKEN: { actions: emit({ type: 'token' }) }, COUNT: { actions: assign({ count: 1 }) } },

@@ -7,7 +7,7 @@ import { loneNode } from '../server/lone-node.ts';
  * Cause: the node dropped each message of another node that it could not decode, without a notice.
  */
 
-it('a node says once why it refuses a snapshot of another format, however often the leader repeats it', async () => {
+it('a node logs once why it refuses a snapshot of another format, however often the leader repeats it', async () => {
   const voters = ['n1', 'n2', 'n3'];
   const { node } = await loneNode(voters);
   const lines: string[] = [];

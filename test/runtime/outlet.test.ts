@@ -80,7 +80,7 @@ const OWN_EFFECTS: readonly (readonly [effect: RaftEffect, ...waitsFor: Write[]]
   [{ type: 'leader.changed', leader: 'b', term: 2 }, 'a vote', 'a whole snapshot'],
 ];
 
-describe('what an effect waits for', () => {
+describe('the writes that an effect waits for', () => {
   const cases = [
     ...Object.values(MESSAGES).map(([message, ...waitsFor]) => [send(message), ...waitsFor] as const),
     ...OWN_EFFECTS,
@@ -113,7 +113,7 @@ describe('what an effect waits for', () => {
     expect(released()).toEqual([refusal]);
   });
 
-  it('a hung disk holds a bounded number of acknowledgements, while each read is still confirmed', () => {
+  it('only a bounded number of acknowledgements wait for a hung disk, while each read is still confirmed', () => {
     const disk = new LateDisk();
     const { outlet, released } = outletOn(disk);
     const rounds = 10_000;
@@ -288,7 +288,7 @@ describe('the disk', () => {
 
 describe('an effect that causes others', () => {
   it.each([false, true])(
-    'is followed by the effects that waited before them (disk that completes at once: %s)',
+    'is followed by earlier waiting effects first, then by those it causes (synchronous disk: %s)',
     (isInstant) => {
       const step = fc.constantFrom('write', 'send', 'timer', 'turn', 'complete', 'echo');
       fc.assert(

@@ -44,7 +44,7 @@ describe('bounded', () => {
     expect(bounded(new Map<object, string>(pairs))).toEqual(pairs);
   });
 
-  it('says what it has omitted', () => {
+  it('indicates what it has omitted', () => {
     expect(bounded('x'.repeat(5000))).toBe(`${'x'.repeat(160)}… (5000 characters)`);
     expect(bounded(range(100))).toEqual(['… 68 more', ...range(68, 100)]);
     const wide = Object.fromEntries(Array.from({ length: 50 }, (_, i) => [`f${i}`, i]));

@@ -21,7 +21,7 @@ function seenBy(viewer: TestViewer) {
   return worldToJson(world);
 }
 
-describe('the ring', () => {
+describe('the ring buffer', () => {
   it.each([[{ records: 100, characters: 1e9 }], [{ records: 1e9, characters: 20_000 }]])(
     'holds at most %o, and its base contains the effect of all removed records',
     (limits) => {

@@ -89,7 +89,7 @@ describe('the trace of a protocol', () => {
     expect(Object.keys(trace(parent, type).actors)).not.toContain('node/child');
   });
 
-  it.each([true, false])('tells whether an event was ignored, if its guard is %s', (holds) => {
+  it.each([true, false])('records whether an event was ignored, if its guard is %s', (holds) => {
     const node = createMachine({ on: { go: { guard: () => holds, actions: () => {} } } });
     expect(trace(node, 'go').last.ignored ?? false).toBe(!holds);
   });
@@ -139,7 +139,7 @@ describe('the trace of a counterexample', () => {
     always('few', ({ n2 }) => n2?.context.count < limit),
   ];
 
-  it('tells a duplicate from an equal message', () => {
+  it('distinguishes a duplicate from an equal message', () => {
     const lines = record(
       { on: { ...on, go: { actions: [sendPing, sendPing] } } },
       { properties: staysBelow(3) },
@@ -155,7 +155,7 @@ describe('the trace of a counterexample', () => {
     ]);
   });
 
-  it('repeats and names a choice', () => {
+  it('replays a random choice, and shows its value', () => {
     const ping = { actions: assign({ count: () => Math.random() }) };
     expect(record({ on: { ...on, ping } }, { properties: staysBelow(0.9) }).slice(-3)).toEqual([
       '2 Math.random() returns 0.9999 at n2.',
@@ -188,7 +188,7 @@ describe('the trace of a counterexample', () => {
     );
   });
 
-  it('starts a crashed node anew', () => {
+  it('restarts a crashed node', () => {
     const properties: ProtocolOptions<AnyStateMachine>['properties'] = [
       always('remembers', ({ n1, n2 }) => n1?.context.count > 0 || n2?.context.count === 0),
     ];

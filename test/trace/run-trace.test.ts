@@ -75,7 +75,7 @@ function taken(lines: readonly (readonly [string, string])[]): TraceRecord[] {
   return records;
 }
 
-test('each node counts from its own start; in the trace of the bench all count from its start', () => {
+test("converts times relative to each node's start into times relative to the start of the run", () => {
   const records = taken([
     ['n1', header(1020)],
     ['n2', header(1250.5)],
@@ -99,7 +99,7 @@ test('a corrupt line becomes a gap, and input without a header is refused', () =
   expect(records.map((one) => 'count' in one && one.count).sort()).toEqual([1, 5]);
 });
 
-test('a process that takes the place of another counts from its own start', () => {
+test('converts the times of a restarted process relative to its own start', () => {
   const { order, records } = ordered();
   order.takeLine('n1', header(1020));
   order.takeLine('n1', dropped(7));

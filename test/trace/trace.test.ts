@@ -117,7 +117,7 @@ describe('the reader', () => {
       'is a corrupt record: {"kind":"send","t":1,"id":7,"from":"n1"}',
     ],
     [JSON.stringify({ ...step, t: 'soon' }), expect.stringMatching(/^is a corrupt record: /)],
-  ])('says what is wrong with the line %s', (line, problem) => {
+  ])('explains what is wrong with the line %s', (line, problem) => {
     expect(parseRecord(line)).toEqual({ problem });
   });
 });

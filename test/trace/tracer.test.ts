@@ -52,7 +52,7 @@ describe('a tracer', () => {
     expect(third?.state).toEqual({ candidate: 'preVote' });
   });
 
-  it('lets a reader know every later context, whichever records are dropped', () => {
+  it('lets a reader reconstruct every later context, whichever records are dropped', () => {
     fc.assert(
       fc.property(
         fc.array(fc.constantFrom(...EVENTS), { maxLength: 30 }),

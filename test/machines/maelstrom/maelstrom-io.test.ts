@@ -235,7 +235,7 @@ describe('draining and closed', () => {
     ]);
     expect(io.send(inputEnded, peers)).toEqual([]);
     expect(io.send(drained)).toEqual([{ type: 'exit' }]);
-    // The unfinished request is dropped, and its late answer is not sent.
+    // The unfinished request is dropped, and its late reply is not sent.
     expect(io.context().open).toBe(1);
     expect(io.send(responses(response(3)), drained, inputEnded, requests(request(12)))).toEqual([]);
     expect(io.state()).toBe('closed');

@@ -123,7 +123,7 @@ async function drive(events: readonly MaelstromEvent[]): Promise<void> {
     for (const effect of observed.effects) carryOut(effect);
   };
   /**
-   * Does the work of the other parts of a node. A cluster of one answers every request at once, here from a
+   * Does the work of the other parts of a node. A cluster of one replies to every request at once, here from a
    * `Map`.
    */
   const carryOut = (effect: MaelstromEffect): void => {

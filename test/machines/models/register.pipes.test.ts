@@ -17,7 +17,7 @@ const events = [...registerModel.events({} as never)].filter(
 );
 
 describe('the registers of a real node', () => {
-  it('answer on every path as the chart does, with a separate key for each path', async () => {
+  it('reply on every path as the chart does, with a separate key for each path', async () => {
     const { paths } = pathsOf({ ...registerModel, events: () => events });
     const node = new NodeProcess();
     try {

@@ -189,7 +189,7 @@ function drive({ input, events }: Path<Machine>): { states: string[]; read: OneR
 }
 
 /**
- * The client receives the outcome of the actor: a value that was served here, the leader's answer, or no
+ * The client receives the outcome of the actor: a value that was served here, the leader's response, or no
  * reply.
  */
 function expectReply(read: OneRead): void {

@@ -72,7 +72,7 @@ describe('the sessions of a node', () => {
   });
 
   it.each(growing)(
-    'in a cluster remember the index that their replies have shown: %i, then %i',
+    'in a cluster remember the index that their replies have returned: %i, then %i',
     (...list) => {
       const cluster = new Showing();
       const run = driverOf(sessionMachine).start(undefined);

@@ -62,7 +62,7 @@ function keepsOrder(before: Progress, after: Progress): void {
   expect(after.ackedRound).toBeGreaterThanOrEqual(before.ackedRound);
 }
 
-describe("what a leader knows about a follower's log", () => {
+describe("a leader's record of a follower's replication progress", () => {
   it('never decreases or exceeds what the follower has, even if responses are reordered or duplicated', () => {
     const script = pair.chain((logs) =>
       fc

@@ -27,12 +27,12 @@ describe('a follower that has lost entries', () => {
   });
 });
 
-describe('a leader reports a loss once', () => {
+describe("a leader reports a follower's loss of entries once", () => {
   const header = { from: 'b', term: 1, round: 0, recovering: 2 };
   const chunk = { index: 0, snapshotTerm: 0, next: null, done: false };
 
   it.each([accepted(header), { type: 'snapshot.response', ...header, ...chunk } as const])(
-    'that it learns from $type',
+    'when it learns of the loss from $type',
     (response) => {
       const chart = servingLeader();
       const report = () => effectsOf(chart.hear(response), 'recovery');

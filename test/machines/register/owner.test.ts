@@ -81,7 +81,7 @@ describe('valid events in a context', () => {
   });
 });
 
-describe('the floor of event numbers', () => {
+describe('the lower bound of event numbers', () => {
   it('increases by at least a gap, at random and reproducibly', () => {
     let now = { floor: 0, random: 7 };
     const steps: number[] = [];

@@ -38,16 +38,19 @@ function vectorAt(world: World, at: number, value: EventId): VersionVector {
 
 /** Contexts with wrong events for n1's first write (0), at different nodes. No later write may be lost. */
 describe('a context with events that never existed', () => {
-  it.each(HUGE)('%i ahead, at the node of their actor: is ignored, and later writes survive', (ahead) => {
-    let world = act(newWorld(2), 'write', 0, BLIND);
-    const [[actor, count] = expect.fail('no event')] = vectorAt(world, 0, 0);
-    world = act(world, 'write', 0, lie(BLIND, [[actor, Math.min(count + ahead, MAX_COUNT)]]));
-    world = act(world, 'write', 0, BLIND);
-    for (const node of converge(world).replicas) expect(new Set(alive(node))).toEqual(new Set([0, 1, 2]));
-  });
+  it.each(HUGE)(
+    'with a counter %i too high, sent to the node that owns the actor: is ignored, and later writes survive',
+    (ahead) => {
+      let world = act(newWorld(2), 'write', 0, BLIND);
+      const [[actor, count] = expect.fail('no event')] = vectorAt(world, 0, 0);
+      world = act(world, 'write', 0, lie(BLIND, [[actor, Math.min(count + ahead, MAX_COUNT)]]));
+      world = act(world, 'write', 0, BLIND);
+      for (const node of converge(world).replicas) expect(new Set(alive(node))).toEqual(new Set([0, 1, 2]));
+    },
+  );
 
   it.each(HUGE)(
-    '%i ahead, at another node: the owner stores the affected value under a new event',
+    'with a counter %i too high, sent to another node: the owner stores the affected value under a new event',
     (ahead) => {
       let world = act(newWorld(3), 'write', 0, BLIND);
       const [[actor, count] = expect.fail('no event')] = vectorAt(world, 0, 0);

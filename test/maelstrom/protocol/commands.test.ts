@@ -94,7 +94,7 @@ describe.each(
   };
 
   it.each(['sim' as const, ...soakOnly('test' as const)])(
-    'judges a chart that uses a service in %s',
+    'reaches a verdict in %s for a chart that uses a service',
     async (command) => {
       expect(await commands[command](correct)).toMatchObject({ status: 0 });
       expect(await commands[command](buggy)).toMatchObject(ending(1, 'NOT '));
@@ -173,7 +173,7 @@ describe('a small chart', () => {
     expect(await sim(`${file} --seed 1 --nemesis none`)).toMatchObject({ status: 0 });
   });
 
-  it('gets no credit for an "eventually" that holds at the start', async () => {
+  it('has an "eventually" that holds at the start reported as not exercised', async () => {
     const file = saveChart('vacuous', '', "properties: [eventually('all agree', () => true)]");
     expect(await check(file)).toMatchObject(ending(0, 'not exercised  all agree'));
     expect(await sim(`${file} --seed 1`)).toMatchObject(
@@ -222,7 +222,7 @@ describe('the tutorial', () => {
   });
 
   it('has its properties checked, and its chart traced, in real processes', async () => {
-    // Each candidate wins with its own vote, before it has asked anybody.
+    // Each candidate wins with its own vote, before it has asked any other node.
     const file = save(
       'hasty.mjs',
       source.replace('> context.nodes.length / 2', '> 0').replace(/entry: send.*/, ''),

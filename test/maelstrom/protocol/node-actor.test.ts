@@ -49,11 +49,11 @@ it.each([
   ['keeps an instance of Tally', { entry: assign({ votes: () => new Tally() }) }],
   ['sets the durable field "list" to undefined', { entry: assign({ list: undefined }) }],
   ['throws: Infinite loop', { initial: 'a', states: { a: { always: 'b' }, b: { always: 'a' } } }],
-])('names the state and the event when a chart %s', (problem, state) => {
+])('the error names the state and the event when a chart %s', (problem, state) => {
   expect(() => enter(state)).toThrow(`n1, in state "idle" on event "go": the chart ${problem}`);
 });
 
-it('cancels the timers of a state that it leaves, and keeps equal delayed events apart', () => {
+it('cancels the timers of a state that it leaves, and distinguishes equal delayed events', () => {
   const delays = Array.from({ length: 20 }, (_, index) => index + 1);
   const { timers } = enter({ entry: delays.map((delay) => raise({ type: 'tick' }, { delay })) });
   expect([...timers.values()]).toEqual([null, ...delays]);
@@ -68,7 +68,7 @@ it.each([
   ['network', { network: { reliable: true } }],
   ['failures', { failures: 'byzantine' }],
   ['durables', { durables: [] }],
-])('refuses a wrong option "%s" by its name', (name, wrong) => {
+])('refuses an invalid option "%s", and names it in the error', (name, wrong) => {
   expect(() => protocol({ node: createMachine({}), workload: 'echo', ...wrong } as never)).toThrow(
     `"${name}"`,
   );

@@ -102,7 +102,7 @@ it.each(['uuid', 'random'])('sim replays %s ids, which no node or restart repeat
   expect(await simulate()).toMatchObject({ status: 0, stdout: (await simulate()).stdout });
 });
 
-it('sim does not blame duplicates for a failure that needs none', async () => {
+it('sim does not attribute a failure to duplicate messages if it occurs without them', async () => {
   const result = await sim("numbers('complete')", '--nemesis loss:0.5,duplicate:0.5');
   expect(result).toMatchObject({ status: 1, stdout: expect.not.stringContaining('needs a duplicate') });
 });

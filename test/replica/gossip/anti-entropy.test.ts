@@ -155,7 +155,7 @@ describe('a comparison of two stores', () => {
     expect(largest).toBeLessThan(MESSAGE_BYTES * 1.1);
   });
 
-  it('neither sends nor requests items that are set aside, whatever the peer does', () => {
+  it('neither sends nor requests excluded items, whatever the peer does', () => {
     const [ours, theirs] = [store(50), store(50)];
     ours.setAside('l"k7"');
     for (const [first, second] of [

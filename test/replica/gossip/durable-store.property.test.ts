@@ -203,7 +203,7 @@ describe('a conflict store with disks', () => {
     );
   });
 
-  it('a start has a higher number than every earlier one, whatever its clock shows, also without peers', () => {
+  it('each start has a higher incarnation than all earlier ones, whatever the clock shows, also without peers', () => {
     const cluster = new ReplicaCluster({ nodes: 2, seed: 3, syncMs: 0 });
     const epochs: number[] = [];
     cluster.onSend = ({ src, text }) => {

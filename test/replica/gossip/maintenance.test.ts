@@ -85,7 +85,7 @@ describe('an empty node', () => {
     }
   });
 
-  it('does not take another empty node for the cluster', () => {
+  it('does not become ready by syncing with another empty node', () => {
     const cluster = new Operated('vv');
     cluster.change('n3', 'k', 'a');
     cluster.cutOff('n3');
@@ -99,7 +99,7 @@ describe('an empty node', () => {
     expect(cluster.values('k')).toEqual(everywhere('a'));
   });
 
-  it('needs only one filled peer, and is then ready alone', () => {
+  it('needs only one peer with data, and is then ready after a restart without peers', () => {
     const cluster = new Operated('vv');
     cluster.crash('n3');
     cluster.restore('n1', null);
@@ -159,7 +159,7 @@ describe('a node that starts from an old copy of its directory', () => {
   });
 
   describe.each(MODES)('in mode %s', (mode) => {
-    it('brings no deleted key back, also to nodes that never had the key', () => {
+    it('resurrects no deleted key, not even on nodes that never had the key', () => {
       const cluster = new Operated(mode);
       for (const node of cluster.names) cluster.change(node, `of ${node}`, 'old');
       cluster.change('n2', 'kept', 'old');
@@ -202,7 +202,7 @@ describe('a node that starts from an old copy of its directory', () => {
       expect(cluster.values('k')).toEqual([[], []]);
     });
 
-    it('brings back a write that only the copy has', () => {
+    it('replicates a write that only the copy has', () => {
       const cluster = new Operated(mode);
       cluster.cutOff('n1');
       cluster.change('n1', 'rare', 'a');
@@ -246,7 +246,7 @@ it.each<readonly [string, number]>([
   expect(cluster.snapshot('n2')?.counters.clock).toHaveLength(1);
 });
 
-it('keeps a version of an earlier start beside a blind write', () => {
+it('keeps a version from an earlier incarnation as a sibling of a blind write', () => {
   const cluster = new Operated('vv');
   cluster.change('n1', 'k', 'a');
   cluster.restart('n1');
@@ -255,34 +255,37 @@ it('keeps a version of an earlier start beside a blind write', () => {
   expect(cluster.values('k')).toEqual(everywhere('a', 'b'));
 });
 
-it.each(MODES)('drops tombstones without a removed node, which can still return (%s)', (mode) => {
-  const cluster = new Operated(mode);
-  // The peers get the write in a push, and no sync follows.
-  cluster.change('n3', 'deleted', 'a');
-  cluster.run(3);
-  cluster.cutOff('n3');
-  cluster.change('n3', 'unreplicated', 'b');
-  cluster.crash('n3');
-  cluster.change('n1', 'deleted');
-  cluster.run(5000);
-  expect(cluster.allTombstones).toHaveLength(2);
-  cluster.replica('n1').metadata.setMember('n3', false);
-  cluster.run(5000);
-  expect(cluster.allTombstones).toEqual([]);
+it.each(MODES)(
+  'purges tombstones without waiting for a removed node, which can still rejoin (%s)',
+  (mode) => {
+    const cluster = new Operated(mode);
+    // The peers get the write in a push, and no sync follows.
+    cluster.change('n3', 'deleted', 'a');
+    cluster.run(3);
+    cluster.cutOff('n3');
+    cluster.change('n3', 'unreplicated', 'b');
+    cluster.crash('n3');
+    cluster.change('n1', 'deleted');
+    cluster.run(5000);
+    expect(cluster.allTombstones).toHaveLength(2);
+    cluster.replica('n1').metadata.setMember('n3', false);
+    cluster.run(5000);
+    expect(cluster.allTombstones).toEqual([]);
 
-  cluster.cut.clear();
-  cluster.start('n3');
-  cluster.run(5000);
-  expect(cluster.state('n3')).toBe('outside');
-  expect(cluster.values('unreplicated')).toEqual(everywhere('b'));
-  cluster.change('n1', 'later', 'c');
-  cluster.replica('n2').metadata.setMember('n3', true);
-  cluster.awaitReady('n3');
-  expect(cluster.values('later')).toEqual(everywhere('c'));
-  cluster.run(5000);
-  expect(cluster.values('deleted')).toEqual(everywhere());
-  expect(cluster.allTombstones).toEqual([]);
-});
+    cluster.cut.clear();
+    cluster.start('n3');
+    cluster.run(5000);
+    expect(cluster.state('n3')).toBe('outside');
+    expect(cluster.values('unreplicated')).toEqual(everywhere('b'));
+    cluster.change('n1', 'later', 'c');
+    cluster.replica('n2').metadata.setMember('n3', true);
+    cluster.awaitReady('n3');
+    expect(cluster.values('later')).toEqual(everywhere('c'));
+    cluster.run(5000);
+    expect(cluster.values('deleted')).toEqual(everywhere());
+    expect(cluster.allTombstones).toEqual([]);
+  },
+);
 
 it('exchanges no keys with a directory of another cluster', () => {
   const cluster = new Operated('vv');
@@ -298,7 +301,7 @@ it('exchanges no keys with a directory of another cluster', () => {
   expect(cluster.values('own')).toEqual([['b'], ['b'], []]);
 });
 
-it('does not take a write for deleted because a later push has arrived', () => {
+it('does not treat a missed write as deleted because a later push has arrived', () => {
   const cluster = new Operated('vv');
   cluster.cutOff('n1');
   cluster.change('n1', 'missed', 'a');

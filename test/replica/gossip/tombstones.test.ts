@@ -139,7 +139,7 @@ describe('a tombstone', () => {
     expect(all.replicas.holdings('n2')).toEqual([]);
   });
 
-  it('needs the consent of a restarted node again, and of the current incarnation of every node', () => {
+  it('is deleted only after the current incarnation of every node has confirmed it, also after a restart', () => {
     const all = cluster(3, 1000);
     all.replicas.put('n1', 'x', 1);
     all.replicas.remove('n1', 'x');
@@ -209,7 +209,7 @@ describe('a message that a tombstone can be deleted', () => {
   });
 });
 
-it('many tombstones start over in several sweeps, and none keeps an earlier confirmation meanwhile', () => {
+it('the confirmations of many tombstones are reset over several sweeps, and no stale confirmation counts meanwhile', () => {
   const ids = Array.from({ length: 5000 }, (_, i) => `id${i}`);
   const last = ids.at(-1) as string;
   const steps: ActorStep[] = [];

@@ -134,7 +134,7 @@ class Node {
   }
 }
 
-it('rows and histories are what the owner wrote, after restarts, snapshots and restores, and leave nothing behind', () => {
+it("actor rows and histories match the owner's writes after restarts, snapshots and restores, and leak no items", () => {
   fc.assert(
     fc.property(fc.array(command, { maxLength: 15 }), fc.nat(), (commands, cursor) => {
       const node = new Node();
@@ -203,7 +203,7 @@ function growOrder(node: Node, steps: number, limit: number): void {
   }
 }
 
-it('a history takes a fraction of its states, and keeps only the bases that its steps need', () => {
+it('a history is a fraction of the size of its states, and keeps only the base states that its steps need', () => {
   const [long, short] = [new Node(), new Node()];
   growOrder(long, 100, 100);
   expect(JSON.stringify([...long.items.scan('')]).length).toBeLessThan((100 * 20_000) / 10);
@@ -225,7 +225,7 @@ it('a state that is rebuilt from a wrong base is reported as corruption', () => 
   expect(reported[0]).toMatch(/^the text rebuilt from "bases\/t\/a\/0" has a wrong checksum/);
 });
 
-it('a restored history goes on in blocks, and eight short steps make one item', () => {
+it('a restored history continues in blocks, with eight short steps in each item', () => {
   const items = new StateItems();
   const tables = new ActorTables(items);
   tables.load({ actor: 't/a', index: 2, since: 0, steps: [0, 2], row: encodeRow(rowOf('')) });

@@ -119,7 +119,7 @@ const entry: fc.Arbitrary<Entry> = fc
   }));
 
 describe('the applied state', () => {
-  it('restored from a checkpoint is the same, and applies later entries alike', () => {
+  it('restored from a checkpoint is the same, and applies later entries identically', () => {
     const pieces = fc.array(fc.array(entry, { maxLength: 10 }), { minLength: 1, maxLength: 8 });
     fc.assert(
       fc.property(pieces, fc.array(entry, { maxLength: 20 }), (before, after) => {
@@ -200,7 +200,7 @@ describe('the applied state', () => {
     expect([disk.open, state.openReaders]).toEqual([1, 0]);
   });
 
-  it('sends a large state in few round trips, although clients write more than a message in each', () => {
+  it('sends a large state in few round trips, although clients write more than one message holds during each', () => {
     const superblock = emptySuperblock({ node: 'n1', cluster: membership.voters });
     const disk = new DurableDisk(new MemoryEngine<Json>(), new PlainRecords(), superblock);
     const { state } = stateOn(disk);
@@ -231,7 +231,7 @@ describe('the applied state', () => {
     expect(received).toEqual(expected);
   });
 
-  it('repeats a large item rarely, also when the leader returns to the first chunk', () => {
+  it('rarely retransmits a large item, also when the leader returns to the first chunk', () => {
     const { state } = stateOn(new CheckpointDisk());
     const op = { type: 'write', key: 1, value: 'x'.repeat(20_000) } as const;
     apply(state, 1, [

@@ -66,7 +66,7 @@ it('the leader that has applied a restore starts its timers, without an election
   expect(cluster.stored('x')).toMatchObject([{ value: 'c' }, { value: 'c' }, { value: 'c' }]);
 });
 
-it('a restore whose client has gone leaves an empty cluster, also when the leader changes', async () => {
+it('a restore whose client has disconnected leaves an empty cluster, also when the leader changes', async () => {
   const [records, cluster] = [await backup(), await started()];
   await ask(cluster, { action: 'load', part: 0, records });
   cluster.isolated = cluster.leader;
@@ -81,7 +81,7 @@ it('a restore whose client has gone leaves an empty cluster, also when the leade
   expect(await cluster.send('x', 'GO')).toMatchObject({ outcome: { type: 'send_ok' } });
 });
 
-it('a new leader gives the client of a restore its full time again', async () => {
+it('a new leader restarts the timeout for the client of a restore', async () => {
   const cluster = await started();
   await ask(cluster, { action: 'load', part: 0, records: [] });
   await cluster.run(8000);
@@ -92,7 +92,7 @@ it('a new leader gives the client of a restore its full time again', async () =>
   expect(await ask(cluster, { action: 'end', parts: 1, floor: 1e6 })).toEqual({ type: 'restore_ok' });
 });
 
-it('an event that meets the beginning of a restore is either refused with it or not acknowledged', async () => {
+it('an event that races with the start of a restore fails, and the restore succeeds', async () => {
   for (const ms of [0, 0.1, 0.3, 1, 3]) {
     const cluster = await started();
     const restores = cluster.begin({ type: 'restore', id: 'r', action: 'load', part: 0, records: [] });

@@ -16,7 +16,7 @@ import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 
 const once = (clientId: string) => ({ clientId, number: 0, ackedBelow: 0 });
 
-it('each record lasts for its own retention, and then leaves nothing behind', () => {
+it('each idempotency record expires after its own retention, and leaves no items', () => {
   const items = new StateItems();
   const records = new IdempotencyRecords(items);
   const long = { type: 'error', code: 14, text: 'x'.repeat(200_000) } as const;
@@ -52,7 +52,7 @@ it('each record lasts for its own retention, and then leaves nothing behind', ()
 });
 
 it.each([{ taken: ['m'] }, { discarded: 'all' }] as const)(
-  'a key outlasts a waiting duplicate, until %j',
+  'an idempotency key does not expire while a duplicate waits in the mailbox, until %j',
   (end) => {
     const items = new StateItems();
     const [records, tables] = [new IdempotencyRecords(items), new ActorTables(items)];
@@ -76,7 +76,7 @@ it.each([{ taken: ['m'] }, { discarded: 'all' }] as const)(
   },
 );
 
-it('no item grows with the long results of a series, and each is repeated alike until the floor passes it', () => {
+it("a client's long results are split over bounded items, and each is returned unchanged until it is acknowledged", () => {
   const items = new StateItems();
   const records = new IdempotencyRecords(items);
   const numbered = (number: number, ackedBelow = 1) => ({ clientId: 'c-', number, ackedBelow });
@@ -103,7 +103,7 @@ it('no item grows with the long results of a series, and each is repeated alike 
   expect([records.find(numbered(200)), [...items.scan(REQUESTS)].length]).toEqual(['expired', 1]);
 });
 
-it('the leader advances that clock once a minute, and a restart does not hasten it', async () => {
+it('the leader advances the retention clock once a minute, and a restart does not speed it up', async () => {
   const counter = createMachine({
     context: { n: 0 },
     on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
@@ -127,7 +127,7 @@ it('the leader advances that clock once a minute, and a restart does not hasten 
   ]);
 });
 
-it('a refusal leaves a plain key unused, and still binds a copy that reaches the next leader', async () => {
+it('a refused event does not use up its idempotency key, but its duplicate at the next leader is refused too', async () => {
   const door = createMachine({
     initial: 'shut',
     states: { shut: { on: { OPEN: 'open' } }, open: { on: { ENTER: 'entered' } }, entered: {} },

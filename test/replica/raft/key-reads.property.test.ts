@@ -272,7 +272,7 @@ it('lists, sorts and comparisons pause often, also among deleted keys', () => {
   expect(store.measureLongestStep(store.keys.query(transaction))).toBeLessThan(300);
 });
 
-it('a watch gets a backlog and a large revision over many turns, and learns where a revision goes on', () => {
+it('a watch gets a backlog and a large revision over many turns, with a flag on each batch that a revision continues after', () => {
   const store = fill(1500);
   const turns: (() => void)[] = [];
   const send = vi.fn();

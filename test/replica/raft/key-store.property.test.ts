@@ -137,7 +137,7 @@ it('a transaction whose result would not fit into a message changes nothing', ()
   expect([...state.keys.scan(ALL)]).toEqual([]);
 });
 
-it('a recovery renumbers the keys of a transaction, keeps their leases, and ends the history', () => {
+it('a recovery renumbers the keys of a transaction, keeps their leases, and discards the history', () => {
   const state = new ReplicatedState(undefined, undefined, LIMIT_BYTES);
   const entry = { term: 1, op: transactionOf(put('a', 1, '7')), origin: null, number: 0, bytes: 0 };
   apply(state, { type: 'lease', action: 'grant', id: '7', ttlMs: 2000 });
@@ -150,7 +150,7 @@ it('a recovery renumbers the keys of a transaction, keeps their leases, and ends
   expect(state.keys.history.floor).toBe(state.revision - 1);
 });
 
-it('the estimate of a result covers reads, previous values and own writes', () => {
+it("the estimated size of a result includes reads, previous values and the transaction's own writes", () => {
   const state = new ReplicatedState();
   const value = 'x'.repeat(1e5);
   apply(state, transactionOf(put('a', value), put('b', value)));
@@ -165,7 +165,7 @@ it('the estimate of a result covers reads, previous values and own writes', () =
   expect(Math.round(state.keys.estimateResult(writeOrRead) / 1e5)).toBe(2);
 });
 
-it('a transaction may scan a range of any size, but not again and again', () => {
+it('a transaction may scan a range of any size, but not repeatedly', () => {
   const state = new ReplicatedState();
   const value = 'x'.repeat(1e6);
   for (let i = 0; i < 300; i += 1) apply(state, { type: 'write', key: `k${i}`, value, encoding: 'binary' });
@@ -187,7 +187,7 @@ it('a transaction may scan a range of any size, but not again and again', () => 
   expect(apply(state, transactionOf(least, write))?.type).toBe('txn_ok');
 });
 
-it('all bytes and all strings are keys of their own', () => {
+it('every byte sequence and every string maps to a distinct key', () => {
   const bytes = fc.oneof(
     fc.uint8Array(),
     fc.string({ unit: 'binary' }).map((text) => Buffer.from(text)),

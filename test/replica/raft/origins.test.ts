@@ -49,7 +49,7 @@ const origin = fc
     ({ below, start, ...rest }): Numbered => ({ ...rest, ...start, floor: Math.max(1, rest.number - below) }),
   );
 
-describe('Which requests have been applied', () => {
+describe('the record of applied requests', () => {
   it('is the same as in a set that remembers every request', () => {
     fc.assert(
       fc.property(fc.array(origin, { maxLength: 80 }), (all) => {
@@ -61,7 +61,7 @@ describe('Which requests have been applied', () => {
     );
   });
 
-  it('a copy is refused however late it arrives, and a request that another has overtaken is accepted', () => {
+  it('a duplicate is refused however late it arrives, and a reordered request is accepted', () => {
     const origins = new Origins();
     const admit = (number: number, floor: number) =>
       origins.admit({ node: 'a', incarnation: 1, floor }, number);
@@ -96,7 +96,7 @@ describe('Which requests have been applied', () => {
     expect(origins.size).toBeLessThanOrEqual(window + 2);
   });
 
-  it('handles a floor far ahead without iterating up to it', () => {
+  it('handles a large jump of the lowest open request number without iterating up to it', () => {
     const origins = new Origins();
     for (const number of [1, 2, 3]) origins.admit({ node: 'a', incarnation: 1, floor: 1 }, number);
     const far = Number.MAX_SAFE_INTEGER - 1;

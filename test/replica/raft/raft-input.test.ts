@@ -10,7 +10,7 @@ const fresh = {
   incoming: null,
 };
 
-it('a node with a term on its disk has an earlier incarnation, which may have answered clients', () => {
+it('a node with a term on its disk has an earlier incarnation, which may have responded to clients', () => {
   expect(hasEarlierIncarnation(undefined)).toBe(false);
   expect(hasEarlierIncarnation({ ...fresh, term: 0, votedFor: null })).toBe(false);
   expect(hasEarlierIncarnation(fresh)).toBe(true);

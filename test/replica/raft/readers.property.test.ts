@@ -9,7 +9,7 @@ import { Sessions } from '../../../src/replica/raft/sessions.ts';
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 8 });
 
-/** The rest of the node: it applies entries, may lead, and records the answers. */
+/** The rest of the node: it applies entries, may lead, and records the responses. */
 function node(maxReaders: number) {
   const sessions = new Sessions(10);
   const state = { applied: 0, leads: false, nowMs: 0 };

@@ -82,7 +82,7 @@ class Witness {
     this.nowMs = untilMs;
   }
 
-  /** Checks that every request has one answer, and that no request is open. */
+  /** Checks that every request has one response, and that no request is open. */
   end(): void {
     this.wait(DEADLINE_MS + 1);
     expect(this.#answered.size).toBe(this.#submitted.length);
@@ -118,7 +118,7 @@ class Witness {
 }
 
 describe('Client requests under any sequence of events', () => {
-  it('are answered once each and in time, with a definite error only if no log can contain them', () => {
+  it('each get one response in time, with a definite error only if no log can contain them', () => {
     fc.assert(
       fc.property(fc.array(event, { maxLength: 50 }), (events) => {
         const witness = new Witness();

@@ -29,7 +29,7 @@ describe('Definite errors', () => {
     ['a write', submission(1), 0],
     ['a cas', submission(1, { op: CAS }), 0],
     ['a read, which is not logged,', submission(1, { op: READ }), 11],
-  ])('%s that was forwarded and never answered', (_name, request, code) => {
+  ])('%s that was forwarded and got no response', (_name, request, code) => {
     const node = new RequestsDriver();
     node.lead('b', 1, 0);
     node.arrive(0, request);
@@ -179,7 +179,7 @@ describe('A restarted node', () => {
     const again = node.follow(99, 20);
     expect(origins(again)).toEqual([{ node: 'a', incarnation: 8, floor: 1, previous: 99 }]);
     expect(node.follow(99, 21)).toEqual([]);
-    // An outcome of either incarnation answers the request.
+    // An outcome of either incarnation completes the request.
     node.respond([applied(1, 30)], 8);
     expect(node.responses).toMatchObject([{ msgId: 1, outcome: { type: 'write_ok' } }]);
     node.follow(8, 30);
@@ -203,7 +203,7 @@ describe('A restarted node', () => {
     expect(node.follow(99, 21)).toEqual([]);
   });
 
-  it('forwards reads only once, because the leader answers them in any case', () => {
+  it('forwards reads only once, because the leader responds to them in any case', () => {
     const node = new RequestsDriver();
     node.lead('b', 1, 0);
     node.arrive(0, submission(1, { op: READ }));
@@ -214,7 +214,7 @@ describe('A restarted node', () => {
 });
 
 describe('A busy leader', () => {
-  it('gets no copies while it answers later requests in order, and a copy of a lost request', () => {
+  it('gets no retries while it responds to later requests in order, but gets a retry of a lost request', () => {
     const node = new RequestsDriver();
     node.lead('b', 1, 0);
     for (const nowMs of [0, 100, 200]) node.arrive(nowMs, submission(nowMs, { sinceMs: nowMs }));
@@ -240,7 +240,7 @@ describe('A busy leader', () => {
     expect(forwarded(node.respond([applied(3, 6), applied(4, 7)]))).toEqual([5]);
   });
 
-  it('counts large requests that have timed out here, until it answers them', () => {
+  it('keeps its large requests counted as in flight after their local timeout, until it responds', () => {
     const node = new RequestsDriver({ maxForwardedBytes: 50_000 });
     node.lead('b', 1, 0);
     node.arrive(0, submission(1, { bytes: 40_000 }));
@@ -287,7 +287,7 @@ describe('The timer', () => {
 });
 
 describe('Outcomes', () => {
-  it('an outcome answers its request, with its log index', () => {
+  it('an outcome completes its request, with its log index', () => {
     const node = new RequestsDriver();
     node.lead('b', 1, 0);
     node.arrive(0, submission(8), submission(9));
@@ -394,7 +394,7 @@ describe('A read that must not be older than an index', () => {
   const read = submission(1, { op: READ, minIndex: 40, reader: 3 });
   const served = (index: number) => [applied(1, index, { outcome: { type: 'read_ok', value: 5 } })];
 
-  it('is forwarded again while the leader is behind, and then answered', () => {
+  it('is forwarded again while the leader is behind, and then served', () => {
     const node = new RequestsDriver();
     node.lead('b', 1, 0);
     node.arrive(0, read);
@@ -407,7 +407,7 @@ describe('A read that must not be older than an index', () => {
     ]);
   });
 
-  it('ends with error 11, which names the highest index of any answer', () => {
+  it('ends with error 11, which names the highest index of any response', () => {
     const node = new RequestsDriver();
     node.lead('b', 1, 0);
     node.arrive(0, read);

@@ -11,7 +11,7 @@ const shown = fc.array(fc.tuple(fc.constantFrom(...CLIENTS), fc.integer({ min: 1
 });
 
 describe('sessions', () => {
-  it('never return a token below the index that a client has seen, and their number is limited', () => {
+  it('never return a token below the index that a client has seen, and are limited in number', () => {
     fc.assert(
       fc.property(shown, fc.nat({ max: 6 }), (replies, capacity) => {
         const sessions = new Sessions(capacity);
@@ -31,7 +31,7 @@ describe('sessions', () => {
     );
   });
 
-  it('have the exact token of each client while there is space for all', () => {
+  it('have the exact token of each client while there is capacity for all', () => {
     fc.assert(
       fc.property(shown, (replies) => {
         const sessions = new Sessions(CLIENTS.length);

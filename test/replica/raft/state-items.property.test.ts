@@ -153,7 +153,7 @@ it('a corrupt record is reported by a read and by the scrubber', () => {
   expect([...reported, node.disk.scrub(10)]).toMatchObject([{ kind: 'corrupt' }, { kind: 'corrupt' }]);
 });
 
-it('leave their garbage while the engine is behind, and remove it afterwards without a further write', () => {
+it('garbage collection of state items waits while the engine is behind, and resumes without a further write', () => {
   const node = new Node();
   node.start();
   const engine = Object.assign(node.engine, { isBehind: true });

@@ -66,8 +66,8 @@ function go(machine: AnyStateMachine, emitted: unknown[] = [], context?: object)
   return machine.transition({ ...first, context: context ?? first.context }, { type: 'go' }, scope);
 }
 
-describe('it replays', () => {
-  it('learnt steps, without asking XState again', () => {
+describe('an accelerated machine replays', () => {
+  it('cached steps, without calling XState again', () => {
     const fast = accelerate(lamp);
     const scope = createScope(fast, () => {});
     const first = fast.getInitialSnapshot(scope);
@@ -165,7 +165,7 @@ describe('it replays', () => {
   });
 });
 
-describe('it behaves like XState', () => {
+describe('an accelerated machine behaves like XState', () => {
   it('for event types that XState reserves, sent or raised', () => {
     const control = ['*', 'xstate.stop', 'xstate.init', 'xstate.error.actor.x', 'xstate.done.state.m'];
     const machine = machineOf({

@@ -33,7 +33,7 @@ describe('the faults of a simulation', () => {
     expect(told.at(-1)).toBe('heal ');
   });
 
-  it('ask a leader to hand over to another node, never to itself', () => {
+  it('ask a leader to transfer its leadership to another node, never to itself', () => {
     const transfers = injected('transfer@5').filter((line) => line.includes('transfer'));
     expect(transfers.length).toBeGreaterThan(20);
     expect(transfers.filter((line) => /(n\d),\1$/.test(line))).toEqual([]);
@@ -47,7 +47,7 @@ describe('the faults of a simulation', () => {
   });
 
   // A failure can be reduced by leaving out one fault after the other.
-  it('occur as they did when another fault is left out', () => {
+  it('occur at the same times when other faults are omitted', () => {
     const alone = injected('clock-skew:20@1');
     const clocks = injected('clock-skew:20@1,loss:0.2,pause@1').filter((line) => line.includes('clock-skew'));
     expect(alone.length).toBeGreaterThan(3);
@@ -77,8 +77,8 @@ it('the first partition of real processes always splits the cluster; later ones 
   expect(namedNodes(1)).toContain(2);
 });
 
-describe('the turns of a fault of real processes', () => {
-  it('follow each other, and one of them ends well before the load does', () => {
+describe('the active periods of a fault in real processes', () => {
+  it('do not overlap, and the first ends well before the load does', () => {
     const ms = fc.integer({ min: 100, max: 200_000 });
     fc.assert(
       fc.property(ms, ms, fc.nat(5), fc.nat(), (loadMs, intervalMs, index, seed) => {
@@ -93,7 +93,7 @@ describe('the turns of a fault of real processes', () => {
     );
   });
 
-  it('are a long one, a second one that ends, and one to the end, with --time-limit 20', () => {
+  it('are three with --time-limit 20: one of 9 s, a second that ends, and a third that lasts until the end', () => {
     const turns = turnsOf({ loadMs: 20_000, intervalMs: 10_000 }, 0, new Prng(1));
     expect(turns.map(({ fromMs, toMs }) => toMs && Math.round(toMs - fromMs))).toEqual([
       9000,
@@ -135,7 +135,7 @@ describe('the turns of a fault of real processes', () => {
     return scheduler.bands.map(({ fromMs, toMs }) => [fromMs, toMs]);
   }
 
-  it('have one break if the fault is always on', () => {
+  it('have one gap if the fault is always on', () => {
     expect(bandsOf('loss')).toEqual([
       [0, 6000],
       [7500, null],

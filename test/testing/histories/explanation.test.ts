@@ -60,7 +60,7 @@ test('a value that was never written is a contradiction by itself', () => {
   expect(violation.core.map(({ completion }) => completion?.value)).toEqual(['nowhere']);
 });
 
-test('the explanation says when a key was read as absent after a write', () => {
+test('the explanation reports when a key was read as absent after a write', () => {
   const { events } = new Recorder()
     .whole(0, 'write', 'x', 'ok', { value: 1 })
     .whole(1, 'cas', 'x', 'fail', { value: [1, 2], error: 'key-does-not-exist' });

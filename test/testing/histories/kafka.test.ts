@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { checkKafka } from '../../../src/testing/histories/index.ts';
 import { Recorder } from './recorder.ts';
 
-/** `a@0` sends a and gets offset 0, `a@fail` does not. `2: c@2 d@3` polls from 2. After `|` a new client goes on. */
+/** `a@0` sends a and gets offset 0, `a@fail` does not. `2: c@2 d@3` polls from 2. After `|` a new client continues. */
 function check(text: string, poll = 'final_poll') {
   const recorder = new Recorder();
   for (const [process, own] of text.split('|').entries()) {
@@ -44,7 +44,7 @@ it.each([
   expect(verdict).toBe(types.length === 0 ? 'ok' : 'illegal');
 });
 
-it('does not blame a run that ended before its final polls', () => {
+it('reports no anomaly for a run that ended before its final polls', () => {
   expect(check('a@0; b@1 | 0: a@0', 'poll').verdict).toBe('unknown');
 });
 

@@ -114,7 +114,7 @@ describe('a lost write', () => {
     expect(told(story, { cuts: [cut('n4', 'n1', 300), cut('n1', 'n2', 300)] })).not.toContain(apart);
   });
 
-  it('has no explanation that the history does not prove', () => {
+  it('gets only an explanation that the history supports', () => {
     const story = new Story().write(5, 'n4', 100).unanswered(7, 'n1', 140).read('final_read', 'n2', 2000, 7);
     expect(told(story)).toEqual([
       "n4's write of 5 is gone, and the write of 7 at n1 is there instead. Its client got no reply, so its timestamp is not known.",

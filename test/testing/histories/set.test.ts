@@ -19,7 +19,7 @@ it('measures the time from the acknowledgement to the last read without the elem
   expect(check('ok', [[1]], [[1]])).toMatchObject({ verdict: 'ok', stale: 0, stableLatenciesMs: [0] });
 });
 
-it('an element is lost if any final read lacks it, and not in a run that ended before those', () => {
+it('an element is lost if any final read lacks it, but not if the run ended before the final reads', () => {
   expect(check('ok', [], [[], [1]])).toMatchObject({
     verdict: 'illegal',
     lost: [1],
@@ -34,7 +34,7 @@ it('an add without an acknowledgement counts from when it was read', () => {
   expect(check('info', [[1]], [[]]).lost).toEqual([1]);
 });
 
-it('mentions repeated and invented elements, which Maelstrom accepts', () => {
+it('mentions duplicate elements and those never added, which Maelstrom accepts', () => {
   const notes = ['a node returned 1 twice in one read', 'a node returned 7, which no client sent'];
   expect(check('ok', [], [[1, 1, 7]])).toMatchObject({ verdict: 'ok', notes });
 });

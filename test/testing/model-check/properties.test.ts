@@ -48,7 +48,7 @@ it('"eventually" finds a run that stops', () => {
   );
 });
 
-it('"eventually" accuses no state that was only not explored', () => {
+it('"eventually" reports no violation for states that an incomplete search has not explored', () => {
   const count = assign({ n: ({ context }) => context.n + 1 });
   const bob = createMachine({
     context: { n: 0 },

@@ -138,7 +138,7 @@ describe('the paths of a machine with actors and delays', () => {
     ]);
   });
 
-  it('tell which states they do not reach, because a guard needs data', () => {
+  it('report which states they do not reach, because a guard needs data', () => {
     const machine = setup({
       types: { events: {} as { type: 'change'; text?: string } | { type: 'submit' } },
     }).createMachine({

@@ -94,7 +94,7 @@ describe.concurrent('options', () => {
 });
 
 describe.concurrent('faults', () => {
-  test('that did not happen under load are named in the verdict', async () => {
+  test('that were not injected under load are named in the verdict', async () => {
     const { code, text, results, files } = await ran([
       ...ECHO,
       '--rate',
@@ -111,7 +111,7 @@ describe.concurrent('faults', () => {
     );
   });
 
-  test('that did not happen are named in the last line of --test-count', async () => {
+  test('that were not injected are named in the last line of --test-count', async () => {
     const { text } = await ran([
       ...ECHO,
       '--rate',
@@ -127,13 +127,13 @@ describe.concurrent('faults', () => {
     );
   });
 
-  test('that did not happen are named in --json for a workload with two modes', async () => {
+  test('that were not injected are named in --json for a workload with two modes', async () => {
     const load = ['--nodes', 'n1', '--rate', '100', '--time-limit', '0.2', '--nemesis', 'pause@0.000001'];
     const { text } = await ran(['-w', 'lww-kv', ...load, '--json']);
     expect(JSON.parse(text).notExercised).toEqual(['no pause began under load']);
   });
 
-  test('end under load, whatever the interval is, and the settle time is not called a recovery', async () => {
+  test('end under load, whatever the interval is, and the settle time is not reported as recovery time', async () => {
     const node = ['-w', 'broadcast', '--bin', nodeFile('nodes/overtaken.mjs'), '--settle-time', '1'];
     const { code, text, results, files } = await ran([
       ...node,

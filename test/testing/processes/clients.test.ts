@@ -28,7 +28,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test('a request is a message with a number of its own, and its reply settles it', async () => {
+test('each request has its own msg_id, and its reply completes it', async () => {
   const reply = client.call('n2', { type: 'read', key: 'a' });
   expect(sent[0]).toEqual({
     src: 'c7',
@@ -43,7 +43,7 @@ test('a request is a message with a number of its own, and its reply settles it'
   expect(violations).toEqual([]);
 });
 
-test('patience lasts a full second from each request on', async () => {
+test('each request has its own timeout of one second', async () => {
   const first = client.call('n1', { type: 'write', key: 1, value: 1 });
   vi.advanceTimersByTime(900);
   client.receive('n1', { type: 'write_ok', in_reply_to: 1 });
@@ -58,7 +58,7 @@ test('patience lasts a full second from each request on', async () => {
   expect(second).toBe('no reply');
 });
 
-test('late replies are ignored, as are those that answer nothing; the latter are mentioned', async () => {
+test('late replies are ignored, and replies that match no request are ignored with a note', async () => {
   const reply = client.call('n1', { type: 'write', key: 1, value: 1 });
   vi.advanceTimersByTime(1001);
   expect(await reply).toBe('no reply');
@@ -80,14 +80,14 @@ test('any node may reply', async () => {
   expect([...violations, ...notes]).toEqual([]);
 });
 
-test('a reply that Maelstrom would reject settles the request without being believed', async () => {
+test('a reply that Maelstrom would reject completes the request as malformed, and is a violation', async () => {
   const reply = client.call('n1', { type: 'write', key: 1, value: 1 });
   client.receive('n1', { type: 'write_ok', in_reply_to: 1, ts: 5 });
   expect(await reply).toBe('malformed reply');
   expect(violations).toEqual([expect.stringContaining('with the field "ts"')]);
 });
 
-test('one thing at a time', () => {
+test('a client allows only one request in flight', () => {
   void client.call('n1', { type: 'read', key: 1 });
   expect(() => client.call('n1', { type: 'read', key: 1 })).toThrow('one thing at a time');
 });

@@ -6,7 +6,7 @@ import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults } from './faults-in.ts';
 import { caught, LOW_RATE, type Ran, ran, TWO_NODES } from './ran.ts';
 
-// Whole runs of lww-kv: against small nodes of known character, and against the real ones.
+// Whole runs of lww-kv: against small nodes with known behaviour, and against the real ones.
 
 const NODE = fileURLToPath(new URL('./nodes/conflicts.mjs', import.meta.url));
 
@@ -21,7 +21,7 @@ const refuted = (fault: string, args: readonly string[]) =>
 
 const survivalOf = (results: Results | undefined) => results?.survival as SurvivalResult;
 
-/** All at once and one by one, so that what only one node has is put to the test. */
+/** All at once and one by one, to test the durability of unreplicated writes. */
 const KILLED = [
   '--nemesis',
   'kill-all@3,kill@3',
@@ -31,8 +31,8 @@ const KILLED = [
   '--data {dir}.jsonl',
 ];
 
-describe.concurrent('a conflict store that keeps its word', () => {
-  test('loses nothing in vv when its nodes are killed, and remember', async () => {
+describe.concurrent('a correct conflict store', () => {
+  test('loses no write in vv when its nodes are killed and restart with their data', async () => {
     const { code, results, history } = await tested(null, [
       ...KILLED,
       ...TWO_NODES,
@@ -48,7 +48,7 @@ describe.concurrent('a conflict store that keeps its word', () => {
   });
 
   test.runIf(SOAK)(
-    'loses nothing in vv when messages are lost, come twice and late, and nodes stand still',
+    'loses no write in vv when messages are lost, duplicated and delayed, and nodes are paused',
     async () => {
       const faults = ['--nemesis', 'loss:0.5,duplicate,reorder,pause@3', '--time-limit', '1.2'];
       const { code, results, history } = await tested(null, [...faults, '--mode', 'vv']);
@@ -59,7 +59,7 @@ describe.concurrent('a conflict store that keeps its word', () => {
     },
   );
 
-  test('is shown in both modes, with what lww lost, and leaves its histories', async () => {
+  test('is reported in both modes, with the writes that lww lost, and its histories are saved', async () => {
     const faults = ['--nemesis', 'partition', '--nemesis-interval', '0.2'];
     const { code, text, runs, files } = await tested(null, faults);
     expect(code).toBe(0);
@@ -76,7 +76,7 @@ describe.concurrent('a conflict store that keeps its word', () => {
     for (const mode of ['lww', 'vv'] as const) {
       const history = parseHistory(files.get(`history-${mode}.jsonl`) ?? '');
       const survival = survivalOf(runs.find((run) => run.mode === mode));
-      // What was done to the network explains losses, and changes no count.
+      // Network faults explain losses, and change no count.
       expect({ ...checkSurvival(history, { mode }), losses: [], lostTo: {} }).toEqual({
         ...survival,
         losses: [],
@@ -97,8 +97,8 @@ describe.concurrent('a conflict store that keeps its word', () => {
   });
 });
 
-describe.concurrent('a conflict store that does not', () => {
-  test('does not converge when nodes keep things to themselves', async () => {
+describe.concurrent('a faulty conflict store', () => {
+  test('does not converge when nodes do not replicate their writes', async () => {
     const args = ['--mode', 'vv', '--recovery-timeout', '1', ...TWO_NODES];
     const { code, text, results } = await tested('local', args);
     expect(code).toBe(1);
@@ -124,7 +124,7 @@ describe.concurrent('a conflict store that does not', () => {
     expect(results.anomalies.every(({ type }) => type === 'lost-write')).toBe(true);
   });
 
-  test.runIf(SOAK)('is wrong in lww when an earlier timestamp wins', async () => {
+  test.runIf(SOAK)('is invalid in lww when an earlier timestamp wins', async () => {
     // The earliest entry of a key may be a deletion, and then nothing is held: one of several keys shows it.
     const { code, text } = await refuted('oldest', ['--mode', 'lww', '--key-count', '8']);
     expect(code).toBe(1);
@@ -132,7 +132,7 @@ describe.concurrent('a conflict store that does not', () => {
   });
 });
 
-test.runIf(SOAK)('real nodes lose nothing in vv, cut apart and with clocks that are off', async () => {
+test.runIf(SOAK)('real nodes lose no write in vv under partitions and clock skew', async () => {
   const load = ['-w', 'lww-kv', '--rate', '300', '--time-limit', '1.5', '--key-count', '3'];
   const faults = ['--nemesis', 'partition', '--nemesis-interval', '0.4'];
   const { code, runs } = await ran([...load, ...faults, '--clock-offset-ms', 'n1=300,n3=-300']);
@@ -146,7 +146,7 @@ test.runIf(SOAK)('real nodes lose nothing in vv, cut apart and with clocks that 
 });
 
 test.runIf(SOAK)(
-  'real nodes lose nothing in vv when they are killed, one by one and all at once',
+  'real nodes lose no write in vv when they are killed, one by one and all at once',
   async () => {
     const load = ['-w', 'lww-kv', '--rate', '300', '--time-limit', '2', '--key-count', '3', '--mode', 'vv'];
     const { code, results, history } = await ran([...load, '--nemesis', 'kill@1,kill-all@1']);

@@ -2,15 +2,15 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { readMessage, withId } from '../../../src/testing/processes/envelope.ts';
 
-describe('what a message looks like', () => {
+describe('parsing a message', () => {
   const message = { src: 'n1', dest: 'c1', body: { type: 'read_ok', in_reply_to: 1 } };
 
-  test('a message is read as it is', () => {
+  test('a valid message is parsed unchanged', () => {
     const text = JSON.stringify(message);
     expect(readMessage(text)).toEqual({ message, text });
   });
 
-  test("text after a message and raw control characters pass, as in Maelstrom's parser", () => {
+  test("text after a message and raw control characters are accepted, as in Maelstrom's parser", () => {
     const odd = { ...message, body: { type: 'x', text: 'a\t}"' } };
     const text = JSON.stringify(odd);
     expect(readMessage(text + text)).toEqual({
@@ -35,11 +35,11 @@ describe('what a message looks like', () => {
     [JSON.stringify({ ...message, dest: 3 }), '"dest" is not a string'],
     [JSON.stringify({ ...message, body: [] }), '"body" is not an object'],
     [JSON.stringify({ ...message, id: null }), '"id" is not an integer'],
-  ])('%s is none', (line, problem) => {
+  ])('%s is not a message', (line, problem) => {
     expect(readMessage(line)).toMatchObject({ problem: expect.stringContaining(problem) });
   });
 
-  test('a long line is not repeated in full', () => {
+  test('a long line is truncated in the error', () => {
     const read = readMessage('x'.repeat(100_000));
     expect('problem' in read && read.problem.length).toBeLessThan(400);
   });

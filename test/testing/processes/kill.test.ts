@@ -5,7 +5,7 @@ import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults, unpaired } from './faults-in.ts';
 import { caught, LOW_RATE, type Ran, ran, TWO_NODES } from './ran.ts';
 
-// Whole runs against small nodes of known character: what faults do to processes, and what the run makes of them.
+// Whole runs against small nodes with known behaviour: how faults affect processes, and how the run reports them.
 
 const NODE = fileURLToPath(new URL('./nodes/durable.mjs', import.meta.url));
 const DURABLE = ['--durable-args', '--data {dir}.jsonl'];
@@ -43,7 +43,7 @@ describe.concurrent('nodes that are killed', () => {
     expect(new Set(writes.map(({ type }) => type))).toEqual(new Set(['info']));
   });
 
-  test('are not linearizable when they forget', async () => {
+  test('are not linearizable when they lose their data', async () => {
     // A write after the restart hides the loss, so most operations are reads.
     const args = ['--nemesis', 'kill:leader', '--mix', '5:1:0', ...TWO_NODES];
     const { code, results, text } = await caught((seconds) =>
@@ -79,7 +79,7 @@ describe.concurrent('nodes that are killed', () => {
     expect(faultsIn(history)).toContain('kill-all-end n1 n2 n3');
   });
 
-  test.runIf(SOAK)('while others are cut off and stand still: everything is undone in the end', async () => {
+  test.runIf(SOAK)('while others are partitioned and paused: every fault is healed in the end', async () => {
     const together = ['--nemesis', 'kill@2,partition,pause@2,partition:one-way'];
     const { code, history, results } = await tested(null, together);
     expect(results.anomalies).toEqual([]);
@@ -90,13 +90,13 @@ describe.concurrent('nodes that are killed', () => {
   });
 });
 
-test('a node that is paused answers no client, and answers later', async () => {
+test('a paused node replies to no client until it resumes', async () => {
   const { code, history, results } = await tested(null, ['--nemesis', 'pause:leader', ...TWO_NODES], []);
   expect(code).toBe(0);
   expect(results.anomalies).toEqual([]);
   expect(faultsIn(history).slice(0, 2)).toEqual(['pause n1', 'pause-end n1']);
   const [pause] = results.faults;
-  // An answer from before the pause may be read during it.
+  // A reply from before the pause may be read during it.
   const served = operations(history).filter(
     ({ invocation, completion }) =>
       completion?.type === 'ok' &&

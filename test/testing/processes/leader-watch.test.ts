@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { LeaderWatch } from '../../../src/testing/processes/leader-watch.ts';
 
-test('a leader that was restarted leads no more, until it wins a later term', () => {
+test('a restarted leader does not count as the leader until it wins a later term', () => {
   let nowMs = 0;
   const leaders = new LeaderWatch(
     () => nowMs,
@@ -21,7 +21,7 @@ test('a leader that was restarted leads no more, until it wins a later term', ()
   expect(leaders.leader).toBe('n1');
 });
 
-test('the leader of other programs is known, too, and a follower that answers is not taken for it', () => {
+test('the leader of a third-party Raft is detected, and a follower that replies is not mistaken for it', () => {
   const leaders = new LeaderWatch(
     () => 0,
     () => {},

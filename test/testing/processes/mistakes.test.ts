@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { inspectCommand } from '../../../src/cli/inspect.ts';
 import { ran } from './ran.ts';
 
-// What authors of nodes get wrong first, and what they are told.
+// Common first mistakes in a node, and their error messages.
 
 let root = '';
 beforeAll(() => {
@@ -34,7 +34,7 @@ describe.concurrent('a node that does not start', () => {
     expect(text).toContain('its first line names the interpreter /no/such/python3, which does not exist');
   });
 
-  test('because its lines end as on Windows', async () => {
+  test('because it has Windows line endings', async () => {
     const text = await toldOf(program('windows', '#!/bin/sh\r\ntrue\r\n'));
     expect(text).toContain('has a Windows line ending');
   });

@@ -11,7 +11,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** A network of three nodes, each of which keeps what it hears. */
+/** A network of three nodes, each of which records the messages that it receives. */
 function network() {
   const heard = new Map<string, number[]>();
   const violations: string[] = [];
@@ -44,7 +44,7 @@ function network() {
   return { net, nodes, heard: (node: string) => heard.get(node) ?? [], send, violations, notes };
 }
 
-test('a request to a service is answered despite faults, with all digits of its integers', () => {
+test('a request to a service gets a reply despite faults, with all digits of its integers', () => {
   const { net } = network();
   const lines: string[] = [];
   net.attachNode({
@@ -85,7 +85,7 @@ describe('messages between nodes', () => {
     expect(heard('n2')).toEqual([9, 2]);
   });
 
-  test('are lost by chance at the share that was asked for, and counted', () => {
+  test('are dropped at random at the configured rate, and counted', () => {
     const { net, heard, send } = network();
     const undo = net.links.disturb({ loss: 0.3 });
     for (let i = 0; i < 2000; i += 1) send('n1', 'n2');
@@ -96,7 +96,7 @@ describe('messages between nodes', () => {
     expect(heard('n2').at(-1)).toBe(last);
   });
 
-  test('arrive twice, the copy later, and never three times', async () => {
+  test('are duplicated at most once, and the duplicate arrives later', async () => {
     const { net, heard, send } = network();
     net.links.disturb({ duplicate: 0.25 });
     for (let i = 0; i < 2000; i += 1) send('n1', 'n2');
@@ -110,7 +110,7 @@ describe('messages between nodes', () => {
     expect(heard('n2').length / 2000 - 1).toBeCloseTo(0.25, 1);
   });
 
-  test('are held up and overtaken, and none is lost', async () => {
+  test('are delayed and reordered, and none is lost', async () => {
     const { net, heard, send } = network();
     net.links.disturb({ reorder: 0.2 });
     for (let i = 0; i < 300; i += 1) {
@@ -124,7 +124,7 @@ describe('messages between nodes', () => {
     expect(overtaken.length).toBeGreaterThan(100);
   });
 
-  test('pass a cut link only when every cut that names it is healed', () => {
+  test('cross a link only after every partition that cuts it is healed', () => {
     const { net, heard, send } = network();
     const mendBoth = net.links.cut([
       ['n1', 'n2'],
@@ -161,7 +161,7 @@ describe('messages between nodes', () => {
     expect(heard('n2')).toEqual([number]);
   });
 
-  test('arrive at the process that is the node by then', async () => {
+  test('are delivered to the new process if their node has restarted meanwhile', async () => {
     const { net, heard, send } = network();
     net.links.disturb({ delayMs: 20 });
     send('n1', 'n2');
@@ -190,7 +190,7 @@ test('a node may send in the name of a client, as in Maelstrom, but not of one t
   expect(violations).toEqual([expect.stringContaining('n1 wrote a message from "c2", which does not exist')]);
 });
 
-test('sound links leave every message as it is, and draw nothing', () => {
+test('healthy links deliver every message once without delay, and use no random numbers', () => {
   const prng = new Prng(1);
   const other = new Prng(1);
   expect(deliveriesOf(new Links().faultOf('n1', 'n2'), prng)).toEqual([0]);

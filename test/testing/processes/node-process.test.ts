@@ -12,7 +12,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
-/** Says `ready`, then for each line what `body` says. */
+/** A program that prints `ready`, and then runs `body` for each input line. */
 function start(body: string) {
   const lines: string[] = [];
   const exits: string[] = [];

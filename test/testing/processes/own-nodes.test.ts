@@ -27,22 +27,19 @@ async function runTest(args: readonly string[]): Promise<Ran> {
 /** The log is compacted all the time, so that a node that returns or joins is sent a snapshot. */
 const SHORT_LOGS = ['--', '--checkpoint-entries', '20', '--trailing-entries', '2'];
 
-test.runIf(SOAK)('nodes that are killed and cut off at once stay linearizable', async () => {
+test.runIf(SOAK)('nodes stay linearizable under simultaneous kills and partitions', async () => {
   const { history, results } = await runTest(['--time-limit', '2.5', '--nemesis', 'kill,partition']);
   expect(injectedFaults(history)).toEqual(new Set(['kill', 'partition']));
   expect(results.messages.lost).toBeGreaterThan(0);
 });
 
-test.runIf(SOAK)(
-  'acknowledged writes survive when the power goes everywhere, in the midst of snapshots',
-  async () => {
-    const { history } = await runTest(['--time-limit', '2.5', '--nemesis', 'kill-all', ...SHORT_LOGS]);
-    expect(faultsIn(history)).toContain('kill-all n1 n2 n3');
-  },
-);
+test.runIf(SOAK)('acknowledged writes survive a power failure of all nodes during snapshots', async () => {
+  const { history } = await runTest(['--time-limit', '2.5', '--nemesis', 'kill-all', ...SHORT_LOGS]);
+  expect(faultsIn(history)).toContain('kill-all n1 n2 n3');
+});
 
 test.runIf(SOAK)(
-  'members come and go while nodes are killed, and a node that was removed says nothing wrong',
+  'membership changes during kills cause no anomaly, also in the replies of a removed node',
   async () => {
     // Of the changes that are drawn, only one in seven is possible with three members.
     const faults = ['--nemesis', 'membership@10,kill', '--time-limit', '6'];
@@ -51,19 +48,16 @@ test.runIf(SOAK)(
   },
 );
 
-test.runIf(SOAK)(
-  'a paused leader, slow disks and clocks that jump change nothing in what is said',
-  async () => {
-    const faults = ['--nemesis', 'pause:leader,slow-disk,clock-skew@2', '--time-limit', '2'];
-    const { results } = await runTest(['-w', 'ryw-kv', ...faults]);
-    expect(new Set(results.faults.map(({ fault }) => fault))).toEqual(
-      new Set(['pause', 'slow-disk', 'clock-skew']),
-    );
-  },
-);
+test.runIf(SOAK)('a paused leader, slow disks and clock jumps cause no anomaly', async () => {
+  const faults = ['--nemesis', 'pause:leader,slow-disk,clock-skew@2', '--time-limit', '2'];
+  const { results } = await runTest(['-w', 'ryw-kv', ...faults]);
+  expect(new Set(results.faults.map(({ fault }) => fault))).toEqual(
+    new Set(['pause', 'slow-disk', 'clock-skew']),
+  );
+});
 
-// The test ended with an error at the first answer of a leader, because this reply was unknown.
-test('leaders hand over when they are asked to', async () => {
+// The test ended with an error at the first response of a leader, because this reply was unknown.
+test('leaders transfer their leadership on request', async () => {
   const { results } = await runTest(['--nemesis', 'transfer@4', '--time-limit', '2']);
   expect(results.faults.map(({ fault }) => fault)).toContain('transfer');
 });

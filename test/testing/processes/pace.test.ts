@@ -10,7 +10,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** So many workers that take a fixed time for each operation. Returns how many operations began. */
+/** Runs workers that take a fixed time for each operation. Returns how many operations began. */
 async function load(pace: Pace, workers: number, operationMs: number, forMs: number): Promise<number> {
   let begun = 0;
   const work = async (): Promise<void> => {
@@ -24,7 +24,7 @@ async function load(pace: Pace, workers: number, operationMs: number, forMs: num
   return begun;
 }
 
-test.each([50, 3000])('%i operations a second begin, also when timers are coarser', async (rate) => {
+test.each([50, 3000])('%i operations start per second, also with coarser timers', async (rate) => {
   const seconds = SOAK || rate < 1000 ? 10 : 2;
   const begun = await load(new Pace(rate, new Prng(1), () => performance.now()), 200, 1, 1000 * seconds);
   expect(begun / seconds / rate).toBeGreaterThan(0.95);

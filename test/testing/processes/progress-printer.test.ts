@@ -30,7 +30,7 @@ function narrate(isTTY: boolean, columns: number): string {
   return written;
 }
 
-test('on a terminal the last line changes, and leaves nothing behind', () => {
+test('on a terminal, the progress line is updated in place and erased at the end', () => {
   const written = narrate(true, 24);
   expect(written).toMatch(/\d\.\d s {2}0 ops\/s/);
   expect(shown(written)).toEqual(['   0.6 s  n1 leads, term 1 …', 'done', '']);
@@ -38,11 +38,11 @@ test('on a terminal the last line changes, and leaves nothing behind', () => {
   expect(widest).toBeLessThanOrEqual('   0.6 s  n1 leads, term 1 …'.length);
 });
 
-test('in a pipe nothing moves', () => {
+test('in a pipe, no progress line is printed', () => {
   expect(narrate(false, 24)).toBe('   0.6 s  n1 leads, term 1 …\ndone\n');
 });
 
-test('the progress line looks back one second', () => {
+test('the progress line summarizes the last second', () => {
   const sample = (beganMs: number, latencyMs: number, served: boolean) =>
     ({ f: 'read', beganMs, latencyMs, served, type: served ? 'ok' : 'fail' }) as const;
   const samples = [

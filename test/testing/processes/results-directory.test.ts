@@ -27,7 +27,7 @@ test('the index lists the newest run first, also one with two modes and one with
   expect(document.querySelector('img')).toBeNull();
 });
 
-test('another page of that name stays', () => {
+test('an index.html that the user wrote is not overwritten', () => {
   writeFileSync(join(root, 'index.html'), 'mine');
   expect(writeIndex(root)).toBeNull();
   expect(readFileSync(join(root, 'index.html'), 'utf8')).toBe('mine');

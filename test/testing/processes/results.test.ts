@@ -19,7 +19,7 @@ test('the recovery begins when the last fault ends, and not when the load does',
   expect(recoveryMsOf({ ...run, faults: [] })).toBeNull();
 });
 
-test('errors that are not listed are counted one by one, not by their kinds', () => {
+test('the count of "other errors" is the number of operations, not of error codes', () => {
   const script = new Script();
   // Six errors of three operations each, and two of two.
   for (let i = 0; i < 22; i += 1)

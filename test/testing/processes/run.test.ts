@@ -58,7 +58,7 @@ test('a node that does not respond to init ends the run, with the end of its std
   ]);
 });
 
-test('a program that is none ends the run', async () => {
+test('a program that does not exist ends the run', async () => {
   const program = { name: 'nothing', file: join(logDir, 'nothing'), args: [] };
   const run = new Run(optionsFor('', { program }), host());
   await run.start();

@@ -4,7 +4,7 @@ import { GUARANTEES, operations, type SessionsResult } from '../../../src/testin
 import { SOAK } from '../../support/more.ts';
 import { caught, LOW_RATE, type Ran, ran, TWO_NODES } from './ran.ts';
 
-// Whole runs of ryw-kv: against small nodes of known character, and against the real ones.
+// Whole runs of ryw-kv: against small nodes with known behaviour, and against the real ones.
 
 const NODE = fileURLToPath(new URL('./nodes/sessions.mjs', import.meta.url));
 
@@ -53,7 +53,7 @@ describe.concurrent('sessions', () => {
     expect(reads.some(({ invocation }) => (invocation.token ?? 0) > 5)).toBe(true);
   });
 
-  test('are broken by a follower that ignores tokens, and the report explains it', async () => {
+  test('are violated by a follower that ignores tokens, and the report explains it', async () => {
     const run = await caught(
       (seconds) => tested('stale', ['--time-limit', String(seconds), ...TWO_NODES]),
       (latest) => sessionsOf(latest).guarantees['read-your-writes'].violations > 0,
@@ -66,7 +66,7 @@ describe.concurrent('sessions', () => {
     expect(run.text).toMatch(/^LINEARIZABLE: /m);
   });
 
-  test.runIf(SOAK)('are not to be trusted when a follower claims more than it has applied', async () => {
+  test.runIf(SOAK)('are violated when a follower reports a higher index than it has applied', async () => {
     const { code, text, results } = await caught((seconds) =>
       tested('boasting', ['--time-limit', String(seconds), ...TWO_NODES]),
     );
@@ -85,7 +85,7 @@ describe.concurrent('sessions', () => {
   });
 });
 
-test.runIf(SOAK)('the real nodes keep every guarantee through partitions and a bad link', async () => {
+test.runIf(SOAK)('the real nodes keep every guarantee through partitions and a faulty link', async () => {
   const faults = ['--nemesis', 'partition,bad-link', '--nemesis-interval', '1'];
   const run = await ran(['-w', 'ryw-kv', '--time-limit', '3', '--rate', '200', ...faults]);
   expect(run.text).toContain('SESSIONS KEPT');

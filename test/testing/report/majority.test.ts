@@ -24,7 +24,7 @@ describe('the time with a majority', () => {
     expect(majorityShare(NODES, faults, isolated('n3', 400, 600), LOAD)).toBe(1);
   });
 
-  it('excludes the time in which a killed node and a partition leave every node alone, and the time outside the load', () => {
+  it('excludes the time in which a killed node and a partition isolate every node, and the time outside the load', () => {
     const faults = [band('kill', ['n1'], 0, 500)];
     expect(majorityShare(NODES, faults, isolated('n3', 300, 700), LOAD)).toBeCloseTo(0.8);
     expect(majorityShare(NODES, [band('kill-all', NODES, 0, null)], [], LOAD)).toBe(0);

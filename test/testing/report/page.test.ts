@@ -64,7 +64,7 @@ describe('the page of a run', () => {
     expect(document.querySelector('.verdict p')?.textContent).toBe(details);
   });
 
-  it('draws one contradiction of each kind, and folds the others', () => {
+  it('draws one contradiction of each kind, and collapses the others', () => {
     const script = new Script();
     for (const key of [0, 1, 2]) {
       const at = 10 * key;
@@ -189,7 +189,7 @@ describe('the headline of a report', () => {
     );
   });
 
-  it('does not call a run correct throughout that hardly served anybody', () => {
+  it('reports a run without violations but with low availability as only fair', () => {
     let rare = served();
     for (const ms of [210, 410, 610, 810]) rare = rare.op(0, { f: 'read' }, [ms, ms + 10], { type: 'fail' });
     expect(sentence(rare, { load: { fromMs: 0, toMs: 1000 } })).toBe(
@@ -197,7 +197,7 @@ describe('the headline of a report', () => {
     );
   });
 
-  it('never calls a run good in which no operation was served', () => {
+  it('never reports a run as good if no operation was served', () => {
     const failed = new Script().op(0, { f: 'write', value: 1 }, [10, 20], { type: 'fail' });
     expect(sentence(failed)).toBe('fair: No operation was served under load, so the run is inconclusive.');
     expect(sentence(new Script())).toMatch(/^fair: /);

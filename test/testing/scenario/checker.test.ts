@@ -32,7 +32,7 @@ function withStepLog(entries: readonly StepLogEntry[], events = history): readon
   });
 }
 
-/** Changes the first answer that fits. */
+/** Changes the first response that fits. */
 function withAnswer(
   f: string,
   fits: (value: never) => boolean,

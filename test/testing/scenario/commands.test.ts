@@ -36,7 +36,7 @@ it.runIf(SOAK)('check shows the fewest events that book a seat twice', () => {
   expect([status, property, ofClients]).toEqual([1, 'no seat is booked twice', ['HOLD', 'HOLD', 'HOLD']]);
 });
 
-it('what a guard prints does not mix with the result of --json', () => {
+it('the output of a guard does not mix with the result of --json', () => {
   const machine = `createMachine({ on: { GO: { guard: () => !console.log('asked'), actions() {} } } })`;
   writeFileSync(
     join(cwd, 'loud.mjs'),

@@ -73,7 +73,7 @@ it('clocks and random ids are virtual, so that a seed repeats its run', () => {
   expect(Date.now()).toBeGreaterThan(1_750_000_000_000);
 });
 
-it('an actor begins by itself with its input, and its child gets errors with their fields', () => {
+it('an actor starts with its input without any event, and its child gets errors with their fields', () => {
   const guard = ({ event }: { event: { error: unknown } }) =>
     event.error instanceof Error && 'status' in event.error;
   const child = setup({ actors: { call: fromPromise(async () => 1) } }).createMachine({
@@ -184,7 +184,7 @@ it('guesses the input of a machine that cannot start without one', () => {
   });
 });
 
-it('without a scenario, the way to a state makes no difference', () => {
+it('without a scenario, different paths to one state count as one state', () => {
   const states = {
     a: { on: { ONE: 'b', TWO: 'c' } },
     b: { on: { ONE: 'd' } },
@@ -195,7 +195,7 @@ it('without a scenario, the way to a state makes no difference', () => {
   expect(check(modelOf(guessScenario([{ name: 'job', machine }]))).states).toBe(4);
 });
 
-it('says so if every guessed event throws', () => {
+it('reports it if every guessed event throws', () => {
   const guard = ({ context }: { context: { who: { score: number } } }) => context.who.score > 5;
   const guessed = guessScenario([
     { name: 'loan', machine: createMachine({ on: { GO: { guard, actions() {} } as never } }) },
@@ -213,7 +213,7 @@ it('guesses the input of a machine that no event can create', () => {
   expect(guessScenario([{ name: 'loan', machine }]).guess?.failures).toEqual([]);
 });
 
-it('an event for a type that the scenario lacks is a finding', () => {
+it('an event for a type that the scenario lacks is reported', () => {
   const actions = sendTo(({ system }) => system.get('stock/apples'), { type: 'TAKE' }) as never;
   expect(check(paying(createMachine({ on: { PAY: { actions } } }))).property).toContain(
     'there is no actor type "stock"',

@@ -62,7 +62,7 @@ it('a seed repeats a run', () => {
 
 /**
  * Seeds whose short runs of order find the planted bugs, and meet a later version and an edit. A change of the
- * simulator can move them: `npm run mutants -- --only actor-run` tells.
+ * simulator can move them: `npm run mutants -- --only actor-run` detects that.
  */
 const DEPLOY_SEEDS = [3, 6, 14];
 
@@ -200,6 +200,6 @@ it.each(['partition:leader@2', 'kill:leader@1.5', 'executor-dies@3'])(
   },
 );
 
-it('a deploy restarts a node that is paused during its handover', () => {
+it('a deploy restarts a node that is paused during its leadership transfer', () => {
   expect(simulateActors(order, 9733, { 'time-limit': '2', rate: '10' }).failure).toBeNull();
 });

@@ -60,7 +60,7 @@ describe('a cluster whose clients are not served', () => {
     expect(() => write(LIMIT_MS + 100)).toThrow('n2, n3 could reach each other');
   });
 
-  it('does not excuse writes by reads', () => {
+  it('fails the run when all writes fail, even if reads succeed', () => {
     expect(() => {
       for (let i = 0; i < 30; i += 1) {
         checker.ended({ f: 'read', node: 'n1', startedMs: schedule.nowMs, isServed: true });
@@ -73,7 +73,7 @@ describe('a cluster whose clients are not served', () => {
     ['two nodes are down', () => change(['n2', 'n3'], { isRunning: false })],
     ['two disks fail', () => change(['n2', 'n3'], { isDiskSound: false })],
     ['no two nodes reach each other', () => cut.push('n1', 'n2')],
-  ])('is excused while %s, and has the whole time again afterwards', (_, inject) => {
+  ])('does not fail the run while %s, and the time limit restarts afterwards', (_, inject) => {
     inject();
     checker.update();
     write(10_000);
@@ -84,7 +84,7 @@ describe('a cluster whose clients are not served', () => {
     expect(() => write(100)).toThrow(Unavailable);
   });
 
-  it('has the whole time again when a node that may lead restarts, or a vote is lost', () => {
+  it('gets a new time limit when a possible leader restarts, or a vote is lost', () => {
     write(LIMIT_MS);
     change(['n1'], { incarnation: 1 });
     checker.update();
@@ -95,7 +95,7 @@ describe('a cluster whose clients are not served', () => {
     expect(() => write(100)).toThrow(Unavailable);
   });
 
-  it('is not checked by clients of a node that does not belong to it', () => {
+  it('does not fail the run for clients of a node that is not a member', () => {
     const alone = new Availability({
       schedule,
       hosts,
@@ -109,7 +109,7 @@ describe('a cluster whose clients are not served', () => {
     expect(() => write(300, false, ['n1'])).toThrow('n1 ran and its disk worked from');
   });
 
-  it('is not checked by clients of a node that cannot reach the leader', () => {
+  it('does not fail the run for clients of a node that cannot reach the leader', () => {
     cut.push('n3');
     checker.update();
     write(2 * LIMIT_MS, false, ['n3']);
@@ -118,7 +118,7 @@ describe('a cluster whose clients are not served', () => {
 });
 
 describe('a simulated cluster serves its clients', () => {
-  it.runIf(SOAK)('when its leader no longer hears the others', () => {
+  it.runIf(SOAK)('when its leader no longer receives messages', () => {
     // Links to the leader are cut in one direction from 34 s on, for longer than the limit.
     const nemesis = readNemesis('partition:one-way@0.1');
     const { failure, leaderships } = simulate({ ...drawOptions(2), ...CALM, nodes: 3, seconds: 41, nemesis });
@@ -186,13 +186,13 @@ describe('a node without a leader that does not serve a request', () => {
     );
   });
 
-  it('is excused by a stop, a restart, a bad disk, or its first second', () => {
+  it('does not fail the run after a stop or a restart, with a faulty disk, or in its first second', () => {
     for (const change of [{ isRunning: false }, { incarnation: 1 }, { isDiskSound: false }])
       expect(() => failWith(change)).not.toThrow();
     expect(() => failWith({}, 900)).not.toThrow();
   });
 
-  it('is noticed in a simulation', () => {
+  it('is detected in a simulation', () => {
     const options = { ...drawOptions(1, 'lww-kv'), ...CALM, seconds: 5 };
     expect(new ConflictStoreRun(options, () => {}, null).run().failure).toBeNull();
     const run = new ConflictStoreRun(options, () => {}, null);

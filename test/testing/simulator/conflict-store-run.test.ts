@@ -32,13 +32,13 @@ describe('the conflict store under every fault', () => {
     expect(last).toMatchObject({ kind: 'verdict', verdict: 'ok', lostWrites: lost });
   });
 
-  it('keeps its promises for the first seeds', () => {
+  it('keeps its guarantees for the first seeds', () => {
     for (const options of [1, 2, ...soakOnly(3, 4, 5, 6)].map((seed) => drawn(seed)))
       expect(simulateConflictStore(options).failure, replayCommand(options)).toBeNull();
   });
 
   it.runIf(SOAK)(
-    `keeps its promises for ${SEEDS} seeds, and meets what makes them hard`,
+    `keeps its guarantees for ${SEEDS} seeds, which cover conflicts, tombstones and every fault`,
     () => {
       const met = new Set<string>();
       const lost = { lww: 0, vv: 0 };
@@ -74,15 +74,18 @@ describe('the conflict store under every fault', () => {
     120_000,
   );
 
-  it.each(['replace@2', 'rollback@2,partition@0.5'])('keeps its promises under an operator: %s', (faults) => {
-    for (const seed of [1, 2, 3]) {
-      const small = { nodes: 3, opsPerSecond: 20, keys: 10, seconds: 6, tombstoneGraceMs: 100 };
-      const options = drawn(seed, { ...small, mode: 'vv', nemesis: readNemesis(faults) });
-      expect(simulateConflictStore(options).failure, replayCommand(options)).toBeNull();
-    }
-  });
+  it.each(['replace@2', 'rollback@2,partition@0.5'])(
+    'keeps its guarantees under operator actions: %s',
+    (faults) => {
+      for (const seed of [1, 2, 3]) {
+        const small = { nodes: 3, opsPerSecond: 20, keys: 10, seconds: 6, tombstoneGraceMs: 100 };
+        const options = drawn(seed, { ...small, mode: 'vv', nemesis: readNemesis(faults) });
+        expect(simulateConflictStore(options).failure, replayCommand(options)).toBeNull();
+      }
+    },
+  );
 
-  it('runs the same run again, to the last message', () => {
+  it('is deterministic, down to every message', () => {
     const [first, again, other] = [7, 7, 8].map((seed) =>
       simulateConflictStore(drawn(seed, { nodes: 3, seconds: 2 })),
     );
@@ -90,7 +93,7 @@ describe('the conflict store under every fault', () => {
     expect(other?.traceHash).not.toBe(first?.traceHash);
   });
 
-  it('forgets every deletion in the end, once all nodes have it and its time is over', () => {
+  it('purges every tombstone once all nodes have it and its grace period has passed', () => {
     const options = drawn(11, {
       nodes: 3,
       nemesis: readNemesis('partition@1,loss:0.1,pause@0.2'),
@@ -133,7 +136,7 @@ describe('actorum sim --workload lww-kv', () => {
     expect(again.traceHash).toBe(first.traceHash);
   });
 
-  it('adds up over many seeds', async () => {
+  it('sums the results of many seeds', async () => {
     const { code, printed } = await run(
       '--seed',
       '3',

@@ -39,7 +39,7 @@ describe('the seeds of many runs', () => {
     expect(choose(AHEAD)).toEqual(chosen);
   });
 
-  it('prefer the faults that lead to places where few runs have been', () => {
+  it('prefer the faults that reach rarely covered states', () => {
     const rare = choose(1).filter((seed) => seed % 10 === 0);
     // One seed in ten has the fault, and there are four candidates for each run.
     expect(rare.length).toBeGreaterThan(RUNS * 0.25);

@@ -10,9 +10,9 @@ import {
 import { SOAK } from '../../support/more.ts';
 
 /**
- * One run of a cluster, and then the same run once for every moment between two operations of any disk: there its node
- * crashes, and finds its commit on the disk or not, and starts again. Found by program, so the soak leaves none out: the
- * first commit of an incarnation, votes, entries, checkpoints, and the removal of what a checkpoint has made superfluous.
+ * Runs a cluster once, and then repeats the run for each crash point between two operations of any disk. The node crashes
+ * there and restarts, with or without the commit in flight. The points are enumerated, so the soak covers all of them:
+ * the first commit of an incarnation, votes, entries, checkpoints, and the truncation after a checkpoint.
  */
 const RUN: SimulationOptions = {
   ...drawOptions(11, 'lin-kv'),
@@ -33,17 +33,20 @@ describe('a crash between any two operations of any disk', () => {
     Array.from({ length: count }, (_, i) => ({ node, commit: i + 1 })),
   );
 
-  it('is one of many', () => {
+  it('has more than 40 crash points in a run that passes without a crash', () => {
     expect(failure).toBeNull();
     expect(points.length).toBeGreaterThan(40);
   });
 
-  it.each(['none', 'all'] as const)('loses nothing, whether its commit is on the disk (%s)', (kept) => {
-    for (const point of points.filter((_, at) => SOAK || at % 7 === 0)) {
-      const options = { ...RUN, crashAt: { ...point, kept, downMs: CRASH_POINT_MS } };
-      const result = simulate(options);
-      expect(result.failure, `replay: ${replayCommand(options)}`).toBeNull();
-      expect(result.stats.faults.kill).toBe(1);
-    }
-  });
+  it.each(['none', 'all'] as const)(
+    'loses no data, whether or not the commit in flight reaches the disk (%s)',
+    (kept) => {
+      for (const point of points.filter((_, at) => SOAK || at % 7 === 0)) {
+        const options = { ...RUN, crashAt: { ...point, kept, downMs: CRASH_POINT_MS } };
+        const result = simulate(options);
+        expect(result.failure, `replay: ${replayCommand(options)}`).toBeNull();
+        expect(result.stats.faults.kill).toBe(1);
+      }
+    },
+  );
 });

@@ -6,7 +6,7 @@ import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Disk, DiskFailure, Restored } from '../../../src/runtime/ports.ts';
 import { DiskChecker } from '../../../src/testing/simulator/disk-checker.ts';
 
-/** The disk checker is shown disks that break their word, each in one way. */
+/** Each test gives the disk checker a disk that violates one guarantee. */
 
 type Done = (failure: DiskFailure | null) => void;
 
@@ -17,7 +17,7 @@ function entry(term: number, value: number): Entry {
 const [FIRST, SECOND] = [entry(1, 1), entry(1, 2)];
 const CHECKPOINT = { index: 1, term: 1, membership: membershipOf(['n1']) };
 
-/** A disk that remembers nothing and acknowledges when it is told to; and the disk checker before it. */
+/** A disk that stores nothing and acknowledges on demand, wrapped in the disk checker. */
 function checkedDisk() {
   const syncs: Done[] = [];
   const checkpoints: Done[] = [];
@@ -79,7 +79,7 @@ describe('the disk checker', () => {
       'that no entry was written without the one before it',
       { term: 1, votedFor: 'n2', entries: [FIRST, FIRST] },
     ],
-  ])('sees a disk that forgets %s', (_what, raft) => {
+  ])('detects a disk that loses %s', (_what, raft) => {
     const { checker, vote, append, sync } = checkedDisk();
     vote(1, 'n2');
     append(1, FIRST);
@@ -95,7 +95,7 @@ describe('the disk checker', () => {
     expect(() => checker.restarted(found(3, null))).toThrow(LOST);
   });
 
-  it('sees a checkpoint that is taken back, and one that was never asked for', () => {
+  it('detects a checkpoint that regresses, and one that was never requested', () => {
     const { checker, disk, append, sync, checkpoints } = checkedDisk();
     append(1, FIRST);
     sync();
@@ -120,11 +120,11 @@ describe('the disk checker', () => {
     checker.restarted(found(3, { base: { index: 7, term: 3 }, checkpoint }));
   });
 
-  it('sees an incarnation that is not after the one before', () => {
+  it('detects an incarnation that does not increase', () => {
     expect(() => checkedDisk().checker.restarted(found(1, null))).toThrow(/greater incarnation/);
   });
 
-  it('sees items and counters of the conflict store that are missing', () => {
+  it('detects missing items and counters of the conflict store', () => {
     const store = (items: [string, string][], count: number) => ({ items, counters: { count } });
     const { checker, disk, sync } = checkedDisk();
     disk.write({
@@ -161,7 +161,7 @@ describe('the disk checker', () => {
     ['entries', { type: 'append.response', term: 1, success: true, index: 2 }],
     ['a term', { type: 'append.response', term: 2, success: false, index: 9 }],
     ['a snapshot', { type: 'snapshot.response', term: 1, done: true, index: 7 }],
-  ])('sees a promise (%s) that leaves before it is durable', (_what, body) => {
+  ])('detects a message that is sent before its data (%s) is durable', (_what, body) => {
     const { checker, disk, vote, append, sync } = checkedDisk();
     vote(1, 'n2');
     append(1, FIRST);

@@ -16,7 +16,7 @@ const BATCH: readonly Put<string>[] = [
   ['c', '3'],
 ];
 
-/** A drive whose syncs end when they are told to. */
+/** A drive whose syncs complete on demand. */
 function driveWith(seed: number) {
   const waiting: (() => void)[] = [];
   const drive = new SimulatedDrive<string>(new Prng(seed), RECORDS, (run) => waiting.push(run));
@@ -49,7 +49,7 @@ describe('a simulated drive', () => {
     expect(holds()).toBe('a1 b2 c3');
   });
 
-  it('shows a batch when it is synced, all of it, and not before', () => {
+  it('makes a batch visible atomically when it is synced, and not before', () => {
     const { drive, sync, commit, holds } = driveWith(1);
     const ends = commit(BATCH);
     expect([holds(), ends]).toEqual(['', []]);
@@ -72,7 +72,7 @@ describe('a simulated drive', () => {
     expect([holds(), ends, drive.crash('lost')]).toEqual(['', [], null]);
   });
 
-  it('ends no commit after it got stuck, until the machine has crashed', () => {
+  it('completes no commit after it hangs, until the machine has crashed', () => {
     const { drive, sync, commit, holds } = driveWith(1);
     drive.sticksAfter = 1;
     commit([['a', '1']]);
@@ -86,7 +86,7 @@ describe('a simulated drive', () => {
     expect([holds(), drive.isSound]).toEqual(['a1 c3', true]);
   });
 
-  it('or keeps the first puts of a batch, as many as may be, and the last of them torn or whole', () => {
+  it('keeps any prefix of a batch in a torn crash, with the last put torn or intact', () => {
     const met = new Set<string>();
     for (let seed = 1; seed <= 200; seed += 1) {
       const { drive, commit, holds } = driveWith(seed);
@@ -99,7 +99,7 @@ describe('a simulated drive', () => {
     );
   });
 
-  it.each(['io', 'sync'] as const)('fails one commit (%s), of which any first part may be there', (kind) => {
+  it.each(['io', 'sync'] as const)('fails one commit (%s), and may keep any prefix of it', (kind) => {
     const met = new Set<string>();
     for (let seed = 1; seed <= 100; seed += 1) {
       const { drive, sync, commit, holds } = driveWith(seed);
@@ -131,7 +131,7 @@ describe('a simulated drive', () => {
     expect(holds()).toBe('b2 c3 d4');
   });
 
-  it('forgets one bit of one record', () => {
+  it('flips one bit of one record', () => {
     const { drive, sync, commit, holds } = driveWith(1);
     expect(drive.flipBit()).toBeNull();
     commit(BATCH);
@@ -145,7 +145,7 @@ describe('a simulated drive', () => {
 describe('corruption of bytes', () => {
   const value = Uint8Array.from({ length: 40 }, (_, i) => i + 1);
 
-  it('leaves the value itself alone, and flips exactly one bit of a copy', () => {
+  it('flips exactly one bit of a copy, and does not change the original', () => {
     for (let seed = 1; seed <= 50; seed += 1) {
       const flipped = CHECKED.flipped(value, new Prng(seed));
       const bits = [...flipped].map(
@@ -156,7 +156,7 @@ describe('corruption of bytes', () => {
     expect(value[0]).toBe(1);
   });
 
-  it('tears by leaving a first part, and nothing or zeros after it', () => {
+  it('simulates a torn write as a prefix, followed by nothing or by zeros', () => {
     const met = new Set<string>();
     for (let seed = 1; seed <= 50; seed += 1) {
       const torn = CHECKED.torn(value, new Prng(seed));

@@ -3,10 +3,10 @@ import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
 import { SOAK } from '../../support/more.ts';
 
-// Catches a log that is not compacted, or is kept for a follower that is not there; and a follower that nobody sends
-// what is not in the log any more. Virtual time is cheap where little happens: a write every two or three seconds is enough.
+// Catches a log that is not compacted, or is retained for an absent follower, and a follower that never gets a snapshot.
+// Idle virtual time is cheap, so the run has only one write every two or three seconds.
 it.runIf(SOAK)(
-  'long writing leaves a short log, and a node that was absent all the time catches up by a snapshot',
+  'the log stays short under sustained writes, and a node that was down throughout catches up from a snapshot',
   () => {
     const seconds = SOAK ? 3600 : 600;
     const limits = { checkpointEntries: 50, trailingEntries: 10 };

@@ -9,7 +9,7 @@ import { disjointQuorums, Invariants, type RaftView } from '../../../src/testing
 
 const VOTERS = ['n1', 'n2', 'n3'];
 
-/** Each property is shown a state that breaks it, and nothing else: a check that sees nothing is found out here. */
+/** Each invariant gets a state that violates only that invariant, so a check that never fails is detected. */
 
 function entry(term: number, number: number): Entry {
   const origin = { node: 'n1', incarnation: 1, floor: 1 };
@@ -63,7 +63,7 @@ function member(term: number, membership: Membership): Entry {
 }
 
 describe('the invariants of a simulation', () => {
-  it('see a second leader of a term', () => {
+  it('detect two leaders in one term', () => {
     const invariants = new Invariants();
     invariants.check('n1', leader(3, []));
     invariants.check('n2', leader(4, []));
@@ -77,19 +77,19 @@ describe('the invariants of a simulation', () => {
     expect(() => invariants.check('n3', leader(4, []))).toThrow(/Leader Completeness/);
   });
 
-  it('see two entries at one index and term', () => {
+  it('detect two different entries with the same index and term', () => {
     const invariants = new Invariants();
     invariants.check('n1', follower(1, [entry(1, 1)]));
     expect(() => invariants.check('n2', follower(1, [entry(1, 2)]))).toThrow(/Log Matching/);
   });
 
-  it('see equal entries after unequal ones', () => {
+  it('detect logs that match at an index but differ before it', () => {
     const invariants = new Invariants();
     invariants.check('n1', follower(2, [entry(1, 1), entry(2, 2)]));
     expect(() => invariants.check('n2', follower(2, [entry(2, 9), entry(2, 2)]))).toThrow(/Log Matching/);
   });
 
-  it('see two nodes apply different entries at one index', () => {
+  it('detect two nodes that apply different entries at one index', () => {
     const invariants = new Invariants();
     apply(invariants, 'n1', 1, [entry(1, 1)]);
     expect(() => apply(invariants, 'n2', 2, [entry(2, 2)])).toThrow(/State Machine Safety/);
@@ -139,7 +139,7 @@ describe('the invariants of a simulation', () => {
     expect(() => invariants.check('n1', wrong)).toThrow(/the state at an index/);
   });
 
-  it('see a log that begins after something that is not committed', () => {
+  it('detect the compaction of an uncommitted entry', () => {
     const invariants = new Invariants();
     apply(invariants, 'n1', 1, [entry(1, 1)]);
     const { context: early, ...rest } = compacted(2, [entry(1, 1), entry(2, 2)], 1);
@@ -159,7 +159,7 @@ describe('the invariants of a simulation', () => {
     expect(() => invariants.check('n1', leader(1, changes))).toThrow(/one change of membership/);
   });
 
-  it('see neighbouring memberships that could decide apart', () => {
+  it('detect successive memberships with disjoint quorums', () => {
     const [old, joint, next]: Membership[] = [
       { voters: ['n1', 'n2', 'n3'], outgoing: [], learners: [] },
       { voters: ['n3', 'n4', 'n5'], outgoing: ['n1', 'n2', 'n3'], learners: [] },

@@ -10,7 +10,7 @@ import { UsageError } from '../../../src/util/usage.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 
-/** Runs in processes of the bundle: nothing of what is printed may tell how many there were. */
+/** Runs in processes of the bundle: the output must not depend on their number. */
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -49,7 +49,7 @@ const FAILING = [
 
 const PASSING = ['--seed', '1', '--test-count', '2', '--time-limit', '1'];
 
-/** Workers that are no processes, and answer what the test says. */
+/** In-process workers whose responses the test provides. */
 function answering(answer: (task: Task) => Reply): OpenPool {
   return () => ({ run: async (task) => answer(task), close: async () => {} });
 }
@@ -85,7 +85,7 @@ describe('actorum sim --jobs', () => {
   });
 
   it.each([...soakOnly([[]], [['--verbose', '--tail']]), [['--json']]])(
-    'tells of the lowest seed that fails, and of none behind it: %j',
+    'reports the lowest failing seed, and no later one: %j',
     async (args) => {
       const all = [...FAILING, '--test-count', SOAK ? '6' : '4', ...args];
       const alone = await run([...all, '--jobs', '1']);
@@ -117,7 +117,7 @@ describe('actorum sim --jobs', () => {
     expect(text).toBe(readFileSync(alone, 'utf8'));
   });
 
-  it('says before the first run that a trace cannot be written', async () => {
+  it('reports before the first run that a trace cannot be written', async () => {
     const answer = vi.fn(replyTo);
     const refused = run(
       ['--test-count', '9', '--jobs', '2', '--trace', '/nowhere/at/all.jsonl'],
@@ -128,7 +128,7 @@ describe('actorum sim --jobs', () => {
   });
 
   it.each([[[]], ...soakOnly([['--json']])])(
-    'tells where a process has died, and how to go there: %j',
+    'reports the seed at which a process died, and the command to replay it: %j',
     async (args) => {
       const dying = running(`
       import perform from '${new URL('./sim-worker.js', pathToFileURL(BUNDLE))}';
@@ -180,7 +180,7 @@ describe('actorum sim --jobs', () => {
     expect(error).toMatchObject({ stack: expect.stringMatching(/^replay: npx actorum sim .*--seed 1 /m) });
   });
 
-  it('prints the lines of a run that reached no verdict, as one process would have by then', async () => {
+  it('prints the same partial output as a single process for a run without a verdict', async () => {
     const spoilt = (task: Task): Reply =>
       replyTo({
         ...task,
@@ -188,7 +188,7 @@ describe('actorum sim --jobs', () => {
           verbose: true,
           tail: false,
           result: false,
-          // It is asked for when the run is over.
+          // This getter is read after the run has ended.
           get json(): boolean {
             throw new Error('a fault of ours');
           },
@@ -203,7 +203,7 @@ describe('actorum sim --jobs', () => {
     expect(alone.printed.startsWith(printed)).toBe(true);
   });
 
-  it('does not keep to itself that a run was another one when it was run again', async () => {
+  it('fails with a warning if a seed gives a different run the second time', async () => {
     const file = join(mkdtempSync(join(tmpdir(), 'sim-jobs-')), 'run.jsonl');
     const args = [...PASSING, '--jobs', '2', '--trace', file];
     const honest = await run(args, answering(replyTo));

@@ -33,7 +33,7 @@ it('the journal keeps every acknowledged write through crashes, torn frames and 
   expect(restarts).toBeGreaterThan(72);
 });
 
-it('a flipped bit in a frame keeps its node from starting', () => {
+it('a flipped bit in a frame prevents its node from starting', () => {
   const isRefused = (seed: number) =>
     run(seed, 'bit-flip@5', { seconds: 1, journalBytes: 1_000_000 }).faults.some(({ text }) =>
       /of the journal \(journal\.[01], byte \d+\) is corrupt/.test(text),

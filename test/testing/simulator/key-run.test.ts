@@ -17,7 +17,7 @@ afterEach(() => {
 });
 
 it.each(seedsFrom(0, MORE).map((group) => group * GROUP + 1))(
-  'transactions, watches and locks are right in ten seeds from %i',
+  'transactions, watches and locks are correct in ten seeds from %i',
   async (first) => {
     const results = [];
     for (const seed of seedsFrom(first, GROUP)) results.push({ seed, ...(await new KeyRun(seed).check()) });
@@ -134,7 +134,7 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
   },
 ];
 
-it.each(BUGS)('the checkers notice if $bug', async ({ problem, plant }) => {
+it.each(BUGS)('the checkers detect it if $bug', async ({ problem, plant }) => {
   plant();
   for (const seed of seedsFrom(1, 100))
     if ((await new KeyRun(seed).check()).problems.join().includes(problem)) return;

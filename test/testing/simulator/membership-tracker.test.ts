@@ -4,7 +4,7 @@ import { MembershipTracker } from '../../../src/testing/simulator/membership-tra
 
 const at = (index: number, ...voters: string[]) => ({ index, membership: membershipOf(voters) });
 
-describe('the roster', () => {
+describe('the membership tracker', () => {
   it('corrupts only as many disks as the cluster can tolerate', () => {
     const memberships = new MembershipTracker();
     memberships.see('n1', [at(0, 'n1', 'n2', 'n3', 'n4', 'n5')]);

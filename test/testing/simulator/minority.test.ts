@@ -1,5 +1,5 @@
 /**
- * While a minority is faulty for good, every kind of operation goes on, and the logs of the others stay small. These runs
+ * While a minority is permanently faulty, all operations continue, and the logs of the others stay small. These runs
  * simulate whole served nodes, with the health reports that the other runs leave out, and with tiny limits.
  */
 
@@ -160,53 +160,56 @@ const RUNS = Object.entries(FAULTS).flatMap(([name, fault], position) =>
   Array.from({ length: SOAK ? MORE : 1 }, (_, run) => ({ name, fault, seed: 1000 * position + run })),
 );
 
-it.each(RUNS)('a minority with a $name stops nothing, and catches up later (seed $seed)', async (run) => {
-  const { fault, seed } = run;
-  const prng = new Prng(seed);
-  // The minority catches up from a snapshot, or from the log on the leader's disk.
-  const retainedBytes = prng.pick([8000, 1e6]);
-  const hosts = await startCluster(prng.pick([3, 3, 5]), prng, retainedBytes);
-  const minority = hosts.slice(0, hosts.length >> 1);
-  const majority = hosts.slice(minority.length);
-  if ('heapBytes' in fault) {
-    for (const host of minority) host.condition = { ...HEALTHY, ...fault };
-    for (const host of minority) await host.restart(retainedBytes);
-  }
-  const { node: leader } = prng.pick(seed % 2 === 0 ? majority : minority);
-  const transfer = { type: 'transfer_leadership', to: leader.id } as const;
-  await until('the chosen node leads', async () => (await ask(leader, transfer)).type !== 'error');
-  for (const host of minority) host.condition = { ...HEALTHY, ...fault };
-
-  for (let round = 1; round <= ROUNDS; round += 1) {
-    await performEveryOperation(prng.pick(majority).node, String(round));
-    for (const { node } of majority) {
-      const { log, snapshots } = node.replica.raft.snapshot.context;
-      expect(log.entries.filter((entry) => !isEvicted(entry)).length).toBeLessThan(
-        3 * SETTINGS.checkpointEntries,
-      );
-      expect(bytesOf(log, log.base.index + 1, snapshots.checkpoint?.index ?? 0)).toBeLessThanOrEqual(
-        retainedBytes,
-      );
-      expect(node.isFull).toBe(false);
+it.each(RUNS)(
+  'a minority with a $name blocks no operation, and catches up later (seed $seed)',
+  async (run) => {
+    const { fault, seed } = run;
+    const prng = new Prng(seed);
+    // The minority catches up from a snapshot, or from the log on the leader's disk.
+    const retainedBytes = prng.pick([8000, 1e6]);
+    const hosts = await startCluster(prng.pick([3, 3, 5]), prng, retainedBytes);
+    const minority = hosts.slice(0, hosts.length >> 1);
+    const majority = hosts.slice(minority.length);
+    if ('heapBytes' in fault) {
+      for (const host of minority) host.condition = { ...HEALTHY, ...fault };
+      for (const host of minority) await host.restart(retainedBytes);
     }
-  }
+    const { node: leader } = prng.pick(seed % 2 === 0 ? majority : minority);
+    const transfer = { type: 'transfer_leadership', to: leader.id } as const;
+    await until('the chosen node leads', async () => (await ask(leader, transfer)).type !== 'error');
+    for (const host of minority) host.condition = { ...HEALTHY, ...fault };
 
-  for (const host of minority) {
-    if ('heapBytes' in fault) expect(host.node.failure).toContain('--max-old-space-size');
-    host.condition = HEALTHY;
-    await host.restart(retainedBytes);
-  }
-  await until(
-    'all have caught up',
-    () => new Set(hosts.map(({ node }) => node.status().revision)).size === 1,
-  );
-  expect(new Set(hosts.map(({ node }) => runToEnd(hashState(node.replica.state.items.freeze())))).size).toBe(
-    1,
-  );
-});
+    for (let round = 1; round <= ROUNDS; round += 1) {
+      await performEveryOperation(prng.pick(majority).node, String(round));
+      for (const { node } of majority) {
+        const { log, snapshots } = node.replica.raft.snapshot.context;
+        expect(log.entries.filter((entry) => !isEvicted(entry)).length).toBeLessThan(
+          3 * SETTINGS.checkpointEntries,
+        );
+        expect(bytesOf(log, log.base.index + 1, snapshots.checkpoint?.index ?? 0)).toBeLessThanOrEqual(
+          retainedBytes,
+        );
+        expect(node.isFull).toBe(false);
+      }
+    }
+
+    for (const host of minority) {
+      if ('heapBytes' in fault) expect(host.node.failure).toContain('--max-old-space-size');
+      host.condition = HEALTHY;
+      await host.restart(retainedBytes);
+    }
+    await until(
+      'all have caught up',
+      () => new Set(hosts.map(({ node }) => node.status().revision)).size === 1,
+    );
+    expect(
+      new Set(hosts.map(({ node }) => runToEnd(hashState(node.replica.state.items.freeze())))).size,
+    ).toBe(1);
+  },
+);
 
 it.each(['hung disk', 'slow link'] as const)(
-  'a full disk limits a majority that needs it: %s',
+  'a full disk blocks writes if the majority needs its node: %s',
   async (fault) => {
     const [healthy, full, faulty] = (await startCluster(3, new Prng(1), 1e6)) as [Host, Host, Host];
     full.condition = { ...HEALTHY, ...FAULTS['full disk'] };
@@ -221,7 +224,7 @@ it.each(['hung disk', 'slow link'] as const)(
   },
 );
 
-it('the limit of a stalled member counts if no majority exists without it', async () => {
+it('the full disk of a stalled member counts only if no majority exists without it', async () => {
   const [healthy, stalled, absent] = (await startCluster(3, new Prng(1), 1e6)) as [Host, Host, Host];
   stalled.condition = { ...HEALTHY, ...FAULTS['full disk'], ...FAULTS['hung disk'] };
   for (let second = 0; second < 15; second += 1) {

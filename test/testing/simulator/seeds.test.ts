@@ -13,7 +13,7 @@ const SEEDS = SOAK ? 40 * MORE : 5;
 const GROUP = Math.min(SEEDS, 20);
 /**
  * Seeds that together find all of those bugs. A change of the simulator can move them:
- * `npm run mutants -- --only "sim by default"` tells, and `actorum sim` with the bug finds new ones.
+ * `npm run mutants -- --only "sim by default"` detects that, and `actorum sim` with the bug finds new ones.
  */
 const RARE = [29, 32, 142, 189, 341];
 
@@ -48,7 +48,7 @@ describe('a simulated cluster keeps every property', () => {
     expect(stats.faults['lost-disk']).toBeGreaterThan(0);
   });
 
-  it('with hardly anything left to hold on to', () => {
+  it('under frequent faults of many kinds at once', () => {
     const options = {
       ...drawOptions(4),
       nodes: 5,
@@ -64,7 +64,7 @@ describe('a simulated cluster keeps every property', () => {
     };
     const { failure, stats } = simulate(options);
     expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
-    // Not vacuously: leaders came and went, things were lost, and clients got through now and then.
+    // The run is not trivial: leaders changed, messages were lost, and some operations succeeded.
     expect(stats.termsLed).toBeGreaterThan(5);
     expect(stats.lost).toBeGreaterThan(100);
     expect(stats.ok).toBeGreaterThan(0);
@@ -72,12 +72,12 @@ describe('a simulated cluster keeps every property', () => {
   });
 });
 
-describe.runIf(SOAK)('what the seeds choose, together', () => {
-  it('meets every fault, every size of cluster, elections, commits and doubt', () => {
+describe.runIf(SOAK)('the options that the seeds generate', () => {
+  it('cover every fault, every cluster size, leader changes, failures and unknown outcomes', () => {
     const met = new Set<string>();
     for (let seed = 1; seed <= 60; seed += 1) {
       const { options, stats, leaderships } = simulate({ ...drawOptions(seed), seconds: 2 });
-      // The report counts the leaders of its own record: it must say what the command line says.
+      // The report counts the leaders of its own record: the count must match that of the command line.
       expect(leaderships.length, `seed ${seed}`).toBe(stats.termsLed);
       for (const fault of Object.keys(stats.faults)) met.add(fault);
       met.add(`${options.nodes} nodes`);

@@ -4,12 +4,12 @@ import { type SimulationResult, simulate } from '../../../src/testing/simulator/
 import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
 import { MORE, SOAK, soakOnly } from '../../support/more.ts';
 
-/** Short lives of a cluster whose clients move between nodes and read from followers by token. */
+/** Short runs of a cluster whose clients move between nodes and read from followers by token. */
 const SEEDS = SOAK ? 40 * MORE : 25;
 const GROUP = SOAK ? 20 : 5;
 const SECONDS = 1.5;
 
-/** What the reads by token of all these runs met, together. */
+/** The cases of reads with a token that these runs have covered. */
 const met = new Set<string>();
 
 function note({ history }: SimulationResult): void {
@@ -37,7 +37,7 @@ describe('sessions keep their four guarantees', () => {
     });
   }
 
-  it('and the runs together met all that a read by token can meet', () => {
+  it('in runs that together cover every case of a read with a token', () => {
     expect([...met].sort()).toEqual([
       'a token out of reach',
       'relied on the node',
@@ -47,7 +47,7 @@ describe('sessions keep their four guarantees', () => {
     ]);
   });
 
-  it('also at a rest from faults, where each guarantee has much to hold and every node serves', () => {
+  it('without faults, in a run where each guarantee is checked often and every node serves reads', () => {
     const options = { ...drawOptions(1, 'ryw-kv'), nodes: 5, seconds: 5, concurrency: 10, opsPerSecond: 60 };
     const { failure, verdict, history } = simulate({ ...options, ...CALM, maxDelayMs: 60 });
     expect(failure).toBeNull();
@@ -61,7 +61,7 @@ describe('sessions keep their four guarantees', () => {
   });
 });
 
-describe('a seed means one run, with sessions too', () => {
+describe('a seed determines its run, also with sessions', () => {
   for (const seed of [2, ...soakOnly(3, 58)]) {
     it(`seed ${seed} gives the same trace and history twice`, () => {
       const options = { ...drawOptions(seed, 'ryw-kv'), seconds: 2 };
@@ -71,11 +71,11 @@ describe('a seed means one run, with sessions too', () => {
     });
   }
 
-  it('and the same options for either workload', () => {
+  it('a seed gives the same options for both workloads', () => {
     expect({ ...drawOptions(7, 'ryw-kv'), workload: 'lin-kv' }).toEqual(drawOptions(7, 'lin-kv'));
   });
 
-  it('and nothing of lin-kv depends on how long a read by token waits', () => {
+  it('a lin-kv run does not depend on the timeout of reads with a token', () => {
     const options = { ...drawOptions(7, 'lin-kv'), seconds: 1 };
     expect(simulate({ ...options, rywWaitMs: 1 }).traceHash).toBe(simulate(options).traceHash);
   });

@@ -24,7 +24,7 @@ function wire(onlyLines = false) {
     const untilMs = schedule.nowMs + 10_000;
     while (schedule.runNext(untilMs));
   };
-  /** The first message goes as a line. */
+  /** The first message is sent as a JSON line. */
   const open = () => {
     network.send('n1', 'n2', { type: 'first' });
     run();
@@ -34,19 +34,22 @@ function wire(onlyLines = false) {
 }
 
 describe('messages between simulated nodes', () => {
-  it.each(['lin-kv', 'ryw-kv'] as const)('leave the same trace handed over or as lines: %s', (workload) => {
-    for (const seed of [4, ...soakOnly(11, 23)]) {
-      const options = { ...drawOptions(seed, workload), seconds: SOAK ? 4 : 2 };
-      const [handed, lines] = [simulate(options), simulate({ ...options, onlyLines: true })];
-      expect(handed.failure).toBe(lines.failure);
-      expect(handed.stats.committed).toBeGreaterThan(0);
-      expect(handed.traceHash).toBe(lines.traceHash);
-      expect(handed.history).toEqual(lines.history);
-      expect(handed.traceTail()).toEqual(lines.traceTail());
-    }
-  });
+  it.each(['lin-kv', 'ryw-kv'] as const)(
+    'give the same trace whether they are passed as objects or as JSON lines: %s',
+    (workload) => {
+      for (const seed of [4, ...soakOnly(11, 23)]) {
+        const options = { ...drawOptions(seed, workload), seconds: SOAK ? 4 : 2 };
+        const [handed, lines] = [simulate(options), simulate({ ...options, onlyLines: true })];
+        expect(handed.failure).toBe(lines.failure);
+        expect(handed.stats.committed).toBeGreaterThan(0);
+        expect(handed.traceHash).toBe(lines.traceHash);
+        expect(handed.history).toEqual(lines.history);
+        expect(handed.traceTail()).toEqual(lines.traceTail());
+      }
+    },
+  );
 
-  it('leave the same trace in the conflict store, too', () => {
+  it('give the same trace as objects and as JSON lines in the conflict store', () => {
     for (const seed of [4, ...soakOnly(11)]) {
       const options = { ...drawOptions(seed, 'lww-kv'), seconds: SOAK ? 4 : 2 };
       const [handed, lines] = [
@@ -64,7 +67,7 @@ describe('messages between simulated nodes', () => {
     ['-0', -0],
     ['an object of Map', new Map()],
     ['an object of Date', new Date(0)],
-  ])('are refused when they are no JSON: %s', (what, value) => {
+  ])('are refused when they are not JSON: %s', (what, value) => {
     const { network } = wire();
     const body = { type: 'odd', list: [{ value }] } as unknown as Body;
     expect(() => network.send('n1', 'n2', body)).toThrow(
@@ -75,7 +78,7 @@ describe('messages between simulated nodes', () => {
   it('are refused when they were changed after they were sent', () => {
     const { network, run, open } = wire();
     open();
-    // One in four is looked at again.
+    // One message in four is checked again.
     for (let i = 0; i < 4; i += 1) {
       const entries = [{ term: 1 }];
       network.send('n1', 'n2', { type: 'append', entries });
@@ -115,7 +118,7 @@ describe('messages between simulated nodes', () => {
       { type: 'm', a: `${'x'.repeat(500)}a` },
       { type: 'm', a: `${'x'.repeat(500)}b` },
     ],
-  ])('change the hash by %s', (_, a, b) => {
+  ])('give different trace hashes if they differ in %s', (_, a, b) => {
     const hashOf = (body: Body) => {
       const { network, run, trace } = wire();
       network.send('n1', 'n2', body);

@@ -63,7 +63,7 @@ describe('the clock of a test node', () => {
     expect(Date).toBe(RealDate);
   });
 
-  it('measures the filter olderThan', async () => {
+  it('applies to the filter olderThan', async () => {
     const node = await start({ actors: { job: createMachine({}) } });
     await node.create('job', 'old');
     await node.advance('3 days');
@@ -73,7 +73,7 @@ describe('the clock of a test node', () => {
     expect(await response.json()).toMatchObject({ items: [{ id: 'old' }] });
   });
 
-  it('waits for real input, and shows back-offs and retention their times', async () => {
+  it('waits for real I/O, and drives retry back-offs and retention', async () => {
     const times: number[] = [];
     const work = async () => {
       await readFile(import.meta.filename);
@@ -92,7 +92,7 @@ describe('the clock of a test node', () => {
     expect(await node.get('job', 'a')).toBeUndefined();
   });
 
-  it('moves on to the timeout of a promise that never ends', async () => {
+  it('advances to the timeout of a promise that never ends', async () => {
     const job = createJob(() => new Promise(() => {}), { timeoutMs: 10_000 });
     const node = await start({ actors: { job }, promiseWaitMs: 1 });
     await node.create('job', 'a');
@@ -119,7 +119,7 @@ describe('the clock of a test node', () => {
 });
 
 describe('the restart of a test node', () => {
-  it('aborts a promise, and runs it again under its key, however often', async () => {
+  it('aborts a promise, and runs it again with the same idempotency key each time', async () => {
     const attempts: { key: string; signal: AbortSignal; end(value: null): void }[] = [];
     const job = createJob((key, signal) => new Promise((end) => attempts.push({ key, signal, end })));
     const node = await start({ actors: { job }, promiseWaitMs: 1 });
@@ -141,7 +141,7 @@ describe('the restart of a test node', () => {
     expect((await node.get('diary', 'a'))?.context.days).toEqual([new Date(START_MS + 3 * DAY_MS)]);
   });
 
-  it('deploys other machines, and keeps an idempotency key for its day', async () => {
+  it('deploys other machines, and keeps an idempotency key for one day', async () => {
     const add = { actions: assign({ count: ({ context }) => context.count + 1 }) };
     const first = createMachine({ version: '1', context: { count: 0 }, on: { ADD: add } });
     const migrate: DurableMeta['migrate'] = ({ value, context }) => ({
@@ -172,7 +172,7 @@ describe('a test node', () => {
     expect(arrived).toBe(1);
   });
 
-  it('explains wrong calls', async () => {
+  it('explains invalid calls in its errors', async () => {
     const actors = { diary };
     await expect(startTestNode({ actors, dataDir: 'x' } as never)).rejects.toThrow(/no option "?dataDir/);
     await expect(startTestNode({ actors: 'diary.ts' } as never)).rejects.toThrow('takes machines');
@@ -188,7 +188,7 @@ describe('a test node', () => {
     expect((await node.fetch(new Request('http://localhost/actors'))).status).toBe(503);
   });
 
-  it.runIf(SOAK)('reports actors that never come to rest', async () => {
+  it.runIf(SOAK)('reports actors that never become idle', async () => {
     const loop = createMachine({
       initial: 'a',
       states: { a: { after: { 0: 'b' } }, b: { after: { 0: 'a' } } },

@@ -16,14 +16,14 @@ function clientsOf(workload: Workload, seed: number, more = {}): Clients {
 
 const outcome = (f: string, reply: Reply) => outcomeOf({ f }, reply);
 
-describe('what an answer says', () => {
+describe('the outcome that a reply implies', () => {
   const error = (code: number) => ({ type: 'error', code, text: 'why' });
 
   test.each([1, 10, 11, 12, 14, 21, 30])('error %i: a write did not happen', (code) => {
     expect(outcome('write', error(code))).toEqual({ type: 'fail', error: `code ${code}: why` });
   });
 
-  test.each([0, 13, 15, 999, 1000])('error %i: nobody knows whether a write happened', (code) => {
+  test.each([0, 13, 15, 999, 1000])('error %i: the outcome of a write is unknown', (code) => {
     expect(outcome('write', error(code))).toEqual({ type: 'info', error: `code ${code}: why` });
     expect(outcome('cas', error(code)).type).toBe('info');
   });
@@ -32,7 +32,7 @@ describe('what an answer says', () => {
     expect(outcome('read', error(code)).type).toBe('fail');
   });
 
-  test('no reply is unknown, for a read a failure; so is an answer that cannot be used', () => {
+  test('a missing or malformed reply is an unknown outcome for a write or cas, and a failure for a read', () => {
     for (const reply of ['no reply', 'malformed reply'] as const) {
       expect(outcome('write', reply)).toEqual({ type: 'info', error: reply });
       expect(outcome('cas', reply)).toEqual({ type: 'info', error: reply });
@@ -67,7 +67,7 @@ describe('what an answer says', () => {
   });
 });
 
-describe('what a reply may look like', () => {
+describe('the validation of replies', () => {
   const problem = (request: string, reply: { type: string; [field: string]: unknown }) =>
     replyProblem(linKv.replies, request, reply, 'n1');
 
@@ -94,7 +94,7 @@ describe('what a reply may look like', () => {
   });
 });
 
-describe('what a reply of ryw-kv may look like', () => {
+describe('the validation of ryw-kv replies', () => {
   const own = { type: 'ryw_read_ok', value: 1, served_by: 'n2', follower_applied_index: 3, waited_ms: 0.25 };
   const passed = {
     type: 'ryw_read_ok',
@@ -135,7 +135,7 @@ describe('what a reply of ryw-kv may look like', () => {
 });
 
 describe('the clients of registers', () => {
-  test('mostly use their own node, and share keys that are left after so many operations', () => {
+  test('mostly use their own node, and share keys that are retired after a fixed number of operations', () => {
     const clients = clientsOf(linKv, 1, { keys: 2 });
     const calls = Array.from({ length: 128 }, () => clients.next(3));
     const atFirst = calls.filter(({ node }) => node === 'n1').length;
@@ -144,11 +144,11 @@ describe('the clients of registers', () => {
     expect(new Set(calls.map(({ operation }) => operation.key))).toEqual(new Set([1]));
     expect(clients.next(3).operation.key).toBe(2);
     expect(clients.next(4).operation.key).toBe(0);
-    // A store that loses keys which nobody uses any more was checked linearizable.
+    // The final reads include retired keys. Otherwise a store that loses them would pass as linearizable.
     expect([...clients.finalCalls('n2')].map(({ operation }) => operation.key)).toEqual([0, 2, 1]);
   });
 
-  test('leave a key with many operations of unknown outcome, for the checker', () => {
+  test('retire a key after many operations with an unknown outcome, to keep it checkable', () => {
     const clients = clientsOf(linKv, 1, { keys: 1, mix: { write: 1 } });
     for (let turn = 0; turn < 20; turn += 1) {
       const call = clients.next(0);
@@ -192,7 +192,7 @@ describe('the clients of registers', () => {
   });
 });
 
-test('a session is not sent without its token to a node that has not shown it everything', () => {
+test('a session omits its token only if all its earlier operations went to the same node', () => {
   const clients = clientsOf(rywKv, 3);
   const seen = new Map<string, { node: string; index: number; isOnlyOne: boolean }>();
   let withoutToken = 0;
@@ -213,7 +213,7 @@ test('a session is not sent without its token to a node that has not shown it ev
   expect(seen.size).toBeGreaterThan(10);
 });
 
-test('error 22 for a missing key is a note, but an anomaly of our own nodes', () => {
+test('error 22 for a missing key is a note, but an anomaly in strict mode', () => {
   const refused = { type: 'fail', error: 'precondition-failed' } as const;
   const history = new Script().op(0, { f: 'cas', key: 1, value: [0, 1] }, [1, 2], refused).history();
   const context = { isCancelled: () => false, circumstances: {} };

@@ -14,7 +14,7 @@ test.each([
   ['kv_merge', { updated: 0 }],
   ['set_mode', {}],
   ['vv_read', { values: [], conflict: false }],
-])('%s may be answered with %j', (request, reply) => {
+])('%s accepts the reply %j', (request, reply) => {
   expect(problem(request, reply)).toBeUndefined();
 });
 
@@ -33,6 +33,6 @@ test.each([
   ['vv_read', { values: [{ value: 1 }], conflict: false }, 'a field "values" that is not a list of values'],
   ['vv_read', { values: [], conflict: 0 }, 'a field "conflict" that is not true or false'],
   ['set_mode', { mode: 'vv' }, 'with the field "mode", which set_mode_ok does not have'],
-])('%s may not be answered with %j', (request, reply, text) => {
+])('%s rejects the reply %j', (request, reply, text) => {
   expect(problem(request, reply)).toContain(text);
 });

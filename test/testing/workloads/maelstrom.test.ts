@@ -40,7 +40,7 @@ test('only pn-counter subtracts', () => {
   expect(deltasOf(pnCounter)).toEqual([-5, -4, -3, -2, -1, 0, 1, 2, 3, 4]);
 });
 
-test('transactions keep to their settings', () => {
+test('transactions respect their settings', () => {
   const settings = { maxTxnLength: 2, maxWritesPerKey: 3 };
   const all = requestsOf(txnListAppend, { keys: 1, settings }).map(({ txn }) => txn as MicroOperation[]);
   expect(distinct(all.map(({ length }) => length))).toEqual([1, 2]);
@@ -65,7 +65,7 @@ test.each([
 });
 
 describe('the final polls of kafka', () => {
-  /** The number of polls after 100 sends at offsets with this step, if the node answers each with these offsets. */
+  /** The number of polls after 100 sends at offsets with this step, if the node replies to each with these offsets. */
   function pollsWith(step: number, answer: (from: number) => number[]): number {
     const clients = clientsOf(kafka, { mix: { send: 1 }, keys: 1, settings: { maxWritesPerKey: 100 } });
     for (let i = 0; i < 100; i += 1) clients.ended(0, clients.next(0), { type: 'send_ok', offset: i * step });
@@ -79,7 +79,7 @@ describe('the final polls of kafka', () => {
     return polls;
   }
 
-  test('go on while they bring messages', () => expect(pollsWith(1, (from) => [from])).toBe(100));
+  test('continue while they return messages', () => expect(pollsWith(1, (from) => [from])).toBe(100));
   test('end if a node returns nothing', () => expect(pollsWith(1, () => [])).toBe(50));
-  test('end if a node invents messages for ever', () => expect(pollsWith(1e9, (from) => [from])).toBe(51));
+  test('end if a node returns new messages forever', () => expect(pollsWith(1e9, (from) => [from])).toBe(51));
 });

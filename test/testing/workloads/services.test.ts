@@ -43,7 +43,7 @@ describe.each([
   ['seq-kv', { own: ['1'], others: ['0,0', '0,1', '1,1'], second: ['false'] }],
   ['lww-kv', { own: ['0', '1'], others: ['0,0', '0,1', '1,0', '1,1'], second: ['false', 'true'] }],
 ])('%s', (name, { own, others, second }) => {
-  test('is exactly as weak as its name says', () => {
+  test('has exactly the consistency that its name promises', () => {
     expect(outcomes(name, ({ write, read }) => write('n1', 1) && read('n1'))).toEqual(own);
     expect(outcomes(name, ({ write, read }) => write('n1', 1) && [read('n2'), read('n2')])).toEqual(others);
     expect(outcomes(name, ({ cas }) => cas('n1', 0, 1) && cas('n2', 0, 2))).toEqual(second);
@@ -58,7 +58,7 @@ describe.each([
   });
 });
 
-test('seq-kv has one order for all keys, and only a change moves a node to its end', () => {
+test('seq-kv has one order for all keys, and only a write that changes a value brings a node up to date', () => {
   const after = (script: Parameters<typeof outcomes>[1]) =>
     outcomes(
       'seq-kv',

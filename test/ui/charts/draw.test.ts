@@ -238,7 +238,7 @@ describe('a drawing', () => {
   });
 });
 
-it('says that a state ignores an event only if no earlier branch handles it', async () => {
+it('shows that a state ignores an event only if no earlier branch handles it', async () => {
   const machine = setup({ guards: { isReady: () => true } }).createMachine({
     initial: 'waiting',
     states: {

@@ -79,7 +79,7 @@ describe('an error is reported for a chart', () => {
     ]);
   });
 
-  it('without sources for what it implements', () => {
+  it('without references for the protocol that it implements', () => {
     expect(faultsIn(good, (model) => ({ ...model, sources: [] }))).toEqual([
       'the catalogue does not say what it implements',
     ]);

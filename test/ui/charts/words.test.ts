@@ -19,7 +19,7 @@ function said(machine: AnyStateMachine, path: string): string[] {
   );
 }
 
-describe('a drawing uses the words of a person for', () => {
+describe('a drawing has readable labels for', () => {
   const { player } = exported;
 
   it('delays, in a suitable unit, with the name of a delay and its duration', () => {
@@ -117,7 +117,7 @@ it('draws the same diagram, whichever tool has loaded the module', async () => {
   expect(there).toEqual(here);
 });
 
-it('does not claim to know what an action does that has no implementation yet', async () => {
+it('does not describe the behaviour of an action that has no implementation yet', async () => {
   const machine = createMachine({ id: 'a', entry: ['notify', assign({ count: 1 })] });
   const svg = await drawChart(machine);
   expect(svg).toContain('<tspan class="words">notify</tspan>');

@@ -72,7 +72,7 @@ describe.each(catalogue.map((entry) => [entry.name, entry] as const))('the sourc
     expect(Object.keys(loaded.implementations.actions)).toEqual(Object.keys(machine.implementations.actions));
   });
 
-  it('can rest in every state when stock XState simulates it', () => {
+  it('has a stable configuration for every state when stock XState simulates it', () => {
     const resting = findRestingStates(loaded);
     expect(modelOf(entry).states.filter(({ id }) => !resting.has(id))).toEqual([]);
   });

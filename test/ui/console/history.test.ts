@@ -117,7 +117,7 @@ it('counts an actor in all its states, and only an active one as waiting', () =>
   expect(['a', 'a.x.on', 'a.y.on'].map((path) => counts.get(path)?.total)).toEqual([5, 5, 3]);
 });
 
-it('has an address for every type, id and state', () => {
+it('has a URL for every type, id and state', () => {
   const text = fc.string({ unit: fc.constantFrom(...'a/?#%&=+ .ä\n'), minLength: 1 });
   fc.assert(
     fc.property(text, text, (type, id) => {

@@ -220,7 +220,7 @@ describe.skipIf(executable === null)('the console', () => {
     await page.waitForSelector('.picture .active[data-state="parcel actor.new"]');
   });
 
-  it('has asked only its node, and its policy blocks foreign scripts and styles', async () => {
+  it('sends requests only to its node, and its Content Security Policy blocks foreign scripts and styles', async () => {
     expect(seen.requests.filter((url) => !url.startsWith(home.replace(/ui$/, '')))).toEqual([]);
     expect(seen.errors.filter((text) => !/status of 40[1349]/.test(text))).toEqual([]);
     await expect(page.addScriptTag({ content: 'window.hacked = true' })).rejects.toThrow(

@@ -23,7 +23,7 @@ describe('the messages of a running cluster', () => {
     expect(arrived).toEqual({ kind: 'receive', t: 2, id: (sent as { id: number }).id });
   });
 
-  it('are sent before they arrive, even if the clocks of the nodes say the opposite', () => {
+  it('are sent before they arrive, even if the clocks of the nodes suggest the opposite', () => {
     const records = joined(
       { kind: 'receive', t: 1, id: 5, from: 'n1', to: 'n2', body },
       { kind: 'send', t: 2, id: 70, from: 'n1', to: 'n2', body },
@@ -31,7 +31,7 @@ describe('the messages of a running cluster', () => {
     expect(records.map(({ kind }) => kind)).toEqual(['send', 'receive']);
   });
 
-  it('are complete when only one side is known', () => {
+  it('are shown when only the receiver has recorded them', () => {
     const lone = { kind: 'receive', t: 1, id: 5, from: 'n1', to: 'n2', body } as const;
     const fromClient = { ...lone, from: 'application' };
     const later: TraceRecord = { kind: 'cluster', t: 1000, nodes: [] };
@@ -66,7 +66,7 @@ describe('following a running cluster', () => {
     ]);
   });
 
-  it('needs a node at each address', async () => {
+  it('needs a healthy node at each address', async () => {
     server = await startServer();
     server.node.state = { failure: 'the disk is full' };
     await expect(findNodes([{ url: server.url }])).rejects.toThrow('no healthy node responds');

@@ -307,22 +307,19 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     }
   });
 
-  it.runIf(SOAK)(
-    'keeps the logs of all nodes in the picture when the details take half its room',
-    async () => {
-      const page = await browser.newPage({ viewport: { width: 1100, height: 1000 } });
-      await page.goto(recorded().url);
-      await showDetails(page);
-      await page.keyboard.press('End');
-      await page.waitForSelector('.member .entry:nth-of-type(5)');
-      const frame = await page.locator('.cluster').boundingBox();
-      const logs = await Promise.all(
-        (await page.locator('.member .entry').all()).map((one) => one.boundingBox()),
-      );
-      expect(Math.min(...logs.map((box) => box?.x ?? 0))).toBeGreaterThanOrEqual(frame?.x ?? 0);
-      await page.close();
-    },
-  );
+  it.runIf(SOAK)('keeps the logs of all nodes visible when the details take half of the space', async () => {
+    const page = await browser.newPage({ viewport: { width: 1100, height: 1000 } });
+    await page.goto(recorded().url);
+    await showDetails(page);
+    await page.keyboard.press('End');
+    await page.waitForSelector('.member .entry:nth-of-type(5)');
+    const frame = await page.locator('.cluster').boundingBox();
+    const logs = await Promise.all(
+      (await page.locator('.member .entry').all()).map((one) => one.boundingBox()),
+    );
+    expect(Math.min(...logs.map((box) => box?.x ?? 0))).toBeGreaterThanOrEqual(frame?.x ?? 0);
+    await page.close();
+  });
 
   it('opens a failed run at its failure, with the chart, the conflicting entries and the steps, on a phone', async () => {
     const { bug, link, property, step } = PLANTED[0];
@@ -366,7 +363,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
   });
 
   it.runIf(SOAK)(
-    'shows the chart of a durable actor at once, hides routine, and follows a window that shrinks',
+    'shows the chart of a durable actor at once, hides routine events, and adapts to a smaller window',
     async () => {
       const order = fileURLToPath(new URL('../../../examples/order/order.ts', import.meta.url));
       const page = await browser.newPage({ viewport: WHOLE_PAGE });

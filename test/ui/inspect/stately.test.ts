@@ -163,7 +163,7 @@ describe('a node with --inspect-url', () => {
     await expect.poll(() => replay(connections.flat())['n1 io']?.value, PATIENT).toBe('closed');
   });
 
-  it('serves and exits without a receiver, and says so once on stderr', async () => {
+  it('serves and exits without a receiver, and warns once on stderr', async () => {
     const node = startNode(`ws://127.0.0.1:${await findFreePort()}`);
     node.write('x', 7);
     await expect.poll(() => node.printed.stderr, PATIENT).not.toBe('');
@@ -214,7 +214,7 @@ describe('the sender', () => {
   const countEvents = (messages: readonly Message[]) =>
     messages.filter(({ type }) => type === '@xstate.event').length;
 
-  it('tells a receiver that starts late, and again after it reconnects, of actors whose steps it has dropped', async () => {
+  it('announces the actors whose steps it has dropped to a receiver that starts late or reconnects', async () => {
     const port = await findFreePort();
     const sender = openSender(`ws://127.0.0.1:${port}`);
     const tracer = new Tracer(

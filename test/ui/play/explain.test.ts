@@ -21,7 +21,7 @@ it.each(PLANTED)('the run fails with $bug, and only with it', ({ bug, link, prop
 });
 
 it.each(PLANTED)(
-  'sim tells the failure of $bug in a few sentences',
+  'sim explains the failure of $bug in a few sentences',
   async ({ bug, link, property, step }) => {
     const { status, stdout } = await runCommand(simCommand, [
       ...link.split('&').map((pair) => `--${pair}`),
@@ -42,7 +42,7 @@ it.each(PLANTED)(
 
 // In the gate, page.test.ts explains the third bug.
 it.runIf(SOAK).each(PLANTED.slice(0, 3))(
-  'points at the step of $bug, and keeps only faults that it needs',
+  'identifies the step at which $bug occurs, and keeps only the necessary faults',
   ({ bug, link, property, step }) => {
     const { curve, jump, inevitable, smallest } = [...explain(readLink(`${link}&bug=${bug}`).options)].at(
       -1,
@@ -65,16 +65,19 @@ it.runIf(SOAK).each(PLANTED.slice(0, 3))(
   },
 );
 
-it.runIf(SOAK)('sim --explain prints the curve, and links that fail in the same way', async () => {
-  const { bug, link, property } = PLANTED[2];
-  const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
-  vi.stubEnv('ACTORUM_PLAY_URL', 'https://example.org/play/');
-  expect(await simCommand([...link.split('&').map((pair) => `--${pair}`), '--bug', bug, '--explain'])).toBe(
-    1,
-  );
-  const printed = written.mock.calls.map(([text]) => text).join('');
-  expect(printed).toMatch(/█+·* +\d+ +<- the jump/);
-  const links = [...printed.matchAll(/^watch: https:\/\/example.org\/play\/#(\S+)$/gm)];
-  expect(links).toHaveLength(2);
-  for (const [, found = ''] of links) expect(failureOf(found)).toContain(property);
-});
+it.runIf(SOAK)(
+  'sim --explain prints the failure probability curve, and URLs that reproduce the failure',
+  async () => {
+    const { bug, link, property } = PLANTED[2];
+    const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    vi.stubEnv('ACTORUM_PLAY_URL', 'https://example.org/play/');
+    expect(await simCommand([...link.split('&').map((pair) => `--${pair}`), '--bug', bug, '--explain'])).toBe(
+      1,
+    );
+    const printed = written.mock.calls.map(([text]) => text).join('');
+    expect(printed).toMatch(/█+·* +\d+ +<- the jump/);
+    const links = [...printed.matchAll(/^watch: https:\/\/example.org\/play\/#(\S+)$/gm)];
+    expect(links).toHaveLength(2);
+    for (const [, found = ''] of links) expect(failureOf(found)).toContain(property);
+  },
+);

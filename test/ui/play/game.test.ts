@@ -28,7 +28,7 @@ function fiddle(game: Game, prng: Prng): void {
 }
 
 it.each(Array.from({ length: 2 * MORE }, (_, at) => at + 1))(
-  'the link of a played session replays it, and it keeps all promises: seed %i',
+  'the URL of a played session replays it without violations: seed %i',
   (seed) => {
     const link = ['sync-ms=0', `seed=${seed}&rate=10`, `seed=${seed}&rate=10&workload=lww-kv`][seed % 3];
     const game = new Game(readLink(`${link}&time-limit=4`));
@@ -43,7 +43,7 @@ it.each(Array.from({ length: 2 * MORE }, (_, at) => at + 1))(
   },
 );
 
-it('going back keeps the future, until a move replaces it', () => {
+it('rewinding keeps later moves, until a new move replaces them', () => {
   const game = new Game(readLink('moves=800:kill:n1&t=2000'));
   const { notes } = game.session;
   game.seek(700);
@@ -56,7 +56,7 @@ it('going back keeps the future, until a move replaces it', () => {
   expect(game.session.hosts.filter(({ isDown }) => isDown).map(({ name }) => name)).toEqual(['n2']);
 });
 
-it('checks a session at any moment, and plays on from there', () => {
+it('checks a session at any time, and can resume it afterwards', () => {
   const game = new Game(readLink('moves=700:write:n1,800:kill:n2&t=1000'));
   game.finish();
   while (game.soughtMs !== null) game.tick(16);
@@ -66,7 +66,7 @@ it('checks a session at any moment, and plays on from there', () => {
   expect(game.session.hosts[1]?.isDown).toBe(true);
 });
 
-it('a link with the heaviest settings opens after a few events, and the simulation continues frame by frame', () => {
+it('a URL with the heaviest settings opens after a few events, and the simulation continues frame by frame', () => {
   const game = new Game(
     readLink('seed=1&node-count=25&rate=10000&value-bytes=1000000&time-limit=100000&run=1'),
   );
@@ -101,7 +101,7 @@ it('a player can repair a link that the nemesis has cut', () => {
   expect(network.links.cutLinks).toEqual([]);
 });
 
-it('another seed keeps the past, and changes even the time of the next fault', () => {
+it('a new seed keeps past events, and changes later ones, including the time of the next fault', () => {
   const timesOf = (moves: string) =>
     resultOf(`nemesis=pause@3&time-limit=4&moves=${moves}`).faults.map(({ fromMs }) => fromMs);
   const [usual, other] = [timesOf(''), timesOf('2000:reseed:1')];
@@ -123,6 +123,6 @@ it.each([
   ['moves=5:constructor', '--moves contains "5:constructor"'],
   ['fault-times=5:kill~1', '--fault-times names the fault "kill"'],
   ['workload=lww-kv&bug=stale-read', '--bug has no effect'],
-])('refuses the link %s', (link, message) => {
+])('refuses the URL %s', (link, message) => {
   expect(() => readLink(link)).toThrow(message);
 });

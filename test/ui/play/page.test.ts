@@ -110,7 +110,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     }
   });
 
-  it('opens with five nodes, a crown and a client that writes, and says what is wrong with a link', async () => {
+  it('opens with five nodes, a marked leader and a writing client, and explains an invalid URL', async () => {
     await open('');
     expect(await page.locator('.member').count()).toBe(5);
     expect(await page.locator('.crown').count()).toBe(1);
@@ -119,7 +119,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('[role=alert]', 'nodes is "0"; it takes');
   });
 
-  it.runIf(SOAK)('tells each story to its end', async () => {
+  it.runIf(SOAK)('plays each story to its end', async () => {
     await open('#story=election');
     for (const { title, scenes, question } of STORIES) {
       await says('.scene h2', title);
@@ -136,32 +136,32 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('.guide', 'Try to break it');
   });
 
+  it.runIf(SOAK)("scrolls the solution of a story's question into view on a phone", async () => {
+    await open('#story=vote', { hasTouch: true, viewport: { width: 360, height: 480 } });
+    await page.getByLabel('speed').selectOption('1');
+    while (await button('Next').isVisible()) await button('Next').tap();
+    await page.locator('[data-member=n2] .name').tap();
+    await button('Kill').tap();
+    await button('Restart').tap();
+    await says('.answer', 'n2 has voted twice');
+    await says('.headline', 'n1 and n3 both lead term 1');
+    await expect.poll(async () => (await placeOf('.answer')).y, SOON).toBeGreaterThan(0);
+  });
+
   it.runIf(SOAK)(
-    'shows the answer to a reader on a phone, who has scrolled away from the question',
+    'shows the link to the tour on a phone, and opens and closes the details of a node',
     async () => {
-      await open('#story=vote', { hasTouch: true, viewport: { width: 360, height: 480 } });
-      await page.getByLabel('speed').selectOption('1');
-      while (await button('Next').isVisible()) await button('Next').tap();
+      await open('#t=1500', { hasTouch: true, viewport: { width: 360, height: 640 } });
+      expect((await placeOf('.pitch a')).y).toBeLessThan(200);
       await page.locator('[data-member=n2] .name').tap();
-      await button('Kill').tap();
-      await button('Restart').tap();
-      await says('.answer', 'n2 has voted twice');
-      await says('.headline', 'n1 and n3 both lead term 1');
-      await expect.poll(async () => (await placeOf('.answer')).y, SOON).toBeGreaterThan(0);
+      await button(/^Inside/).tap();
+      await expect.poll(async () => (await placeOf('.facts')).y, SOON).toBeLessThan(300);
+      await button('Close n2').tap();
+      await button('Did I break it?').waitFor();
     },
   );
 
-  it.runIf(SOAK)('leads a newcomer on a phone to the tour, into a node, and out again', async () => {
-    await open('#t=1500', { hasTouch: true, viewport: { width: 360, height: 640 } });
-    expect((await placeOf('.pitch a')).y).toBeLessThan(200);
-    await page.locator('[data-member=n2] .name').tap();
-    await button(/^Inside/).tap();
-    await expect.poll(async () => (await placeOf('.facts')).y, SOON).toBeLessThan(300);
-    await button('Close n2').tap();
-    await button('Did I break it?').waitFor();
-  });
-
-  it('shows markup in a link as text', async () => {
+  it('shows markup in a URL as text', async () => {
     await open('#t=0');
     for (const name of ['', 'seed=', 'story=', 'nemesis=', 'moves=', 'bug=']) {
       await follow(`${name}<img src onerror>`);
@@ -170,7 +170,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
   });
 
   it.each([['mouse', false, 1900], ...soakOnly<[[string, boolean, number]]>(['touch', true, 360])])(
-    'kills, cuts and rewinds by %s, and shares the result',
+    'kills a node, cuts a link and rewinds by %s, and shares the result as a URL',
     async (_, hasTouch, width) => {
       await open('#t=1500', { hasTouch, viewport: { width, height: 1000 } });
       const press = hasTouch ? 'tap' : 'click';
@@ -221,7 +221,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('dialog', /machines\/raft\/raft\.\w+\.ts:\d+/);
   });
 
-  it.runIf(SOAK)('shows a planted bug from its link, and explains it', async () => {
+  it.runIf(SOAK)('shows a planted bug from its URL, and explains it', async () => {
     await open('#t=0');
     for (const { link, bug, property } of PLANTED) {
       await follow(`${link}&bug=${bug}`);

@@ -30,13 +30,13 @@ function adviceFor(story: Story): string {
   return `none of ${MAX_SEEDS} seeds fits`;
 }
 
-it.each(STORIES)('the story $id shows what it says', (story) => {
+it.each(STORIES)('the simulation of the story $id matches its text', (story) => {
   const flaw = flawOf(story);
   expect(flaw, flaw === null ? '' : adviceFor(story)).toBeNull();
 });
 
 it.each(STORIES.filter(({ question }) => question.options?.includes('bug')))(
-  'the question of $id has no such answer without its planted bug',
+  'the question of $id cannot be solved that way without its planted bug',
   (story) => {
     expect(flawOf({ ...story, question: { ...story.question, options: '' } })).toMatch(/does not solve/);
   },

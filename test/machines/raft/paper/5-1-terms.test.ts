@@ -52,7 +52,7 @@ describe('Paper 5.1: terms are a logical clock', () => {
     expect([...chart.timers.keys()]).toEqual(['election']);
   });
 
-  it('a request from an earlier term is answered with the current term, and changes nothing', () => {
+  it('a request from an earlier term gets a response with the current term, and changes nothing', () => {
     const log = logOfTerms(1, 2, 5);
     const requests = [
       [appendRequest({ from: 'b', term: 4, entries: [entry(4)], commitIndex: 1 }), 'append.response'],

@@ -179,7 +179,7 @@ describe('Paper 5.2: leader election', () => {
   });
 });
 
-describe('Paper 5.2: one vote a term', () => {
+describe('Paper 5.2: one vote per term', () => {
   it('goes to the first candidate that asks, also if it asks again, and to no other', () => {
     const chart = new RaftChart();
     const ask = (from: string) =>

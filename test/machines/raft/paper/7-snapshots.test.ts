@@ -340,7 +340,7 @@ describe('Paper figure 13: sending a snapshot', () => {
     expect(effectsOf(chart.step({ type: 'quorum.timeout' }), 'snapshot.end')).toMatchObject([{ to: 'b' }]);
   });
 
-  it('a follower that does not respond gets heartbeats, and no chunks until it answers', () => {
+  it('a follower that does not respond gets heartbeats, and no chunks until it responds', () => {
     const chart = sendingLeader({ settings: { graceChecks: 1 } });
     chart.endTurn();
     chart.step({ type: 'quorum.timeout' });
@@ -363,7 +363,7 @@ describe('Paper figure 13: sending a snapshot', () => {
     expect(effectsOf(effects, 'snapshot.end')).toEqual([{ type: 'snapshot.end', to: 'b' }]);
   });
 
-  it('responses to chunks confirm rounds of reads, like responses to entries', () => {
+  it('responses to chunks confirm read rounds, like responses to entries', () => {
     const chart = sendingLeader();
     chart.endTurn();
     chart.step(proposal({ from: 'a', term: 2 }, READ));
@@ -522,7 +522,7 @@ describe('Paper figure 13: receiving a snapshot', () => {
     expect(responses(chart.hear(second))).toEqual([{ index: 9, next: null, done: true }]);
   });
 
-  it('counts as a heartbeat: a candidate follows the leader, and a follower takes over the membership', () => {
+  it('counts as a heartbeat: a candidate follows the leader, and a follower adopts the membership', () => {
     const chart = candidate();
     const membership = { voters: ['a', 'b'], outgoing: [], learners: [] };
     const at = { ...checkpoint(9, 1), membership };

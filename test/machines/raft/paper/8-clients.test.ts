@@ -13,7 +13,7 @@ import {
 } from '../../../support/raft-chart.ts';
 
 describe('Paper section 8: client interaction', () => {
-  it('a leader starts its term with a no-op, which shows it what is committed', () => {
+  it('a leader starts its term with a no-op, to learn which entries are committed', () => {
     const chart = freshLeader();
     expect(chart.entries).toEqual([{ term: 1, op: null, origin: null, number: 0, bytes: 64 }]);
     const [message] = sent(chart.endTurn(), 'append.request');

@@ -65,7 +65,7 @@ describe('Thesis 3.10: leadership transfer', () => {
     expect(chart.terms).toEqual([1, 1]);
   });
 
-  it.each(['a', 'z'])('a leader transfers nothing to %s, which is not its peer', (to) => {
+  it.each(['a', 'z'])('a leader does not transfer its leadership to %s, which is not its peer', (to) => {
     expect(transferring(to).state).toBe('leader.serving');
   });
 
@@ -132,7 +132,7 @@ describe('A leader whose disk is much slower than the others (not in the thesis)
     return chart;
   }
 
-  /** Runs the next check of the quorum. These followers answer before it. */
+  /** Runs the next check of the quorum. These followers respond before it. */
   function check(chart: RaftChart, active = chart.context.peers): readonly RaftEffect[] {
     for (const from of active) {
       chart.hear(accepted({ from, term: 1, index: chart.context.progress[from]?.match ?? 0 }));

@@ -156,7 +156,7 @@ describe('Thesis 4.1: safety of changing members', () => {
   });
 });
 
-describe("a leader's reply to a change of members", () => {
+describe("a leader's response to a membership change", () => {
   const cases: [string, Parameters<typeof changeRequest>[1], string][] = [
     [
       'a voter that has not been a learner',
@@ -187,7 +187,7 @@ describe("a leader's reply to a change of members", () => {
     expect(response).toMatch(new RegExp(`^${text}`));
   });
 
-  it('more members than allowed', () => {
+  it('refuses more members than allowed', () => {
     const chart = servingLeader();
     const many = Array.from({ length: 48 }, (_, i) => `m${i}`).sort();
     expect(told(chart.step(changeRequest(chart, { learners: many })))).toEqual([
@@ -206,7 +206,7 @@ describe("a leader's reply to a change of members", () => {
     expect(all.node('a').context.log.length).toBe(length);
   });
 
-  it('a repeated request gets no second reply, whatever the first one was', () => {
+  it('a repeated request gets no second response, whatever the first one was', () => {
     const chart = servingLeader();
     const refused = changeRequest(chart, { add: ['d'] }, { number: 1_000_000 });
     expect(told(chart.step(refused))).toHaveLength(1);

@@ -106,7 +106,7 @@ describe('Paper 5.2, thesis 4.2.3: a follower campaigns one to two election time
   });
 });
 
-describe('Thesis 6.2: a leader that a majority does not respond steps down (CheckQuorum)', () => {
+describe('Thesis 6.2: a leader steps down if no majority responds (CheckQuorum)', () => {
   it('at the second check without responses, because the votes of the election count for the first', () => {
     const chart = freshLeader();
     const first = chart.step({ type: 'quorum.timeout' });
@@ -122,7 +122,7 @@ describe('Thesis 6.2: a leader that a majority does not respond steps down (Chec
     [['b', 'c'], 'leader.serving'],
     [['d'], 'follower.waiting'],
     [['e', 'e', 'e'], 'follower.waiting'],
-  ])('of five nodes, when %j answered: %s', (heard, state) => {
+  ])("in a cluster of five, when %j responded, the leader's state is %s", (heard, state) => {
     const chart = servingLeader({ voters: FIVE });
     chart.step({ type: 'quorum.timeout' });
     for (const from of heard) chart.hear(accepted({ from, term: 1, index: 1 }));

@@ -103,7 +103,7 @@ describe('Thesis 4.3: joint consensus', () => {
     expect([hear('b'), hear('c'), hear('d')]).toEqual([0, 0, 1]);
   });
 
-  it('keeps a leader in office only with both majorities (6.2)', () => {
+  it('keeps a leader from stepping down only with both majorities (6.2)', () => {
     const chart = joint();
     chart.step({ type: 'quorum.timeout' });
     for (const from of ['d', 'e']) chart.hear(accepted({ from, term: 1, index: 2 }));

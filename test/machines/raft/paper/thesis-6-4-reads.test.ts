@@ -22,7 +22,7 @@ function ask(chart: RaftChart, number: number, from = 'a'): void {
 }
 
 describe('Thesis 6.4: a read is served after a majority has confirmed the leadership since its arrival', () => {
-  it('a read waits for a round of messages to the majority that answered last', () => {
+  it('a read waits for a round of messages to the majority that responded last', () => {
     const chart = servingLeader({ voters: ['a', 'b', 'c', 'd', 'e'] });
     ask(chart, 1);
     const effects = chart.endTurn();

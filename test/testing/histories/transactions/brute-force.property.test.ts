@@ -159,19 +159,22 @@ function* randomHistories(count: number, write: Write): Iterable<HistoryEvent[]>
   }
 }
 
-describe.each(['append', 'w'] as const)('with %s', (write) => {
-  const length = MORE >= 100 ? 6 : MORE > 1 ? 5 : 3;
-  it(
-    `agrees on all histories of ${length} steps`,
-    () => compare(allHistories(length, write), write),
-    MORE * 120_000,
-  );
-  it(
-    'agrees on random histories of 7 transactions',
-    () => compare(randomHistories(100 * MORE, write), write),
-    MORE * 120_000,
-  );
-});
+describe.each(['append', 'w'] as const)(
+  'the checker compared with brute force, for writes of type %s',
+  (write) => {
+    const length = MORE >= 100 ? 6 : MORE > 1 ? 5 : 3;
+    it(
+      `agrees on all histories of ${length} steps`,
+      () => compare(allHistories(length, write), write),
+      MORE * 120_000,
+    );
+    it(
+      'agrees on random histories of 7 transactions',
+      () => compare(randomHistories(100 * MORE, write), write),
+      MORE * 120_000,
+    );
+  },
+);
 
 /** Concurrent histories of registers in which a read returns any value that was requested for its key so far. */
 function* staleHistories(

@@ -135,7 +135,7 @@ describe('the cycle', () => {
     expect(text).toContain(`T2 ─wr→ T1: T1 read T2's 4 from key "y"`);
   });
 
-  it('says why one version of a register follows another', () => {
+  it('explains why one version of a register follows another', () => {
     expect(check('x=1 | x=2 | x?1', STRICT).problems[0]?.cycle?.map(({ reason }) => reason)).toEqual([
       'T1 ended before T2 began',
       `T2 read key "x", and missed T1's 2; the write of 1 (event 0) ended before the write of 2 (event 2) began`,
@@ -147,7 +147,7 @@ describe('the cycle', () => {
     expect(operations.map(({ process }) => process)).toEqual([0, 5]);
   });
 
-  it('passes no transaction twice', () => {
+  it('contains no transaction twice', () => {
     // The first transaction is only on a loop whose ends are adjacent rw dependencies, at the third one.
     expect(check('a+1 b+1 | b?[1] c? | c+1 a? d+1 e?[1] | d?[1] e+1', SI).counts).toEqual({ G1c: 1 });
   });
@@ -181,7 +181,7 @@ it('shows any JSON value as it was in the history', () => {
   );
 });
 
-it('a reply must repeat its request', () => {
+it('a reply must contain the operations of its request', () => {
   const { events } = new Recorder()
     .begin(0, 'txn', null, { value: [['w', 1, 1]] })
     .end(0, 'ok', { value: [['w', 1, 2]] });

@@ -55,7 +55,7 @@ const startingWith = (states: object) => ({
 const twoRequests: Options = { requests: [1, 2].map((value) => ['n1', { type: 'go', value }]) };
 
 describe('rpc', () => {
-  it('takes no late, duplicated or foreign reply, and none from before a crash', () => {
+  it('accepts no late, duplicated or foreign reply, and none from before a crash', () => {
     const config = {
       context: ({ input }: { input: { stored: object } }) => ({ attempt: 0, ...input.stored }),
       on: {
@@ -174,7 +174,7 @@ describe('a child', () => {
     expect(listValues(config, ({ context }) => context.heard, twoRequests)).toEqual(['1', '2']);
   });
 
-  it('leaves nothing behind, also without an id', () => {
+  it('leaves no state behind when it ends, also without an id', () => {
     const config = {
       on: {
         go: { actions: spawnChild(createMachine({ initial: 'done', states: { done: { type: 'final' } } })) },
@@ -184,7 +184,7 @@ describe('a child', () => {
   });
 });
 
-describe('readings', () => {
+describe('clock readings and random values', () => {
   it('never repeat a UUID, on any node or after a crash', () => {
     const config = {
       context: ({ input }: { input: { stored: { ids?: string[] } } }) => ({
@@ -220,7 +220,7 @@ describe('readings', () => {
   });
 });
 
-it('fires a short timer at most as often as fits into a long one', () => {
+it('fires a short timer no more often than its delay fits into that of a long one', () => {
   const config = {
     context: { ticks: 0 },
     entry: raise({ type: 'deadline' }, { delay: 350 }),
@@ -246,7 +246,7 @@ it('fires a short timer at most as often as fits into a long one', () => {
   ]);
 });
 
-it('lets a crash lose the end of a reliable link, while the rest is still in flight', () => {
+it('lets a crash drop the last messages on a reliable link, while earlier ones are still in flight', () => {
   const config = {
     context: ({ input }: { input: { stored: object } }) => ({ log: '', hasSent: false, ...input.stored }),
     // The letter "r" reports the restart by way of n3, and "c" follows on the link itself.

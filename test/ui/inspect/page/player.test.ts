@@ -28,7 +28,7 @@ function open(isLive: boolean, openAtMs?: number) {
 }
 
 describe('a recorded run', () => {
-  it('opens paused at the election of its first leader, with messages in transit', () => {
+  it('opens paused at the election of its first leader, with messages in flight', () => {
     const { recording, player, add } = open(false);
     add(RECORDS);
     recording.finish();
@@ -57,7 +57,7 @@ describe('a recorded run', () => {
     expect(player.ms).toBeGreaterThanOrEqual(500);
   });
 
-  it('opens at the time in its address', () => {
+  it('opens at the time in its URL', () => {
     const { player, add } = open(false, 1234);
     add(RECORDS);
     expect(player.ms).toBe(1234);
