@@ -98,8 +98,14 @@ export class VirtualNode {
   async kill(): Promise<void> {
     const { node, http } = this.#started as Started;
     const closed = node.close();
-    await this.#time.settle().catch(() => {});
-    await closed;
+    await this.#time.settle().then(
+      () => closed,
+      () => {
+        // Actors in a loop keep the node from draining. A stopped node closes at once.
+        node.stop();
+        return Promise.all([node.close(), this.#time.settle()]);
+      },
+    );
     await new Promise<void>((resolve) => node.executor.stop(resolve));
     await http.close();
     this.#drive.crash('lost');
