@@ -2,6 +2,12 @@ import { expect, it } from 'vitest';
 import { createRequestContext } from '../../machines/requests/context.ts';
 import { LeaderLink } from '../../src/replica/raft/leader-link.ts';
 
+function write(first: number, bytes: number, forwardedMs: number | null) {
+  const op = { type: 'write', key: 'x', value: 1 } as const;
+  const request = { client: 'c1', msgId: first, op, bytes, reader: null, sinceMs: 0, minIndex: 0 };
+  return { ...createRequestContext({ input: { first, requests: [request] } }), forwardedMs };
+}
+
 /**
  * Found by reading. A link failed for less than two seconds, and large requests were lost. Their clients got
  * an error, so the node did not forward them again, and the leader never answered them.
@@ -12,11 +18,6 @@ import { LeaderLink } from '../../src/replica/raft/leader-link.ts';
  */
 it('lost large requests no longer count towards the limit once the leader responds to later requests', () => {
   const link = new LeaderLink({ retryMs: 300, maxWaitMs: 700, maxForwardedBytes: 500_000 });
-  const write = (first: number, bytes: number, forwardedMs: number | null) => {
-    const op = { type: 'write', key: 'x', value: 1 } as const;
-    const request = { client: 'c1', msgId: first, op, bytes, reader: null, sinceMs: 0, minIndex: 0 };
-    return { ...createRequestContext({ input: { first, requests: [request] } }), forwardedMs };
-  };
   link.change(0);
   expect(link.reserveBytes(write(1, 400_000, null), 10)).toBe(true);
   expect(link.reserveBytes(write(2, 400_000, null), 20)).toBe(false);
@@ -28,4 +29,14 @@ it('lost large requests no longer count towards the limit once the leader respon
   link.takeResponse([], 1100);
   link.noteResponse(write(4, 100, 1050));
   expect(link.reserveBytes(write(2, 400_000, null), 1100)).toBe(true);
+});
+
+it('a lost large write stops counting after ten seconds in which the leader responds only to reads', () => {
+  const link = new LeaderLink({ retryMs: 300, maxWaitMs: 700, maxForwardedBytes: 500_000 });
+  link.change(0);
+  expect(link.reserveBytes(write(1, 400_000, null), 0)).toBe(true);
+  link.takeResponse([], 9000);
+  expect(link.reserveBytes(write(2, 400_000, null), 9000)).toBe(false);
+  link.takeResponse([], 10_000);
+  expect(link.reserveBytes(write(3, 400_000, null), 10_000)).toBe(true);
 });

@@ -18,6 +18,8 @@ export type LeaderLinkSettings = {
 
 /** If the leader sends no response for this long, all large requests in flight are assumed to be lost. */
 const MAX_SILENCE_MS = 2000;
+/** After this long, a large request counts as lost, even if the leader still responds to other kinds of request. */
+const MAX_IN_FLIGHT_MS = 10_000;
 
 const NEVER = Number.NEGATIVE_INFINITY;
 
@@ -100,7 +102,7 @@ export class LeaderLink {
       // Stop counting lost requests as in flight. A lost request that has timed out is never retried, so no response
       // would ever remove it from `#inFlight`.
       const isLost = one.forwardedMs + 2 * this.#settings.retryMs <= nowMs && this.#hasLaterResponse(one);
-      if (isLost) this.#inFlight.delete(number);
+      if (isLost || one.forwardedMs + MAX_IN_FLIGHT_MS <= nowMs) this.#inFlight.delete(number);
       else sum += one.bytes;
     }
     if (sum > 0 && sum + bytes > this.#settings.maxForwardedBytes) return false;
