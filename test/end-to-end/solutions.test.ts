@@ -106,6 +106,23 @@ it('ACTORUM_WORKLOAD selects the workload, and ids differ between starts with th
   await talk(as('echo'), ok('echo', { echo: 1 }, { echo: 1 }), refused({ type: 'generate' }, 10, 'echo'));
 });
 
+it('a solution numbers its replies with the errors, and sends none for a request without msg_id', async () => {
+  const node = startPipedNode(as('g-counter'));
+  node.init();
+  node.send({ type: 'add', delta: 1 });
+  for (const [i, type] of ['read', 'unknown', 'read'].entries()) {
+    node.send({ type, msg_id: i + 2 });
+    await node.reply(i + 2, 60_000);
+  }
+  await node.end();
+  expect(node.messages().map(({ body }) => body)).toMatchObject([
+    { type: 'init_ok', msg_id: 0 },
+    { type: 'read_ok', msg_id: 1, value: 1 },
+    { type: 'error', msg_id: 2 },
+    { type: 'read_ok', msg_id: 3 },
+  ]);
+});
+
 it.runIf(SOAK)('a data directory belongs to one workload', async () => {
   const directory = ['--data-dir', join(folder, 'one')];
   await talk([...as('txn-read-committed'), ...directory], txn('[["w",1,6]]'));
