@@ -11,7 +11,8 @@ type Context = { messages: number[]; links: Link[] };
 type Message = { type: 'gossip'; messages: number[] } | { type: 'gossip_ok'; messages: number[] };
 
 function without(messages: number[], others: number[]): number[] {
-  return messages.filter((message) => !others.includes(message));
+  const excluded = new Set(others);
+  return messages.filter((message) => !excluded.has(message));
 }
 
 /** Keeps the messages that are new, and queues them for all neighbors except their sender. */

@@ -14,7 +14,8 @@ import { assign, type DoneActorEvent, enqueueActions, setup, spawnChild } from '
  * Kafka-style logs. Each log is one value in lin-kv, and a compare-and-set decides each offset. The node itself has no
  * state: it spawns a child for each request, which spawns one for each of its keys.
  *
- * Maelstrom never loses a message to or from a service, so the calls need no timeouts.
+ * Maelstrom never loses a message to or from a service, so the calls need no timeouts. They fail only for a missing key
+ * or a failed comparison.
  */
 
 type Request = Requests['kafka'];

@@ -15,7 +15,8 @@ import { assign, enqueueActions, setup } from 'xstate';
  * lin-kv are its entries, and each is written once. Every node applies them in order to its own copy of the lists. At
  * the end of the log, it proposes its waiting transactions as the next entry.
  *
- * Maelstrom never loses a message to or from a service, so the calls need no timeouts.
+ * Maelstrom never loses a message to or from a service, so the calls need no timeouts. They fail only for a missing key
+ * or a failed comparison.
  */
 
 type Lists = Record<string, number[]>;

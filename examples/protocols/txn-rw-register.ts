@@ -14,7 +14,8 @@ import { assign, enqueueActions, setup } from 'xstate';
  * each commit. A node reads them into its own registers, runs all waiting transactions, and commits by creating the next
  * key. Maelstrom's guide starts with the whole database in one key, but then every message grows with the data.
  *
- * Maelstrom never loses a message to or from a service, so the calls need no timeouts.
+ * Maelstrom never loses a message to or from a service, so the calls need no timeouts. They fail only for a missing key
+ * or a failed comparison.
  */
 
 type Registers = Record<string, number>;
@@ -33,7 +34,7 @@ type Context = {
 function execute({ registers, waiting }: Context) {
   const writes: Registers = {};
   const perform = ([f, key, value]: RegisterOperation): RegisterOperation => {
-    if (f === 'r') return [f, key, writes[key] ?? registers[key] ?? null];
+    if (f === 'r') return [f, key, (key in writes ? writes[key] : registers[key]) ?? null];
     writes[key] = value;
     return [f, key, value];
   };
