@@ -29,6 +29,6 @@ it('bench:peers counts failed gRPC calls, and notices a lost or doubled write', 
   expect(load).toMatchObject({ completed: 199, failed: 1 });
   const values = [...stored.values()];
   expect(keys.problemWith(values)).toBeNull();
-  expect(keys.problemWith(values.slice(1))).toBe('the sum is 198, after 199 answers to 200 requests');
-  expect(keys.problemWith([...values, 2])).toBe('the sum is 201, after 199 answers to 200 requests');
+  expect(keys.problemWith(values.slice(1))).toBe('the sum is 198, after 199 responses to 200 requests');
+  expect(keys.problemWith([...values, 2])).toBe('the sum is 201, after 199 responses to 200 requests');
 });

@@ -84,6 +84,9 @@ it.each(['deletion', ...soakOnly('revocation')])(
     expect(turns.length).toBeGreaterThan(1);
     expect(Math.max(...turns)).toBeLessThanOrEqual(2000);
 
+    // A stop waits only ten seconds for the checkpoint, and a busy machine needs longer for the soak's keys.
+    if (SOAK)
+      await expect.poll(() => cluster.node('n1').replica.hasUnsavedWork, { timeout: 300_000 }).toBe(false);
     await cluster.stop('n1');
     turns.length = 0;
     await cluster.run('n1');

@@ -235,6 +235,8 @@ describe.runIf(SOAK)('a member that has no disk space for a deletion that it has
     const ids = ['n1', 'n2', 'n3'];
     const cluster = await EmbeddedCluster.plan(ids);
     const root = mountSmallDisk(cluster, 'n3', 48) ?? skip('this user may not mount a file system');
+    // The default tail would reach back to the first entry. An empty n3 would then get the log in place of a snapshot.
+    cluster.settings = { trailingEntries: 20 };
     const start = (id: string) =>
       cluster.run(id, '--election-timeout-ms', '1500').then(() => cluster.ready(id));
     await Promise.all(ids.map(start));

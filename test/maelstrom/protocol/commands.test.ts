@@ -79,10 +79,11 @@ it('the example raft is linearizable under kills and partitions, unless it has i
   expect(await sim(`${buggy} ${options} --test-count 30`)).toMatchObject(ending(1, 'NOT LINEARIZABLE'));
 });
 
+/** runs.test.ts has these. The chart cannot serve the first two, and read committed allows its bug, a lost write. */
+const TESTED_ELSEWHERE = ['ryw-kv', 'lww-kv', 'txn-read-committed'];
+
 describe.each(
-  SOAK
-    ? WORKLOADS.filter((name) => name !== 'ryw-kv' && name !== 'lww-kv')
-    : ['broadcast', 'txn-list-append'],
+  SOAK ? WORKLOADS.filter((name) => !TESTED_ELSEWHERE.includes(name)) : ['broadcast', 'txn-list-append'],
 )('%s', (name) => {
   const source = readFileSync(new URL('universal.mjs', import.meta.url), 'utf8');
   const correct = save(`${name}.mjs`, source, { WORKLOAD: name });
