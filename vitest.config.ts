@@ -27,9 +27,10 @@ function waits(file: string): boolean {
 
 /** The files that run first, in this order. At the end of a run, a long file would leave a core idle. */
 const FIRST = [
+  ...soakOnly(/\/(full-disk|backlog-limits|large-deletion-[\w-]+|small-objects-[\w-]+)\.test\.ts$/),
   /\/(conformance|store|trouble|repairs|models|actor-run)\.test\.ts$/,
   // These keep the cores busy while the others wait.
-  /\/(installed-package|client-package|nodes|actors|durable|sandbox|charts|test|page|imports)\.test\.ts$/,
+  /\/(installed-package|client-package|nodes|actors|durable|large-actors|sandbox|charts|test|page|imports)\.test\.ts$/,
   /\/(readme|first-node-starts-a-second-cluster|conflict-store|hostile-actors|ready-before-catching-up)\.test\.ts$/,
   /\/(indexes|full-disk|backup|mistakes|tcp|faults|deploys?|pages|draw|large)\.test\.ts$/,
 ];
@@ -84,8 +85,8 @@ const compute = {
   maxWorkers: availableParallelism(),
   sequence: { groupOrder: 1 },
 };
-// Files that wait need more processes than cores.
-const IO_BOUND = { maxWorkers: 7, sequence: { groupOrder: 2 } };
+// Files that wait need more processes than cores. Those of the soak start more processes of their own.
+const IO_BOUND = { maxWorkers: SOAK ? 5 : 7, sequence: { groupOrder: 2 } };
 const io = { ...SHARED, ...IO_BOUND, name: 'io', include: FILES.filter(waits) };
 const isolated = { ...COMMON, ...IO_BOUND, name: 'isolated', include: [...ISOLATED, ...soakOnly(CATALOGUE)] };
 

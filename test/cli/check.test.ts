@@ -89,9 +89,13 @@ describe('actorum check', () => {
     expect(unexercised).toContainEqual(expect.stringContaining(property));
   });
 
-  it.runIf(SOAK).each(PROTOCOLS)('exercises every property of $name without options', async ({ name }) => {
-    expect((await run(name)).text.match(/all properties hold/g)).toHaveLength(1);
-  });
+  // The test of the README runs `check raft`.
+  it.runIf(SOAK).each(PROTOCOLS.filter(({ name }) => name !== 'raft'))(
+    'exercises every property of $name without options',
+    async ({ name }) => {
+      expect((await run(name)).text.match(/all properties hold/g)).toHaveLength(1);
+    },
+  );
 
   it('applies --max-states to all searches of a protocol together', async () => {
     const { code, text } = await run('raft', '--max-states', '300', '--json');

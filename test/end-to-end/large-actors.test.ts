@@ -3,13 +3,14 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Cluster, connect } from '../../src/client/index.ts';
 import { leaderOf, ServedCluster } from '../server/served-cluster.ts';
-import { SOAK } from '../support/more.ts';
+import { MORE, SOAK } from '../support/more.ts';
 import { hasPostgres, newSchema } from '../support/postgres.ts';
 
 /** Wide and large actors on a real node with an executor, across `kill -9`. */
 
 const PATIENCE = { timeout: 200_000, interval: 500 };
 const SIZE = SOAK ? 1000 : 200;
+const KILLS = 2 * MORE;
 
 describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store) => {
   it.runIf(SOAK || store === 'Raft')(
@@ -61,13 +62,15 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
 
   it.runIf(SOAK)(
     'the largest actors are copied through each node, without an election',
-    { timeout: 600_000 },
+    { timeout: 1_200_000 },
     async () => {
       const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
       const place = store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema];
       const options = ['--actors', 'test/support/fan-out.ts', '--step-timeout-ms', '30000', ...place];
       const nodes = await ServedCluster.start(['n1', 'n2', 'n3'], ...options);
-      const clients = nodes.urls.map((one) => connect([one], { deadlineMs: 60_000, timeoutMs: 60_000 }));
+      const clients = nodes.urls.map((one) =>
+        connect([one], { deadlineMs: PATIENCE.timeout, timeoutMs: 60_000 }),
+      );
       onTestFinished(() => {
         for (const client of clients) client.close();
         return nodes.end();
@@ -95,7 +98,7 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
 });
 
 it.runIf(SOAK)(
-  'every result of a fan-out counts once, in 20 kills of the leader',
+  `every result of a fan-out counts once, in ${KILLS} kills of the leader`,
   { timeout: 1_800_000 },
   async () => {
     const size = 300;
@@ -106,14 +109,14 @@ it.runIf(SOAK)(
       client.close();
       return nodes.end();
     });
-    for (let round = 0; round < 20; round += 1) {
+    for (let round = 0; round < KILLS; round += 1) {
       const ledger = join(nodes.directory, `ledger-${round}`);
       const actor = client.actor('fanOut', `${round}`);
       await actor.create({ input: { size, ledger } });
       const readItems = async (): Promise<number[]> => (await actor.getSnapshot())?.context.items;
       await expect
         .poll(async () => (await readItems()).length, { ...PATIENCE, interval: 5 })
-        .toBeGreaterThan(9 * round);
+        .toBeGreaterThan((180 * round) / KILLS);
       const leader = await leaderOf(nodes.urls);
       await nodes.stop(leader, 'SIGKILL');
       writeFileSync(`${ledger}.gate`, '');

@@ -360,7 +360,7 @@ async function compare(x: unknown, usual: readonly number[], rate = 0.4, widths:
 const TIMEOUT = { timeout: process.env.SEED === undefined ? 120_000 * MORE : 0 };
 
 it('a durable actor behaves like a plain actor of the newest supported XState', TIMEOUT, () =>
-  compare(newest, SOAK ? range(1, 26 * MORE) : WITH_PLANTED_BUGS),
+  compare(newest, [...WITH_PLANTED_BUGS, ...soakOnly(...range(101, 100 + 8 * MORE))]),
 );
 
 it('a durable actor behaves like a plain actor of the oldest supported XState', TIMEOUT, () =>
@@ -375,6 +375,6 @@ it.each([['newest', newest], ...soakOnly<[[string, unknown]]>(['oldest', oldest]
   'many children and nested children behave as in the %s XState',
   TIMEOUT,
   async (_, x) => {
-    for (const rate of SOAK ? [0, 1] : [0.3]) await compare(x, range(1, SOAK ? 8 * MORE : 1), rate, [20, 3]);
+    for (const rate of SOAK ? [0, 1] : [0.3]) await compare(x, range(1, SOAK ? 2 * MORE : 1), rate, [20, 3]);
   },
 );

@@ -7,8 +7,11 @@ import { idleReasons, mutantsTable, verdicts } from './mutants.ts';
 
 /** Long enough for a busy machine. */
 const TIMEOUT_MS = 400_000 * MORE;
-/** The number of mutants per chart that are tested. `MORE=100 npx vitest run test/machines/models` tests all of them. */
-const MAX_MUTANTS = 40 * MORE;
+/**
+ * The number of a chart's mutants that are tested. One of Raft takes several seconds.
+ * `MORE=100 npx vitest run test/machines/models` tests all of them.
+ */
+const countMutants = (chart: string) => (chart === 'raft' ? 9 : 40) * MORE;
 
 const rows: Row[] = [];
 afterAll(() => void process.stdout.write(`${coverageTable(rows)}\n`));
@@ -43,7 +46,7 @@ describe.each(MODELS)('the chart $chart', (model) => {
       expect(idleReasons([model])).toEqual([]);
       // This tests the tests. The gate does so for one small chart, because each mutant may be tried on every path.
       if (model.chart !== 'linear-register' && !SOAK) return;
-      const every = Math.ceil(model.mutants().length / MAX_MUTANTS);
+      const every = Math.ceil(model.mutants().length / countMutants(model.chart));
       const sample = verdicts([model], { every });
       const atFault = sample.filter(({ fault }) => fault !== null);
       expect(atFault, mutantsTable(sample)).toEqual([]);

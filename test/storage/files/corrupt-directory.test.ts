@@ -14,7 +14,7 @@ import { CheckedRecords } from '../../../src/storage/records.ts';
 import { recover } from '../../../src/storage/recovery.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { toChanges } from '../../support/disk-model.ts';
-import { SOAK } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 
 const ITEMS = Array.from(
   { length: 500 },
@@ -148,7 +148,7 @@ it.for<[string, (prng: Prng) => number]>([
   ['in the record count of a page', (prng) => pickInPage(prng, 20, 21)],
 ])('a flipped bit %s is reported, or changes no response (seed 11)', async ([, pick], { annotate }) => {
   const prng = new Prng(11);
-  const flips = SOAK ? 1000 : 8;
+  const flips = SOAK ? 100 * MORE : 8;
   let reported = 0;
   for (let i = 0; i < flips; i += 1) if (await flip(pick(prng), prng.below(8), i % 2 === 1)) reported += 1;
   await annotate(`${reported} of ${flips} flips were reported`);

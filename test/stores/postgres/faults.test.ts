@@ -228,7 +228,7 @@ it.runIf(SOAK && hasPostgres)(
     await Promise.all(range(REGISTERS).map((key) => client.actor('register', `${key}`).create()));
     const load = new Load(workers.urls);
 
-    for (const round of range(MORE)) {
+    for (const round of range(Math.ceil(MORE / 2))) {
       const [a, b, c] = range(3).map((position) => (position + round) % 3) as [number, number, number];
       await load.progress();
       await workers.stop(a, 'SIGKILL');

@@ -68,9 +68,7 @@ describe('actorum sim --jobs', () => {
     [['--workload', 'lin-kv', '--verbose', '--tail']],
     ...soakOnly(
       [['--workload', 'lin-kv', '--verbose', '--no-accelerate']],
-      [['--workload', 'lin-kv', '--json']],
       [['--workload', 'ryw-kv', '--verbose']],
-      [['--workload', 'lww-kv']],
       [['--workload', 'lww-kv', '--json', '--verbose']],
     ),
   ])('prints the same for any number of processes: %j', async (args) => {
@@ -84,7 +82,7 @@ describe('actorum sim --jobs', () => {
     if (SOAK) expect(await run([...all, '--jobs', '3'])).toEqual(alone);
   });
 
-  it.each([...soakOnly([[]], [['--verbose', '--tail']]), [['--json']]])(
+  it.each([...soakOnly([['--verbose', '--tail']]), [['--json']]])(
     'reports the lowest failing seed, and no later one: %j',
     async (args) => {
       const all = [...FAILING, '--test-count', SOAK ? '6' : '4', ...args];

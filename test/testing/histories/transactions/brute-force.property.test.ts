@@ -162,7 +162,7 @@ function* randomHistories(count: number, write: Write): Iterable<HistoryEvent[]>
 describe.each(['append', 'w'] as const)(
   'the checker compared with brute force, for writes of type %s',
   (write) => {
-    const length = MORE >= 100 ? 6 : MORE > 1 ? 5 : 3;
+    const length = 3 + [2, 10, 100].filter((least) => MORE >= least).length;
     it(
       `agrees on all histories of ${length} steps`,
       () => compare(allHistories(length, write), write),
