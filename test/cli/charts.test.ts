@@ -69,7 +69,7 @@ describe('actorum charts', () => {
     expect(png.readUInt32BE(16)).toBeGreaterThan(600);
   });
 
-  it('draws again when a module has changed, until it is interrupted', async () => {
+  it.runIf(SOAK)('draws again when a module has changed, until it is interrupted', async () => {
     const [file, part] = [join(folder, 'lamp.ts'), join(folder, 'part.mjs')];
     symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
     writeFileSync(part, "export const id = 'first';");

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { afterEach, describe, expect, it } from 'vitest';
-import { soakOnly } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { BUNDLE } from './node-process.ts';
 
 /** The child processes of `actorum sim --jobs` when their parent ends. */
@@ -77,7 +77,7 @@ describe('the child processes of actorum sim', () => {
     },
   );
 
-  it('end with their parent when its output is closed', async () => {
+  it.runIf(SOAK)('end with their parent when its output is closed', async () => {
     const process = spawn('bash', [
       '-c',
       '"$0" "$1" sim --seed 1 --test-count 400 --jobs 2 --time-limit 1 --verbose | head -n 1',

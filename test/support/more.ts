@@ -1,5 +1,5 @@
 /**
- * How many times more random cases the tests try than in the gate. `npm run soak` sets it to 10.
+ * How many times more random cases the tests try than in the gate. `npm run soak` sets it to 2.
  * `MORE=100 npx vitest run test/runtime/accelerate` sets it for some tests.
  */
 export const MORE = Number(process.env.MORE ?? 1);

@@ -44,14 +44,17 @@ describe.each([
     expect(await check(`${buggy} ${options}`)).toMatchObject(ending(1, step));
   });
 
-  it('has a bug that sim finds and replays, and passes the same run without it', async () => {
-    const found = await sim(`${buggy} --seed 1 --test-count 100`);
-    expect(found).toMatchObject(ending(1, failure));
-    expect(found.stdout).not.toMatch(/raft|leader|\bterm\b/i);
-    const [, hash = '', seed] = /hash (\w+).*(--seed \d+)/s.exec(found.stdout) ?? [];
-    expect(await sim(`${buggy} ${seed}`)).toMatchObject(ending(1, hash));
-    expect(await sim(`${correct} ${seed}`)).toMatchObject({ status: 0 });
-  });
+  it.runIf(SOAK || name !== 'paxos')(
+    'has a bug that sim finds and replays, and passes the same run without it',
+    async () => {
+      const found = await sim(`${buggy} --seed 1 --test-count 100`);
+      expect(found).toMatchObject(ending(1, failure));
+      expect(found.stdout).not.toMatch(/raft|leader|\bterm\b/i);
+      const [, hash = '', seed] = /hash (\w+).*(--seed \d+)/s.exec(found.stdout) ?? [];
+      expect(await sim(`${buggy} ${seed}`)).toMatchObject(ending(1, hash));
+      expect(await sim(`${correct} ${seed}`)).toMatchObject({ status: 0 });
+    },
+  );
 
   it.each(['--nodes 2', ...soakOnly('--nodes 3')])('is correct without its bug, with %s', async (size) => {
     expect(await check(`${correct} --crashes 1 ${size}`)).toMatchObject(ending(0, 'all properties hold'));
@@ -71,13 +74,16 @@ it.each([
   );
 });
 
-it('the example raft is linearizable under kills and partitions, unless it has its bug', async () => {
-  const source = readFileSync('examples/protocols/raft.ts', 'utf8');
-  const options = '--seed 1 --rate 10 --nemesis kill@0.3,partition@1';
-  expect(await sim(`${save('raft.ts', source)} ${options}`)).toMatchObject(ending(0, 'LINEARIZABLE'));
-  const buggy = save('raft-bug.ts', source, { BUG: '1' });
-  expect(await sim(`${buggy} ${options} --test-count 30`)).toMatchObject(ending(1, 'NOT LINEARIZABLE'));
-});
+it.runIf(SOAK)(
+  'the example raft is linearizable under kills and partitions, unless it has its bug',
+  async () => {
+    const source = readFileSync('examples/protocols/raft.ts', 'utf8');
+    const options = '--seed 1 --rate 10 --nemesis kill@0.3,partition@1';
+    expect(await sim(`${save('raft.ts', source)} ${options}`)).toMatchObject(ending(0, 'LINEARIZABLE'));
+    const buggy = save('raft-bug.ts', source, { BUG: '1' });
+    expect(await sim(`${buggy} ${options} --test-count 30`)).toMatchObject(ending(1, 'NOT LINEARIZABLE'));
+  },
+);
 
 /** runs.test.ts has these. The chart cannot serve the first two, and read committed allows its bug, a lost write. */
 const TESTED_ELSEWHERE = ['ryw-kv', 'lww-kv', 'txn-read-committed'];

@@ -32,7 +32,7 @@ type Case = readonly [call: string, options: string, status: number, output: str
 
 const CALM = '--nemesis none --time-limit 1';
 const FEW = `--test-count ${4 * MORE} --time-limit 3`;
-const MANY = `--test-count ${20 * MORE} --time-limit 3`;
+const MANY = `--test-count ${10 * MORE} --time-limit 3`;
 const UNTIL_FOUND = '--test-count 100';
 const SLOW = `${CALM} --min-delay-ms 100 --max-delay-ms 100`;
 

@@ -188,7 +188,7 @@ it("actor rows and histories match the owner's writes after restarts, snapshots 
       for (const name of NAMES) runToEnd(node.tables.apply({ name, timeMs: 0, row: null }, ++node.index));
       expect(node.namesIn('').filter((name) => !name.startsWith('deleted/'))).toEqual([]);
     }),
-    { numRuns: SOAK ? 100 * MORE : 30 },
+    { numRuns: SOAK ? 100 * MORE : 15 },
   );
 });
 

@@ -14,6 +14,7 @@ import { runToEnd } from '../../../src/util/sliced.ts';
 import { bytesToText, textToBytes } from '../../../src/wire/key-bytes.ts';
 import { isKeyOperation } from '../../../src/wire/key-shapes.ts';
 import { isStateItem } from '../../../src/wire/state-items.ts';
+import { MORE } from '../../support/more.ts';
 
 const ALL = rangeOfPrefix('');
 const LIMIT_BYTES = 8000;
@@ -115,7 +116,7 @@ it('the history has each recent state and change, within its limit, and the same
       last.flatMap(({ key, lease }) => (lease === null ? [] : `${key} ${lease}`)).sort(),
     );
   });
-  fc.assert(property);
+  fc.assert(property, { numRuns: 40 * MORE });
 });
 
 it('a deletion that exceeds the whole history leaves no value behind', () => {

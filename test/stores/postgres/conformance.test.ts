@@ -1,4 +1,5 @@
 import { describe } from 'vitest';
+import { soakOnly } from '../../support/more.ts';
 import { hasPostgres } from '../../support/postgres.ts';
 
 /** The conformance suite of the stores. These files run a second time, on PostgreSQL: see test/server/own-nodes.ts. */
@@ -12,11 +13,9 @@ const FILES = [
   'server/routes/dead-letters',
   'server/deploys',
   'server/workflows',
-  'cli/actors',
   'server/http/authorization',
-  'server/http/disclosure',
-  'server/http/route-permissions',
-  'server/http/tenants',
+  // These test the layers above the store.
+  ...soakOnly('cli/actors', 'server/http/disclosure', 'server/http/route-permissions', 'server/http/tenants'),
   'client/ref',
   'regressions/restore-bills-under-new-keys',
   'regressions/deleted-actor-stays-in-its-keys',

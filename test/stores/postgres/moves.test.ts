@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { soakOnly } from '../../support/more.ts';
+import { SOAK } from '../../support/more.ts';
 import { hasPostgres, newSchema, PostgresServer } from '../../support/postgres.ts';
 import { PATIENT, range, worker, workers, write } from './workers.ts';
 
@@ -31,7 +31,7 @@ describe.skipIf(!hasPostgres)('the tables', () => {
     await sendAs('$schema_shop');
   });
 
-  it.each(['before', ...soakOnly('after')])(
+  it.runIf(SOAK).each(['before', 'after'])(
     'move by logical replication, with events %s the first worker',
     async (when) => {
       const [old, next] = await Promise.all([

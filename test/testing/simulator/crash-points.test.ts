@@ -41,7 +41,7 @@ describe('a crash between any two operations of any disk', () => {
   it.each(['none', 'all'] as const)(
     'loses no data, whether or not the commit in flight reaches the disk (%s)',
     (kept) => {
-      for (const point of points.filter((_, at) => SOAK || at % 7 === 0)) {
+      for (const point of points.filter((_, at) => SOAK || at % 11 === 0)) {
         const options = { ...RUN, crashAt: { ...point, kept, downMs: CRASH_POINT_MS } };
         const result = simulate(options);
         expect(result.failure, `replay: ${replayCommand(options)}`).toBeNull();

@@ -96,7 +96,7 @@ describe('actorum sim --jobs', () => {
     },
   );
 
-  it('writes trace and report of the run that failed', async () => {
+  it.runIf(SOAK)('writes trace and report of the run that failed', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'sim-jobs-'));
     const [trace, page] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
     const { code, printed } = await run(

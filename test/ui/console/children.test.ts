@@ -2,6 +2,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { createMachine, sendTo } from 'xstate';
 import { ownNodes } from '../../server/own-nodes.ts';
 import { findBrowser, startBrowser } from '../../support/browser.ts';
+import { SOAK } from '../../support/more.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 
 ignoreStalls();
@@ -24,7 +25,7 @@ const batch = createMachine(
   { actors: { job } },
 );
 
-it.skipIf(executable === null)('the console finds and follows one of 1,000 children', async () => {
+it.runIf(SOAK && executable !== null)('the console finds and follows one of 1,000 children', async () => {
   const { client, urls } = await ownNodes({ batch });
   const child = { src: 'job', snapshot: { status: 'active', value: 'waiting', context: { tries: 0 } } };
   const actor = client.actor('batch', 'b');

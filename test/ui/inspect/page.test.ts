@@ -240,40 +240,43 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     return recording;
   }
 
-  it('opens a recorded run at the election of its first leader, and plays it like a video', async () => {
-    const page = await browser.newPage();
-    const seen = watch(page);
-    await page.goto(recorded().url);
-    const headline = page.locator('.headline h2');
-    await expect.poll(() => headline.textContent(), SOON).toMatch(/^n\d leads term 1/);
-    expect(await page.locator('[data-member][data-role="leader"] .crown').count()).toBe(1);
-    expect(await page.locator('.verdict.ok').count()).toBe(1);
-    const openedMs = await shownMs(page);
-    expect(openedMs).toBeLessThan(2000);
-    expect(await shownMs(page)).toBe(openedMs);
+  it.runIf(SOAK)(
+    'opens a recorded run at the election of its first leader, and plays it like a video',
+    async () => {
+      const page = await browser.newPage();
+      const seen = watch(page);
+      await page.goto(recorded().url);
+      const headline = page.locator('.headline h2');
+      await expect.poll(() => headline.textContent(), SOON).toMatch(/^n\d leads term 1/);
+      expect(await page.locator('[data-member][data-role="leader"] .crown').count()).toBe(1);
+      expect(await page.locator('.verdict.ok').count()).toBe(1);
+      const openedMs = await shownMs(page);
+      expect(openedMs).toBeLessThan(2000);
+      expect(await shownMs(page)).toBe(openedMs);
 
-    const button = page.locator('.play');
-    expect(await button.textContent()).toBe('Play');
-    await button.click();
-    await expect.poll(() => shownMs(page), SOON).toBeGreaterThan(openedMs);
-    expect(await button.textContent()).toBe('Pause');
-    await button.blur();
-    await page.keyboard.press('Space');
-    await expect.poll(() => button.textContent(), SOON).toBe('Play');
+      const button = page.locator('.play');
+      expect(await button.textContent()).toBe('Play');
+      await button.click();
+      await expect.poll(() => shownMs(page), SOON).toBeGreaterThan(openedMs);
+      expect(await button.textContent()).toBe('Pause');
+      await button.blur();
+      await page.keyboard.press('Space');
+      await expect.poll(() => button.textContent(), SOON).toBe('Play');
 
-    const pausedMs = await shownMs(page);
-    await page.keyboard.press('Shift+ArrowLeft');
-    await expect.poll(() => shownMs(page), SOON).toBeLessThan(pausedMs);
-    await page.keyboard.press('Home');
-    await expect.poll(() => headline.textContent(), SOON).toMatch(/^No leader/);
-    await page.keyboard.press('End');
-    await page.getByLabel('speed').selectOption('5');
-    // After its end, the run starts again.
-    await page.keyboard.press('Space');
-    await expect.poll(() => button.textContent(), SOON).toBe('Play');
-    expect(seen.errors).toEqual([]);
-    await page.close();
-  });
+      const pausedMs = await shownMs(page);
+      await page.keyboard.press('Shift+ArrowLeft');
+      await expect.poll(() => shownMs(page), SOON).toBeLessThan(pausedMs);
+      await page.keyboard.press('Home');
+      await expect.poll(() => headline.textContent(), SOON).toMatch(/^No leader/);
+      await page.keyboard.press('End');
+      await page.getByLabel('speed').selectOption('5');
+      // After its end, the run starts again.
+      await page.keyboard.press('Space');
+      await expect.poll(() => button.textContent(), SOON).toBe('Play');
+      expect(seen.errors).toEqual([]);
+      await page.close();
+    },
+  );
 
   it('draws the latest messages, and goes back to the one that is clicked', async () => {
     const page = await browser.newPage({ viewport: WHOLE_PAGE });

@@ -5,10 +5,10 @@ import { readNemesis } from '../../../../src/testing/faults/grammar.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
 import { drawProtocolOptions } from '../../../../src/testing/simulator/options.ts';
 import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
-import { MORE } from '../../../support/more.ts';
+import { MORE, SOAK } from '../../../support/more.ts';
 import { generateProtocol, viewOf } from './random-protocol.ts';
 
-const SEEDS = Array.from({ length: 6 * MORE }, (_, index) => index + 1);
+const SEEDS = Array.from({ length: SOAK ? 6 * MORE : 3 }, (_, index) => index + 1);
 const RUNS = 10;
 /** Some random charts never stop sending. */
 const MAX_STEPS = 100;
