@@ -138,12 +138,19 @@ function usageError(definition: CommandUnknownOpts, { code, message }: Commander
         `the ${first} is missing`,
         `write: npx ${definition.name()} ${definition.usage()}`,
       );
-    case 'commander.excessArguments':
-      return new UsageError(
-        // A URL may have a password.
-        `unexpected argument "${definition.args[definition.registeredArguments.length]?.replace(/:\/\/.*@/s, '://…@')}"`,
-        hint,
+    case 'commander.excessArguments': {
+      // A URL may have a password.
+      const extra = String(definition.args[definition.registeredArguments.length]).replace(
+        /:\/\/.*@/s,
+        '://…@',
       );
+      const mayBeProtocol =
+        /\.[cm]?[jt]s$/.test(extra) && optionNamed(definition, '--protocol') !== undefined;
+      return new UsageError(
+        `unexpected argument "${extra}"`,
+        mayBeProtocol ? `to run a protocol, write --protocol ${extra}` : hint,
+      );
+    }
     default:
       return new UsageError(message.replace(/^error: /, ''), hint);
   }

@@ -170,6 +170,15 @@ describe('a small chart', () => {
     expect(await check(file)).toMatchObject(ending(1, 'n1 replied to write with the field "ballot"'));
   });
 
+  it('gets advice if it has no requests for check, or no --protocol for sim', async () => {
+    const file = saveChart('unasked', '', "workload: 'echo'");
+    expect(await check(file)).toMatchObject(ending(0, 'clients (add "requests" to the protocol)'));
+    expect(await runCommand(simCommand, [file], folder)).toMatchObject({
+      status: 2,
+      stderr: expect.stringContaining('write --protocol unasked.mjs'),
+    });
+  });
+
   it('may call one of its own messages "init"', async () => {
     const file = saveChart(
       'init',

@@ -130,6 +130,7 @@ function listGaps({ options, reactions: { cluster, messages } }: ProtocolCheck):
     if (message.body.type !== 'error') unserved.delete(requests[requestIndexOf(message)]?.[1].type ?? '');
   return [
     ...(options.crashes ? [] : ['crashes (add --crashes 1)']),
+    ...(workload !== null && requests.length === 0 ? ['clients (add "requests" to the protocol)'] : []),
     ...listUnreached(node, cluster.reached),
     ...(workload === null ? [] : [...unserved].map((type) => `a successful reply to "${type}"`)),
     ...(workload === null || workload === 'lin-kv'
