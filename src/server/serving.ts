@@ -485,7 +485,7 @@ async function guardBootstrap(
 
 /** Returns the cluster's initial members if there were several and this node, now empty, was one. Otherwise []. */
 function initialMembersWith(id: string, invitation: Invitation | null): readonly string[] {
-  const voters = invitation?.founders ?? [];
+  const voters = invitation?.bootstrapVoters ?? [];
   return voters.length > 1 && voters.includes(id) ? voters : [];
 }
 

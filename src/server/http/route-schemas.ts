@@ -487,7 +487,7 @@ export const OPERATIONS: Operations = {
     {
       id: 'getPeers',
       summary: 'Cluster information for a joining node',
-      response: fields({ cluster: TEXT, addresses: OBJECT }, { founders: NAMES }),
+      response: fields({ cluster: TEXT, addresses: OBJECT }, { bootstrapVoters: NAMES }),
     },
   ],
   'GET /leader': [{ id: 'getLeader', summary: 'The leader', response: fields({ leader: orNull(TEXT) }) }],

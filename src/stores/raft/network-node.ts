@@ -361,7 +361,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return {
       cluster: clusterName,
       addresses: { ...Object.fromEntries(others), [this.id]: transport.address },
-      founders: bootstrapVoters.every((node) => voters.includes(node)) ? bootstrapVoters : [],
+      bootstrapVoters: bootstrapVoters.every((node) => voters.includes(node)) ? bootstrapVoters : [],
     };
   }
 

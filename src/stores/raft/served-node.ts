@@ -55,7 +55,7 @@ export type Invitation = {
   readonly cluster: string;
   readonly addresses: Addresses;
   /** The cluster's initial members, if all are still voters. A joining node may not find them in any log entry. */
-  readonly founders?: readonly string[];
+  readonly bootstrapVoters?: readonly string[];
 };
 
 /** The interface of a running Raft node that the HTTP routes use. */
