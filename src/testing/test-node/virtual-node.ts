@@ -97,15 +97,9 @@ export class VirtualNode {
   /** Stops the node without a handover. Running promises are aborted, and their results are lost. */
   async kill(): Promise<void> {
     const { node, http } = this.#started as Started;
-    const closed = node.close();
-    await this.#time.settle().then(
-      () => closed,
-      () => {
-        // Actors in a loop keep the node from draining. A stopped node closes at once.
-        node.stop();
-        return Promise.all([node.close(), this.#time.settle()]);
-      },
-    );
+    // Actors in a loop would keep the node from draining.
+    if (this.#time.hasFoundLoop) node.stop();
+    await Promise.all([node.close(), this.#time.settle()]);
     await new Promise<void>((resolve) => node.executor.stop(resolve));
     await http.close();
     this.#drive.crash('lost');

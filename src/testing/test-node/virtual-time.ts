@@ -31,6 +31,11 @@ export class VirtualTime {
 
   readonly nowMs = (): number => Math.floor(this.#clock.nowMs);
 
+  /** Whether the latest `settle` has failed because the actors never became idle. */
+  get hasFoundLoop(): boolean {
+    return this.#turnCount > MAX_TURNS;
+  }
+
   /** Runs a function in a later turn, also if no call of the test waits for it. */
   readonly defer = (run: () => void): void => {
     this.#turns.push(run);
