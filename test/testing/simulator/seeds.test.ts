@@ -15,7 +15,7 @@ const GROUP = Math.min(SEEDS, 20);
  * Seeds that together find all of those bugs. A change of the simulator can move them:
  * `npm run mutants -- --only "sim by default"` detects that, and `actorum sim` with the bug finds new ones.
  */
-const RARE = [29, 32, 142, 189, 341];
+const RARE = [28, 29, 32, 142, 189, 341];
 
 describe('a simulated cluster keeps every property', () => {
   const groups = Array.from({ length: SEEDS / GROUP }, (_, group) =>
