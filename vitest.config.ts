@@ -27,12 +27,14 @@ function waits(file: string): boolean {
 
 /** The files that run first, in this order. At the end of a run, a long file would leave a core idle. */
 const FIRST = [
-  ...soakOnly(/\/(full-disk|backlog-limits|large-deletion-[\w-]+|small-objects-[\w-]+)\.test\.ts$/),
+  ...soakOnly(
+    /\/(full-disk|backlog-limits|large-deletion-[\w-]+|small-objects-[\w-]+|lagging-[\w-]+)\.test\.ts$/,
+  ),
   /\/(conformance|store|trouble|repairs|models|actor-run)\.test\.ts$/,
   // These keep the cores busy while the others wait.
   /\/(installed-package|client-package|nodes|actors|durable|large-actors|sandbox|charts|test|page|imports)\.test\.ts$/,
   /\/(readme|first-node-starts-a-second-cluster|conflict-store|hostile-actors|ready-before-catching-up)\.test\.ts$/,
-  /\/(indexes|full-disk|backup|mistakes|tcp|faults|deploys?|pages|draw|large)\.test\.ts$/,
+  /\/(commands|indexes|full-disk|backup|mistakes|tcp|faults|deploys?|pages|draw|large)\.test\.ts$/,
 ];
 
 class LongestFirst extends BaseSequencer {

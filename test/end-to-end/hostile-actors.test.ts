@@ -92,9 +92,9 @@ describe.each(STORES)('on %s', (store) => {
   });
   afterAll(() => nodes.end());
 
-  // The two stores share the executor, so the gate tries each offence on only one of them.
-  const storeOf = (offence: string) => (offence === 'step-native' && hasPostgres ? 'PostgreSQL' : 'Raft');
-  const offences = OFFENCES.filter(([name]) => SOAK || storeOf(name) === store);
+  // The two stores share the executor, so PostgreSQL gets only a few of the offences.
+  const onPostgres = hasPostgres ? ['step-native', 'promise-signal', 'action-loop'] : [];
+  const offences = OFFENCES.filter(([name]) => onPostgres.includes(name) === (store === 'PostgreSQL'));
   const itOnce = it.runIf(SOAK || store === 'Raft');
   it.each(offences)(
     '%s suspends its actor, and all other actors keep running',

@@ -60,41 +60,41 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     },
   );
 
-  it.runIf(SOAK)(
-    'the largest actors are copied through each node, without an election',
-    { timeout: 1_200_000 },
-    async () => {
-      const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
-      const place = store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema];
-      const options = ['--actors', 'test/support/fan-out.ts', '--step-timeout-ms', '30000', ...place];
-      const nodes = await ServedCluster.start(['n1', 'n2', 'n3'], ...options);
-      const clients = nodes.urls.map((one) =>
-        connect([one], { deadlineMs: PATIENCE.timeout, timeoutMs: 60_000 }),
-      );
-      onTestFinished(() => {
-        for (const client of clients) client.close();
-        return nodes.end();
-      });
-      const read = async (path: string) => (await fetch(nodes.urls[0] + path)).text();
-      const readTerm = async () => /"term":\d+/.exec(await read('/status'))?.[0];
-      const term = await readTerm();
-      if (store === 'Raft') expect(term).toBeDefined();
-      for (const [at, cargo] of ['quotes', 'euros', 'dates', 'maps', 'bytes'].entries()) {
-        const client = clients[at % 3] as Cluster;
-        await client.actor('ship', cargo).create();
-        await client.actor('ship', `a${at}`).create(await client.actor('ship', cargo).export());
-        const body = await read(`/actors/ship/a${at}/export`);
-        const request = { method: 'PUT', body, headers: { 'idempotency-key': cargo } };
-        const put = async () =>
-          (await fetch(`${nodes.urls[(at + 1) % 3]}/actors/ship/b${at}`, request)).status;
-        // On a busy machine, a request of this size can time out.
-        await expect.poll(put, { ...PATIENCE, message: cargo }).toBe(201);
-        const original = await read(`/actors/ship/${cargo}/export`);
-        expect((await read(`/actors/ship/b${at}/export`)) === original, cargo).toBe(true);
-      }
-      expect(await readTerm()).toBe(term);
-    },
-  );
+  it.runIf(SOAK)('the largest actors are copied through each node, without an election', async () => {
+    const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
+    const place = store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema];
+    // The step timeout also limits an export. That of the bytes takes 15 CPU seconds on a slow machine.
+    const options = ['--actors', 'test/support/fan-out.ts', '--step-timeout-ms', '300000', ...place];
+    const nodes = await ServedCluster.start(['n1', 'n2', 'n3'], ...options);
+    const clients = nodes.urls.map((one) => connect([one], { deadlineMs: 600_000, timeoutMs: 300_000 }));
+    onTestFinished(() => {
+      for (const client of clients) client.close();
+      return nodes.end();
+    });
+    const read = async (path: string) => {
+      const response = await fetch(nodes.urls[0] + path);
+      const text = await response.text();
+      expect(response.status, `${path}: ${text.slice(0, 500)}`).toBe(200);
+      return text;
+    };
+    const readTerm = async () => /"term":\d+/.exec(await read('/status'))?.[0];
+    const term = await readTerm();
+    if (store === 'Raft') expect(term).toBeDefined();
+    // Both stores get the longest rows. The other cargoes stress the executor, which the stores share.
+    const cargoes = ['quotes', 'euros', 'dates', ...(store === 'Raft' ? ['maps', 'bytes'] : [])];
+    for (const [at, cargo] of cargoes.entries()) {
+      const client = clients[at % 3] as Cluster;
+      await client.actor('ship', cargo).create();
+      const original = await read(`/actors/ship/${cargo}/export`);
+      const request = { method: 'PUT', body: original, headers: { 'idempotency-key': cargo } };
+      const put = async () => (await fetch(`${nodes.urls[(at + 1) % 3]}/actors/ship/a${at}`, request)).status;
+      // On a busy machine, a request of this size can time out.
+      await expect.poll(put, { ...PATIENCE, message: cargo }).toBe(201);
+      await client.actor('ship', `b${at}`).create(await client.actor('ship', `a${at}`).export());
+      expect((await read(`/actors/ship/b${at}/export`)) === original, cargo).toBe(true);
+    }
+    expect(await readTerm()).toBe(term);
+  });
 });
 
 it.runIf(SOAK)(

@@ -77,7 +77,6 @@ it('the heap limit excludes the young generation', () => {
 
 it.runIf(SOAK)(
   'a leader with a small heap retains a log larger than that heap for a follower that is down',
-  { timeout: 600_000 },
   async () => {
     vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS ?? ''} ${SMALL_HEAP}`);
     onTestFinished(() => void vi.unstubAllEnvs());

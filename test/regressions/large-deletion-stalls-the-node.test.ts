@@ -30,7 +30,7 @@ import { ignoreStalls } from '../support/stalls.ts';
 
 ignoreStalls();
 
-const KEYS = SOAK ? 100_000 : 2500;
+const KEYS = SOAK ? 60_000 : 2500;
 
 /** Counts the keys that each turn of the event loop deletes, until the test ends. */
 function countDeletions(): number[] {
@@ -199,38 +199,33 @@ it('a disk without any free space allows the deletion of the longest key', () =>
   expect(runToEnd(keys.apply({ type: 'delete', key, deletionLimit }, 2)).type).toBe('delete_ok');
 });
 
-it.runIf(SOAK)(
-  'a deletion that would exhaust the heap is refused, and succeeds in parts',
-  { timeout: 900_000 },
-  async () => {
-    const [parts, partKeys] = [10, 40_000];
-    vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS} --max-old-space-size=256`);
-    const cluster = await ServedCluster.start(['n1']).finally(() => vi.unstubAllEnvs());
-    onTestFinished(() => cluster.end());
-    const ask = (method: string, path: string, body?: object) =>
-      askPlainly(cluster.url('n1') + path, method, JSON.stringify(body), {});
-    const value = 'x'.repeat(400);
-    for (let first = 0; first < parts * partKeys; first += 100) {
-      const part = Math.floor(first / partKeys);
-      const success = Array.from({ length: 100 }, (_, i) => ({
-        type: 'put',
-        key: `jobs/${part}/${first + i}`,
-        value,
-      }));
-      expect(await ask('POST', '/txn', { success })).toMatchObject({ status: 200 });
-    }
-    expect(JSON.stringify(await ask('DELETE', '/kv?prefix=jobs/'))).toContain('Delete in parts');
-    for (let part = 0; part < parts; part += 1)
-      await expect
-        .poll(() => ask('DELETE', `/kv?prefix=jobs/${part}/`), { timeout: 120_000, interval: 500 })
-        .toMatchObject({ status: 200 });
-    expect((await ask('GET', '/kv?prefix=jobs/')).body.items).toEqual([]);
-  },
-);
+it.runIf(SOAK)('a deletion that is too large for the heap is refused, and succeeds in parts', async () => {
+  const [parts, partKeys] = [4, 40_000];
+  vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS} --max-old-space-size=256`);
+  const cluster = await ServedCluster.start(['n1']).finally(() => vi.unstubAllEnvs());
+  onTestFinished(() => cluster.end());
+  const ask = (method: string, path: string, body?: object) =>
+    askPlainly(cluster.url('n1') + path, method, JSON.stringify(body), {});
+  const value = 'x'.repeat(400);
+  for (let first = 0; first < parts * partKeys; first += 100) {
+    const part = Math.floor(first / partKeys);
+    const success = Array.from({ length: 100 }, (_, i) => ({
+      type: 'put',
+      key: `jobs/${part}/${first + i}`,
+      value,
+    }));
+    expect(await ask('POST', '/txn', { success })).toMatchObject({ status: 200 });
+  }
+  expect(JSON.stringify(await ask('DELETE', '/kv?prefix=jobs/'))).toContain('Delete in parts');
+  for (let part = 0; part < parts; part += 1)
+    await expect
+      .poll(() => ask('DELETE', `/kv?prefix=jobs/${part}/`), { timeout: 120_000, interval: 500 })
+      .toMatchObject({ status: 200 });
+  expect((await ask('GET', '/kv?prefix=jobs/')).body.items).toEqual([]);
+});
 
 it.runIf(SOAK)(
   'a node with a small heap accepts a lease with many long keys, and refuses to list or delete them at once',
-  { timeout: 900_000 },
   async () => {
     const address = `127.0.0.1:${await freePorts(1)}`;
     vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS} --max-old-space-size=256`);

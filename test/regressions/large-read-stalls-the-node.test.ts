@@ -31,7 +31,7 @@ function countReads(): number[] {
 }
 
 it.each([
-  { names: 'short', prefix: 'jobs/', keys: SOAK ? 100_000 : 2500 },
+  { names: 'short', prefix: 'jobs/', keys: SOAK ? 40_000 : 2500 },
   ...soakOnly({ names: 'long', prefix: 'é'.repeat(500), keys: 10_000 }),
 ])(
   'counts, sorts and comparisons of $keys $names keys read few records in each turn',

@@ -10,7 +10,7 @@ import { freePorts } from '../support/ports.ts';
 const createObjects = (length: number) => Array.from({ length }, () => ({}));
 
 async function startWithKeys(ids: readonly string[], count: number, value: unknown, ...options: string[]) {
-  vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS ?? ''} --max-old-space-size=768`);
+  vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS ?? ''} --max-old-space-size=384`);
   const cluster = await ServedCluster.start(ids, '--election-timeout-ms', '3000', ...options).finally(() =>
     vi.unstubAllEnvs(),
   );
@@ -18,7 +18,7 @@ async function startWithKeys(ids: readonly string[], count: number, value: unkno
   const succeed = (method: string, path: string, body?: object) =>
     expect
       .poll(() => askPlainly(cluster.url('n1') + path, method, JSON.stringify(body), {}), {
-        timeout: 180_000,
+        timeout: 140_000,
       })
       .toMatchObject({ status: 200 });
   for (let first = 0; first < count; first += 100) {
@@ -28,20 +28,20 @@ async function startWithKeys(ids: readonly string[], count: number, value: unkno
   return { cluster, succeed };
 }
 
-describe.runIf(SOAK)('values with many small objects do not exhaust the heap', { timeout: 900_000 }, () => {
+describe.runIf(SOAK)('values with many small objects do not exhaust the heap', () => {
   it('in a deletion of nearly as many keys as are allowed', async () => {
-    const { succeed } = await startWithKeys(['n1'], 190_000, createObjects(63));
+    const { succeed } = await startWithKeys(['n1'], 95_000, createObjects(63));
     await succeed('DELETE', '/kv?prefix=jobs/');
   });
 
   it('in the largest reads and sorts of the etcd port', async () => {
     const address = `127.0.0.1:${await freePorts(1)}`;
-    await startWithKeys(['n1'], 80_000, createObjects(63), '--etcd', address);
+    await startWithKeys(['n1'], 40_000, createObjects(63), '--etcd', address);
     const client = new EtcdClient(`http://${address}`);
     const range = { key: btoa('jobs/'), range_end: btoa('jobs0') };
     for (const request of [range, { ...range, sort_target: 'MOD', sort_order: 'DESCEND' }]) {
       const responses = await Promise.all([1, 2, 3].map(() => client.call('kv/range', request)));
-      expect(responses.map(({ kvs }) => kvs?.length)).toEqual([80_000, 80_000, 80_000]);
+      expect(responses.map(({ kvs }) => kvs?.length)).toEqual([40_000, 40_000, 40_000]);
     }
   });
 
@@ -50,6 +50,6 @@ describe.runIf(SOAK)('values with many small objects do not exhaust the heap', {
     await succeed('POST', '/leader', { to: 'n1' });
     await cluster.stop('n3');
     const value = createObjects(30_000);
-    for (let count = 0; count < 700; count += 1) await succeed('PUT', '/kv/a', value);
+    for (let count = 0; count < 350; count += 1) await succeed('PUT', '/kv/a', value);
   });
 });

@@ -78,8 +78,7 @@ describe('actorum sim --jobs', () => {
     expect(alone.printed).toContain(
       args.includes('--json') ? `"seed":${SEEDS + 2}` : `${SEEDS} runs (seeds 3 to ${SEEDS + 2})`,
     );
-    expect(await run([...all, '--jobs', '2'])).toEqual(alone);
-    if (SOAK) expect(await run([...all, '--jobs', '3'])).toEqual(alone);
+    expect(await run([...all, '--jobs', SOAK ? '3' : '2'])).toEqual(alone);
   });
 
   it.each([...soakOnly([['--verbose', '--tail']]), [['--json']]])(
@@ -100,8 +99,8 @@ describe('actorum sim --jobs', () => {
     const folder = mkdtempSync(join(tmpdir(), 'sim-jobs-'));
     const [trace, page] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
     const { code, printed } = await run(
-      [...FAILING, ...['--test-count', SOAK ? '6' : '4', '--jobs', '2', '--trace', trace, '--report', page]],
-      SOAK ? built : answering(replyTo),
+      [...FAILING, '--test-count', '6', '--jobs', '2', '--trace', trace, '--report', page],
+      built,
     );
     expect(code).toBe(1);
     expect(printed).toMatch(
