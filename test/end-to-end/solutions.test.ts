@@ -123,6 +123,26 @@ it('a solution numbers its replies with the errors, and sends none for a request
   ]);
 });
 
+it('a strict transaction reads its own write of null, not the committed value', async () => {
+  const node = startPipedNode(as('txn-rw-register'));
+  node.onLine((line) => {
+    const { dest, body } = JSON.parse(line);
+    if (dest !== 'lin-kv') return;
+    // The log has one commit, and accepts the next.
+    const read = body.key === 0 ? { type: 'read_ok', value: { 1: 6 } } : { type: 'error', code: 20 };
+    const response = { ...(body.type === 'read' ? read : { type: 'cas_ok' }), in_reply_to: body.msg_id };
+    node.sendLines(JSON.stringify({ src: 'lin-kv', dest: 'n1', body: response }));
+  });
+  const [request, reply] = txn(
+    '[["r",1,null],["w",1,null],["r",1,null]]',
+    '[["r",1,6],["w",1,null],["r",1,null]]',
+  );
+  node.init();
+  node.send({ ...request, msg_id: 2 });
+  expect((await node.reply(2)).body).toMatchObject(reply);
+  await node.end();
+});
+
 it.runIf(SOAK)('a data directory belongs to one workload', async () => {
   const directory = ['--data-dir', join(folder, 'one')];
   await talk([...as('txn-read-committed'), ...directory], txn('[["w",1,6]]'));
