@@ -135,10 +135,8 @@ function decodeBody(
   if (!known.has(body.type) && body.type !== 'init' && body.type !== 'echo') {
     return unknown({ src, dest }, msgId, body.type, protocol);
   }
-  if (msgId !== null && !isCount(msgId)) {
-    const fault = wrongField('msg_id', MSG_ID_RULE, inBrief(msgId));
-    return refused({ src, dest }, msgId, fault, body.type === 'init');
-  }
+  const fault = findMsgIdFault(msgId);
+  if (fault !== null) return refused({ src, dest }, msgId, fault, body.type === 'init');
   if (body.type === 'init') return decodeInit({ src, dest }, body, msgId);
   return decodeRequest({ src, dest }, body, msgId, bytes, text, known);
 }
@@ -204,9 +202,14 @@ function garbage(problem: string, text: string): Decoded {
  * The `in_reply_to` for a reply to this message; undefined if a reply is impossible. A `msg_id` that is a string, a
  * fraction or negative is wrong, but the error reply can repeat it. Other wrong values cannot be repeated.
  */
-function replyTo(msgId: unknown): ReplyTo | undefined {
+export function replyTo(msgId: unknown): ReplyTo | undefined {
   if (msgId === undefined) return null;
   return typeof msgId === 'string' || Number.isFinite(msgId) ? (msgId as string | number) : undefined;
+}
+
+/** The text of the error for a wrong `msg_id` that a reply can repeat; null for a valid or missing one. */
+export function findMsgIdFault(msgId: ReplyTo): string | null {
+  return msgId === null || isCount(msgId) ? null : wrongField('msg_id', MSG_ID_RULE, inBrief(msgId));
 }
 
 /**

@@ -3,6 +3,7 @@ import type {
   MaelstromEvent,
   NodeMessage,
   RawMessage,
+  ReplyTo,
 } from '../../machines/maelstrom/events.ts';
 import {
   type ClientOperation,
@@ -13,7 +14,16 @@ import {
 } from '../../machines/operations.ts';
 import { quoted } from '../util/format.ts';
 import { actorProtocol } from './actor-messages.ts';
-import { type Decoded, decode, decodeParsed, encode, type Refusal, unknownToClients } from './codec.ts';
+import {
+  type Decoded,
+  decode,
+  decodeParsed,
+  encode,
+  findMsgIdFault,
+  type Refusal,
+  replyTo,
+  unknownToClients,
+} from './codec.ts';
 import { LESSON_REQUESTS } from './lesson-requests.ts';
 import { keyValueProtocol, read, unknownType } from './messages.ts';
 import { bytesOfJson, KEY_LIMIT_BYTES, nestsTooDeep, wrongField } from './values.ts';
@@ -203,22 +213,26 @@ export function createRawReceiver(warn: (text: string) => void, workload?: Workl
     }
     const { from, body } = message;
     const isTrusted = workload === undefined || from === 'lin-kv' || init.nodeIds.includes(from);
-    const error = isTrusted ? null : findRequestError(workload, body);
+    if (isTrusted) return [{ type: 'peers.received', messages: [message] }];
+    const msgId = replyTo(body.msg_id);
+    if (msgId === undefined) return usual.receive([line]);
+    const error = findRequestError(workload, body, msgId);
     if (error === null) return [{ type: 'peers.received', messages: [message] }];
     // The I/O chart replies to echo in every workload, and ignores replies.
     if (body.type === 'echo' || 'in_reply_to' in body) return usual.receive([line]);
-    const msgId = typeof body.msg_id === 'number' ? body.msg_id : null;
     return [{ type: 'invalid.received', client: from, dest: init.nodeId, msgId, ...error }];
   }
 
   return { receive: (lines) => lines.flatMap(take) };
 }
 
-function findRequestError(workload: Workload, body: JsonEvent) {
+function findRequestError(workload: Workload, body: JsonEvent, msgId: ReplyTo) {
   const [, schema] =
     Object.entries(LESSON_REQUESTS[workload] ?? {}).find(([type]) => type === body.type) ?? [];
   if (schema === undefined)
     return { code: ERROR.notSupported, text: unknownType(body.type, { workload, operations: new Map() }) };
+  const fault = findMsgIdFault(msgId);
+  if (fault !== null) return { code: ERROR.malformedRequest, text: fault };
   const result = read(schema, body);
   return result.ok ? null : { code: ERROR.malformedRequest, text: result.text };
 }

@@ -123,6 +123,22 @@ it('a solution numbers its replies with the errors, and sends none for a request
   ]);
 });
 
+it('a solution does not perform a request with an invalid msg_id', async () => {
+  const node = startPipedNode(as('g-counter'));
+  node.init();
+  node.send(...[null, {}, 'x', -1, 1.5].map((msg_id) => ({ type: 'add', delta: 1, msg_id })));
+  await node.reply(1.5);
+  node.send({ type: 'read', msg_id: 2 });
+  await node.reply(2);
+  await node.end();
+  expect(node.messages().map(({ body }) => body)).toMatchObject([
+    { type: 'init_ok' },
+    ...['x', -1, 1.5].map((in_reply_to) => ({ type: 'error', code: 12, in_reply_to })),
+    { type: 'read_ok', value: 0 },
+  ]);
+  expect(node.log.match(/"body.msg_id" must be/g)).toHaveLength(2);
+});
+
 it('a strict transaction reads its own write of null, not the committed value', async () => {
   const node = startPipedNode(as('txn-rw-register'));
   node.onLine((line) => {
