@@ -80,8 +80,12 @@ export async function openTestNode(given: TestNodeOptions, time: VirtualTime): P
   const turns = new ExclusiveCalls();
   const getServer = () => {
     const { http } = node;
-    const request: typeof http.actors.request = (op, bytes) =>
-      http.actors.request(op, bytes).finally(() => time.settle());
+    const request: typeof http.actors.request = async (op, bytes) => {
+      const response = http.actors.request(op, bytes);
+      // After a loop, no turn runs until a call settles the time again.
+      if (time.hasFoundLoop) await time.settle();
+      return response.finally(() => time.settle());
+    };
     return { ...http, actors: { ...http.actors, request } };
   };
   return {

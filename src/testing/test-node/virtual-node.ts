@@ -98,7 +98,7 @@ export class VirtualNode {
   async kill(): Promise<void> {
     const { node, http } = this.#started as Started;
     // Actors in a loop would keep the node from draining.
-    if (this.#time.hasFoundLoop) node.stop();
+    node.stop();
     await Promise.all([node.close(), this.#time.settle()]);
     await new Promise<void>((resolve) => node.executor.stop(resolve));
     await http.close();

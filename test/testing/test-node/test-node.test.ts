@@ -188,12 +188,21 @@ describe('a test node', () => {
     expect((await node.fetch(new Request('http://localhost/actors'))).status).toBe(503);
   });
 
-  it.runIf(SOAK)('reports actors that never become idle', async () => {
-    const loop = createMachine({
-      initial: 'a',
-      states: { a: { after: { 0: 'b' } }, b: { after: { 0: 'a' } } },
-    });
-    const node = await start({ actors: { loop } });
+  const createLoop = (entry = () => {}) =>
+    createMachine({ initial: 'a', states: { a: { entry, after: { 0: 'b' } }, b: { after: { 0: 'a' } } } });
+
+  it.runIf(SOAK)('reports actors that never become idle, in each later call', async () => {
+    const node = await start({ actors: { loop: createLoop() } });
     await expect(node.create('loop', 'a')).rejects.toThrow('no time has passed');
+    await expect(node.send('loop', 'a', { type: 'ANY' })).rejects.toThrow('no time has passed');
+  });
+
+  it('stops while its actors are in a loop', async () => {
+    const entry = vi.fn();
+    const node = await start({ actors: { loop: createLoop(entry) } });
+    const created = node.create('loop', 'a');
+    await vi.waitUntil(() => entry.mock.calls.length > 10, 60_000);
+    await expect(node.stop()).resolves.toBeUndefined();
+    await created;
   });
 });
