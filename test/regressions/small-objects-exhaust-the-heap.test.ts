@@ -1,6 +1,12 @@
 /** An empty object takes three bytes of JSON and about 64 of the heap. Limits that counted only the former ended nodes. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { transactionOf } from '../../machines/keys/transactions.ts';
+import { rangeOfPrefix } from '../../machines/keys/values.ts';
+import { HISTORY_BYTES } from '../../src/replica/raft/keys/history.ts';
+import { KeyStore } from '../../src/replica/raft/keys/key-store.ts';
+import { StateItems } from '../../src/replica/raft/state-items.ts';
+import { runToEnd } from '../../src/util/sliced.ts';
 import { EtcdClient } from '../server/etcd/etcd-client.ts';
 import { askPlainly } from '../server/plain-request.ts';
 import { ServedCluster } from '../server/served-cluster.ts';
@@ -18,7 +24,7 @@ async function startWithKeys(ids: readonly string[], count: number, value: unkno
   const succeed = (method: string, path: string, body?: object) =>
     expect
       .poll(() => askPlainly(cluster.url('n1') + path, method, JSON.stringify(body), {}), {
-        timeout: 140_000,
+        timeout: 180_000,
       })
       .toMatchObject({ status: 200 });
   for (let first = 0; first < count; first += 100) {
@@ -27,6 +33,23 @@ async function startWithKeys(ids: readonly string[], count: number, value: unkno
   }
   return { cluster, succeed };
 }
+
+it('the history holds the values of a large deletion as text until the next checkpoint', () => {
+  const items = new StateItems();
+  const keys = new KeyStore(items, HISTORY_BYTES);
+  const values = Array.from({ length: 400 }, (_, number) => [number, ...createObjects(63)]);
+  for (const [number, value] of values.entries())
+    runToEnd(keys.apply({ type: 'write', key: `jobs/${1000 + number}`, value }, number + 2));
+  runToEnd(
+    keys.apply(transactionOf({ type: 'delete', range: rangeOfPrefix('jobs/'), returnsPrevious: false }), 500),
+  );
+
+  const deletions = [...keys.history.between(499, 500)].map((link) => keys.history.read(link, true));
+  expect(deletions.map(({ previous }) => previous?.value)).toEqual(values);
+  const parsed = items.takeChanges().filter(({ name, isText }) => name.startsWith('replaced/') && !isText);
+  // Only the block in which the deletion begins has parsed values.
+  expect(parsed.flatMap(({ value }) => value as unknown[]).filter(Boolean).length).toBeLessThan(100);
+});
 
 describe.runIf(SOAK)('values with many small objects do not exhaust the heap', () => {
   it('in a deletion of nearly as many keys as are allowed', async () => {

@@ -95,6 +95,8 @@ export class KeyHistory {
   #hasChanged = false;
   /** The revision that readers see while `isolate` records a later one. */
   #heldRevision: number | null = null;
+  /** Readers take the changes of a block one by one. This saves parsing the block for each. */
+  #lastRead: { readonly block: Block; readonly item: ReplacedItem } | null = null;
 
   /** Loads the history that `items` contain. */
   constructor(items: StateItems, limitBytes: number) {
@@ -353,13 +355,19 @@ export class KeyHistory {
     ];
     const write = block.isStored ? 'set' : 'add';
     this.#items[write](nameOf(CHANGES, block), changes);
-    this.#items[write](nameOf(REPLACED, block), unflushed);
+    // One entry can fill the whole history before the next checkpoint, and parsed objects take many times their size.
+    const asText = bytes >= BLOCK_BYTES && links.length > 1 && links[0]?.revision === lastRevision(block);
+    this.#items[write](nameOf(REPLACED, block), unflushed, { asText });
+    this.#lastRead = null;
     block.unflushed = null;
     block.isStored = true;
   }
 
   #readBlock(block: Block): ReplacedItem {
-    return block.unflushed ?? (this.#items.getLatest(nameOf(REPLACED, block)) as ReplacedItem);
+    if (block.unflushed !== null) return block.unflushed;
+    if (this.#lastRead?.block !== block)
+      this.#lastRead = { block, item: this.#items.getLatest(nameOf(REPLACED, block)) as ReplacedItem };
+    return this.#lastRead.item;
   }
 
   #readReplaced({ block, position }: Link): KeyItem | undefined {
