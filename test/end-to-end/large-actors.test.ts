@@ -63,8 +63,9 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
   it.runIf(SOAK)('the largest actors are copied through each node, without an election', async () => {
     const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
     const place = store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema];
-    // The step timeout also limits an export. That of the bytes takes 15 CPU seconds on a slow machine.
-    const options = ['--actors', 'test/support/fan-out.ts', '--step-timeout-ms', '300000', ...place];
+    // These also limit an export. That of the bytes takes 15 CPU seconds on a slow machine.
+    const timeouts = ['--step-timeout-ms', '300000', '--executor-timeout-ms', '300000'];
+    const options = ['--actors', 'test/support/fan-out.ts', ...timeouts, ...place];
     const nodes = await ServedCluster.start(['n1', 'n2', 'n3'], ...options);
     const clients = nodes.urls.map((one) => connect([one], { deadlineMs: 600_000, timeoutMs: 300_000 }));
     onTestFinished(() => {

@@ -56,7 +56,7 @@ type PendingCall = {
 export const EXECUTOR_TIMEOUT_MS = 5000;
 /** The maximum number of pending calls. Further calls fail at once, so that a blocked executor cannot fill memory. */
 const MAX_CALLS = 10_000;
-/** The timeout of a call. Without it, promises that never settle would count against `MAX_CALLS` forever. */
+/** The least timeout of a call. Without one, promises that never settle would count against `MAX_CALLS` forever. */
 const CALL_MS = 30_000;
 /** A restart that takes longer than this counts as a `problem`. */
 const SLOW_START_MS = 15_000;
@@ -78,6 +78,7 @@ export class Executor {
   isDraining = false;
   readonly #launch: Launch;
   readonly #timers: Timers;
+  readonly #callTimeoutMs: number;
   readonly #defer: (run: () => void) => void;
   readonly #chart = new ChartActor('executor', stepper);
   readonly #calls = new TransientMap<number, PendingCall>();
@@ -94,10 +95,11 @@ export class Executor {
   #lastId = 0;
   #pings = 0;
 
-  /** @param timeoutMs the executor is killed if it sends no heartbeat for this long */
+  /** @param timeoutMs the executor is killed if it sends no heartbeat for this long. Calls get at least as long. */
   constructor(launch: Launch, ports: Pick<RunnerHost, 'timers' | 'defer'>, timeoutMs = EXECUTOR_TIMEOUT_MS) {
     this.#launch = launch;
     this.#timers = ports.timers;
+    this.#callTimeoutMs = Math.max(CALL_MS, timeoutMs);
     this.#defer = ports.defer;
     listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
     this.#chart.start({ maxSilentTicks: Math.ceil(timeoutMs / TICK_MS) });
@@ -218,12 +220,13 @@ export class Executor {
     }
   }
 
-  /** Pings the executor, and fails the calls that have waited longer than `CALL_MS`. */
+  /** Pings the executor, and fails the calls that have timed out. */
   protected ping(): void {
     this.#link?.ping();
     this.#pings += 1;
-    const late = [...this.#calls.values()].filter(({ pings }) => (this.#pings - pings) * TICK_MS > CALL_MS);
-    for (const { command } of late) this.#return(command.id, { failure: `it timed out after ${CALL_MS} ms` });
+    const limitMs = this.#callTimeoutMs;
+    const late = [...this.#calls.values()].filter(({ pings }) => (this.#pings - pings) * TICK_MS > limitMs);
+    for (const { command } of late) this.#return(command.id, { failure: `it timed out after ${limitMs} ms` });
   }
 
   #spawn(reportsTasks: boolean): void {

@@ -196,7 +196,10 @@ describe('a step that crashes the executor while it handles the result of a prom
   });
 });
 
-it('fails a call whose promise never settles', () => {
+it.each([
+  { timeoutMs: 5000, limitMs: 30_000 },
+  { timeoutMs: 60_000, limitMs: 60_000 },
+])('fails a call whose promise never settles after $limitMs ms', ({ timeoutMs, limitMs }) => {
   const schedule = new Schedule();
   const timers = simulatedTimers(schedule, (run) => run());
   const ports = { timers, defer: (run: () => void) => void schedule.after(0, run) };
@@ -210,11 +213,11 @@ it('fails a call whose promise never settles', () => {
     wallMs: () => 0,
   };
   const results: unknown[] = [];
-  new Executor(launchInProcess(host), ports).call('hang', null, (result) => results.push(result));
-  while (schedule.runNext(29_000));
+  new Executor(launchInProcess(host), ports, timeoutMs).call('hang', null, (result) => results.push(result));
+  while (schedule.runNext(limitMs - 1000));
   expect(results).toEqual([]);
-  while (schedule.runNext(31_000));
-  expect(results).toEqual([{ failure: 'it timed out after 30000 ms' }]);
+  while (schedule.runNext(limitMs + 1000));
+  expect(results).toEqual([{ failure: `it timed out after ${limitMs} ms` }]);
 });
 
 describe('while the executor is blocked', () => {
