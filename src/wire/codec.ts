@@ -135,8 +135,8 @@ function decodeBody(
   if (!known.has(body.type) && body.type !== 'init' && body.type !== 'echo') {
     return unknown({ src, dest }, msgId, body.type, protocol);
   }
-  const fault = findMsgIdFault(msgId);
-  if (fault !== null) return refused({ src, dest }, msgId, fault, body.type === 'init');
+  if (msgId !== null && !isCount(msgId))
+    return refused({ src, dest }, msgId, describeWrongMsgId(msgId), body.type === 'init');
   if (body.type === 'init') return decodeInit({ src, dest }, body, msgId);
   return decodeRequest({ src, dest }, body, msgId, bytes, text, known);
 }
@@ -207,9 +207,8 @@ export function replyTo(msgId: unknown): ReplyTo | undefined {
   return typeof msgId === 'string' || Number.isFinite(msgId) ? (msgId as string | number) : undefined;
 }
 
-/** The text of the error for a wrong `msg_id` that a reply can repeat; null for a valid or missing one. */
-export function findMsgIdFault(msgId: ReplyTo): string | null {
-  return msgId === null || isCount(msgId) ? null : wrongField('msg_id', MSG_ID_RULE, inBrief(msgId));
+export function describeWrongMsgId(msgId: string | number): string {
+  return wrongField('msg_id', MSG_ID_RULE, inBrief(msgId));
 }
 
 /**

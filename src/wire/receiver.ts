@@ -18,15 +18,15 @@ import {
   type Decoded,
   decode,
   decodeParsed,
+  describeWrongMsgId,
   encode,
-  findMsgIdFault,
   type Refusal,
   replyTo,
   unknownToClients,
 } from './codec.ts';
 import { LESSON_REQUESTS } from './lesson-requests.ts';
 import { keyValueProtocol, read, unknownType } from './messages.ts';
-import { bytesOfJson, KEY_LIMIT_BYTES, nestsTooDeep, wrongField } from './values.ts';
+import { bytesOfJson, isCount, KEY_LIMIT_BYTES, nestsTooDeep, wrongField } from './values.ts';
 
 /**
  * Turns the lines that arrived together into events for the I/O chart. All messages of nodes become one event, and
@@ -231,8 +231,8 @@ function findRequestError(workload: Workload, body: JsonEvent, msgId: ReplyTo) {
     Object.entries(LESSON_REQUESTS[workload] ?? {}).find(([type]) => type === body.type) ?? [];
   if (schema === undefined)
     return { code: ERROR.notSupported, text: unknownType(body.type, { workload, operations: new Map() }) };
-  const fault = findMsgIdFault(msgId);
-  if (fault !== null) return { code: ERROR.malformedRequest, text: fault };
+  if (msgId !== null && !isCount(msgId))
+    return { code: ERROR.malformedRequest, text: describeWrongMsgId(msgId) };
   const result = read(schema, body);
   return result.ok ? null : { code: ERROR.malformedRequest, text: result.text };
 }

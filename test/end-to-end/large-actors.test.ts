@@ -64,7 +64,7 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
     const place = store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema];
     // These also limit an export. That of the bytes takes 15 CPU seconds on a slow machine.
-    const timeouts = ['--step-timeout-ms', '300000', '--executor-timeout-ms', '300000'];
+    const timeouts = ['--step-timeout-ms', '290000', '--executor-timeout-ms', '300000'];
     const options = ['--actors', 'test/support/fan-out.ts', ...timeouts, ...place];
     const nodes = await ServedCluster.start(['n1', 'n2', 'n3'], ...options);
     const clients = nodes.urls.map((one) => connect([one], { deadlineMs: 600_000, timeoutMs: 300_000 }));
