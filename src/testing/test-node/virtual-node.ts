@@ -97,9 +97,13 @@ export class VirtualNode {
   /** Stops the node without a handover. Running promises are aborted, and their results are lost. */
   async kill(): Promise<void> {
     const { node, http } = this.#started as Started;
-    // Actors in a loop would keep the node from draining.
-    node.stop();
-    await Promise.all([node.close(), this.#time.settle()]);
+    const close = () => Promise.all([node.close(), this.#time.settle()]);
+    // Actors in a loop keep the node from draining. A stopped node closes at once.
+    const abort = () => {
+      node.stop();
+      return close();
+    };
+    await (this.#time.hasFoundLoop ? abort() : close().catch(abort));
     await new Promise<void>((resolve) => node.executor.stop(resolve));
     await http.close();
     this.#drive.crash('lost');

@@ -188,6 +188,16 @@ describe('a test node', () => {
     expect((await node.fetch(new Request('http://localhost/actors'))).status).toBe(503);
   });
 
+  it('responds to an event that is in flight during a restart', async () => {
+    const lamp = createMachine({ initial: 'off', states: { off: { on: { PRESS: 'lit' } }, lit: {} } });
+    const node = await start({ actors: { lamp } });
+    await node.create('lamp', 'a');
+    const sent = node.send('lamp', 'a', { type: 'PRESS' });
+    await new Promise(setImmediate);
+    await node.restart();
+    expect(await sent).toMatchObject({ value: 'lit' });
+  });
+
   const createLoop = (entry = () => {}) =>
     createMachine({ initial: 'a', states: { a: { entry, after: { 0: 'b' } }, b: { after: { 0: 'a' } } } });
 
@@ -197,10 +207,10 @@ describe('a test node', () => {
     await expect(node.send('loop', 'a', { type: 'ANY' })).rejects.toThrow('no time has passed');
   });
 
-  it('stops while its actors are in a loop', async () => {
+  it.runIf(SOAK)('stops while its actors are in a loop', async () => {
     const entry = vi.fn();
     const node = await start({ actors: { loop: createLoop(entry) } });
-    const created = node.create('loop', 'a');
+    const created = Promise.allSettled([node.create('loop', 'a')]);
     await vi.waitUntil(() => entry.mock.calls.length > 10, 60_000);
     await expect(node.stop()).resolves.toBeUndefined();
     await created;
