@@ -215,6 +215,6 @@ export function describeWrongMsgId(msgId: string | number): string {
  * Whether a message is a reply: an error or a `…_ok` message with `in_reply_to`. A node never replies to one, because
  * two nodes could then exchange replies for ever.
  */
-function isReply(body: Body): boolean {
+export function isReply(body: Body): boolean {
   return body.in_reply_to !== undefined && (body.type === 'error' || body.type.endsWith('_ok'));
 }

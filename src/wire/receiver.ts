@@ -20,6 +20,7 @@ import {
   decodeParsed,
   describeWrongMsgId,
   encode,
+  isReply,
   type Refusal,
   replyTo,
   unknownToClients,
@@ -219,7 +220,7 @@ export function createRawReceiver(warn: (text: string) => void, workload?: Workl
     const error = findRequestError(workload, body, msgId);
     if (error === null) return [{ type: 'peers.received', messages: [message] }];
     // The I/O chart replies to echo in every workload, and ignores replies.
-    if (body.type === 'echo' || 'in_reply_to' in body) return usual.receive([line]);
+    if (body.type === 'echo' || isReply(body)) return usual.receive([line]);
     return [{ type: 'invalid.received', client: from, dest: init.nodeId, msgId, ...error }];
   }
 

@@ -61,6 +61,7 @@ describe('a node replies as Maelstrom requires, also after kill -9:', () => {
     'g-set': {
       before: [
         ok('add', { element: 2 }),
+        refused({ type: 'cas', key: 1, from: 1, to: 2, in_reply_to: 1 }, 10, 'g-set this node accepts'),
         refused({ type: 'write' }, 10, 'g-set this node accepts init, echo, add, read'),
       ],
       after: [ok('add', { element: 1 }), ok('read', {}, { value: [1, 2] })],
