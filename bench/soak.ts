@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { formatNumber } from '../src/util/format.ts';
-import { HOSTILE_EVENTS } from '../test/support/hostile.ts';
+import { HOSTILE_EVENTS } from '../test/server/support/hostile.ts';
 import { measureMemory } from '../test/support/memory.ts';
 import { hasPostgres } from '../test/support/postgres.ts';
 import { Deployment, type Fault, IDS, PATIENCE_MS, until } from './soak/deployment.ts';

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # devalue 6.0.4 writes the values of temporal-polyfill 1.0.9, because it goes by their Symbol.toStringTag. It reads them
 # only through a global Temporal. Seen: stringify succeeds, and parse throws "ReferenceError: Temporal is not defined".
-# src/actors/model/temporal.ts stores a value only if it can find its class again.
+# src/server/actors/model/temporal.ts stores a value only if it can find its class again.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

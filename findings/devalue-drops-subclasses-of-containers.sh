@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # devalue 6.0.4 refuses instances of unknown classes, but not those that extend Map, Set, Date or Array.
 # It stores them as the base class, and drops their fields. Seen: a Map without the subclass and without its field.
-# src/actors/model/values.ts refuses such values with their path.
+# src/server/actors/model/values.ts refuses such values with their path.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

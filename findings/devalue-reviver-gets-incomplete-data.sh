@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # devalue 6.0.4: for a custom type that contains itself, `parse` calls the reviver twice with the same object.
 # At the first call, that object lacks the field of the cycle and all later fields. Seen: ["first"], then all three.
-# A reviver that builds a new instance at each call gives two instances. src/actors/model/values.ts keeps one, and fills it again.
+# A reviver that builds a new instance at each call gives two instances. src/server/actors/model/values.ts keeps one, and fills it again.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

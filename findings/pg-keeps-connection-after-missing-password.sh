@@ -2,7 +2,7 @@
 # pg 8.23.1 does not close its socket when a server asks for SCRAM and the client has no password. pool.connect() rejects
 # with "client password must be a string", and pool.end() resolves, but the socket stays open. So the process lives until
 # the server hangs up, which PostgreSQL does after authentication_timeout, a minute by default. Seen: "open after end: 1".
-# src/stores/postgres/database.ts closes such a socket itself.
+# src/server/stores/postgres/database.ts closes such a socket itself.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -3,7 +3,7 @@
 # - "?dbname=shop" is ignored, so the client would use the database that has the name of its user;
 # - the path "/a%26b" names the database "a%26b", and not "a&b";
 # - "sslrootcert=system" is read as a file, and fails with ENOENT.
-# src/stores/postgres/url.ts handles all three itself.
+# src/server/stores/postgres/url.ts handles all three itself.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

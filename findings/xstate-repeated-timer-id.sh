@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # xstate 5.33.4: a delayed event does not replace an earlier one with the same id. Both fire, and cancel reaches only the later one.
 # When the earlier one has fired, cancel reaches neither. Seen: ['first'] with an early cancel, ['first', 'second'] with a late one.
-# Durable actors do the same (isShadowed in src/actors/model/record.ts).
+# Durable actors do the same (isShadowed in src/server/actors/model/record.ts).
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

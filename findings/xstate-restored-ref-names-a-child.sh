@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # xstate 5.33.4: a persisted snapshot keeps only the id of a ref in the context, and a restore looks that id up among the children.
 # A ref to any other actor becomes undefined, or a child that has the same id. Seen: both, without an error.
-# Durable actors store the address of each ref (src/actors/step/save.ts).
+# Durable actors store the address of each ref (src/server/actors/step/save.ts).
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

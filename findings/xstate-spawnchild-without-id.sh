@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # xstate 5.33.4: spawnChild without an id lists each child under the key "undefined". A second child replaces the first there.
 # The first still runs, but the persisted snapshot lacks it. Seen: two starts, and the keys ['undefined'].
-# Durable actors store both children (slot in src/actors/model/record.ts).
+# Durable actors store both children (slot in src/server/actors/model/record.ts).
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -76,10 +76,10 @@ if (withTypes) rmSync('dist', { recursive: true, force: true });
 const modules = {
   'bundle-check': 'src/server/bundle-check.ts',
   executor: 'src/server/executor/main.ts',
-  'liveness-thread': 'src/transport/liveness-thread.ts',
+  'liveness-thread': 'src/server/transport/liveness-thread.ts',
   'run-typescript': 'src/testing/processes/run-typescript.ts',
   'sim-worker': 'src/cli/sim-worker.ts',
-  watchdog: 'src/actors/executor/watchdog.ts',
+  watchdog: 'src/server/actors/executor/watchdog.ts',
 };
 for (const { types, default: file } of Object.values(exports)) {
   if (types !== undefined)
@@ -133,7 +133,7 @@ const partsOfRxjs = {
   name: 'parts-of-rxjs',
   setup: ({ onLoad }) =>
     onLoad({ filter: /\.ts$/ }, ({ path }) => {
-      if (dirname(relative('src', path)) === 'client') return undefined;
+      if (/^(client[/\\]|util[/\\]abort\.ts$)/.test(relative('src', path))) return undefined;
       const contents = readFileSync(path, 'utf8').replace(
         /^import \{([^}]*)\} from 'rxjs';/m,
         (whole, list) => {

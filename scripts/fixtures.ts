@@ -1,4 +1,4 @@
-// npm run fixtures: writes the golden fixtures of the newest format. The tests in test/formats/ read them.
+// npm run fixtures: writes the golden fixtures of the newest format. The tests in test/server/formats/ read them.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,8 +10,8 @@ import { MODES, type Mode } from '../machines/conflict-store/operations.ts';
 import { packageVersion } from '../src/host/package.ts';
 import type { NodeOptions } from '../src/server/index.ts';
 import { FORMAT } from '../src/wire/format.ts';
-import { listComputedValues } from '../test/formats/computed-values.ts';
-import { listDeclaredFields } from '../test/formats/declared-types.ts';
+import { listComputedValues } from '../test/server/formats/computed-values.ts';
+import { listDeclaredFields } from '../test/server/formats/declared-types.ts';
 import {
   type GoldenNode,
   goldenPath,
@@ -21,9 +21,9 @@ import {
   readManifest,
   SCHEMA,
   startGoldenNode,
-} from '../test/formats/golden.ts';
-import { createJob } from '../test/formats/machines.ts';
-import { recordMessages } from '../test/formats/messages.ts';
+} from '../test/server/formats/golden.ts';
+import { createJob } from '../test/server/formats/machines.ts';
+import { recordMessages } from '../test/server/formats/messages.ts';
 import { hasPostgres, PostgresServer } from '../test/support/postgres.ts';
 import { eventually } from './interop/workspace.ts';
 

@@ -204,7 +204,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/raft/backup.ts',
     search: 'if (page.length === ABORTED_ITEMS) return page.at(-1)?.[0] ?? null;',
     replace: '',
-    test: 'test/replica/raft/backup.test.ts',
+    test: 'test/server/stores/raft/backup.test.ts',
     title: 'a restore whose client has disconnected leaves an empty cluster',
   },
   // No index is issued twice.
@@ -213,7 +213,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/raft/backup.ts',
     search: 'offset: floor - logIndex',
     replace: 'offset: 0',
-    test: 'test/cli/backup.test.ts',
+    test: 'test/server/cli/backup.test.ts',
     title: 'a restored cluster reuses no index of the old cluster',
   },
   // A stream resumes without a gap.
@@ -222,7 +222,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/server/http/change-streams.ts',
     search: 'if (!this.#isBehind) this.#catchUp();',
     replace: '',
-    test: 'test/testing/simulator/actor-run.test.ts',
+    test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'orders survive kills and partitions, and subscribers see every state',
   },
   // A deleted key stays deleted.
@@ -283,65 +283,65 @@ export const MUTANTS: readonly Mutant[] = [
   // Nothing uncommitted is visible.
   {
     name: 'an event for an actor is acknowledged before its commit',
-    file: 'src/actors/owner/owner.ts',
+    file: 'src/server/actors/owner/owner.ts',
     search: 'this.#unsent = [];',
     replace:
       'this.#unsent = []; for (const { done: { job }, change } of pending) if (job.request?.storedResult === null && change.row) job.request.reply(outcomeOf(change), 1e9);',
-    test: 'test/testing/simulator/actor-run.test.ts',
+    test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'survives deploys, rollbacks and changes of leader',
   },
   // A step commits only in the term that computed it.
   {
     name: "a deposed owner's batch is committed in its next term",
-    file: 'src/stores/raft/raft-actors.ts',
+    file: 'src/server/stores/raft/raft-actors.ts',
     search: 'this.#submit(ownership, this.#early.splice(0));',
     replace:
       'const unappended = ((this as any).old?.unappended ?? []).map((entry: Entry) => ({ ...entry, term })); (this as any).old = Object.assign(this.#ownership, { unappended, callbacks: unappended.map(() => () => {}) }); this.#submit(this.#ownership, this.#early.splice(0));',
-    test: 'test/testing/simulator/actor-run.test.ts',
+    test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'survives deploys, rollbacks and changes of leader',
   },
   // An invocation starts after its step is committed.
   {
     name: 'an invocation starts before its commit',
-    file: 'src/actors/owner/owner.ts',
+    file: 'src/server/actors/owner/owner.ts',
     search: 'actor.writes += 1;',
     replace: 'actor.writes += 1; this.#invocations.follow(actor.name, result.row, result, null);',
-    test: 'test/actors/owner/owner.test.ts',
+    test: 'test/server/actors/owner/owner.test.ts',
     title: 'exposes nothing before the commit',
   },
   // An event is applied once.
   {
     name: 'an event for an actor is applied again when it is repeated',
-    file: 'src/actors/owner/queue.ts',
+    file: 'src/server/actors/owner/queue.ts',
     search: 'if (request !== undefined) request.storedResult ??= storedResult;',
     replace: '',
-    test: 'test/testing/simulator/actor-run.test.ts',
+    test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'survives deploys, rollbacks and changes of leader',
   },
   // An acknowledged event is never dropped.
   {
     name: 'an event that the code does not know is dropped',
-    file: 'src/actors/owner/outbox.ts',
+    file: 'src/server/actors/owner/outbox.ts',
     search: 'null : { kept: [message.id] };',
     replace: 'null : { taken: [message.id] };',
-    test: 'test/actors/owner/outbox.test.ts',
+    test: 'test/server/actors/owner/outbox.test.ts',
     title: 'no event vanishes or arrives twice',
   },
   // Events and timers keep their order.
   {
     name: 'a timer overtakes stored events',
-    file: 'src/actors/owner/outbox.ts',
+    file: 'src/server/actors/owner/outbox.ts',
     search: 'if (mailbox === undefined || !hasUndelivered(mailbox)) return false;',
     replace: 'if (mailbox === undefined || dueMs > 0) return false;',
-    test: 'test/regressions/timer-overtakes-an-earlier-event.test.ts',
+    test: 'test/server/regressions/timer-overtakes-an-earlier-event.test.ts',
     title: 'keep the order of stock XState',
   },
   {
     name: 'a timer overtakes events that are loaded late',
-    file: 'src/actors/owner/queue.ts',
+    file: 'src/server/actors/owner/queue.ts',
     search: 'Math.min(nowMs, cause.message.sentMs)',
     replace: 'nowMs',
-    test: 'test/testing/simulator/actor-run.test.ts',
+    test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'timers keep their order',
   },
   // A timer survives a restart.
@@ -350,142 +350,142 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/raft/state-items.ts',
     search: 'checkpoint?.reader.scan(prefix, from)',
     replace: "(prefix === 'timers/' ? null : checkpoint?.reader.scan(prefix, from))",
-    test: 'test/testing/simulator/actor-run.test.ts',
+    test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'orders survive kills and partitions, and subscribers see every state',
   },
   // Every step behaves as if it started from stored data.
   {
     name: 'a load forgets the order in which states were entered',
-    file: 'src/actors/model/xstate-internals.ts',
+    file: 'src/server/actors/model/xstate-internals.ts',
     search: 'if (order === undefined) return {};',
     replace: 'return {};',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'supported XState',
   },
   // Code never rewrites what it cannot read.
   {
     name: 'old code stores a finished child without its version',
-    file: 'src/actors/step/save.ts',
+    file: 'src/server/actors/step/save.ts',
     search: '...unread,',
     replace: '',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'newest supported XState',
   },
   // A parent never reads the data of another version.
   {
     name: 'old code reads a finished child of a later version',
-    file: 'src/actors/step/restore.ts',
+    file: 'src/server/actors/step/restore.ts',
     search: 'this.#hasOtherVersion(record, logic)',
     replace: 'false',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'newest supported XState',
   },
   // A save drops no part of a child.
   {
     name: 'a finished child loses its children',
-    file: 'src/actors/step/save.ts',
+    file: 'src/server/actors/step/save.ts',
     search: 'const slots = xstate.childrenOf(actor);',
     replace: 'const slots = xstate.isRunning(actor) ? xstate.childrenOf(actor) : {};',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'newest supported XState',
   },
   // A parent learns that its child has ended.
   {
     name: 'a migration ends a child silently',
-    file: 'src/actors/step/restore.ts',
+    file: 'src/server/actors/step/restore.ts',
     search: 'checkCompletion(actor, resolved, entered);',
     replace: 'void 0;',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'newest supported XState',
   },
   // An event is what it was when it was sent.
   {
     name: 'a sender changes an event that waits',
-    file: 'src/actors/model/capture.ts',
+    file: 'src/server/actors/model/capture.ts',
     search: 'if (copies.size === 0) return this.#value;',
     replace: 'return this.#value;',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'newest supported XState',
   },
   // Only live work sends events.
   {
     name: 'an abandoned attempt still sends',
-    file: 'src/actors/executor/attempts.ts',
+    file: 'src/server/actors/executor/attempts.ts',
     search: 'attempt.outcome !== undefined && !attempt.isFinal',
     replace: 'false',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'newest supported XState',
   },
   // A callback gets the events that this owner has committed.
   {
     name: 'a step outruns the restart of a callback',
-    file: 'src/actors/executor/attempts.ts',
+    file: 'src/server/actors/executor/attempts.ts',
     search: 'this.#deliverLastEvents(name, actor, key);',
     replace: '',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'newest supported XState',
   },
   // A suspension loses no event.
   {
     name: 'the event that suspends an actor is dropped',
-    file: 'src/actors/executor/runner.ts',
+    file: 'src/server/actors/executor/runner.ts',
     search: 'pending?.isKept',
     replace: 'pending && false',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'newest supported XState',
   },
   // A copy never talks to its original.
   {
     name: 'an export names its root by its address',
-    file: 'src/actors/step/export.ts',
+    file: 'src/server/actors/step/export.ts',
     search: 'if (name !== live.name)',
     replace: 'if (name !== live.name || child === undefined)',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'newest supported XState',
   },
   // An import restores every value.
   {
     name: 'an import keeps only what JSON can hold',
-    file: 'src/actors/step/import.ts',
+    file: 'src/server/actors/step/import.ts',
     search: 'this.#restoreValues(root, body);',
     replace: '',
-    test: 'test/actors/step/differential.property.test.ts',
+    test: 'test/server/actors/step/differential.property.test.ts',
     title: 'newest supported XState',
   },
   // Running work is matched to new code by meaning.
   {
     name: 'deploy: running work is matched by its id',
-    file: 'src/actors/step/restore.ts',
+    file: 'src/server/actors/step/restore.ts',
     search: 'this.details.code === live.types.fingerprint',
     replace: 'true',
-    test: 'test/testing/simulator/actor-run.test.ts',
+    test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'survives deploys, rollbacks and changes of leader',
   },
   // An actor is blamed only on evidence against it.
   {
     name: 'executor: suspected steps run together, and share the blame',
-    file: 'src/actors/owner/attempts.ts',
+    file: 'src/server/actors/owner/attempts.ts',
     search: 'if (counted.attempts === 0 || this.#suspects.size === 1) this.#attempt(counted);',
     replace: 'this.#attempt(counted);',
-    test: 'test/actors/executor/executor.test.ts',
+    test: 'test/server/actors/executor/executor.test.ts',
     title: 'five attempts',
   },
   // Only the owner of a partition commits to it.
   {
     name: 'PostgreSQL commits without the fence',
-    file: 'src/stores/postgres/migrations/0001-initial.sql',
+    file: 'src/server/stores/postgres/migrations/0001-initial.sql',
     search: 'where p.session = own) then return false; end if;',
     replace: 'where p.session = own) then null; end if;',
-    test: 'test/stores/postgres/store.test.ts',
+    test: 'test/server/stores/postgres/store.test.ts',
     title: 'is fenced',
   },
   // A read on PostgreSQL needs a lease.
   {
     name: 'worker reads without a lease',
-    file: 'src/stores/postgres/worker.ts',
+    file: 'src/server/stores/postgres/worker.ts',
     search: 'return this.#reader?.leaseHolds === true;',
     replace: 'return this.#reader !== null;',
-    test: 'test/stores/postgres/promotion.test.ts',
+    test: 'test/server/stores/postgres/promotion.test.ts',
     title: 'after a pause',
   },
   // A client sees only the actors that it may read.
@@ -600,7 +600,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/raft/keys/leases.ts',
     search: '    this.clock.start(term, monotonicMs);\n    this.#nextDue = DUE;',
     replace: '    this.clock.start(term, monotonicMs);',
-    test: 'test/stores/raft/lease-timer.test.ts',
+    test: 'test/server/stores/raft/lease-timer.test.ts',
     title: 'a re-elected leader retries an expiry',
   },
   // Only its owner can use a lease.
@@ -633,28 +633,28 @@ export const MUTANTS: readonly Mutant[] = [
   // Results that share a save have the same effects as results that do not.
   {
     name: 'a shared save holds back events for callbacks',
-    file: 'src/actors/executor/shared-save.ts',
+    file: 'src/server/actors/executor/shared-save.ts',
     search: ' + live.forCallbacks.length',
     replace: '',
-    test: 'test/regressions/shared-save-differs-from-single-saves.test.ts',
+    test: 'test/server/regressions/shared-save-differs-from-single-saves.test.ts',
     title: 'delivers an event to a callback',
   },
   // A machine without a bug is never suspended.
   {
     name: 'an outage counts as a crash of each running invocation',
-    file: 'src/actors/owner/invocations.ts',
+    file: 'src/server/actors/owner/invocations.ts',
     search: 'isInherited && !executor.mayHaveEndedOwner',
     replace: 'false',
-    test: 'test/testing/simulator/actor-run.test.ts',
+    test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'no callback is suspended',
   },
   // All open work runs again soon after the last fault.
   {
     name: 'callbacks do not start again in a new executor',
-    file: 'src/actors/owner/invocations.ts',
+    file: 'src/server/actors/owner/invocations.ts',
     search: 'open.actor.name === culprit?.actor && culprit.id === 0',
     replace: '!open.source.isPromise',
-    test: 'test/testing/simulator/actor-run.test.ts',
+    test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'no callback is suspended',
   },
   // No reduction of the model checker changes a verdict.

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import type { RaftEffect } from '../machines/raft/events.ts';
 import { createStepper } from '../src/runtime/step.ts';
 import { check } from '../src/testing/model-check/check.ts';
-import { createRaftSearch, RAFT_SEARCHES } from '../src/testing/model-check/protocols/raft-searches.ts';
+import { createRaftSearch, RAFT_SEARCHES } from '../src/testing/model-check/models/raft-searches.ts';
 import { drawOptions } from '../src/testing/simulator/options.ts';
 import { raftTests } from '../test/machines/models/raft.model.ts';
 import {

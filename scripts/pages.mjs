@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib';
 
 const PAGE = 'src/ui/inspect/page';
 const PLAY = 'src/ui/play/page';
-const CONSOLE = 'src/ui/console';
+const CONSOLE = 'src/server/console';
 const RAFT = 'machines/raft';
 const CHARTS = 'docs/charts';
 const RAFT_OVERVIEW = JSON.stringify(readFileSync(`${CHARTS}/raft-overview.svg`, 'utf8'));

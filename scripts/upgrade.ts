@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
-import { hashFiles } from '../test/formats/golden.ts';
+import { hashFiles } from '../test/server/formats/golden.ts';
 import { freePorts } from '../test/support/ports.ts';
 import { PostgresServer } from '../test/support/postgres.ts';
 import { eventually, Workspace } from './interop/workspace.ts';

@@ -16,7 +16,7 @@ import { rm } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { monotonicMs, sleep } from '../../src/host/clock.ts';
-import { etcdOptions, type Member, planMembers } from '../../test/support/etcd.ts';
+import { etcdOptions, type Member, planMembers } from '../../test/server/support/etcd.ts';
 import { measureMemory } from '../../test/support/memory.ts';
 import { freePorts } from '../../test/support/ports.ts';
 import { PostgresServer } from '../../test/support/postgres.ts';

@@ -4,13 +4,13 @@ import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { BUNDLE } from '../../test/end-to-end/node-process.ts';
 import { leaderOf, ServedCluster } from '../../test/server/served-cluster.ts';
-import { DatabaseProxy } from '../../test/stores/postgres/proxy.ts';
+import { DatabaseProxy } from '../../test/server/stores/postgres/proxy.ts';
 import { listChildren } from '../../test/support/memory.ts';
 import { PostgresServer } from '../../test/support/postgres.ts';
 
 export const IDS = ['n1', 'n2', 'n3'];
 export const PATIENCE_MS = 180_000;
-const MODULES = ['machines.ts', '../../test/support/hostile.ts'].map((file) =>
+const MODULES = ['machines.ts', '../../test/server/support/hostile.ts'].map((file) =>
   join(import.meta.dirname, file),
 );
 const DATABASE_LATENCY_MS = 20;

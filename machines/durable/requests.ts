@@ -68,7 +68,7 @@ export type RequestPayload<Entry, Value> = Entry extends {
     : { readonly [_ in Field]?: Value }
   : unknown;
 
-/** A request with its payload: the key of a timer, or a value that `src/actors/model/values.ts` has encoded. */
+/** A request with its payload: the key of a timer, or a value that `src/server/actors/model/values.ts` has encoded. */
 export type ActorRequest<Value = string> = {
   [Type in RequestType]: { readonly type: Type } & RequestPayload<(typeof REQUEST_TABLE)[Type], Value>;
 }[RequestType];

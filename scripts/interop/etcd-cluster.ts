@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { askPlainly } from '../../test/server/plain-request.ts';
-import { etcdOptions, planMembers } from '../../test/support/etcd.ts';
+import { etcdOptions, planMembers } from '../../test/server/support/etcd.ts';
 import { freePorts } from '../../test/support/ports.ts';
 import { eventually, type Workspace } from './workspace.ts';
 

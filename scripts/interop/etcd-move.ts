@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash, randomBytes } from 'node:crypto';
 import { lastValueFrom, mergeMap, range } from 'rxjs';
-import { etcdOptions, type Member, planMembers } from '../../test/support/etcd.ts';
+import { etcdOptions, type Member, planMembers } from '../../test/server/support/etcd.ts';
 import { readBlock } from './application.ts';
 import { post, startCluster } from './etcd-cluster.ts';
 import { startApiServer } from './kubernetes.ts';

@@ -21,14 +21,18 @@ export function listEdits(isNext: string): readonly Edit[] {
   return [
     ['src/wire/format.ts', `const FORMAT = ${FORMAT}`, `const FORMAT = ${NEXT}`],
     ['src/replica/open-disk.ts', 'new ClusterFormat(found', 'globalThis.format = $&'],
-    ['src/stores/postgres/database.ts', 'new ClusterFormat(', 'globalThis.format = $&'],
+    ['src/server/stores/postgres/database.ts', 'new ClusterFormat(', 'globalThis.format = $&'],
     // Messages between nodes.
     [
-      'src/transport/connection.ts',
+      'src/server/transport/connection.ts',
       'this.#writer.write(typeof message',
       `if (typeof message === 'string') message = ${mark('message')}; $&`,
     ],
-    ['src/transport/connection.ts', 'if (line.packed !== undefined ||', `line.text = line.text${unmark}; $&`],
+    [
+      'src/server/transport/connection.ts',
+      'if (line.packed !== undefined ||',
+      `line.text = line.text${unmark}; $&`,
+    ],
     // All records on disk except the superblock.
     ['src/storage/records.ts', 'const most = ', `if (key[0] !== 'B') text = ${mark('text')}; $&`],
     ['src/wire/packing.ts', 'decodeText(bytes, start)', `$&${unmark}`],
@@ -44,8 +48,8 @@ export function listEdits(isNext: string): readonly Edit[] {
       `$&op) { return decodeOld({ ...op, name: op.name${unmark} }); } function decodeOld(`,
     ],
     // The rows of actors in PostgreSQL.
-    ['src/stores/postgres/rows.ts', 'toText(row.details)', mark('$&')],
-    ['src/stores/postgres/rows.ts', 'fromText(columns.details)', `$&${unmark}`],
+    ['src/server/stores/postgres/rows.ts', 'toText(row.details)', mark('$&')],
+    ['src/server/stores/postgres/rows.ts', 'fromText(columns.details)', `$&${unmark}`],
   ];
 }
 
@@ -59,7 +63,7 @@ export function packCopy(folder: string, variant: 'present' | 'successor' | 'ung
   if (variant !== 'present') {
     for (const edit of listEdits(variant === 'successor' ? `globalThis.format?.current === ${NEXT}` : 'true'))
       applyEdit(folder, edit);
-    writeFileSync(join(folder, 'src/stores/postgres/migrations/9999-successor.sql'), MIGRATION);
+    writeFileSync(join(folder, 'src/server/stores/postgres/migrations/9999-successor.sql'), MIGRATION);
     run('npm', 'version', 'minor', '--no-git-tag-version');
   }
   run('npm', 'pkg', 'delete', 'scripts');

@@ -22,25 +22,25 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
     },
     serve: {
       summary: 'serve keys and durable actors over HTTP: on Raft, on PostgreSQL, or as a conflict store',
-      load: async () => (await import('./serve.ts')).serveCommand,
+      load: async () => (await import('../server/cli/serve.ts')).serveCommand,
       exits: true,
     },
     actors: {
       summary: 'list, inspect, repair and delete actors, or check new code before a deploy',
-      load: async () => (await import('./actors.ts')).actorsCommand,
+      load: async () => (await import('../server/cli/actors.ts')).actorsCommand,
       exits: true,
     },
     admin: {
       summary: 'show or change the members of a running cluster',
-      load: async () => (await import('./admin.ts')).adminCommand,
+      load: async () => (await import('../server/cli/admin.ts')).adminCommand,
     },
     backup: {
       summary: 'back up a running cluster to a file',
-      load: async () => (await import('./backup.ts')).backupCommand,
+      load: async () => (await import('../server/cli/backup.ts')).backupCommand,
     },
     restore: {
       summary: 'restore a backup into an empty cluster',
-      load: async () => (await import('./backup.ts')).restoreCommand,
+      load: async () => (await import('../server/cli/backup.ts')).restoreCommand,
     },
     'inspect-data': {
       summary: 'show and verify the data directory of a node',
@@ -98,7 +98,7 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
     },
     dev: {
       summary: 'run your machines with the console, and reload them on save',
-      load: async () => (await import('./dev.ts')).devCommand,
+      load: async () => (await import('../server/cli/dev.ts')).devCommand,
       exits: true,
     },
   },

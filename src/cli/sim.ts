@@ -6,12 +6,11 @@ import { freshSeed } from '../host/entropy.ts';
 import { playPageFile } from '../host/package.ts';
 import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
 import { loadProtocol } from '../maelstrom/protocol/load.ts';
+import { guessNote, loadScenario } from '../server/testing/scenario/load.ts';
+import type { Scenario } from '../server/testing/scenario/scenario.ts';
+import { requestsOf } from '../server/testing/scenario/world.ts';
+import { ActorRun } from '../server/testing/simulator/actor-run.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
-import { guessNote, loadScenario } from '../testing/scenario/load.ts';
-import { checkReceivers } from '../testing/scenario/protocol.ts';
-import type { Scenario } from '../testing/scenario/scenario.ts';
-import { requestsOf } from '../testing/scenario/world.ts';
-import { ActorRun } from '../testing/simulator/actor-run.ts';
 import { Seeds } from '../testing/simulator/coverage.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from '../testing/simulator/options.ts';
 import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
@@ -28,6 +27,7 @@ import {
   type Writes,
 } from '../testing/simulator/task.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes } from '../testing/workloads/maelstrom.ts';
+import { checkReceivers } from '../testing/workloads/user-protocol.ts';
 import type { Diagnosis, TraceSink } from '../trace/format.ts';
 import { diagnose } from '../ui/play/diagnose.ts';
 import { explain } from '../ui/play/explain.ts';

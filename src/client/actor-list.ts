@@ -1,14 +1,5 @@
 import type { AnyStateMachine } from 'xstate';
 import type { Repair } from '../../machines/durable/requests.ts';
-import {
-  type BulkResult,
-  type CountGroup,
-  FILTER_NAMES,
-  type Fields,
-  type ListItem,
-} from '../wire/actor-lists.ts';
-import type { StatePath } from '../wire/machine-types.ts';
-import { bodyOf } from '../wire/rich-json.ts';
 import type { ActorState } from './actor.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
@@ -18,6 +9,15 @@ import { type PageOptions, pagesOf, partOf, read, textOf } from './reads.ts';
 import type { Request } from './request.ts';
 import { inBrief } from './request-failed.ts';
 import type { ActorSnapshot } from './snapshots.ts';
+import {
+  type BulkResult,
+  type CountGroup,
+  FILTER_NAMES,
+  type Fields,
+  type ListItem,
+} from './wire/actor-lists.ts';
+import type { StatePath } from './wire/machine-types.ts';
+import { bodyOf } from './wire/rich-json.ts';
 
 /** Selects actors by their stored state. An actor must match all the given conditions. */
 export type ActorFilter<M extends AnyStateMachine = AnyStateMachine> = {

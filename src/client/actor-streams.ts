@@ -1,7 +1,5 @@
 import { catchError, concatMap, defer, EMPTY, NEVER, Observable, repeat, type Subscription, tap } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
-import { RICH_JSON, revive } from '../wire/rich-json.ts';
-import { DELTA_JSON, type DeltaBase, expandSnapshot } from '../wire/snapshot-deltas.ts';
 import type { Connection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
@@ -10,6 +8,8 @@ import { RequestFailed } from './request-failed.ts';
 import { refusal } from './responses.ts';
 import { eventsFrom, failureOf, RenewalGrace } from './stream.ts';
 import { AT_ONCE } from './watch.ts';
+import { RICH_JSON, revive } from './wire/rich-json.ts';
+import { DELTA_JSON, type DeltaBase, expandSnapshot } from './wire/snapshot-deltas.ts';
 
 /** An actor that a client follows. Each has its own cursor, because a store may count the indexes of each actor apart. */
 export type Followed = {

@@ -1,16 +1,7 @@
 import { catchError, concat, concatMap, map, Observable, of, scan, startWith, takeUntil, tap } from 'rxjs';
 import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
 import type { Repair } from '../../machines/durable/requests.ts';
-import {
-  buildCreateBody,
-  CREATE_FIELDS,
-  type CreateArguments,
-  type CreateFields,
-  type ExportedActor,
-} from '../wire/machine-types.ts';
-import { bodyOf, revive } from '../wire/rich-json.ts';
-import { deriveBase, expandSnapshot } from '../wire/snapshot-deltas.ts';
-import { abortable, aborts } from './abort.ts';
+import { abortable, aborts } from '../util/abort.ts';
 import { ACCEPTED_STREAM, type Followed, followActor, type Listeners } from './actor-streams.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
@@ -31,6 +22,15 @@ import { RequestFailed } from './request-failed.ts';
 import { ActorSnapshot, ExplainedSnapshot, HistoryStep } from './snapshots.ts';
 import { follow } from './stream.ts';
 import { AT_ONCE, type Demand, Watch } from './watch.ts';
+import {
+  buildCreateBody,
+  CREATE_FIELDS,
+  type CreateArguments,
+  type CreateFields,
+  type ExportedActor,
+} from './wire/machine-types.ts';
+import { bodyOf, revive } from './wire/rich-json.ts';
+import { deriveBase, expandSnapshot } from './wire/snapshot-deltas.ts';
 
 export type SendOptions = ChangeOptions & {
   /** Sends the event only if the actor has not changed since this snapshot. Otherwise the call fails with status 412. */

@@ -1,7 +1,6 @@
 import { defer, filter, takeUntil } from 'rxjs';
 import type { AnyStateMachine } from 'xstate';
-import type { IdOf, MachineOf, Machines } from '../wire/machine-types.ts';
-import { aborts } from './abort.ts';
+import { aborts } from '../util/abort.ts';
 import { ClusterActor } from './actor.ts';
 import { ActorList, type ActorListOptions } from './actor-list.ts';
 import type { Connection } from './connection.ts';
@@ -25,6 +24,7 @@ import type { Reply } from './responses.ts';
 import { listSiblings, readSiblings, type Siblings } from './siblings.ts';
 import { encodeValue, type Transaction, type TransactionResult, transact } from './transaction.ts';
 import { Watch } from './watch.ts';
+import type { IdOf, MachineOf, Machines } from './wire/machine-types.ts';
 
 export type WriteOptions = ChangeOptions & {
   /**

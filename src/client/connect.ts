@@ -1,8 +1,8 @@
-import type { Machines } from '../wire/machine-types.ts';
 import { Cluster } from './cluster.ts';
 import { Connection } from './connection.ts';
 import { type ConnectOptions, settingsOf } from './options.ts';
 import { inBrief } from './request-failed.ts';
+import type { Machines } from './wire/machine-types.ts';
 
 /**
  * Creates a client for a cluster that runs `actorum serve`. It needs only `fetch`, so it works in Node and in browsers.

@@ -1,12 +1,12 @@
 import { Subject } from 'rxjs';
 import { createActor } from 'xstate';
 import { type SessionEvent, sessionMachine } from '../../machines/session/session.machine.ts';
-import { RICH_JSON } from '../wire/rich-json.ts';
 import { Batches } from './batches.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import type { Settings } from './options.ts';
 import { after, nowMs, randomBits } from './platform.ts';
 import type { Request } from './request.ts';
+import { RICH_JSON } from './wire/rich-json.ts';
 
 /** The client asks the nodes for their roles at most so often. */
 const SEARCH_MS = 2000;

@@ -8,25 +8,6 @@
  * @module actorum/client
  */
 
-export type {
-  BulkResult,
-  CountGroup,
-  Fields,
-  ListItem,
-  Summary as ActorSummary,
-} from '../wire/actor-lists.ts';
-export type {
-  AcceptsDefaultInput,
-  CreateArguments,
-  ExportedActor,
-  IdOf,
-  ImportedActor,
-  MachineOf,
-  Machines,
-  PersistedTimer,
-  SchemaPaths,
-  StatePath,
-} from '../wire/machine-types.ts';
 export type { ActorState, ClusterActor, HistoryOptions, RefOptions, SendOptions } from './actor.ts';
 export type {
   ActorCount,
@@ -81,3 +62,22 @@ export type {
   TransactionStep,
 } from './transaction.ts';
 export type { Watch } from './watch.ts';
+export type {
+  BulkResult,
+  CountGroup,
+  Fields,
+  ListItem,
+  Summary as ActorSummary,
+} from './wire/actor-lists.ts';
+export type {
+  AcceptsDefaultInput,
+  CreateArguments,
+  ExportedActor,
+  IdOf,
+  ImportedActor,
+  MachineOf,
+  Machines,
+  PersistedTimer,
+  SchemaPaths,
+  StatePath,
+} from './wire/machine-types.ts';

@@ -10,7 +10,7 @@ import {
   repeat,
   timer,
 } from 'rxjs';
-import { abortable } from './abort.ts';
+import { abortable } from '../util/abort.ts';
 import type { Connection } from './connection.ts';
 import { type Entry, entriesOf, getEntry, pathOf, type Target, textOf } from './reads.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';

@@ -10,7 +10,7 @@ import {
   takeUntil,
   timer,
 } from 'rxjs';
-import { abortable, aborts } from './abort.ts';
+import { abortable, aborts } from '../util/abort.ts';
 import type { Connection } from './connection.ts';
 import { KeyWatch } from './key-watch.ts';
 import { Lease } from './lease.ts';

@@ -1,5 +1,5 @@
 import { escapeKey } from '../../machines/json.ts';
-import { aborts } from './abort.ts';
+import { aborts } from '../util/abort.ts';
 import type { Exchanged } from './batches.ts';
 import type { Connection } from './connection.ts';
 import { checkDeadline } from './options.ts';

@@ -11,7 +11,7 @@ import {
   takeWhile,
   timeout,
 } from 'rxjs';
-import { abortable } from './abort.ts';
+import { abortable } from '../util/abort.ts';
 import type { Connection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import { nowMs } from './platform.ts';

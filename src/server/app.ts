@@ -9,13 +9,11 @@ import Fastify, {
 } from 'fastify';
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../machines/operations.ts';
-import type { ActorService } from '../actors/actor-service.ts';
+import { RICH_JSON } from '../client/wire/rich-json.ts';
 import { NamedTimers, pollUntil } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';
 import type { Timers } from '../runtime/ports.ts';
-import { constant, type Live } from '../util/live.ts';
-import { HttpError, malformed, unavailable } from '../wire/http-error.ts';
-import { RICH_JSON } from '../wire/rich-json.ts';
+import type { ActorService } from './actors/actor-service.ts';
 import {
   type AccessOptions,
   checkOwnCertificate,
@@ -36,6 +34,8 @@ import { createChecks } from './request-checks.ts';
 import { addBatchRoute } from './routes/batch-route.ts';
 import { addConsoleRoutes } from './routes/console-routes.ts';
 import { addCredentialMetrics, addDenialMetrics, createMetrics } from './routes/metrics.ts';
+import { HttpError, malformed, unavailable } from './util/http-error.ts';
+import { constant, type Live } from './util/live.ts';
 
 /** A node's HTTP server, which serves both the client API and the admin API. */
 

@@ -1,17 +1,17 @@
 import type { FastifyRequest } from 'fastify';
 import * as v from 'valibot';
 import { ERROR } from '../../machines/operations.ts';
-import type { ActorService } from '../actors/actor-service.ts';
-import { parseBody } from '../actors/model/bodies.ts';
-import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
 import type { ClusterFormat } from '../wire/format.ts';
-import { malformed, notSupported, operationFailed, unavailable } from '../wire/http-error.ts';
+import type { ActorService } from './actors/actor-service.ts';
+import { parseBody } from './actors/model/bodies.ts';
 import { addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import { conflictOperations } from './http/route-schemas.ts';
 import { addConflictRoutes, whenDurable } from './routes/conflict-routes.ts';
 import { addDiskMetrics, addFormatMetrics, addPeerMetrics, createMetricHelpers } from './routes/metrics.ts';
 import { addTraceRoute } from './routes/trace-route.ts';
 import type { UserCode } from './running-node.ts';
+import type { ConflictNode } from './stores/conflict/conflict-node.ts';
+import { malformed, notSupported, operationFailed, unavailable } from './util/http-error.ts';
 
 const NO_ACTORS = 'the conflict store runs no actors; start a cluster without --workload for those';
 const NO_LEADER = 'the conflict store has no leader: each node accepts writes';

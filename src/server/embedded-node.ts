@@ -1,21 +1,21 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { EventFromLogic } from 'xstate';
-import type { ActorService } from '../actors/actor-service.ts';
-import { ActorTypes } from '../actors/model/actor-types.ts';
-import type { Issue } from '../actors/model/schemas.ts';
-import type { Replacement } from '../actors/step/restore.ts';
 import { checkOptionNames } from '../client/options.ts';
 import { ActorSnapshot } from '../client/snapshots.ts';
+import type { CreateArguments, MachineOf, Machines } from '../client/wire/machine-types.ts';
+import { buildCreateBody } from '../client/wire/machine-types.ts';
 import { isUsageError } from '../util/usage.ts';
-import { HttpError } from '../wire/http-error.ts';
-import type { CreateArguments, MachineOf, Machines } from '../wire/machine-types.ts';
-import { buildCreateBody } from '../wire/machine-types.ts';
+import type { ActorService } from './actors/actor-service.ts';
+import { ActorTypes } from './actors/model/actor-types.ts';
+import type { Issue } from './actors/model/schemas.ts';
+import type { Replacement } from './actors/step/restore.ts';
 import type { HttpServer } from './app.ts';
 import type { Caller } from './http/disclosure.ts';
 import { parseIdempotencyKey, parseIndex } from './http/headers.ts';
 import { createFetch } from './http/web-fetch.ts';
 import { loadPolyfills } from './load-machines.ts';
 import { type ActorCall, callActor } from './routes/actor-calls.ts';
+import { HttpError } from './util/http-error.ts';
 
 /** The options for a direct call to an embedded node, such as `send`. Used by `startNode` and `startTestNode`. */
 

@@ -8,11 +8,10 @@
  */
 
 import { fileURLToPath } from 'node:url';
+import type { Machines } from '../client/wire/machine-types.ts';
 import { hasRealTimers } from '../host/clock.ts';
 import { isBuilding } from '../host/launcher.ts';
 import { createLogger, type Logger } from '../host/log.ts';
-import { formatHostAndPort } from '../transport/sockets.ts';
-import type { Machines } from '../wire/machine-types.ts';
 import { bindCalls, buildActorTypes, type EmbeddedNode, explainUsageErrors } from './embedded-node.ts';
 import { runInChildProcess, runInProcess } from './executor/user-code.ts';
 import type { Authorize } from './http/authorization.ts';
@@ -26,19 +25,19 @@ import {
 } from './options.ts';
 import type { Serving, UserCode } from './running-node.ts';
 import { serve } from './serving.ts';
+import { formatHostAndPort } from './transport/sockets.ts';
 
-export type { ErrorOrigin, OnError } from '../actors/executor/ports.ts';
-export type { DurableMeta } from '../actors/model/actor-types.ts';
-export type { IndexFunction } from '../actors/model/indexes.ts';
-export type { Migrate, Migrated } from '../actors/model/migration.ts';
-export type { Issue, Schemas } from '../actors/model/schemas.ts';
-export type { SourceOptions } from '../actors/model/sources.ts';
-export type { StoredClass } from '../actors/model/values.ts';
-export type { Replacement } from '../actors/step/restore.ts';
 export type { ActorSnapshot } from '../client/snapshots.ts';
+export type { MachineOf, Machines, StatePath, System } from '../client/wire/machine-types.ts';
 export type { LogFormat, LogLevel } from '../host/log.ts';
-export type { PostgresPool } from '../stores/postgres/pool.ts';
-export type { MachineOf, Machines, StatePath, System } from '../wire/machine-types.ts';
+export type { ErrorOrigin, OnError } from './actors/executor/ports.ts';
+export type { DurableMeta } from './actors/model/actor-types.ts';
+export type { IndexFunction } from './actors/model/indexes.ts';
+export type { Migrate, Migrated } from './actors/model/migration.ts';
+export type { Issue, Schemas } from './actors/model/schemas.ts';
+export type { SourceOptions } from './actors/model/sources.ts';
+export type { StoredClass } from './actors/model/values.ts';
+export type { Replacement } from './actors/step/restore.ts';
 export type { Repair } from './embedded-node.ts';
 export { ActorCallFailed, type CallOptions } from './embedded-node.ts';
 export type {
@@ -53,6 +52,7 @@ export type {
   Verdict,
 } from './http/authorization.ts';
 export type { ModulePath } from './options.ts';
+export type { PostgresPool } from './stores/postgres/pool.ts';
 export type { EmbeddedNode, NodeOptions };
 
 /**

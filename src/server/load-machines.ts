@@ -1,12 +1,12 @@
 import { createRequire } from 'node:module';
 import { basename, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { MODULE_MACHINES } from '../actors/model/actor-types.ts';
-import { addPolyfill, POLYFILLS } from '../actors/model/temporal.ts';
-import { watchMachines } from '../actors/model/xstate-internals.ts';
 import { loadModule } from '../host/load-module.ts';
 import { type Exported, machinesIn } from '../runtime/introspection/machines.ts';
 import { UsageError } from '../util/usage.ts';
+import { MODULE_MACHINES } from './actors/model/actor-types.ts';
+import { addPolyfill, POLYFILLS } from './actors/model/temporal.ts';
+import { watchMachines } from './actors/model/xstate-internals.ts';
 
 export type Exports = Readonly<Record<string, unknown>>;
 

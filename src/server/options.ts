@@ -2,21 +2,21 @@ import { join } from 'node:path';
 import * as v from 'valibot';
 import { MODES, type Mode } from '../../machines/conflict-store/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
-import { EXECUTOR_TIMEOUT_MS } from '../actors/executor/executor.ts';
-import type { OnError } from '../actors/executor/ports.ts';
-import { MAX_PROMISES } from '../actors/model/sources.ts';
-import { STOP_TIMEOUT_MS } from '../actors/owner/ports.ts';
+import type { Machines } from '../client/wire/machine-types.ts';
 import { randomId } from '../host/entropy.ts';
 import { HEAP_BYTES } from '../host/heap.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
-import type { ConflictSettings } from '../stores/conflict/conflict-node.ts';
-import type { PostgresPool } from '../stores/postgres/pool.ts';
-import { formatHostAndPort, type HostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { inWords, UsageError } from '../util/usage.ts';
-import type { Machines } from '../wire/machine-types.ts';
+import { EXECUTOR_TIMEOUT_MS } from './actors/executor/executor.ts';
+import type { OnError } from './actors/executor/ports.ts';
+import { MAX_PROMISES } from './actors/model/sources.ts';
+import { STOP_TIMEOUT_MS } from './actors/owner/ports.ts';
 import type { Authorize } from './http/authorization.ts';
 import { CredentialFiles } from './http/credential-files.ts';
+import type { ConflictSettings } from './stores/conflict/conflict-node.ts';
+import type { PostgresPool } from './stores/postgres/pool.ts';
+import { formatHostAndPort, type HostAndPort, readHostAndPort } from './transport/sockets.ts';
 
 /** The options of `startNode`. `actorum serve` has the same options as flags: `dataDir` becomes `--data-dir`. */
 export type NodeOptions = {

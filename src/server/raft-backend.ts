@@ -1,10 +1,8 @@
-import { type ActorService, takePage } from '../actors/actor-service.ts';
-import type { BackupStore } from '../actors/backup-store.ts';
-import { nameOf } from '../actors/model/record.ts';
 import { backupPages } from '../replica/raft/backup.ts';
-import type { ServedNode } from '../stores/raft/served-node.ts';
 import { ClusterFormat } from '../wire/format.ts';
-import { changesGone, unavailable } from '../wire/http-error.ts';
+import { type ActorService, takePage } from './actors/actor-service.ts';
+import type { BackupStore } from './actors/backup-store.ts';
+import { nameOf } from './actors/model/record.ts';
 import { ChangeStreams } from './http/change-streams.ts';
 import { isDeletion } from './http/disclosure.ts';
 import { KeyStreams } from './http/key-streams.ts';
@@ -19,6 +17,8 @@ import { addOperatorRoutes } from './routes/operator-routes.ts';
 import { awaitReadable, awaitStreamStart, CATCH_UP_MS, readInSlices } from './routes/raft-requests.ts';
 import { addTraceRoute } from './routes/trace-route.ts';
 import { addTransactionRoute } from './routes/transaction-routes.ts';
+import type { ServedNode } from './stores/raft/served-node.ts';
+import { changesGone, unavailable } from './util/http-error.ts';
 
 /** Adapts a node of the Raft store to the HTTP server. */
 export function raftBackend(node: ServedNode, format = new ClusterFormat()): OpenBackend {

@@ -1,16 +1,16 @@
 import type { Observable } from 'rxjs';
-import type { Executor } from '../actors/executor/executor.ts';
-import type { ActorTypes } from '../actors/model/actor-types.ts';
-import { splitName } from '../actors/model/record.ts';
 import type { Logger } from '../host/log.ts';
-import type { NetworkNode } from '../stores/raft/network-node.ts';
 import { UsageError } from '../util/usage.ts';
 import type { ClusterFormat } from '../wire/format.ts';
 import type { Notice } from '../wire/notice.ts';
+import type { Executor } from './actors/executor/executor.ts';
+import type { ActorTypes } from './actors/model/actor-types.ts';
+import { splitName } from './actors/model/record.ts';
 import { type HttpOptions, type HttpServer, openHttp } from './app.ts';
 import { createHook, type Hook } from './http/authorization.ts';
 import type { OpenBackend } from './http/route-context.ts';
 import type { ServeOptions } from './options.ts';
+import type { NetworkNode } from './stores/raft/network-node.ts';
 
 /** Start-up code and types shared by the Raft, PostgreSQL and conflict stores. */
 

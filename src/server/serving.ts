@@ -6,19 +6,9 @@ import type { HttpAddress } from '../host/http-address.ts';
 import type { Logger } from '../host/log.ts';
 import { hashMembers, hasRandomPart } from '../replica/cluster-identity.ts';
 import { type NodeStorage, openStorage } from '../replica/open-disk.ts';
+import type { Transport } from '../replica/raft/membership-changes.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import { reserveOf } from '../storage/files/disk-space.ts';
-import { ConflictNode, type ConflictSettings } from '../stores/conflict/conflict-node.ts';
-import { checkDirectory } from '../stores/conflict/directory.ts';
-import type { Transport } from '../stores/raft/admin/changes.ts';
-import { httpTransport } from '../stores/raft/admin/http-transport.ts';
-import { fetchInvitation, joinCluster, NoResponse } from '../stores/raft/joining.ts';
-import { NetworkNode } from '../stores/raft/network-node.ts';
-import type { Invitation } from '../stores/raft/served-node.ts';
-import type { Addresses, PeerTransport, TransportOptions } from '../transport/peer-transport.ts';
-import { formatHostAndPort } from '../transport/sockets.ts';
-import { openTcp, type TcpOptions } from '../transport/tcp.ts';
-import { derive } from '../util/live.ts';
 import { UsageError } from '../util/usage.ts';
 import type { ClusterFormat } from '../wire/format.ts';
 import type { Notice } from '../wire/notice.ts';
@@ -38,6 +28,16 @@ import {
   type SharedByPorts,
   type UserCode,
 } from './running-node.ts';
+import { ConflictNode, type ConflictSettings } from './stores/conflict/conflict-node.ts';
+import { checkDirectory } from './stores/conflict/directory.ts';
+import { httpTransport } from './stores/raft/admin-transport.ts';
+import { fetchInvitation, joinCluster, NoResponse } from './stores/raft/joining.ts';
+import { NetworkNode } from './stores/raft/network-node.ts';
+import type { Invitation } from './stores/raft/served-node.ts';
+import type { Addresses, PeerTransport, TransportOptions } from './transport/peer-transport.ts';
+import { formatHostAndPort } from './transport/sockets.ts';
+import { openTcp, type TcpOptions } from './transport/tcp.ts';
+import { derive } from './util/live.ts';
 
 /** The file in the data directory that stores the cluster name and the addresses of the cluster's nodes. */
 const FILE = 'addresses.json';

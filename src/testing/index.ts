@@ -18,6 +18,7 @@
  */
 
 export * from '../maelstrom/protocol/index.ts';
+export * from '../server/testing/test-node/index.ts';
 // Two of the folders use each of these names.
 export type { CheckResult as HistoryResult, Violation as HistoryViolation } from './histories/index.ts';
 export * from './histories/index.ts';
@@ -25,4 +26,3 @@ export type { CheckResult, Model as SearchModel, Violation } from './model-check
 export * from './model-check/index.ts';
 export type { Model } from './paths/index.ts';
 export * from './paths/index.ts';
-export * from './test-node/index.ts';

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { checkCommand } from '../../src/cli/check.ts';
-import { PROTOCOLS } from '../../src/testing/model-check/protocols/index.ts';
-import { RAFT_SEARCHES } from '../../src/testing/model-check/protocols/raft-searches.ts';
+import { PROTOCOLS } from '../../src/testing/model-check/models/index.ts';
+import { RAFT_SEARCHES } from '../../src/testing/model-check/models/raft-searches.ts';
 import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));

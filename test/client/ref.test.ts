@@ -20,10 +20,10 @@ import {
 } from 'xstate';
 import { withoutTypes } from '../../machines/json.ts';
 import { type ConnectOptions, connect, type RefusedEvent } from '../../src/client/index.ts';
+import { plainText, revive, richText } from '../../src/client/wire/rich-json.ts';
 import { NamedTimers } from '../../src/host/clock.ts';
 import { StreamDisclosure } from '../../src/server/http/disclosure.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
-import { plainText, revive, richText } from '../../src/wire/rich-json.ts';
 import { ownNodes, sharedStore } from '../server/own-nodes.ts';
 import { MORE } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';

@@ -2,22 +2,22 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { actorsCommand } from '../../src/cli/actors.ts';
-import { adminCommand } from '../../src/cli/admin.ts';
-import { backupCommand, restoreCommand } from '../../src/cli/backup.ts';
 import { chartsCommand } from '../../src/cli/charts.ts';
 import { checkCommand } from '../../src/cli/check.ts';
-import { devCommand } from '../../src/cli/dev.ts';
 import { inspectCommand } from '../../src/cli/inspect.ts';
 import { inspectDataCommand } from '../../src/cli/inspect-data.ts';
 import { labCommand } from '../../src/cli/lab.ts';
 import { APP_SCRIPTS, newCommand } from '../../src/cli/new.ts';
 import { nodeCommand } from '../../src/cli/node.ts';
 import { playCommand } from '../../src/cli/play.ts';
-import { serveCommand } from '../../src/cli/serve.ts';
 import { simCommand } from '../../src/cli/sim.ts';
 import { testCommand } from '../../src/cli/test.ts';
 import { verifyCommand } from '../../src/cli/verify.ts';
+import { actorsCommand } from '../../src/server/cli/actors.ts';
+import { adminCommand } from '../../src/server/cli/admin.ts';
+import { backupCommand, restoreCommand } from '../../src/server/cli/backup.ts';
+import { devCommand } from '../../src/server/cli/dev.ts';
+import { serveCommand } from '../../src/server/cli/serve.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const PAGES = [

@@ -52,7 +52,7 @@ describe('the import rules', () => {
     ['src/actors/raft.ts', "import type { A } from '../replica/node.ts';", 'independent-of-raft'],
     ['src/stores/postgres/raft.ts', "import '../../replica/node.ts';", 'independent-of-raft'],
     ['src/cli/sim.ts', "import '../testing/simulator/a.ts';", null],
-    ['src/cli/serve.ts', "import './sim.ts';", 'no-testing-in-production'],
+    ['src/server/cli/serve.ts', "import './sim.ts';", 'no-testing-in-production'],
     ['src/cli/node.ts', "import '../testing/simulator/a.ts';", 'no-testing-in-production'],
     ['src/cli/main.ts', "import '../testing/simulator/a.ts';", 'testing-on-demand'],
     ['src/server/eager.ts', "import './etcd/a.ts';", 'etcd-on-demand'],

@@ -17,7 +17,7 @@ import {
   createRaftSearch,
   RAFT_SEARCHES,
   type RaftSearch,
-} from '../../src/testing/model-check/protocols/raft-searches.ts';
+} from '../../src/testing/model-check/models/raft-searches.ts';
 import { drawOptions } from '../../src/testing/simulator/options.ts';
 import { simulateChart } from '../support/simulate-chart.ts';
 

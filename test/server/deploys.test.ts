@@ -2,12 +2,12 @@ import { symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
-import { actorsCommand } from '../../src/cli/actors.ts';
+import { actorsCommand } from '../../src/server/cli/actors.ts';
 import { runCommand } from '../support/command.ts';
 import { ignoreStalls } from '../support/stalls.ts';
 import { type OwnNodes, ownNodes } from './own-nodes.ts';
 
-/** Deploys under running work. test/stores/postgres/conformance.test.ts runs this file on PostgreSQL, too. */
+/** Deploys under running work. test/server/stores/postgres/conformance.test.ts runs this file on PostgreSQL, too. */
 
 ignoreStalls();
 

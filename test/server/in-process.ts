@@ -1,4 +1,4 @@
-import { ActorTypes } from '../../src/actors/model/actor-types.ts';
+import { ActorTypes } from '../../src/server/actors/model/actor-types.ts';
 import { runInProcess } from '../../src/server/executor/user-code.ts';
 
 /** Long enough that a busy machine interrupts no healthy step. */

@@ -2,9 +2,9 @@ import { onTestFinished, vi } from 'vitest';
 import { volatileStorage } from '../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
-import { NetworkNode } from '../../src/stores/raft/network-node.ts';
-import { NO_PEERS } from '../../src/testing/test-node/virtual-node.ts';
-import type { PeerTransport } from '../../src/transport/peer-transport.ts';
+import { NetworkNode } from '../../src/server/stores/raft/network-node.ts';
+import { NO_PEERS } from '../../src/server/testing/test-node/virtual-node.ts';
+import type { PeerTransport } from '../../src/server/transport/peer-transport.ts';
 import { codeOf } from './in-process.ts';
 
 /** A node of `actorum serve` without sockets, with its disk in memory, until the end of the test. */

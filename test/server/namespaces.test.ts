@@ -2,9 +2,9 @@ import { afterEach, expect, it } from 'vitest';
 import { freshSeed } from '../../src/host/entropy.ts';
 import { Prng } from '../../src/util/prng.ts';
 import { SOAK } from '../support/more.ts';
-import { Namespaces, whyNoNamespaces } from '../support/namespaces.ts';
 import { HttpLoad, pause } from './http-load.ts';
 import { leaderOf, ServedCluster } from './served-cluster.ts';
+import { Namespaces, whyNoNamespaces } from './support/namespaces.ts';
 
 /** Three nodes on three machines with addresses of their own, whose network and processes fail while clients write. */
 

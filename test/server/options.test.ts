@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { readServeOptions } from '../../src/cli/serve.ts';
+import { readServeOptions } from '../../src/server/cli/serve.ts';
 import { type NodeOptions, startNode } from '../../src/server/index.ts';
 import { checkOptions } from '../../src/server/options.ts';
 

@@ -6,9 +6,9 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import type { order } from '../../examples/order/order.ts';
 import { connect } from '../../src/client/index.ts';
 import { MORE, SOAK } from '../support/more.ts';
-import { Namespaces, whyNoNamespaces } from '../support/namespaces.ts';
 import { pause } from './http-load.ts';
 import { leaderOf, ServedCluster } from './served-cluster.ts';
+import { Namespaces, whyNoNamespaces } from './support/namespaces.ts';
 
 /**
  * Orders on three processes, whose leader is killed and cut off in turn. Without network namespaces it is paused instead

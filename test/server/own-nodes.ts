@@ -11,7 +11,7 @@ import { borrowSchema, newSchema, sweep } from '../support/postgres.ts';
 import { STEP_TIMEOUT_MS } from './in-process.ts';
 import { type Answer, askPlainly } from './plain-request.ts';
 
-/** Whether test/stores/postgres/conformance.test.ts runs this test. Then workers on PostgreSQL take the place of Raft nodes. */
+/** Whether test/server/stores/postgres/conformance.test.ts runs this test. Then workers on PostgreSQL take the place of Raft nodes. */
 export const onPostgres = () => /conformance\.test\.ts$/.test(expect.getState().testPath ?? '');
 
 /** The store of a single node that a whole file shares. */

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { serveCommand } from '../../src/cli/serve.ts';
+import { serveCommand } from '../../src/server/cli/serve.ts';
 import { BUNDLE } from '../end-to-end/node-process.ts';
 import { SOAK } from '../support/more.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';

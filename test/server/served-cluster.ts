@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BUNDLE } from '../end-to-end/node-process.ts';
-import type { Namespaces } from '../support/namespaces.ts';
 import { freePorts } from '../support/ports.ts';
+import type { Namespaces } from './support/namespaces.ts';
 
 type Served = { readonly process: ChildProcess; output: string };
 

@@ -12,10 +12,10 @@ import { createLogger } from '../../src/host/log.ts';
 import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
 import { checkOptions } from '../../src/server/options.ts';
 import { serve } from '../../src/server/serving.ts';
-import type { bystander } from '../support/bystander.ts';
 import { freePorts } from '../support/ports.ts';
 import { ignoreStalls } from '../support/stalls.ts';
 import { codeOf, STEP_TIMEOUT_MS } from './in-process.ts';
+import type { bystander } from './support/bystander.ts';
 
 ignoreStalls();
 
@@ -151,7 +151,7 @@ it('names the invalid option', async () => {
 it('runs the machines of a module in another process, with their schemas', async () => {
   const options = { ...USUAL, stopTimeoutMs: 0 };
   await expect(startNode({ ...options, actors: 'none.ts' })).rejects.toThrow('there is no file "none.ts"');
-  const actors = new URL('../support/bystander.ts', import.meta.url);
+  const actors = new URL('./support/bystander.ts', import.meta.url);
   const started = await startNode<{ bystander: typeof bystander }>({
     ...options,
     actors,

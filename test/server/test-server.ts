@@ -2,7 +2,7 @@ import { createLogger } from '../../src/host/log.ts';
 import { type HttpOptions, type HttpServer, openHttp } from '../../src/server/app.ts';
 import type { NodeCredentials } from '../../src/server/http/credential-files.ts';
 import { raftBackend } from '../../src/server/raft-backend.ts';
-import { constant } from '../../src/util/live.ts';
+import { constant } from '../../src/server/util/live.ts';
 import { MemoryNode } from './memory-node.ts';
 
 /** The HTTP interface of a node in memory, and what it has logged. */

@@ -15,11 +15,11 @@ import {
   spawnChild,
   stopChild,
 } from 'xstate';
+import { RICH_JSON } from '../../src/client/wire/rich-json.ts';
 import type { Authorize, NodeOptions } from '../../src/server/index.ts';
-import { RICH_JSON } from '../../src/wire/rich-json.ts';
-import { Point } from '../actors/random-system.ts';
 import { SOAK } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
+import { Point } from './actors/random-system.ts';
 import { ownNodes } from './own-nodes.ts';
 import { readText } from './plain-request.ts';
 

@@ -1,6 +1,6 @@
 import { status } from '@grpc/grpc-js';
 import { ERROR } from '../../../machines/operations.ts';
-import type { StoreResponse } from '../../actors/actor-service.ts';
+import type { StoreResponse } from '../actors/actor-service.ts';
 
 /** An error with a gRPC status code. */
 export class RpcError extends Error {

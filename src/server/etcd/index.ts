@@ -5,19 +5,19 @@ import { ServerCredentials } from '@grpc/grpc-js';
 import type { Registry } from 'prom-client';
 import { pollUntil } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
-import type { ServedNode } from '../../stores/raft/served-node.ts';
+import { AuditLog } from '../http/audit-log.ts';
+import { NO_CREDENTIALS, type NodeCredentials } from '../http/credential-files.ts';
+import { LIMITS, type Limits } from '../http/limits.ts';
+import { UnreadBudget } from '../http/unread-budget.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
 import {
   createMutualTlsServer,
   formatHostAndPort,
   type HostAndPort,
   readHostAndPort,
   type Tls,
-} from '../../transport/sockets.ts';
-import { constant, derive, type Live } from '../../util/live.ts';
-import { AuditLog } from '../http/audit-log.ts';
-import { NO_CREDENTIALS, type NodeCredentials } from '../http/credential-files.ts';
-import { LIMITS, type Limits } from '../http/limits.ts';
-import { UnreadBudget } from '../http/unread-budget.ts';
+} from '../transport/sockets.ts';
+import { constant, derive, type Live } from '../util/live.ts';
 import { Calls } from './calls.ts';
 import { createGateway } from './gateway.ts';
 import { createGrpcServer } from './grpc.ts';

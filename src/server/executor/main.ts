@@ -1,7 +1,10 @@
 import { writeSync } from 'node:fs';
 import inspector from 'node:inspector';
-import { readLoadedVersion } from '../../actors/executor/code-version.ts';
-import { ExecutorCodec } from '../../actors/executor/encoding.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
+import { tuneHeap } from '../../host/heap.ts';
+import { isUsageError } from '../../util/usage.ts';
+import { readLoadedVersion } from '../actors/executor/code-version.ts';
+import { ExecutorCodec } from '../actors/executor/encoding.ts';
 import {
   type ExecutorSettings,
   type FromExecutor,
@@ -11,19 +14,16 @@ import {
   parseLabel,
   type ToExecutor,
   WATCHDOG_FD,
-} from '../../actors/executor/messages.ts';
-import { describeTypes } from '../../actors/executor/outline.ts';
-import type { OnError } from '../../actors/executor/ports.ts';
-import { Runner } from '../../actors/executor/runner.ts';
-import { currentTask, openSandbox, startWatchdog } from '../../actors/executor/sandbox.ts';
-import { interceptSignal } from '../../actors/executor/signals.ts';
-import { TaskTracker } from '../../actors/executor/task-tracker.ts';
-import { ActorTypes } from '../../actors/model/actor-types.ts';
-import { Codec, describeError } from '../../actors/model/values.ts';
-import { ActorTracer } from '../../actors/step/actor-monitor.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
-import { tuneHeap } from '../../host/heap.ts';
-import { isUsageError } from '../../util/usage.ts';
+} from '../actors/executor/messages.ts';
+import { describeTypes } from '../actors/executor/outline.ts';
+import type { OnError } from '../actors/executor/ports.ts';
+import { Runner } from '../actors/executor/runner.ts';
+import { currentTask, openSandbox, startWatchdog } from '../actors/executor/sandbox.ts';
+import { interceptSignal } from '../actors/executor/signals.ts';
+import { TaskTracker } from '../actors/executor/task-tracker.ts';
+import { ActorTypes } from '../actors/model/actor-types.ts';
+import { Codec, describeError } from '../actors/model/values.ts';
+import { ActorTracer } from '../actors/step/actor-monitor.ts';
 import { createServerCalls } from '../http/executor-calls.ts';
 import { loadMachines } from '../load-machines.ts';
 

@@ -6,8 +6,8 @@ import { ERROR } from '../../../machines/operations.ts';
 import { parseTime } from '../../host/certificates.ts';
 import { monotonicMs, utcText, wallMs } from '../../host/clock.ts';
 import { type ClientToken, includesRights, isToken, type Rights } from '../../host/token.ts';
-import type { Live } from '../../util/live.ts';
-import { HttpError, unavailable } from '../../wire/http-error.ts';
+import { HttpError, unavailable } from '../util/http-error.ts';
+import type { Live } from '../util/live.ts';
 import type { NodeCredentials } from './credential-files.ts';
 
 /** Access control for HTTP requests: tokens, host names, CORS and the rate limit. */

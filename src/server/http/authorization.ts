@@ -9,11 +9,11 @@ import type {
 } from 'xstate';
 import type { Repair } from '../../../machines/durable/requests.ts';
 import { ERROR } from '../../../machines/operations.ts';
-import { type Codec, describeError } from '../../actors/model/values.ts';
-import { HttpError } from '../../wire/http-error.ts';
-import type { MachineOf, Machines } from '../../wire/machine-types.ts';
-import { revive, richText } from '../../wire/rich-json.ts';
+import type { MachineOf, Machines } from '../../client/wire/machine-types.ts';
+import { revive, richText } from '../../client/wire/rich-json.ts';
 import { isFields } from '../../wire/values.ts';
+import { type Codec, describeError } from '../actors/model/values.ts';
+import { HttpError } from '../util/http-error.ts';
 
 /**
  * Types and helpers for the application's `authorize` hook, which allows or denies HTTP requests. See docs/access.md.

@@ -12,11 +12,11 @@ import {
   takeUntil,
   tap,
 } from 'rxjs';
-import type { ChangeSink } from '../../actors/actor-service.ts';
 import { unlessCorrupt } from '../../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../../runtime/ports.ts';
-import { ChangeHistory, type RecordedChange } from '../../stores/raft/change-history.ts';
-import type { ServedNode } from '../../stores/raft/served-node.ts';
+import type { ChangeSink } from '../actors/actor-service.ts';
+import { ChangeHistory, type RecordedChange } from '../stores/raft/change-history.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
 
 type ChangeSource = Pick<ServedNode, 'actors' | 'status'>;
 

@@ -8,9 +8,9 @@ import { parseCertificates, parseTime, toTrustAnchors } from '../../host/certifi
 import { utcText, wallMs } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import { type ClientToken, parseClientTokens } from '../../host/token.ts';
-import type { Credentials, Tls } from '../../transport/sockets.ts';
-import type { Live } from '../../util/live.ts';
 import { UsageError } from '../../util/usage.ts';
+import type { Credentials, Tls } from '../transport/sockets.ts';
+import type { Live } from '../util/live.ts';
 
 /** The contents of a node's credential files. A field is null if the node has no such file. */
 export type NodeCredentials = {

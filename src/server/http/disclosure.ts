@@ -1,10 +1,10 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { type JsonText, toJson, withoutTypes } from '../../../machines/json.ts';
-import type { ActorService, FoundActor, PreparedStream } from '../../actors/actor-service.ts';
-import type { ActorType } from '../../actors/model/actor-types.ts';
-import { nameOf, responseText, viewText } from '../../actors/model/record.ts';
-import type { ProgressEvent } from '../../actors/owner/ports.ts';
-import { HttpError } from '../../wire/http-error.ts';
+import type { ActorService, FoundActor, PreparedStream } from '../actors/actor-service.ts';
+import type { ActorType } from '../actors/model/actor-types.ts';
+import { nameOf, responseText, viewText } from '../actors/model/record.ts';
+import type { ProgressEvent } from '../actors/owner/ports.ts';
+import { HttpError } from '../util/http-error.ts';
 import { formatSnapshot, parseHead } from './actor-responses.ts';
 import type { AuditEntry } from './audit-log.ts';
 import { type Ask, type Grant, isDenial, isForbidden, type Limit, UNLIMITED } from './authorization.ts';

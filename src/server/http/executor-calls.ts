@@ -1,9 +1,9 @@
 import type { IncomingMessage } from 'node:http';
-import type { ActorCalls } from '../../actors/executor/calls.ts';
-import type { Executor } from '../../actors/executor/executor.ts';
-import type { Returned } from '../../actors/executor/protocol.ts';
-import type { ActorTypes } from '../../actors/model/actor-types.ts';
-import { unavailable } from '../../wire/http-error.ts';
+import type { ActorCalls } from '../actors/executor/calls.ts';
+import type { Executor } from '../actors/executor/executor.ts';
+import type { Returned } from '../actors/executor/protocol.ts';
+import type { ActorTypes } from '../actors/model/actor-types.ts';
+import { unavailable } from '../util/http-error.ts';
 import { type Authorize, createHook, type Hook, type HookCall, type HookResult } from './authorization.ts';
 
 /** The calls through which the HTTP server runs user code in the executor: schemas and the `authorize` hook. */

@@ -2,8 +2,8 @@ import type { FastifyRequest } from 'fastify';
 import { escapeKey } from '../../../machines/json.ts';
 import type { Bytes } from '../../../machines/keys/values.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
-import { malformed } from '../../wire/http-error.ts';
 import { isLeaseId } from '../../wire/key-shapes.ts';
+import { malformed } from '../util/http-error.ts';
 
 /** Parsers for the path, query and headers of a request. They throw an `HttpError` that names what is wrong. */
 

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { yieldToEventLoop } from '../../host/clock.ts';
-import { unavailable } from '../../wire/http-error.ts';
+import { unavailable } from '../util/http-error.ts';
 import type { AccessAction, Hook, HookResult } from './authorization.ts';
 
 /** The most concurrent hook calls of one HTTP request. */

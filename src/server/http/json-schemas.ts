@@ -1,7 +1,7 @@
 import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec';
 import { toJsonSchema } from '@valibot/to-json-schema';
-import type { ActorTypes } from '../../actors/model/actor-types.ts';
-import { isSchema } from '../../actors/model/schemas.ts';
+import type { ActorTypes } from '../actors/model/actor-types.ts';
+import { isSchema } from '../actors/model/schemas.ts';
 
 type Schema = { readonly [keyword: string]: unknown };
 

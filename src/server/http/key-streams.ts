@@ -2,9 +2,9 @@ import { Subject, type Subscription } from 'rxjs';
 import { isSingleKey, type KeyRange, viewOf } from '../../../machines/keys/values.ts';
 import type { KeyChange } from '../../replica/raft/keys/history.ts';
 import type { Timers } from '../../runtime/ports.ts';
-import type { ServedNode } from '../../stores/raft/served-node.ts';
-import { changesGone, unavailable } from '../../wire/http-error.ts';
 import { bytesToText } from '../../wire/key-bytes.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
+import { changesGone, unavailable } from '../util/http-error.ts';
 import { asEvents, type EventSink, observeContact } from './change-streams.ts';
 
 /** Sends the changes of keys as server-sent events. */

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { unavailable } from '../../wire/http-error.ts';
+import { unavailable } from '../util/http-error.ts';
 import { LIMITS } from './limits.ts';
 import type { BodyLimit } from './route-context.ts';
 

@@ -2,7 +2,7 @@ import type { Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { ERROR } from '../../../machines/operations.ts';
 import { NamedTimers } from '../../host/clock.ts';
-import { HttpError } from '../../wire/http-error.ts';
+import { HttpError } from '../util/http-error.ts';
 import type { EventSink } from './change-streams.ts';
 import type { Limits } from './limits.ts';
 import type { UnreadBudget } from './unread-budget.ts';

@@ -1,5 +1,5 @@
-import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
 import { packageVersion } from '../../host/package.ts';
+import type { ActorType, ActorTypes } from '../actors/model/actor-types.ts';
 import type { JsonSchemas } from './json-schemas.ts';
 import {
   COMPONENTS,

@@ -1,6 +1,6 @@
 import type { JsonText } from '../../../machines/json.ts';
-import type { ChangeSink } from '../../actors/actor-service.ts';
-import type { ProgressEvent } from '../../actors/owner/ports.ts';
+import type { ChangeSink } from '../actors/actor-service.ts';
+import type { ProgressEvent } from '../actors/owner/ports.ts';
 
 /** What may wait for one slow watcher. It misses further progress events, but no snapshot. */
 const MAX_WAITING = { events: 10_000, characters: 1024 * 1024 } as const;

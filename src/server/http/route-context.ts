@@ -7,10 +7,10 @@ import type {
 } from 'fastify';
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../../machines/operations.ts';
-import type { ActorService } from '../../actors/actor-service.ts';
 import type { Rights } from '../../host/token.ts';
 import type { Timers } from '../../runtime/ports.ts';
-import { HttpError } from '../../wire/http-error.ts';
+import type { ActorService } from '../actors/actor-service.ts';
+import { HttpError } from '../util/http-error.ts';
 import type { AuditEntry } from './audit-log.ts';
 import type { Ask, Question } from './authorization.ts';
 import type { OpenResponses } from './open-responses.ts';

@@ -7,7 +7,7 @@ import {
   STATUSES,
 } from '../../../machines/durable/requests.ts';
 import { OPERATORS } from '../../../machines/keys/transactions.ts';
-import { FILTER_NAMES, FILTERS, type FilterName } from '../../wire/actor-lists.ts';
+import { FILTER_NAMES, FILTERS, type FilterName } from '../../client/wire/actor-lists.ts';
 
 /**
  * Describes the routes with JSON Schema 2020-12 and OpenAPI 3.1. The route handlers get their allowed query parameters

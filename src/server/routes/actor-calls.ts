@@ -2,25 +2,25 @@ import type { AnyEventObject } from 'xstate';
 import { type ActorRequest, STATUSES } from '../../../machines/durable/requests.ts';
 import { canonical, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import { type ActorOperation, ERROR, isPlainKey } from '../../../machines/operations.ts';
-import type { ActorService } from '../../actors/actor-service.ts';
-import type { Returned } from '../../actors/executor/protocol.ts';
-import type { Valid } from '../../actors/executor/validation.ts';
-import { type ActorType, findRouteProblem, knowsEvent } from '../../actors/model/actor-types.ts';
-import { nameOf } from '../../actors/model/record.ts';
-import type { Issue } from '../../actors/model/schemas.ts';
-import { buildUnknownEventError } from '../../actors/owner/reads.ts';
-import { traceRequest } from '../../actors/step/actor-monitor.ts';
-import { MAX_IMPORT_BYTES } from '../../actors/step/export.ts';
 import { randomId } from '../../host/entropy.ts';
 import { hash } from '../../util/hash.ts';
-import { HttpError, malformed, unavailable } from '../../wire/http-error.ts';
 import { isFields } from '../../wire/values.ts';
+import type { ActorService } from '../actors/actor-service.ts';
+import type { Returned } from '../actors/executor/protocol.ts';
+import type { Valid } from '../actors/executor/validation.ts';
+import { type ActorType, findRouteProblem, knowsEvent } from '../actors/model/actor-types.ts';
+import { nameOf } from '../actors/model/record.ts';
+import type { Issue } from '../actors/model/schemas.ts';
+import { buildUnknownEventError } from '../actors/owner/reads.ts';
+import { traceRequest } from '../actors/step/actor-monitor.ts';
+import { MAX_IMPORT_BYTES } from '../actors/step/export.ts';
 import type { Question } from '../http/authorization.ts';
 import { type Caller, Permission, showOutcome, showRefusal } from '../http/disclosure.ts';
 import { callExecutor } from '../http/executor-calls.ts';
 import { checkKey, scopeNumberedKey } from '../http/headers.ts';
 import { LIMITS } from '../http/limits.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
+import { HttpError, malformed, unavailable } from '../util/http-error.ts';
 
 /**
  * Validates, authorizes and executes reads and writes of a single actor. Used by the HTTP routes and by `startNode`.

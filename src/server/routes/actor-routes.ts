@@ -3,18 +3,16 @@ import { encodeRow } from '../../../machines/durable/encoding.ts';
 import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/durable/requests.ts';
 import { toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
-import type { ActorFilter, FoundActor } from '../../actors/actor-service.ts';
-import { parseBody, reviveBody } from '../../actors/model/bodies.ts';
-import { nameOf } from '../../actors/model/record.ts';
-import { MAX_IMPORT_BYTES } from '../../actors/step/export.ts';
-import { formatHistoryItem } from '../../actors/step/history.ts';
-import { isCurrent } from '../../actors/step/step.ts';
+import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../client/wire/actor-lists.ts';
+import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { wallMs } from '../../host/clock.ts';
-import { DURATIONS, durationOf } from '../../util/duration.ts';
-import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../wire/actor-lists.ts';
-import { HttpError, malformed } from '../../wire/http-error.ts';
-import { RICH_JSON } from '../../wire/rich-json.ts';
 import { isFields } from '../../wire/values.ts';
+import type { ActorFilter, FoundActor } from '../actors/actor-service.ts';
+import { parseBody, reviveBody } from '../actors/model/bodies.ts';
+import { nameOf } from '../actors/model/record.ts';
+import { MAX_IMPORT_BYTES } from '../actors/step/export.ts';
+import { formatHistoryItem } from '../actors/step/history.ts';
+import { isCurrent } from '../actors/step/step.ts';
 import { Cursors } from '../http/cursors.ts';
 import { type Caller, unlessForbidden } from '../http/disclosure.ts';
 import {
@@ -31,6 +29,8 @@ import { LIMITS } from '../http/limits.ts';
 import { addClientResource, addResource, type Handlers, type RouteContext } from '../http/route-context.ts';
 import { formatPage, parseCondition, parsePage, withConditions } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
+import { DURATIONS, durationOf } from '../util/duration.ts';
+import { HttpError, malformed } from '../util/http-error.ts';
 import {
   type ActorCall,
   admit,

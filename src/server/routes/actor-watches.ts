@@ -1,17 +1,15 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
-import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
-import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
-import { parseBody } from '../../actors/model/bodies.ts';
-import { isActiveIn } from '../../actors/model/migration.ts';
-import { nameOf } from '../../actors/model/record.ts';
-import type { ProgressEvent } from '../../actors/owner/ports.ts';
+import { DELTA_JSON, deriveBase } from '../../client/wire/snapshot-deltas.ts';
 import { NamedTimers, yieldToEventLoop } from '../../host/clock.ts';
-import { DURATIONS, durationOf } from '../../util/duration.ts';
-import { HttpError, malformed, unavailable } from '../../wire/http-error.ts';
-import { DELTA_JSON, deriveBase } from '../../wire/snapshot-deltas.ts';
 import { isCount, isFields } from '../../wire/values.ts';
+import type { ChangeSink, PreparedStream } from '../actors/actor-service.ts';
+import { type ActorType, listStates } from '../actors/model/actor-types.ts';
+import { parseBody } from '../actors/model/bodies.ts';
+import { isActiveIn } from '../actors/model/migration.ts';
+import { nameOf } from '../actors/model/record.ts';
+import type { ProgressEvent } from '../actors/owner/ports.ts';
 import { describeState, type Head, parseHead } from '../http/actor-responses.ts';
 import { asEvents } from '../http/change-streams.ts';
 import { DeltaEncoder } from '../http/delta-encoder.ts';
@@ -20,6 +18,8 @@ import { type Cursor, etag, parseCursor } from '../http/headers.ts';
 import { type MergedSink, mergeProgress } from '../http/progress-merge.ts';
 import type { RouteContext } from '../http/route-context.ts';
 import { beginEvents, parseSince } from '../http/route-helpers.ts';
+import { DURATIONS, durationOf } from '../util/duration.ts';
+import { HttpError, malformed, unavailable } from '../util/http-error.ts';
 import { admit, checkStatus, readActor } from './actor-calls.ts';
 
 /** The three ways to watch actors: a stream for one actor, a stream for many, and a long poll for a condition. */

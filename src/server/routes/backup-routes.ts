@@ -2,15 +2,15 @@ import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
 import { parseJson } from '../../../machines/json.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
-import type { BackupStore } from '../../actors/backup-store.ts';
 import { wallMs, yieldToEventLoop } from '../../host/clock.ts';
 import { chooseUnusedIndex } from '../../replica/raft/backup.ts';
 import { type ClusterFormat, describeWriter, isSupported } from '../../wire/format.ts';
-import { HttpError, malformed, unavailable } from '../../wire/http-error.ts';
 import { isRestoreOperation } from '../../wire/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../../wire/values.ts';
+import type { BackupStore } from '../actors/backup-store.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { failure } from '../http/route-helpers.ts';
+import { HttpError, malformed, unavailable } from '../util/http-error.ts';
 import { formatBackup } from './backup-file.ts';
 
 /** The `/backup` and `/restore` routes, which serve the commands `actorum backup` and `actorum restore`. */

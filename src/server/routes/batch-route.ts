@@ -1,11 +1,11 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type JsonText, jsonList, jsonObject, parseJson, toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
+import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
-import { HttpError, malformed } from '../../wire/http-error.ts';
-import { RICH_JSON } from '../../wire/rich-json.ts';
 import { isFields, nestsTooDeep } from '../../wire/values.ts';
 import { addClientResource, type Handler, type Method, type RouteContext } from '../http/route-context.ts';
+import { HttpError, malformed } from '../util/http-error.ts';
 
 /**
  * `POST /batch` runs many key and actor calls in one HTTP request. Each call goes through its normal route handler, so

@@ -3,16 +3,16 @@ import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { StoreOperation } from '../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { read } from '../../../machines/register/versions.ts';
-import { takePage } from '../../actors/actor-service.ts';
-import { parseBody } from '../../actors/model/bodies.ts';
 import { OVERLOADED } from '../../replica/gossip/conflict-store-replica.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';
-import type { ConflictNode } from '../../stores/conflict/conflict-node.ts';
-import { HttpError, malformed, notSupported, operationFailed, unavailable } from '../../wire/http-error.ts';
+import { takePage } from '../actors/actor-service.ts';
+import { parseBody } from '../actors/model/bodies.ts';
 import { parseKey, parseQuery, wantsEvents } from '../http/headers.ts';
 import { addClientResource, type Handler, type RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, parsePage } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
+import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
+import { HttpError, malformed, notSupported, operationFailed, unavailable } from '../util/http-error.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 
 /** The `/kv` routes of the leaderless conflict store. Each node serves them from its local state. */

@@ -4,11 +4,11 @@ import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/operations.ts';
-import type { ActorType } from '../../actors/model/actor-types.ts';
 import { consolePageFile } from '../../host/package.ts';
 import { modelOf } from '../../runtime/introspection/model.ts';
-import { HttpError } from '../../wire/http-error.ts';
+import type { ActorType } from '../actors/model/actor-types.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
+import { HttpError } from '../util/http-error.ts';
 
 /** Serves the web console at `/ui/`, and the statecharts that it draws at `/charts`. */
 

@@ -13,20 +13,12 @@ import {
   ERROR,
   type WriteOperation,
 } from '../../../machines/operations.ts';
-import { PAGE_CHARACTERS } from '../../actors/actor-service.ts';
-import { parseBody } from '../../actors/model/bodies.ts';
 import { sizeOf } from '../../replica/raft/keys/key-items.ts';
 import type { KeyView } from '../../replica/raft/keys/key-view.ts';
-import type { ServedNode } from '../../stores/raft/served-node.ts';
 import { costOf } from '../../util/sliced.ts';
-import {
-  changesGone,
-  type HttpError,
-  notSupported,
-  operationFailed,
-  preconditionFailed,
-} from '../../wire/http-error.ts';
 import { bytesToText, textToBytes } from '../../wire/key-bytes.ts';
+import { PAGE_CHARACTERS } from '../actors/actor-service.ts';
+import { parseBody } from '../actors/model/bodies.ts';
 import {
   etag,
   parseEtags,
@@ -50,6 +42,14 @@ import {
   withConditions,
 } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
+import {
+  changesGone,
+  type HttpError,
+  notSupported,
+  operationFailed,
+  preconditionFailed,
+} from '../util/http-error.ts';
 import { admitLease, discloseLease } from './lease-routes.ts';
 import { awaitReadable, awaitStreamStart, commit, readInSlices } from './raft-requests.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';

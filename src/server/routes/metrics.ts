@@ -1,17 +1,17 @@
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { Observable } from 'rxjs';
-import type { Executor } from '../../actors/executor/executor.ts';
-import type { ActorTypes } from '../../actors/model/actor-types.ts';
-import { splitName } from '../../actors/model/record.ts';
-import type { Backlog } from '../../actors/owner/ports.ts';
+import type { CountGroup } from '../../client/wire/actor-lists.ts';
 import type { DiskUse } from '../../storage/files/disk-space.ts';
-import type { ServedNode } from '../../stores/raft/served-node.ts';
-import type { PeerState } from '../../transport/peer-transport.ts';
-import type { Live } from '../../util/live.ts';
-import type { CountGroup } from '../../wire/actor-lists.ts';
 import type { ClusterFormat } from '../../wire/format.ts';
+import type { Executor } from '../actors/executor/executor.ts';
+import type { ActorTypes } from '../actors/model/actor-types.ts';
+import { splitName } from '../actors/model/record.ts';
+import type { Backlog } from '../actors/owner/ports.ts';
 import type { AuditLog } from '../http/audit-log.ts';
 import { listExpiries, type NodeCredentials } from '../http/credential-files.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
+import type { PeerState } from '../transport/peer-transport.ts';
+import type { Live } from '../util/live.ts';
 import { addHistogram, type Observe } from './histogram.ts';
 
 /** The upper bounds of the latency buckets, in seconds. They range from a local read to a write that times out. */

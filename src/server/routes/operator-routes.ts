@@ -1,14 +1,14 @@
 import type { FastifyRequest } from 'fastify';
 import { outcomeFields } from '../../../machines/maelstrom/replies.ts';
 import type { AdminOperation } from '../../../machines/operations.ts';
-import { parseBody } from '../../actors/model/bodies.ts';
 import { pause } from '../../host/clock.ts';
-import { checkReadiness } from '../../stores/raft/readiness.ts';
-import type { ServedNode } from '../../stores/raft/served-node.ts';
-import { malformed, operationFailed, unavailable } from '../../wire/http-error.ts';
 import { ADMIN_OPERATIONS, read } from '../../wire/messages.ts';
 import { isFields } from '../../wire/values.ts';
+import { parseBody } from '../actors/model/bodies.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
+import { checkReadiness } from '../stores/raft/readiness.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
+import { malformed, operationFailed, unavailable } from '../util/http-error.ts';
 
 /** The Raft store's routes for health checks and for operators. */
 

@@ -2,15 +2,15 @@ import type { FastifyRequest } from 'fastify';
 import { listSteps, type Transaction } from '../../../machines/keys/transactions.ts';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
-import type { StoreResponse } from '../../actors/actor-service.ts';
 import { RESTORING } from '../../replica/raft/backup.ts';
 import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
-import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Sliced } from '../../util/sliced.ts';
-import { unavailable } from '../../wire/http-error.ts';
 import { scopeToTarget } from '../../wire/idempotency.ts';
+import type { StoreResponse } from '../actors/actor-service.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
+import { unavailable } from '../util/http-error.ts';
 
 /** How routes read and change the state of the Raft store. */
 

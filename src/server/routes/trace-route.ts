@@ -3,8 +3,8 @@ import { monotonicMs, wallMs } from '../../host/clock.ts';
 import { packageVersion } from '../../host/package.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';
-import { unavailable } from '../../wire/http-error.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
+import { unavailable } from '../util/http-error.ts';
 
 /**
  * The maximum number of bytes buffered for a slow client. Beyond it, trace records are dropped, and the client later

@@ -22,19 +22,19 @@ import {
   rangeOfPrefix,
   viewOf,
 } from '../../../machines/keys/values.ts';
-import { parseBody } from '../../actors/model/bodies.ts';
 import type { KeyEntry } from '../../replica/raft/keys/key-items.ts';
-import type { ServedNode } from '../../stores/raft/served-node.ts';
 import type { Sliced } from '../../util/sliced.ts';
-import { malformed } from '../../wire/http-error.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../wire/key-bytes.ts';
 import { isLeaseId } from '../../wire/key-shapes.ts';
 import { inBrief, isCount } from '../../wire/values.ts';
+import { parseBody } from '../actors/model/bodies.ts';
 import type { AuditEntry } from '../http/audit-log.ts';
 import type { Question } from '../http/authorization.ts';
 import { KEY_LIMIT_BYTES, parseIndex, parseKeyParameter, parseQuery } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { failure, refuseConditions } from '../http/route-helpers.ts';
+import type { ServedNode } from '../stores/raft/served-node.ts';
+import { malformed } from '../util/http-error.ts';
 import { admitLease, discloseLease } from './lease-routes.ts';
 import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
 

@@ -9,7 +9,7 @@ export const lacksMessages = (build: number) => build % 4 === 1;
 
 /**
  * A node restarts with changed code: the next build, the one that others have already, or the one before. Each build has
- * edited machines, and every second one a later version of them (`src/testing/scenario/environment.ts`).
+ * edited machines, and every second one a later version of them (`src/server/testing/scenario/environment.ts`).
  */
 export const deploy: Fault<'kill' | null> = {
   name: 'deploy',

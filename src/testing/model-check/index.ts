@@ -1,7 +1,13 @@
 /** The exhaustive check of scenarios and protocols. docs/testing.md explains the method. */
 
-export type { ReplayOptions } from '../scenario/replay-history.ts';
-export { type HistoryReplay, type RecordedStep, replayHistory } from '../scenario/replay-history.ts';
+export type { ScenarioModel } from '../../server/testing/scenario/model.ts';
+export { scenario } from '../../server/testing/scenario/model.ts';
+export type { ReplayOptions } from '../../server/testing/scenario/replay-history.ts';
+export {
+  type HistoryReplay,
+  type RecordedStep,
+  replayHistory,
+} from '../../server/testing/scenario/replay-history.ts';
 export type {
   Actors as ScenarioActors,
   Events as ScenarioEvents,
@@ -12,17 +18,18 @@ export type {
   RoleMachine,
   Roles,
   ScenarioOptions,
-} from '../scenario/scenario.ts';
-export type { Observed as ObservedActor, World as ScenarioWorld } from '../scenario/world.ts';
+} from '../../server/testing/scenario/scenario.ts';
+export type {
+  Observed as ObservedActor,
+  World as ScenarioWorld,
+} from '../../server/testing/scenario/world.ts';
 export { check } from './check.ts';
 export type { Names as Symmetry } from './digest.ts';
 export type { ExternalEvent, Model, Outcome, Property, Sent, Witness, World } from './model.ts';
+export type { Limit as ProtocolLimit, ProtocolSearch } from './models/index.ts';
+export { PROTOCOLS, type Protocol } from './models/index.ts';
 export type { ProtocolBounds, ProtocolCheckOptions } from './protocol/check.ts';
 export type { ProtocolStep } from './protocol/counterexample.ts';
 export type { ProtocolResult } from './protocol/report.ts';
-export type { Limit as ProtocolLimit, ProtocolSearch } from './protocols/index.ts';
-export { PROTOCOLS, type Protocol } from './protocols/index.ts';
 export { type ReplayStep, replay } from './replay.ts';
 export type { CheckResult, Progress, SearchOptions, TraceStep, Violation } from './result.ts';
-export type { ScenarioModel } from './scenario.ts';
-export { scenario } from './scenario.ts';

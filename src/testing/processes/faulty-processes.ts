@@ -6,7 +6,7 @@ import {
   fetchMembers,
   type Transport,
   transferLeadership,
-} from '../../stores/raft/admin/changes.ts';
+} from '../../replica/raft/membership-changes.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { FaultyCluster, FaultyNode, MemberChange } from '../faults/fault.ts';
 import type { Reply, Request } from '../workloads/workload.ts';

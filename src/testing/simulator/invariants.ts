@@ -7,7 +7,7 @@ import { isMember, isSoleVoter } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { inWords } from '../../util/usage.ts';
-import { checkDerivedState, decides, findMembership } from '../model-check/protocols/raft-derived-state.ts';
+import { checkDerivedState, decides, findMembership } from '../model-check/models/raft-derived-state.ts';
 import { Reference } from './reference.ts';
 
 /** The part of a Raft snapshot that the invariants check. */

@@ -10,7 +10,7 @@ import { counted, formatNumber } from '../../util/format.ts';
 import { runToEnd } from '../../util/sliced.ts';
 import { someFault } from '../faults/grammar.ts';
 import { isServed } from '../histories/history.ts';
-import { checkQuorums } from '../model-check/protocols/raft-derived-state.ts';
+import { checkQuorums } from '../model-check/models/raft-derived-state.ts';
 import type { Figure } from '../workloads/workload.ts';
 import { Availability, availabilityLimitMs } from './availability.ts';
 import { CatchUpChecker } from './catch-up-checker.ts';

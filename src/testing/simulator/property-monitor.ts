@@ -15,7 +15,7 @@ import {
   listUnreached,
   type livenessHorizon,
   type ProtocolProperty,
-} from '../scenario/protocol.ts';
+} from '../workloads/user-protocol.ts';
 import type { Verdict, Workload } from '../workloads/workload.ts';
 
 /** The shortest time between two looks at the goals. They are evaluated after every step. */

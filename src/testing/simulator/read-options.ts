@@ -4,7 +4,7 @@ import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts'
 import { SOLUTIONS } from '../../maelstrom/solutions.ts';
 import { concurrencyOption, inWords, numberOption, oneOf, UsageError } from '../../util/usage.ts';
 import { formatNemesis, readNemesis, readTimedFaults } from '../faults/grammar.ts';
-import { countNodes } from '../scenario/protocol.ts';
+import { countNodes } from '../workloads/user-protocol.ts';
 import { readMoves } from './moves.ts';
 import {
   drawOptions,

@@ -1,5 +1,4 @@
 import { catchError, EMPTY, lastValueFrom, merge, type Observable, repeat, takeUntil, tap } from 'rxjs';
-import { abortable, aborts } from '../../client/abort.ts';
 import { monotonicMs, monotonicOriginMs } from '../../host/clock.ts';
 import type { HttpAddress } from '../../host/http-address.ts';
 import { createLineSplitter } from '../../host/lines.ts';
@@ -13,6 +12,7 @@ import {
   type TraceSink,
 } from '../../trace/format.ts';
 import { RunTrace } from '../../trace/run-trace.ts';
+import { abortable, aborts } from '../../util/abort.ts';
 
 /** Follows the nodes of a running cluster (`GET /trace`), and merges what they do into one trace. */
 

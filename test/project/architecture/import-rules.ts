@@ -21,7 +21,7 @@ const LAYERS = [
   'cli',
 ];
 
-/** The folders of src/actors/, in the same kind of order. */
+/** The folders of src/server/actors/, in the same kind of order. */
 const ACTORS = ['model', 'step', 'executor', 'owner'];
 
 /** The folders of src/server/, in the same kind of order. */
@@ -57,7 +57,7 @@ const NODE_ONLY = [
   '^src/storage/files/',
   '^src/replica/open-disk\\.ts$',
   '^src/actors/step/actor-monitor\\.ts$',
-  '^src/actors/executor/(child-process|code-version|sandbox|task-board|task-tracker|watchdog)\\.ts$',
+  '^src/server/actors/executor/(child-process|code-version|sandbox|task-board|task-tracker|watchdog)\\.ts$',
 ];
 
 /** The files of src/cli/ that test or show something. All others belong to commands for production. */
@@ -101,33 +101,34 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
 /** The rules for dependency-cruiser. Imports of types count, unless a rule excludes them. */
 export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   ...ordered('layers', 'src', LAYERS),
-  ...ordered('actors-layers', 'src/actors', ACTORS),
+  ...ordered('actors-layers', 'src/server/actors', ACTORS),
   ...ordered('server-layers', 'src/server', SERVER),
   ...ordered('testing-layers', 'src/testing', TESTING),
   ...ordered('ui-layers', 'src/ui', UI),
   {
     name: 'top-files-last',
-    comment: 'the files at the top of src/actors/ and src/server/ build on their folders, not the reverse',
+    comment:
+      'the files at the top of src/server/actors/ and src/server/ build on their folders, not the reverse',
     from: { path: '^src/(actors|server)/[^/]+/', pathNot: '^src/server/executor/' },
     to: { path: '^src/$1/[^/]+$' },
   },
   {
     name: 'stores-without-maelstrom',
     comment: 'move what a store shares with the Maelstrom node to src/replica/',
-    from: { path: '^src/stores/' },
+    from: { path: '^src/server/stores/' },
     to: { path: '^src/maelstrom/' },
   },
   {
     name: 'actors-without-client',
     comment: 'move what durable actors share with the client to src/wire/',
-    from: { path: '^src/actors/' },
+    from: { path: '^src/server/actors/' },
     to: { path: '^src/client/' },
   },
   {
     name: 'independent-stores',
     comment: 'move what two stores share out of their folders',
-    from: { path: '^src/stores/([^/]+)/' },
-    to: { path: '^src/stores/[^/]+/', pathNot: '^src/stores/$1/' },
+    from: { path: '^src/server/stores/([^/]+)/' },
+    to: { path: '^src/server/stores/[^/]+/', pathNot: '^src/server/stores/$1/' },
   },
   {
     name: 'no-testing-in-production',

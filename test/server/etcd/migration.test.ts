@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
+import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';
 import { backUpEtcd } from '../../../src/server/etcd/migration.ts';
 import { runCommand } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { etcdOptions, type Member, planMembers } from '../../support/etcd.ts';
+import { etcdOptions, type Member, planMembers } from '../support/etcd.ts';
 
 /** Runs the `etcd` on PATH until the end of the test, and returns its client address. */
 export async function startRealEtcd(directory: string, ...options: string[]): Promise<string> {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { sleepActive } from '../../../src/host/clock.ts';
+import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 import { createHook } from '../../../src/server/http/authorization.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { LONG_MS } from './interfaces.ts';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { type JsonText, jsonObject } from '../../../machines/json.ts';
-import { buildRow, explainActor, viewText } from '../../../src/actors/model/record.ts';
-import { Codec } from '../../../src/actors/model/values.ts';
+import { buildRow, explainActor, viewText } from '../../../src/server/actors/model/record.ts';
+import { Codec } from '../../../src/server/actors/model/values.ts';
 import { formatSnapshot } from '../../../src/server/http/actor-responses.ts';
 
 /** The response to a read of an actor whose child machines have these contexts. */

@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { type AnyEventObject, assign, createMachine, fromPromise } from 'xstate';
 import { connect } from '../../../src/client/index.ts';
+import { DELTA_JSON } from '../../../src/client/wire/snapshot-deltas.ts';
 import type { Authorize } from '../../../src/server/index.ts';
-import { DELTA_JSON } from '../../../src/wire/snapshot-deltas.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';
 

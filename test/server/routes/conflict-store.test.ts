@@ -3,12 +3,12 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { join } from 'node:path';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { adminCommand } from '../../../src/cli/admin.ts';
-import { readServeOptions } from '../../../src/cli/serve.ts';
 import { requestJson } from '../../../src/host/request-json.ts';
 import { MAX_SIBLINGS } from '../../../src/replica/gossip/siblings-limit.ts';
 import { directoryStorage } from '../../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../../src/replica/replica.ts';
+import { adminCommand } from '../../../src/server/cli/admin.ts';
+import { readServeOptions } from '../../../src/server/cli/serve.ts';
 import type { NodeOptions } from '../../../src/server/index.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { freePorts } from '../../support/ports.ts';

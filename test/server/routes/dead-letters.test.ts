@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { type AnyEventObject, assign, createMachine, enqueueActions } from 'xstate';
-import { actorsCommand } from '../../../src/cli/actors.ts';
-import { backupCommand, restoreCommand } from '../../../src/cli/backup.ts';
+import { actorsCommand } from '../../../src/server/cli/actors.ts';
+import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';
 import { runCommand } from '../../support/command.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';

@@ -6,7 +6,7 @@ import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentele
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type AnyStateMachine, createMachine, fromCallback, fromPromise, sendTo, setup } from 'xstate';
-import { traceRequest } from '../../../src/actors/step/actor-monitor.ts';
+import { traceRequest } from '../../../src/server/actors/step/actor-monitor.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { freePorts } from '../../support/ports.ts';
 import { isInstalled } from '../../support/programs.ts';

@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { firstValueFrom, take, toArray } from 'rxjs';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { ActorTypes } from '../../../src/actors/model/actor-types.ts';
 import { type ConnectOptions, connect, type Watch } from '../../../src/client/index.ts';
+import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 import { createHook } from '../../../src/server/http/authorization.ts';
-import { canGrow } from '../../../src/stores/raft/growth-gate.ts';
+import { canGrow } from '../../../src/server/stores/raft/growth-gate.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { askPlainly } from '../plain-request.ts';

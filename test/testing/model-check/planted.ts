@@ -14,15 +14,15 @@ import { siblingsRegisterMachine } from '../../../machines/register/siblings.mac
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
 import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
 import type { Model } from '../../../src/testing/model-check/model.ts';
-import { gossipModel } from '../../../src/testing/model-check/protocols/gossip.ts';
-import { ownershipModel } from '../../../src/testing/model-check/protocols/ownership.ts';
+import { gossipModel } from '../../../src/testing/model-check/models/gossip.ts';
+import { ownershipModel } from '../../../src/testing/model-check/models/ownership.ts';
 import {
   createRaftSearch,
   RAFT_SEARCHES,
   type RaftSearch,
-} from '../../../src/testing/model-check/protocols/raft-searches.ts';
-import { requestsModel } from '../../../src/testing/model-check/protocols/requests.ts';
-import { sessionModel } from '../../../src/testing/model-check/protocols/session.ts';
+} from '../../../src/testing/model-check/models/raft-searches.ts';
+import { requestsModel } from '../../../src/testing/model-check/models/requests.ts';
+import { sessionModel } from '../../../src/testing/model-check/models/session.ts';
 import { createRaftMutant } from '../../support/raft-mutants.ts';
 
 /** A bug in a protocol, and what a check must say of it. */

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { check } from '../../../src/testing/model-check/check.ts';
 import type { Model, World } from '../../../src/testing/model-check/model.ts';
-import { gossipModel } from '../../../src/testing/model-check/protocols/gossip.ts';
-import { raftModel } from '../../../src/testing/model-check/protocols/raft-searches.ts';
-import { requestsModel } from '../../../src/testing/model-check/protocols/requests.ts';
-import { sessionModel } from '../../../src/testing/model-check/protocols/session.ts';
+import { gossipModel } from '../../../src/testing/model-check/models/gossip.ts';
+import { raftModel } from '../../../src/testing/model-check/models/raft-searches.ts';
+import { requestsModel } from '../../../src/testing/model-check/models/requests.ts';
+import { sessionModel } from '../../../src/testing/model-check/models/session.ts';
 import type { SearchOptions } from '../../../src/testing/model-check/result.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 

@@ -3,7 +3,7 @@ import { withoutConsole } from '../../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { Prng } from '../../../util/prng.ts';
-import { evaluate, livenessHorizon, type ProtocolProperty } from '../../scenario/protocol.ts';
+import { evaluate, livenessHorizon, type ProtocolProperty } from '../../workloads/user-protocol.ts';
 import { type Beginning, type Local, ProtocolModel } from './model.ts';
 import { type Choose, type Input, type Message, READINGS, rootOf } from './processes.ts';
 import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';

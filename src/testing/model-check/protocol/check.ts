@@ -2,7 +2,12 @@ import { monotonicMs } from '../../../host/clock.ts';
 import { isMemoryNearlyFull, residentBytes } from '../../../host/memory.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
-import { checkReceivers, countNodes, isLiveness, type ProtocolProperty } from '../../scenario/protocol.ts';
+import {
+  checkReceivers,
+  countNodes,
+  isLiveness,
+  type ProtocolProperty,
+} from '../../workloads/user-protocol.ts';
 import type { Progress, SearchOptions } from '../result.ts';
 import { CalmRun, classifyForCalmRun, isTransient } from './calm-run.ts';
 import { hasRegisters, isLinearizable, LINEARIZABLE } from './clients.ts';

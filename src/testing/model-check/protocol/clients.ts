@@ -3,9 +3,9 @@ import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { ChartError } from '../../../maelstrom/protocol/values.ts';
 import { checkLinearizability, type HistoryEvent, linearizableEvents } from '../../histories/index.ts';
-import { workloadOf } from '../../scenario/protocol.ts';
 import { outcomeOf } from '../../workloads/lin-kv.ts';
 import { replyProblem } from '../../workloads/replies.ts';
+import { workloadOf } from '../../workloads/user-protocol.ts';
 import type { Operation } from '../../workloads/workload.ts';
 import type { Message } from './processes.ts';
 

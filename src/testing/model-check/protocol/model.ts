@@ -1,5 +1,5 @@
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
-import { isLiveness } from '../../scenario/protocol.ts';
+import { isLiveness } from '../../workloads/user-protocol.ts';
 import { type Calls, hasRegisters, recordCalls } from './clients.ts';
 import type { Input, Message } from './processes.ts';
 import { type ProcessState, type Reaction, type Reactions, START } from './reactions.ts';

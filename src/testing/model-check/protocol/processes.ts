@@ -4,8 +4,8 @@ import type { Readings } from '../../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
 import { type Cause, NodeActor, ROOT, type Step } from '../../../maelstrom/protocol/node-actor.ts';
 import { fmix32 } from '../../../util/hash.ts';
-import { workloadOf } from '../../scenario/protocol.ts';
 import { createServices, type Service } from '../../workloads/services.ts';
+import { workloadOf } from '../../workloads/user-protocol.ts';
 import { type Capture, capture, identify } from './capture.ts';
 import { fingerprint, type Interned } from './tables.ts';
 

@@ -1,7 +1,7 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { ChartError } from '../../../maelstrom/protocol/values.ts';
-import { findOversized } from '../../scenario/protocol.ts';
+import { findOversized } from '../../workloads/user-protocol.ts';
 import { nameMachines } from './capture.ts';
 import { checkReply } from './clients.ts';
 import {

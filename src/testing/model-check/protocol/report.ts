@@ -3,7 +3,7 @@ import type { AnyMachineSnapshot } from 'xstate';
 import { ROOT } from '../../../maelstrom/protocol/node-actor.ts';
 import { durationText, eventText } from '../../../runtime/introspection/labels.ts';
 import { counted, formatNumber } from '../../../util/format.ts';
-import { describeAssumptions, listUnreached } from '../../scenario/protocol.ts';
+import { describeAssumptions, listUnreached } from '../../workloads/user-protocol.ts';
 import { formatSteps } from '../counterexample.ts';
 import { jsonText, stateText } from '../model.ts';
 import type { Conclusion, ProtocolCheck } from './check.ts';

@@ -1,5 +1,5 @@
 import type { AnyMachineSnapshot } from 'xstate';
-import { evaluate, type ProtocolProperty } from '../../scenario/protocol.ts';
+import { evaluate, type ProtocolProperty } from '../../workloads/user-protocol.ts';
 import { identify } from './capture.ts';
 import { Combinations } from './combinations.ts';
 import type { Local } from './model.ts';

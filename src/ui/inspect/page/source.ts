@@ -1,7 +1,7 @@
 import { catchError, of, repeat, type Subscription, takeWhile } from 'rxjs';
-import { abortable } from '../../../client/abort.ts';
 import { parseHeader, parseRecord } from '../../../trace/reader.ts';
 import { type WorldJson, worldFromJson } from '../../../trace/world.ts';
+import { abortable } from '../../../util/abort.ts';
 import type { Recording } from './recording.ts';
 
 /**

@@ -20,7 +20,7 @@ import {
 import type { ProtocolModel, World } from '../../../../src/testing/model-check/protocol/model.ts';
 import { CutOff } from '../../../../src/testing/model-check/protocol/reactions.ts';
 import { replay } from '../../../../src/testing/model-check/replay.ts';
-import type { ProtocolProperty } from '../../../../src/testing/scenario/protocol.ts';
+import type { ProtocolProperty } from '../../../../src/testing/workloads/user-protocol.ts';
 import { MORE } from '../../../support/more.ts';
 import { listReachableViews } from './brute-force.ts';
 import { generateProtocol, viewOf } from './random-protocol.ts';

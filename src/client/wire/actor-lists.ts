@@ -1,0 +1,60 @@
+import type { ActorStatus } from '../../../machines/durable/requests.ts';
+import type { Json } from '../../../machines/json.ts';
+
+/**
+ * The filters of lists, counts and bulk repairs, besides those on indexed fields. Query parameters, OpenAPI, client,
+ * command line and console derive from this table. A `flag` takes only `true`.
+ */
+export const FILTERS = {
+  state: { takes: 'text', help: 'in this state, such as paid or shipping.packed' },
+  status: { takes: 'status', help: 'active, paused, done, or error for suspended actors' },
+  version: { takes: 'text', help: 'stored by this version of the machine; "" for none' },
+  olderThan: { takes: 'time', help: 'in the same state for this long, such as 90s, 2h or 30d' },
+  retrying: { takes: 'flag', help: 'active, and retrying an invocation that has failed' },
+} as const;
+
+export type FilterName = keyof typeof FILTERS;
+export const FILTER_NAMES = Object.keys(FILTERS) as readonly FilterName[];
+
+/** Filters as the parameters of a query. */
+export type FilterTexts = { readonly [Name in FilterName]?: string };
+
+/** Returns the filters among other options or parameters. */
+export function pickFilters<Given extends { readonly [Name in FilterName]?: unknown }>(
+  given: Given,
+): Pick<Given, FilterName> {
+  const entries = Object.entries(given).filter(([name]) => Object.hasOwn(FILTERS, name));
+  return Object.fromEntries(entries) as Pick<Given, FilterName>;
+}
+
+/** The indexed fields of an actor, by their names. */
+export type Fields = { readonly [name: string]: string | number | boolean | null };
+
+/** What lists and counts show of an actor's state. */
+export type Summary<Value = Json> = {
+  readonly value: Value;
+  readonly status: ActorStatus;
+  /** The `version` of the machine that last saved the actor; null if it has none. */
+  readonly version: string | null;
+  /** When the actor entered its current state, in milliseconds since 1970; null if unknown. */
+  readonly since: number | null;
+  /** Present if the actor is active and is retrying a failed invocation. */
+  readonly retrying?: true;
+};
+
+export type ListItem<Value = Json> = Summary<Value> & {
+  readonly id: string;
+  readonly index: number;
+  readonly fields: Fields;
+};
+
+/** The actors with the same state value, status and version. `since` is that of the oldest. */
+export type CountGroup<Value = Json> = Summary<Value> & { readonly count: number };
+
+export type BulkResult = {
+  readonly changed: number;
+  /** Only from `migrate`: the number of actors that needed no migration. */
+  readonly current?: number;
+  /** The actors that could not be changed, each with the reason. */
+  readonly refused: readonly { readonly id: string; readonly text: string }[];
+};

@@ -1,0 +1,238 @@
+import { type JsonText, TYPES_MARK } from '../../../machines/json.ts';
+
+/**
+ * How dates, maps and the like travel: as plain JSON, with a field `$types` that says what each such value was. Nodes and
+ * clients share this file. See docs/http.md, "Dates and maps".
+ */
+
+/** The media type of requests and responses that may have `$types`. */
+export const RICH_JSON = 'application/vnd.actorum+json';
+
+/** For each value that JSON changes: its kind, and its path in the plain JSON. Outer values come first. */
+export type Types = (readonly [kind: string, ...path: string[]])[];
+
+const OWN_FIELD = '$types';
+
+type Fields = { [name: string]: unknown };
+
+const KINDS: readonly (readonly [kind: string, of: abstract new (...args: never[]) => object])[] = [
+  ['Date', Date],
+  ['Map', Map],
+  ['Set', Set],
+  ['RegExp', RegExp],
+  ['URL', URL],
+  ['Error', Error],
+  ['Uint8Array', Uint8Array],
+];
+
+function kindOf(value: unknown, keepsUndefined: boolean): string | undefined {
+  if (typeof value === 'object') return KINDS.find(([, of]) => value instanceof of)?.[0];
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
+  return typeof value === 'bigint'
+    ? 'BigInt'
+    : value === undefined && keepsUndefined
+      ? 'undefined'
+      : undefined;
+}
+
+/** About how many characters repeated objects may take: a base, a share for each other character, and a maximum. */
+const REPEATS = { base: 300_000, perCharacter: 500, most: 4_000_000 } as const;
+
+/** JSON repeats a shared object once for every path to it, which can take exponential time. This counts the repeats. */
+export class Repeats {
+  readonly seen = new Set<object>();
+  #unique = 0;
+  #repeated = 0;
+
+  /** Counts a field, and returns false once the repeated ones exceed their limit. */
+  add(length: number, isRepeated: boolean): boolean {
+    if (isRepeated) this.#repeated += length;
+    else this.#unique += length;
+    return this.#repeated <= Math.min(REPEATS.most, REPEATS.base + REPEATS.perCharacter * this.#unique);
+  }
+}
+
+/**
+ * A value in plain JSON. Maps and sets become lists, large integers strings, errors their fields and their cause, and an
+ * object within itself null. The rest follows `JSON.stringify`.
+ *
+ * @param types gets the kinds of the changed values, with paths that begin with `root`
+ * @param onLoss called for each value that `types` cannot bring back
+ * @throws RangeError if shared objects would be repeated too often
+ */
+export function plainText(
+  value: unknown,
+  types?: Types,
+  root: readonly string[] = [],
+  onLoss?: (what: string, path: readonly string[]) => void,
+  repeats = new Repeats(),
+): JsonText {
+  /** The objects from the root to the current one: each as it was given, and as it is written. */
+  const outer: (readonly [given: object, written: object, name: string, isRepeated: boolean])[] = [];
+  const pathOf = (name: string) => [...root, ...[...outer.map((one) => one[2]), name].slice(1)];
+  const text = JSON.stringify(value, function (this: Fields, name, given: unknown) {
+    while (outer.length > 0 && outer.at(-1)?.[1] !== this) outer.pop();
+    const length =
+      (Array.isArray(this) ? 2 : name.length + 5) + (typeof given === 'string' ? given.length : 0);
+    if (!repeats.add(length, outer.at(-1)?.[3] === true))
+      throw new RangeError(
+        `${pathOf(name).slice(0, 6).join('.')} has shared or circular objects, which JSON would repeat too often; refer to them by id`,
+      );
+    if (types !== undefined) {
+      const original = this[name];
+      // In a request, an undefined field counts as missing, as options and schemas expect.
+      const kind = kindOf(original, onLoss === undefined || Array.isArray(this));
+      if (kind !== undefined) types.push([kind, ...pathOf(name)]);
+      else if (onLoss !== undefined && (original !== given || !isPlainKind(given)))
+        onLoss(
+          original === given ? `a ${(given as object).constructor?.name}` : 'an object with toJSON',
+          pathOf(name),
+        );
+    }
+    if (typeof given === 'bigint' || given instanceof RegExp) return String(given);
+    if (typeof given !== 'object' || given === null) return given;
+    if (outer.some(([one]) => one === given)) {
+      onLoss?.('a circular reference', pathOf(name));
+      return null;
+    }
+    const written =
+      given instanceof Map || given instanceof Set
+        ? [...given]
+        : given instanceof Error
+          ? {
+              ...given,
+              name: given.name,
+              message: given.message,
+              ...('cause' in given && { cause: given.cause }),
+            }
+          : given;
+    // `toJSON` may return a new object each time.
+    const identity = this[name] as object;
+    outer.push([given, written, name, outer.at(-1)?.[3] || repeats.seen.has(identity)]);
+    repeats.seen.add(identity);
+    return written;
+  });
+  return (text ?? 'null') as JsonText;
+}
+
+function isPlainKind(value: unknown): boolean {
+  if (typeof value !== 'object') return typeof value !== 'function' && typeof value !== 'symbol';
+  return (
+    value === null || Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]'
+  );
+}
+
+/** Adds `$types` to the JSON of an object, if there are any. `withoutTypes` removes the field without parsing. */
+export function withTypes(text: JsonText, types: Types): JsonText {
+  if (types.length === 0 || !text.endsWith('}') || text === '{}') return text;
+  return `${text.slice(0, -1)}${TYPES_MARK},"$types":${JSON.stringify(types)}${TYPES_MARK}}` as JsonText;
+}
+
+/** An object as JSON with `$types`. */
+export function richText(value: object): JsonText {
+  const types: Types = [];
+  const text = plainText(value, types);
+  // A parser keeps the last of two fields `$types`. So ours carries the plain JSON of one that the object has itself.
+  const own = (value as Fields).$types;
+  return withTypes(text, own === undefined ? types : [...types, [OWN_FIELD, plainText(own)]]);
+}
+
+/**
+ * The body of a request, with its media type.
+ * @param name what the error calls the object
+ * @throws TypeError for a value that the machine would get as something else
+ */
+export function bodyOf(
+  value: object,
+  name: string,
+): { readonly body: string; readonly headers?: { readonly 'content-type': string } } {
+  const types: Types = [];
+  const refuse = (what: string, path: readonly string[]) => {
+    throw new TypeError(
+      `${[name, ...path].filter(Boolean).join('.')} is ${what}, which cannot be sent; send plain data, dates, maps or sets`,
+    );
+  };
+  const body = plainText(value, types, [], refuse);
+  if (types.length === 0) return { body };
+  if ('$types' in value) refuse('a reserved name', ['$types']);
+  return { body: withTypes(body, types), headers: { 'content-type': RICH_JSON } };
+}
+
+const isPlain = (value: unknown): value is Fields =>
+  typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+
+/** @throws Error unless the plain value has the form that `plainText` gives this kind */
+function restored(kind: unknown, plain: unknown): unknown {
+  if (plain === null) {
+    if (kind === 'undefined') return undefined;
+    if (kind === 'NaN' || kind === 'Infinity' || kind === '-Infinity') return Number(kind);
+    // Any other object was within itself.
+    return kind === 'Date' ? new Date(Number.NaN) : null;
+  }
+  if (typeof plain === 'string') {
+    if (kind === 'Date' && !Number.isNaN(Date.parse(plain))) return new Date(plain);
+    if (kind === 'BigInt') return BigInt(plain);
+    if (kind === 'URL') return new URL(plain);
+    const end = plain.lastIndexOf('/');
+    if (kind === 'RegExp') return new RegExp(plain.slice(1, end), plain.slice(end + 1));
+  } else if (Array.isArray(plain)) {
+    if (kind === 'Map') return new Map(plain);
+    if (kind === 'Set') return new Set(plain);
+  } else if (isPlain(plain)) {
+    if (kind === 'Error')
+      return Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(plain));
+    // The JSON of Node's `Buffer` has the bytes as `data`.
+    if (kind === 'Uint8Array')
+      return Uint8Array.from((Array.isArray(plain.data) ? plain.data : Object.values(plain)) as number[]);
+  }
+  throw new Error(`the value is not a valid ${String(kind)}`);
+}
+
+/** Whether a value may take far longer to parse than its length suggests. A pattern or a long number can take seconds. */
+function isCostly(kind: unknown, plain: unknown): boolean {
+  if (typeof plain !== 'string') return false;
+  if (kind === 'BigInt') return !/^-?\d{1,1000}$/.test(plain);
+  // Parsers skip tabs and line breaks, so these could hide a long host.
+  if (kind === 'URL') return /^(?!data:)[^:]*:[/\\]*[^/\\?#]{400}|[\t\n\r]/.test(plain);
+  return kind === 'RegExp';
+}
+
+/**
+ * Brings back the values that `$types` of a parsed object names, in place, and removes that field.
+ * @param onFault for the body of a request: called for each entry that does not fit or is costly; its value stays plain
+ */
+export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
+  if (!isPlain(parsed) || !Array.isArray(parsed.$types)) return parsed;
+  const types: unknown[] = parsed.$types;
+  delete (parsed as Fields).$types;
+  for (const entry of types.reverse()) {
+    try {
+      const [kind, ...path] = entry as string[];
+      // In a request, this JSON would escape the checks of the body.
+      if (kind === OWN_FIELD && onFault === undefined) {
+        (parsed as Fields).$types = JSON.parse(path[0] as string);
+        continue;
+      }
+      const holder = path.slice(0, -1).reduce(readOwn, parsed);
+      const name = path.at(-1) as string;
+      if (kind === 'undefined' && onFault === undefined && isPlain(holder)) {
+        // JSON has left the field out. An assignment would not create one with the name `__proto__`.
+        Object.defineProperty(holder, name, { enumerable: true, writable: true, configurable: true });
+        continue;
+      }
+      const value = readOwn(holder, name);
+      if (onFault !== undefined && isCostly(kind, value))
+        throw new Error('the value is too expensive to parse');
+      (holder as Fields)[name] = restored(kind, value);
+    } catch {
+      onFault?.(entry);
+    }
+  }
+  return parsed;
+}
+
+function readOwn(holder: unknown, name: string): unknown {
+  if ((isPlain(holder) || Array.isArray(holder)) && Object.hasOwn(holder, name))
+    return (holder as Fields)[name];
+  throw new Error('there is no such path');
+}

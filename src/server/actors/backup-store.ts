@@ -1,0 +1,23 @@
+import type { RestoreOperation } from '../../../machines/operations.ts';
+import type { StoreResponse } from './actor-service.ts';
+
+/** The contents of a backup, as a sequence of pages. Each page is a list of JSON-encoded records, and may be empty. */
+export type BackupPages = Iterable<readonly string[]> | AsyncIterable<readonly string[]>;
+
+export type BackupHeader = {
+  /** The cluster format at the time of the snapshot. */
+  readonly version: number;
+  readonly cluster: string;
+  readonly index: number;
+};
+
+/** The backup and restore API used by the HTTP server. Both the Raft store and the PostgreSQL store implement it. */
+export type BackupStore = {
+  /**
+   * Calls `send` with a snapshot that includes every acknowledged write. The snapshot stays open until `send`
+   * completes.
+   * @throws HttpError if the store is unavailable
+   */
+  backup(send: (header: BackupHeader, pages: BackupPages) => Promise<void>): Promise<void>;
+  restore(op: RestoreOperation, bytes: number): Promise<StoreResponse>;
+};

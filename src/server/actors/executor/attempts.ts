@@ -1,0 +1,330 @@
+import type { AnyEventObject } from 'xstate';
+import type { ActorRow } from '../../../../machines/durable/changes.ts';
+import type { ActorType } from '../model/actor-types.ts';
+import { Capture } from '../model/capture.ts';
+import { ChildIndex } from '../model/details.ts';
+import type { InvocationResult } from '../model/environment.ts';
+import { parseDetails, splitName } from '../model/record.ts';
+import type { Source } from '../model/sources.ts';
+import { describeError } from '../model/values.ts';
+import * as xstate from '../model/xstate-internals.ts';
+import type { AttemptOutcome, TracedAttempt } from '../step/actor-monitor.ts';
+import { createIdleContext, LiveActor, type LiveChild, type StepContext } from '../step/live-actor.ts';
+import { attach, load } from '../step/restore.ts';
+import type { InvocationUpdate } from '../step/result.ts';
+import { save } from '../step/save.ts';
+import { formatName, isCurrent } from '../step/step.ts';
+import { CommittedRefs } from './committed-refs.ts';
+import type { RunnerHost } from './ports.ts';
+import { ProgressEncoder } from './progress.ts';
+import type { AttemptOrder, Report } from './protocol.ts';
+
+type AttemptsHost = RunnerHost & {
+  createContext(epoch: string, token: string): StepContext;
+  report(report: Report): void;
+  /** Queues a call into an actor's user code. */
+  enqueue(actor: string, run: () => void): void;
+};
+
+/** An actor that has open invocations as of its latest commit. */
+type InvokingActor = {
+  readonly refs: CommittedRefs;
+  readonly progress: ProgressEncoder;
+  /** The running attempts, keyed by invocation key. */
+  readonly running: Map<string, Attempt>;
+  /** Events buffered for callback actors that have not started yet, keyed by invocation key. */
+  readonly early: Map<string, EarlyEvents>;
+  /** The keys of the callbacks that have failed, until that is committed. They get no further events. */
+  readonly failed: Set<string>;
+};
+
+type EarlyEvents = Pick<InvocationUpdate, 'rows'> & { readonly events: Capture<AnyEventObject>[] };
+
+type Attempt = {
+  readonly order: Omit<AttemptOrder, 'row'>;
+  readonly actor: InvokingActor;
+  readonly source: Source;
+  readonly traced: TracedAttempt | undefined;
+  work?: xstate.Work;
+  /** The outcome of the attempt, or undefined while it is running. */
+  outcome?: AttemptOutcome;
+  error?: unknown;
+  /** Set if the machine gets the attempt's own result. As in XState, its code may then still send events. */
+  isFinal?: boolean;
+  /** Set once the attempt has sent too many events, or a late one. Its further events are dropped. */
+  isMuted?: true;
+};
+
+const MAX_ERROR_LENGTH = 500;
+
+/**
+ * Runs the user's invoked promises, callbacks and observables inside the executor. An attempt is one run of such an
+ * invocation. The node (`Invocations`) decides when each attempt starts and stops.
+ */
+export class Attempts {
+  readonly #host: AttemptsHost;
+  readonly #actors = new Map<string, InvokingActor>();
+  readonly #attempts = new Map<number, Attempt>();
+  /** Rows of earlier code as the current code would store them. Many attempts can start from one row. */
+  readonly #upgraded = new WeakMap<ActorRow, ActorRow>();
+  /** The id of the latest attempt that the node has not ordered. The node's own ids are positive. */
+  #ownId = 0;
+
+  constructor(host: AttemptsHost) {
+    this.#host = host;
+  }
+
+  /**
+   * Tells an actor's running invocations about a committed step: subscribers get the new snapshots, and callback actors
+   * get the events sent to them.
+   * @param isInvoking whether the actor still has unfinished invocations
+   */
+  follow(name: string, isInvoking: boolean, update: InvocationUpdate | undefined): void {
+    const { live = null, forCallbacks = [], rows = [], ended = [] } = update ?? {};
+    const actor = this.#getActor(name);
+    const onError = (error: unknown) =>
+      this.#complain(name, `has a subscriber that fails: ${describeError(error)}`);
+    if (live !== null) this.#host.enqueue(name, () => actor.refs.advance(live, onError));
+    for (const [key, event] of forCallbacks) {
+      const attempt = actor.running.get(key);
+      if (attempt !== undefined) this.#forward(attempt, event);
+      else if (actor.early.has(key)) actor.early.get(key)?.events.push(event);
+      else if (!actor.failed.has(key)) actor.early.set(key, { rows, events: [event] });
+    }
+    for (const key of isInvoking ? ended : actor.early.keys()) {
+      this.#deliverLastEvents(name, actor, key);
+      actor.early.delete(key);
+      actor.failed.delete(key);
+    }
+    if (!isInvoking) this.#actors.delete(name);
+  }
+
+  start({ row, ...order }: AttemptOrder): void {
+    const { types, tracer } = this.#host;
+    const { id, name, child, invocation } = order;
+    const actor = this.#getActor(name);
+    const source = types.findSource(name, ChildIndex.of(parseDetails(row, name)), child);
+    const traced = tracer?.attempt(name, child.key, source.name, invocation);
+    const attempt: Attempt = { order, actor, source, traced };
+    this.#attempts.set(id, attempt);
+    actor.running.set(child.key, attempt);
+    this.#call(attempt, () => this.#startWork(attempt, row));
+    for (const event of actor.early.get(child.key)?.events ?? []) this.#forward(attempt, event);
+    actor.early.delete(child.key);
+  }
+
+  /** Stops an attempt once the calls already queued for it have run. A pending promise has its signal aborted. */
+  stop(id: number): void {
+    const attempt = this.#attempts.get(id);
+    if (attempt === undefined) return;
+    const { name, child } = attempt.order;
+    this.#attempts.delete(id);
+    if (attempt.actor.running.get(child.key) === attempt) attempt.actor.running.delete(child.key);
+    this.#host.enqueue(name, () => {
+      attempt.outcome ??= 'stopped';
+      this.#host.timers.clear(`timeout ${id}`);
+      try {
+        attempt.work?.stop();
+      } catch (error) {
+        this.#complain(name, `fails to stop "${child.id}": ${describeError(error)}`);
+      }
+      attempt.traced?.end(attempt.outcome, attempt.error);
+    });
+  }
+
+  /** Drops all further events of an invocation's running attempt, so that the actor gets none after a gap. */
+  mute(name: string, key: string): void {
+    const attempt = this.#actors.get(name)?.running.get(key);
+    if (attempt !== undefined) attempt.isMuted = true;
+  }
+
+  /** Stops all attempts, including those that are queued and have not started yet. */
+  close(): void {
+    for (const [id, attempt] of this.#attempts) {
+      attempt.outcome ??= 'stopped';
+      this.stop(id);
+    }
+  }
+
+  /** Runs a callback that ends before the node has restarted it, just long enough to pass it the waiting events. */
+  #deliverLastEvents(name: string, { early }: InvokingActor, key: string): void {
+    for (const row of early.get(key)?.rows ?? []) {
+      const child = ChildIndex.of(parseDetails(row, name)).get(key);
+      if (child?.invocation === undefined) continue;
+      const { invocation } = child;
+      const id = --this.#ownId;
+      this.start({ id, name, epoch: invocation.epoch, token: key, row, child, invocation });
+      return this.stop(id);
+    }
+  }
+
+  #getActor(name: string): InvokingActor {
+    const actor = this.#actors.get(name) ?? {
+      refs: new CommittedRefs(),
+      progress: new ProgressEncoder(this.#host.types.codec, (problem) => this.#complain(name, problem)),
+      running: new Map(),
+      early: new Map(),
+      failed: new Set(),
+    };
+    this.#actors.set(name, actor);
+    return actor;
+  }
+
+  /**
+   * Starts an invocation's user code in a private in-memory copy of the actor, which loads only what the invocation uses.
+   * Each event that the invocation sends triggers a new step.
+   */
+  #startWork(attempt: Attempt, row: ActorRow): void {
+    const { order, actor, source, traced } = attempt;
+    const { name, child } = order;
+    const { types, timers } = this.#host;
+    const context = this.#host.createContext(order.epoch, order.token);
+    const sendLater: StepContext['sendLater'] = (sender, from, to, event) => {
+      if (attempt.isMuted) return;
+      const isOwn = source.isPromise && from === child.key && to[1] === child.key;
+      if (isOwn && event.type === xstate.RESOLVED) return this.#settle(attempt, { output: event.data });
+      if (isOwn && event.type === xstate.REJECTED) return this.#settle(attempt, { error: event.data });
+      if (isAbandoned(attempt)) {
+        attempt.isMuted = true;
+        return context.log(name, `it ignores ${event?.type} from an attempt of "${child.id}" that has ended`);
+      }
+      // A callback actor may run for days, so each event that it sends starts a new trace.
+      context.sendLater(
+        sender,
+        from,
+        to,
+        event,
+        source.isPromise ? { traceparent: traced?.traceparent } : undefined,
+      );
+    };
+    const type = types.get(splitName(name)[0]) as ActorType;
+    const live = new LiveActor(types, type, name, { ...context, sendLater });
+    let loaded: LiveChild | undefined;
+    try {
+      attach(live, this.#upgradeRow(type, name, row));
+      loaded = live.loadChild(child.key);
+    } catch (error) {
+      // The actor cannot be loaded, so retrying is pointless. The step that receives this error will log the problem.
+      attempt.outcome = 'rejected';
+      return this.#finish(attempt, { error });
+    }
+    if (loaded === undefined) return this.#host.report({ type: 'settled', id: order.id, outcome: 'stopped' });
+    const { actor: self, logic } = loaded;
+    if (source.timeoutMs !== undefined) this.#limitTime(attempt, source.timeoutMs);
+    attempt.work = types.environment.startWork({
+      child,
+      type,
+      nowMs: context.nowMs,
+      timers,
+      settle: (result) => this.#settle(attempt, result),
+      startLogic: () => {
+        // After `connect`, this would also receive the events of earlier attempts that ignore their signal.
+        self.on('*', (event) => this.#reportProgress(attempt, event));
+        actor.refs.connect(live, self);
+        if (source.isPromise) xstate.identify(self, child.key, child.key);
+        return xstate.startWork(self, logic);
+      },
+    });
+  }
+
+  #reportProgress({ order, actor, outcome }: Attempt, emitted: AnyEventObject): void {
+    if (outcome !== undefined) return;
+    const event = actor.progress.encode(emitted, this.#host.nowMs());
+    if (event !== null) this.#host.report({ type: 'progress', id: order.id, event });
+  }
+
+  #upgradeRow(type: ActorType, name: string, row: ActorRow): ActorRow {
+    const { types, wallMs } = this.#host;
+    const known = this.#upgraded.get(row);
+    if (known !== undefined) return known;
+    if (isCurrent(types, name, row)) return row;
+    const live = new LiveActor(types, type, name, createIdleContext(wallMs()));
+    load(live, row);
+    const upgraded = save(live);
+    this.#upgraded.set(row, upgraded);
+    return upgraded;
+  }
+
+  #limitTime(attempt: Attempt, timeoutMs: number): void {
+    const { timers, types } = this.#host;
+    timers.set(`timeout ${attempt.order.id}`, types.environment.scaleDelay(timeoutMs), () => {
+      const error = new Error(`${attempt.source.name} timed out after ${timeoutMs} ms`);
+      this.#settle(attempt, { error: Object.assign(error, { name: 'TimeoutError' }) }, 'timeout');
+    });
+  }
+
+  /** Records an attempt's result and sends it to the machine, unless it is an error that will be retried. */
+  #settle(attempt: Attempt, result: InvocationResult, failure: AttemptOutcome = 'rejected'): void {
+    if (attempt.outcome !== undefined) return;
+    if ('output' in result) {
+      attempt.outcome = 'resolved';
+      return this.#finish(attempt, result);
+    }
+    attempt.outcome = failure;
+    attempt.error = result.error;
+    const { order, source } = attempt;
+    const retries = Math.min(source.retries ?? 0, this.#host.types.environment.maxRetries);
+    if ((order.invocation.failures ?? 0) >= retries) return this.#finish(attempt, result);
+    const captured = new Capture(result.error, this.#host.types.codec);
+    this.#host.enqueue(order.name, () => {
+      try {
+        const error = captured.restore();
+        if (source.retryIf !== undefined && !source.retryIf(error)) return this.#finish(attempt, { error });
+        const retriedError = describeError(error).slice(0, MAX_ERROR_LENGTH);
+        this.#host.report({ type: 'settled', id: order.id, outcome: failure, retriedError });
+      } catch (error) {
+        this.#finish(attempt, { error });
+      }
+    });
+  }
+
+  #finish(attempt: Attempt, result: InvocationResult): void {
+    const { order, actor, outcome = 'stopped', traced } = attempt;
+    const { id, name, child, epoch, token } = order;
+    const { sendLater } = this.#host.createContext(epoch, token);
+    attempt.isFinal = outcome !== 'timeout';
+    if (order.invocation.kind === 'callback' && this.#attempts.has(id)) actor.failed.add(child.key);
+    sendLater(name, child.key, [name, child.key], endOfInvocation(result), {
+      traceparent: traced?.traceparent,
+    });
+    this.#host.report({ type: 'settled', id, outcome });
+  }
+
+  #forward(attempt: Attempt, event: Capture<AnyEventObject>): void {
+    this.#call(attempt, () => attempt.work?.receive(event.restore()));
+  }
+
+  /** Queues a call into an attempt's user code. If the call throws, the attempt fails with that error, as in XState. */
+  #call(attempt: Attempt, call: () => void): void {
+    this.#host.enqueue(attempt.order.name, () => {
+      if (attempt.outcome !== undefined) return;
+      try {
+        if (attempt.traced === undefined) call();
+        else attempt.traced.run(call);
+      } catch (error) {
+        this.#settle(attempt, { error });
+      }
+    });
+  }
+
+  #complain(actor: string, problem: string): void {
+    this.#host.report({
+      type: 'notice',
+      kind: 'failed actor',
+      actor,
+      text: `${formatName(actor)} ${problem}`,
+    });
+  }
+}
+
+/** Reports whether an attempt has timed out, was stopped, or has failed and is retried. */
+function isAbandoned(attempt: Attempt): boolean {
+  return attempt.outcome !== undefined && !attempt.isFinal;
+}
+
+/** Builds the XState event that resolves or rejects an invoked child with the given result. */
+export function endOfInvocation(result: InvocationResult): AnyEventObject {
+  return 'output' in result
+    ? { type: xstate.RESOLVED, data: result.output }
+    : { type: xstate.REJECTED, data: result.error };
+}

@@ -1,0 +1,55 @@
+import { hash } from '../../../util/hash.ts';
+import { isFields } from '../../../wire/values.ts';
+import type { ActorType, ActorTypes } from '../model/actor-types.ts';
+import { parseBody, reviveBody } from '../model/bodies.ts';
+import { splitName } from '../model/record.ts';
+import type { Issue } from '../model/schemas.ts';
+import { exportActor } from '../step/export.ts';
+import { checkImport, Misfit, packImport } from '../step/import.ts';
+import { LiveActor, type StepContext } from '../step/live-actor.ts';
+import { show } from '../step/step.ts';
+import type { ShowCall } from './protocol.ts';
+import { type ValidateCall, validateField } from './validation.ts';
+
+export type ActorCalls = ReturnType<typeof createActorCalls>;
+
+/** An import as it has arrived: encoded by the codec, or as the body of a request with or without `$types`. */
+type ImportText = { readonly text: string; readonly format: 'encoded' | 'json' | 'rich' };
+
+/** `token` must be unique, because the idempotency keys of the actor's invocations derive from it. */
+type PackCall = ImportText & { readonly name: string; readonly token: string };
+
+/** Returns the functions that a node can call in every executor. They may run user code, but take no step. */
+export function createActorCalls(types: ActorTypes, context: StepContext) {
+  const withActor = <T>(name: string, run: (live: LiveActor) => T, token = context.token): T => {
+    const type = types.get(splitName(name)[0]) as ActorType;
+    const live = new LiveActor(types, type, name, { ...context, token });
+    return live.runAs('runtime', () => run(live));
+  };
+  return {
+    show: ({ name, row }: ShowCall) => show(types, name, row, context),
+    validate: (call: ValidateCall) => validateField(types, call),
+    checkImport: ({ name, text }: { readonly name: string; readonly text: string }) =>
+      catchMisfit(() => withActor(name, (live) => checkImport(live, types.codec.decode(text)))),
+    packImport: (call: PackCall) =>
+      catchMisfit(() => withActor(call.name, (live) => packText(live, call), call.token)),
+    exportActor: ({ name, row }: ShowCall) => withActor(name, (live) => exportActor(live, row)),
+  };
+}
+
+/** Returns the payload of the operation for a large import, or null if the text has no snapshot. */
+function packText(live: LiveActor, { text, format }: ImportText) {
+  const parsed = format === 'encoded' ? live.types.codec.decode(text) : parseBody(text);
+  if (!isFields(parsed) || !('snapshot' in parsed)) return null;
+  const body = format === 'rich' ? reviveBody(parsed, true) : parsed;
+  return { state: packImport(live, body), payloadHash: hash(0, text) };
+}
+
+function catchMisfit<T>(run: () => T): { readonly result: T } | { readonly issue: Issue } {
+  try {
+    return { result: run() };
+  } catch (error) {
+    if (error instanceof Misfit) return { issue: error.issue };
+    throw error;
+  }
+}

@@ -1,0 +1,249 @@
+import { invariant } from '../../../../machines/assert.ts';
+import type { ActorRow, TextDelta } from '../../../../machines/durable/changes.ts';
+import {
+  decodeListing,
+  decodeRow,
+  type EncodedListing,
+  type EncodedRow,
+  encodeListing,
+  encodeRow,
+} from '../../../../machines/durable/encoding.ts';
+import type { JsonText } from '../../../../machines/json.ts';
+import { joinPieces } from '../../../wire/delta.ts';
+import { isSameSummary } from '../../../wire/stored-actors.ts';
+import { type Stepped, writesOf } from '../step/result.ts';
+import type { AttemptOrder, Command, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
+
+/**
+ * Encodes the steps that go to the executor process, and their reports. Node's IPC channel writes and parses the name of
+ * every field of every object, so tuples take half as long. Both ends remember the rows of the latest batch, and send
+ * only what the other end lacks. This relies on there being at most one `run` command in flight.
+ */
+
+/** Stands for the row that the actor had at the end of the latest `steps` report. */
+const REPORTED = 'reported';
+type Reported = typeof REPORTED;
+
+type EncodedOrder = readonly [
+  id: number,
+  /** A string is the event of a `send` without a `traceparent`. */
+  cause: JobCause | string,
+  token: string,
+  fault: StepOrder['fault'],
+  startByMs: number,
+];
+type EncodedTurn = readonly [
+  name: string,
+  epoch: string,
+  row: EncodedRow | Reported | null,
+  isInvoking: boolean,
+  steps: readonly EncodedOrder[],
+];
+/** Reports of other kinds than `stepped` are rare, and are sent as they are. */
+type EncodedStepReport = StepReport | EncodedStepped;
+type EncodedStepped = readonly [
+  timeMs: number,
+  durationMs: number,
+  view: JsonText | TextDelta,
+  details: string | TextDelta,
+  dueMs: number | null,
+  needsRecovery: boolean,
+  /** Null if it has not changed. */
+  listing: EncodedListing | null,
+  emitted: JsonText,
+  sent: Stepped['sent'],
+  isIgnored: boolean,
+  history: readonly [cause: JsonText, limit: number] | undefined,
+  rare: object,
+];
+
+export type EncodedCommand =
+  | Exclude<Command, { type: 'run' | 'start' }>
+  | {
+      readonly type: 'start';
+      readonly attempt: Omit<AttemptOrder, 'row'> & { readonly row: ActorRow | Reported };
+    }
+  | { readonly type: 'run'; readonly turns: readonly EncodedTurn[]; readonly showsEvents: boolean };
+export type EncodedReport =
+  | Exclude<Report, { type: 'steps' }>
+  | { readonly type: 'steps'; readonly turns: readonly (readonly EncodedStepReport[])[] };
+
+/** The node's end of the channel to one executor process. */
+export class NodeCodec {
+  #turns: readonly Turn[] = [];
+  #reported = new Map<string, ActorRow | null>();
+
+  encode(command: Command): EncodedCommand {
+    if (command.type === 'start' && this.#isReported(command.attempt))
+      return { type: 'start', attempt: { ...command.attempt, row: REPORTED } };
+    if (command.type !== 'run') return command;
+    const turns = command.turns.map((turn) => this.#encodeTurn(turn));
+    this.#turns = command.turns;
+    // The executor may respond to this command, and forget these rows, before it reads the next one.
+    this.#reported = new Map();
+    return { ...command, turns };
+  }
+
+  decode(report: EncodedReport): Report {
+    if (report.type !== 'steps') return report;
+    return {
+      type: 'steps',
+      turns: report.turns.map((steps, at) => this.#decodeSteps(steps, this.#turns[at] as Turn)),
+    };
+  }
+
+  #isReported({ name, row }: Turn | AttemptOrder): boolean {
+    return this.#reported.get(name) === row;
+  }
+
+  #encodeTurn(turn: Turn): EncodedTurn {
+    const row = turn.row && (this.#isReported(turn) ? REPORTED : encodeRow(turn.row));
+    return [turn.name, turn.epoch, row, turn.isInvoking, turn.steps.map(encodeOrder)];
+  }
+
+  #decodeSteps(steps: readonly EncodedStepReport[], turn: Turn): readonly StepReport[] {
+    let { row } = turn;
+    const reports = steps.map((encoded) => {
+      const report = decodeStepReport(encoded, row);
+      row = rowAfter(report, row);
+      return report;
+    });
+    this.#reported.set(turn.name, row);
+    return reports;
+  }
+}
+
+/** The executor's end of the channel. */
+export class ExecutorCodec {
+  #turns: readonly Turn[] = [];
+  #reported = new Map<string, ActorRow | null>();
+
+  decode(command: EncodedCommand): Command {
+    if (command.type === 'start') {
+      const { name, row } = command.attempt;
+      return {
+        type: 'start',
+        attempt: { ...command.attempt, row: row === REPORTED ? this.#findRow(name) : row },
+      };
+    }
+    if (command.type !== 'run') return command;
+    this.#turns = command.turns.map((turn) => this.#decodeTurn(turn));
+    this.#reported = new Map();
+    return { ...command, turns: this.#turns };
+  }
+
+  encode(report: Report): EncodedReport {
+    if (report.type !== 'steps') return report;
+    return {
+      type: 'steps',
+      turns: report.turns.map((steps, at) => this.#encodeSteps(steps, this.#turns[at] as Turn)),
+    };
+  }
+
+  #findRow(name: string): ActorRow {
+    const row = this.#reported.get(name);
+    invariant(row != null, 'the node refers only to rows of the latest report', () => name);
+    return row;
+  }
+
+  #decodeTurn([name, epoch, encoded, isInvoking, steps]: EncodedTurn): Turn {
+    const row = encoded === REPORTED ? this.#findRow(name) : encoded && decodeRow(encoded);
+    return { name, epoch, row, isInvoking, steps: steps.map(decodeOrder) };
+  }
+
+  #encodeSteps(reports: readonly StepReport[], turn: Turn): readonly EncodedStepReport[] {
+    let { row } = turn;
+    const steps = reports.map((report) => {
+      const encoded = encodeStepReport(report, row);
+      row = rowAfter(report, row);
+      return encoded;
+    });
+    this.#reported.set(turn.name, row);
+    return steps;
+  }
+}
+
+function rowAfter(report: StepReport, before: ActorRow | null): ActorRow | null {
+  const { row = before } = writesOf(report);
+  return row;
+}
+
+function encodeOrder({ id, cause, token, fault, startByMs }: StepOrder): EncodedOrder {
+  const isPlainSend = cause.type === 'send' && cause.traceparent === undefined;
+  return [id, isPlainSend ? cause.event : cause, token, fault, startByMs];
+}
+
+function decodeOrder([id, cause, token, fault, startByMs]: EncodedOrder): StepOrder {
+  return {
+    id,
+    cause: typeof cause === 'string' ? { type: 'send', event: cause } : cause,
+    token,
+    fault,
+    startByMs,
+  };
+}
+
+function encodeStepReport(report: StepReport, before: ActorRow | null): EncodedStepReport {
+  if (report.kind !== 'stepped') return report;
+  const { kind: _, timeMs, durationMs, row, delta, emitted, sent, isIgnored, history, ...rare } = report;
+  return [
+    timeMs,
+    durationMs,
+    delta?.view ?? row.view,
+    delta?.details ?? row.details,
+    row.dueMs,
+    row.needsRecovery,
+    before !== null && hasSameListing(before, row) ? null : encodeListing(row),
+    emitted,
+    sent,
+    isIgnored,
+    history && [history.cause, history.limit],
+    rare,
+  ];
+}
+
+function decodeStepReport(encoded: EncodedStepReport, before: ActorRow | null): StepReport {
+  if ('kind' in encoded) return encoded;
+  const [
+    timeMs,
+    durationMs,
+    view,
+    details,
+    dueMs,
+    needsRecovery,
+    listing,
+    emitted,
+    sent,
+    isIgnored,
+    history,
+    rare,
+  ] = encoded;
+  // A new actor has neither deltas nor an unchanged listing.
+  const base = before as ActorRow;
+  const { summary, fields } = listing === null ? base : decodeListing(listing);
+  const row = {
+    view: typeof view === 'string' ? view : (joinPieces(base.view, view) as JsonText),
+    details: typeof details === 'string' ? details : joinPieces(base.details, details),
+    dueMs,
+    needsRecovery,
+    summary,
+    fields,
+  };
+  const report: StepReport = { kind: 'stepped', row, emitted, sent, isIgnored, timeMs, durationMs };
+  if (asDelta(view) || asDelta(details)) report.delta = { view: asDelta(view), details: asDelta(details) };
+  if (history !== undefined) report.history = { cause: history[0], limit: history[1] };
+  return Object.assign(report, rare);
+}
+
+function asDelta(text: string | TextDelta): TextDelta | null {
+  return typeof text === 'string' ? null : text;
+}
+
+function hasSameListing(before: ActorRow, after: ActorRow): boolean {
+  const names = Object.keys(after.fields);
+  return (
+    isSameSummary(before.summary, after.summary) &&
+    names.length === Object.keys(before.fields).length &&
+    names.every((name) => before.fields[name] === after.fields[name])
+  );
+}

@@ -1,0 +1,73 @@
+import { TICK_MS } from '../../../../machines/durable/executor.machine.ts';
+import { Executor, FINISHED, type Launch } from './executor.ts';
+import type { RunnerHost } from './ports.ts';
+import { Runner } from './runner.ts';
+
+/** The thread counts as blocked if a ping is this late. */
+const BLOCKED_MS = 500;
+/** A blocked thread can explain a lease or a term that is lost within this time. */
+const AFTERMATH_MS = 5000;
+
+/**
+ * The executor of an embedded node with machine objects. The user's code shares the node's thread, so it can end an
+ * ownership by ending or blocking the process.
+ */
+export class InProcessExecutor extends Executor {
+  readonly #nowMs: () => number;
+  #pingedMs: number;
+  #blockedMs = Number.NEGATIVE_INFINITY;
+  #hasSeenOutage = false;
+
+  constructor(launch: Launch, ports: Pick<RunnerHost, 'timers' | 'defer' | 'nowMs'>) {
+    super(launch, ports);
+    this.#nowMs = ports.nowMs;
+    this.#pingedMs = ports.nowMs();
+  }
+
+  /**
+   * False if this process has outlived its previous ownership without being blocked, as in a network outage. Code that
+   * does end each owner also ends this process, whose replacement then counts the crashes.
+   */
+  override get mayHaveEndedOwner(): boolean {
+    return !this.#hasSeenOutage;
+  }
+
+  override detach(): void {
+    this.#detectBlocking();
+    this.#hasSeenOutage = this.#nowMs() - this.#blockedMs > AFTERMATH_MS;
+    super.detach();
+  }
+
+  protected override ping(): void {
+    this.#detectBlocking();
+    super.ping();
+  }
+
+  #detectBlocking(): void {
+    const nowMs = this.#nowMs();
+    if (nowMs - this.#pingedMs > TICK_MS + BLOCKED_MS) this.#blockedMs = nowMs;
+    this.#pingedMs = nowMs;
+  }
+}
+
+/** Returns a launcher for an executor that runs user code on the node's own thread, without a child process. */
+export function launchInProcess(host: Omit<RunnerHost, 'send'>, onRunner?: (runner: Runner) => void): Launch {
+  return (listener) => {
+    const runner = new Runner({ ...host, send: listener.onReports });
+    let hasEnded = false;
+    const end = () => {
+      if (hasEnded) return;
+      hasEnded = true;
+      runner.close();
+      host.defer(() => listener.onEnd(FINISHED));
+    };
+    onRunner?.(runner);
+    host.defer(() => (hasEnded ? undefined : listener.onLoad()));
+    return {
+      send: (commands) => runner.receive(commands),
+      ping: listener.onHeartbeat,
+      finish: end,
+      kill: end,
+    };
+  };
+}

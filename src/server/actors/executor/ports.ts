@@ -1,0 +1,71 @@
+import type { Task } from '../../../../machines/durable/executor.machine.ts';
+import type { Timers } from '../../../runtime/ports.ts';
+import type { ActorTypes } from '../model/actor-types.ts';
+import type { ActorTracer } from '../step/actor-monitor.ts';
+import type { Account } from '../step/live-actor.ts';
+import type { Fault } from '../step/step.ts';
+import type { Report } from './protocol.ts';
+
+/** The dependencies of a `Runner`, the object that runs user code inside the executor. */
+export type RunnerHost = {
+  readonly types: ActorTypes;
+  readonly sandbox: Sandbox;
+  /** The time limit for one synchronous call into an invocation. Set only if there is no executor process to kill. */
+  readonly invocationTimeoutMs?: number;
+  readonly timers: Timers;
+  readonly onError?: OnError | undefined;
+  readonly tracer?: ActorTracer | undefined;
+  /** Extra functions that the node can call by name, besides `show` and `validate`. They may be async. */
+  readonly calls?: { readonly [method: string]: (argument: never) => unknown };
+  /** Monotonic time in milliseconds. */
+  nowMs(): number;
+  wallMs(): number;
+  /** Schedules `run` for later, after the input that has already arrived has been handled. */
+  defer(run: () => void): void;
+  send(reports: readonly Report[]): void;
+};
+
+/** Where an error occurred. */
+export type ErrorOrigin = {
+  /** The type of the actor. */
+  readonly type: string;
+  readonly id: string;
+  /** The type of the event that the machine was processing, if there was one. */
+  readonly event: string | undefined;
+  /** Whether the error suspends the actor. Otherwise only the step has failed. */
+  readonly suspended: boolean;
+};
+
+/**
+ * Receives each error that fails a step or suspends an actor. It may be async. If it throws, that is only logged.
+ *
+ * @example
+ * export const onError: OnError = (error, where) => Sentry.captureException(error, { tags: where });
+ */
+export type OnError = (error: unknown, where: ErrorOrigin) => unknown;
+
+/** Runs user code under a deadline, and tracks which actor the code belongs to. See `sandbox.ts`. */
+export type Sandbox = {
+  /**
+   * Runs a function, and interrupts it if any `as` call inside it exceeds `timeoutMs` (default: the step timeout).
+   * Warning: an interruption skips all `catch` and `finally` blocks.
+   * @returns the reason for the interruption, or null if there was none
+   */
+  limit(run: () => void, timeoutMs?: number): Fault | null;
+  /** Runs a function outside of the async context of its caller. */
+  isolate(run: () => void): void;
+  /** Calls user code on behalf of `task`. Its errors and hangs, even after an `await`, are blamed on the task. */
+  as<T>(task: Task, call: () => T): T;
+  /** Charges the running task's time from now on to an account, and returns the previous one. A task begins as `user`. */
+  readonly chargeTo?: (account: Account) => Account;
+};
+
+/** A sandbox that enforces no deadline. It is used by the simulator, where steps take no time. */
+export const NO_SANDBOX: Sandbox = {
+  limit(run) {
+    run();
+    return null;
+  },
+  isolate: (run) => run(),
+  as: (_task, call) => call(),
+};

@@ -1,0 +1,465 @@
+import type { AnyEventObject } from 'xstate';
+import type { ActorRow } from '../../../../machines/durable/changes.ts';
+import { TransientMap } from '../../../util/transient-map.ts';
+import { diffRows } from '../../../wire/delta.ts';
+import { keyOfMessage } from '../../../wire/idempotency.ts';
+import type { ActorType } from '../model/actor-types.ts';
+import { Capture } from '../model/capture.ts';
+import { ChildIndex } from '../model/details.ts';
+import { listInvocations, parseDetails, restingStateOf, splitName } from '../model/record.ts';
+import { describeError, shortText } from '../model/values.ts';
+import { buildHistoryStep, formatEvent } from '../step/history.ts';
+import { createIdleContext, LiveActor, type StepContext } from '../step/live-actor.ts';
+import { encodeCause } from '../step/recorded-cause.ts';
+import { holdsMessage, type InvocationUpdate, writesOf } from '../step/result.ts';
+import { type Cause, type Fault, formatName, keepEvent, step } from '../step/step.ts';
+import { Attempts } from './attempts.ts';
+import { type ActorCalls, createActorCalls } from './calls.ts';
+import { faultToError, locateError, scheduleErrorHook } from './error-hook.ts';
+import type { ErrorOrigin, RunnerHost } from './ports.ts';
+import type { Command, HeldEvent, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
+import { maySaveTogether, SharedSave } from './shared-save.ts';
+
+/** The time slice for one actor's consecutive steps. After it, the next actor runs. */
+const TURN_MS = 10;
+/** The time limit for one batch of steps. After it, the results go to the node so that they can be committed. */
+const BATCH_MS = 25;
+/** The maximum number of waiting events from an actor's own invocations. Beyond this, the actor is suspended. */
+const MAX_EVENTS = 100_000;
+/** The maximum number of reports per message, so that one large message does not block the node. */
+const MAX_REPORTS = 1000;
+/** The maximum number of notices of one kind per message to the node. Further ones are only counted. */
+const MAX_NOTICES = 1000;
+
+/** An event that user code has sent asynchronously. Each run of its step gets the event as it was sent. */
+type PendingEvent = {
+  readonly name: string;
+  readonly event: Capture<AnyEventObject>;
+  /** Whether it outlasts a suspension. That of a promise does not, because the promise runs again and repeats it. */
+  readonly isKept: boolean;
+};
+type EventReport = Extract<Report, { type: 'event' }>;
+type NoticeReport = Extract<Report, { type: 'notice' }>;
+
+/** Executes the node's commands inside the executor: it runs steps, invocations and calls, and reports the results. */
+export class Runner {
+  readonly #host: RunnerHost;
+  readonly #attempts: Attempts;
+  /** Events that user code has sent asynchronously, by id. Each is kept until its step has finished. */
+  readonly #events = new TransientMap<number, PendingEvent>();
+  /** The ids of the results that have failed to share a save, and must each be saved alone. */
+  readonly #unshared = new Set<number>();
+  readonly #eventCounts = new TransientMap<string, number>();
+  /** The actors whose actions have flooded them, each with the id of the event whose release ends the flood. */
+  readonly #actionFloods = new Map<string, number>();
+  /** The results of uncommitted steps, by step id. Running invocations receive each result once it is committed. */
+  readonly #retained = new TransientMap<number, InvocationUpdate>();
+  #tasks: { readonly actor: string; run(): void }[] = [];
+  #reports: Report[] = [];
+  /** Notices wait apart from the other reports, so that a flood of them delays no step. */
+  readonly #notices: NoticeReport[] = [];
+  readonly #noticeCounts = new Map<NoticeReport['kind'], number>();
+  #eventId = 0;
+  #isDue = false;
+  #isClosed = false;
+
+  constructor(host: RunnerHost) {
+    this.#host = host;
+    this.#attempts = new Attempts({
+      ...host,
+      createContext: (epoch, token) => this.#createContext(epoch, token),
+      report: (report) => this.#report(report),
+      enqueue: (actor, run) => {
+        this.#tasks.push({ actor, run });
+        this.#flushSoon();
+      },
+    });
+  }
+
+  receive(commands: readonly Command[]): void {
+    const wasDue = this.#isDue;
+    this.#isDue = true;
+    this.#host.sandbox.isolate(() => {
+      for (const command of commands) this.#obey(command);
+    });
+    this.#isDue = wasDue;
+    this.#flush();
+  }
+
+  /** Stops all invocations. The runner then reports nothing more. */
+  close(): void {
+    this.#isClosed = true;
+    this.#attempts.close();
+    while (this.#tasks.length > 0) this.#runTasks();
+  }
+
+  /** Logs an uncaught error of user code. `actor` is null if the responsible actor is unknown. */
+  reportStray(actor: string | null, problem: string): void {
+    const text = `${actor === null ? 'a module of --actors' : formatName(actor)}: ${problem}`;
+    this.#report({ type: 'notice', kind: 'failed actor', text, ...(actor !== null && { actor }) });
+  }
+
+  #obey(command: Command): void {
+    if (command.type === 'run') this.#runBatch(command.turns, command.showsEvents);
+    else if (command.type === 'release') for (const eventId of command.eventIds) this.#release(eventId);
+    else if (command.type === 'follow') this.#follow(command);
+    else if (command.type === 'discard') this.#retained.delete(command.step);
+    else if (command.type === 'start') this.#attempts.start(command.attempt);
+    else if (command.type === 'stop') this.#attempts.stop(command.id);
+    else if (command.type === 'suspended')
+      this.#reportError(faultToError(command.fault), locateError(command.name, undefined, true));
+    else this.#call(command);
+  }
+
+  #reportError(error: unknown, where: ErrorOrigin): void {
+    scheduleErrorHook(this.#host, error, where, (text) =>
+      this.#report({ type: 'notice', kind: 'failed actor', text }),
+    );
+  }
+
+  #follow({ name, isInvoking, step: id }: Extract<Command, { type: 'follow' }>): void {
+    this.#attempts.follow(name, isInvoking, id === null ? undefined : this.#retained.get(id));
+    if (id !== null) this.#retained.delete(id);
+  }
+
+  /** Runs each actor's steps in order, and reports the results. It stops early once `BATCH_MS` has passed. */
+  #runBatch(turns: readonly Turn[], showsEvents: boolean): void {
+    const { sandbox, tracer, nowMs, wallMs } = this.#host;
+    const reports = turns.map((): StepReport[] => []);
+    const beganMs = nowMs();
+    let repeat: ((fault: Fault) => unknown) | undefined;
+    const runTurn = (turn: Turn, done: StepReport[]) => {
+      const turnMs = nowMs();
+      let { row } = turn;
+      /** The idempotency keys of the external events that this turn has applied. The node does not know them yet. */
+      const usedKeys: string[] = [];
+      let open: SharedSave | undefined;
+      for (const [position, order] of turn.steps.entries()) {
+        if (wallMs() > order.startByMs) return;
+        const key = order.cause.type === 'message' ? keyOfMessage(order.cause.message) : null;
+        if (key !== null && usedKeys.includes(key.clientId)) {
+          done.push({ kind: 'unchanged', timeMs: wallMs(), durationMs: 0 });
+          continue;
+        }
+        const before = row;
+        const group = this.#joinGroup(open, row, order, turn.steps[position + 1]);
+        const run = (fault: Fault | null) =>
+          this.#runStep(turn, before, { ...order, fault }, showsEvents, group);
+        repeat = (fault) => {
+          if (open !== undefined) this.#dissolve(open);
+          else done.push({ ...run(fault), durationMs: nowMs() - beganMs });
+        };
+        const report = sandbox.as({ actor: turn.name, id: order.id }, () => run(order.fault));
+        if (report.kind === 'merged') {
+          open = group;
+          continue;
+        }
+        if (open !== undefined && report.kind !== 'stepped') return this.#dissolve(open);
+        open = undefined;
+        done.push(report);
+        if (key !== null && report.kind === 'stepped') usedKeys.push(key.clientId);
+        const { row: after = before } = writesOf(report);
+        row = after;
+        if ((order.cause.type === 'message' && holdsMessage(report)) || nowMs() > turnMs + TURN_MS) return;
+      }
+    };
+    const fault = sandbox.limit(() => {
+      for (const [position, turn] of turns.entries()) {
+        runTurn(turn, reports[position] as StepReport[]);
+        if (nowMs() > beganMs + BATCH_MS) return;
+      }
+    });
+    if (fault !== null) {
+      tracer?.interrupted();
+      repeat?.(fault);
+    }
+    this.#report({ type: 'steps', turns: reports });
+  }
+
+  /** Returns the group in which a step may share its save: the open one, a new one, or none. */
+  #joinGroup(
+    open: SharedSave | undefined,
+    row: ActorRow | null,
+    order: StepOrder,
+    next: StepOrder | undefined,
+  ): SharedSave | undefined {
+    const member = this.#findSharable(row, order);
+    if (row === null || member === undefined) return undefined;
+    const nextMember = next && this.#findSharable(row, next);
+    if (open === undefined && nextMember === undefined) return undefined;
+    const group = open ?? new SharedSave(row, this.#host.nowMs);
+    group.members.push(member);
+    group.next = nextMember;
+    return group;
+  }
+
+  #findSharable(row: ActorRow | null, { cause, fault }: StepOrder): HeldEvent | undefined {
+    if (fault !== null) return undefined;
+    return maySaveTogether(row, cause) && !this.#unshared.has(cause.eventId) ? cause : undefined;
+  }
+
+  /** Ends a group whose latest result has failed. The node gets no report for it, and sends its results again. */
+  #dissolve({ live, members }: SharedSave): void {
+    if (live !== null) live.phase = 'discarded';
+    for (const { eventId } of members) this.#unshared.add(eventId);
+  }
+
+  #runStep(
+    { name, epoch, isInvoking }: Turn,
+    row: ActorRow | null,
+    order: StepOrder,
+    showsEvents: boolean,
+    group: SharedSave | undefined,
+  ): StepReport {
+    const { types, tracer, sandbox, nowMs } = this.#host;
+    const beganMs = nowMs();
+    sandbox.chargeTo?.('runtime');
+    const context = this.#createContext(epoch, order.token, group);
+    const pending = order.cause.type === 'invocation' ? this.#events.get(order.cause.eventId) : undefined;
+    // A step that could not be repeated with the same event must not depend on later ones.
+    if (group !== undefined && !pending?.event.isComplete) group.next = undefined;
+    const cause = this.#resolveCause(order.cause);
+    // The clock was set back, so the timer is no longer due. Return the row unchanged, which reschedules the timer.
+    if (cause.type === 'timer' && row?.dueMs != null && context.nowMs < row.dueMs) {
+      const report: StepReport = { kind: 'updated', row, timeMs: context.nowMs, durationMs: 0 };
+      if (types.environment.recordsCauses) report.recordedCause = encodeCause(cause, row, {});
+      return report;
+    }
+    const run = (traceparent?: string) =>
+      step(
+        types,
+        name,
+        row,
+        cause,
+        traceparent === undefined ? context : { ...context, traceparent },
+        order.fault,
+      );
+    sandbox.chargeTo?.('user');
+    let result = tracer === undefined ? run() : tracer.step(name, cause, run);
+    sandbox.chargeTo?.('runtime');
+    const isSuspended = result.kind === 'suspended' || restingStateOf(row) === 'suspended';
+    if (isSuspended && cause.type === 'invocation' && pending?.isKept) {
+      const live = new LiveActor(types, types.get(splitName(name)[0]) as ActorType, name, context);
+      result = keepEvent(live, row as ActorRow, cause, pending.event.restore(), result);
+    }
+    const { event, forInvocations, thrown, ...plain } = result;
+    // A failure after merged results is reported when the result runs again by itself.
+    if (result.failure !== undefined && (group === undefined || group.members.length === 1)) {
+      const { text: reason, stack } = result.failure;
+      const where = locateError(name, event?.type, result.kind === 'suspended');
+      this.#reportError(thrown ?? faultToError({ reason, stack }), where);
+    }
+    const report: StepReport = Object.assign(plain, { timeMs: context.nowMs, durationMs: nowMs() - beganMs });
+    if (result.kind === 'merged') {
+      const shown = formatEvent(types, name, cause, row, event);
+      group?.merge(shown, showsEvents && event !== undefined ? copyEvent(event) : null);
+      return report;
+    }
+    report.history = buildHistoryStep(types, name, cause, row, result, context.nowMs, group?.texts);
+    if (types.environment.recordsCauses)
+      report.recordedCause = encodeCause(cause, row, result, group?.members.slice(0, -1));
+    if (group !== undefined)
+      Object.assign(report, { earlierEvents: group.events, durationMs: nowMs() - group.beganMs });
+    if (showsEvents && event !== undefined) report.event = copyEvent(event);
+    else if (result.kind === 'refused' && event !== undefined) report.event = { type: String(event.type) };
+    if (row !== null && 'row' in result) report.delta = diffRows(row, result.row);
+    const { row: after = row } = writesOf(result);
+    // Reporting `sources` lets the node start invocations. Reindexing must not: the actor may not be recovered yet.
+    if (after?.needsRecovery && cause.type !== 'index')
+      report.sources = this.#findSources(name, isInvoking ? row : null, after);
+    if (forInvocations !== undefined) {
+      this.#retained.set(order.id, forInvocations);
+      report.isRetained = true;
+    }
+    return report;
+  }
+
+  #resolveCause(cause: JobCause): Cause {
+    if (cause.type !== 'invocation') return cause;
+    // The event is missing if it crashed the previous executor. The step then only records that failure.
+    const pending = this.#events.get(cause.eventId);
+    return { ...cause, event: pending ? pending.event.restore() : { type: cause.eventType as string } };
+  }
+
+  /** Returns the sources of the invocations that `after` has, and `before` has not. */
+  #findSources(name: string, before: ActorRow | null, after: ActorRow): NonNullable<StepReport['sources']> {
+    const known = ChildIndex.of(before?.summary.status === 'active' ? parseDetails(before, name) : {});
+    const isSameCode = before !== null && parseDetails(before, name).code === this.#host.types.fingerprint;
+    const children = ChildIndex.of(parseDetails(after, name));
+    const invocations = listInvocations(after, name);
+    // New children are stored last. After a deploy, an old child may have become an invocation.
+    const firstNew = isSameCode ? invocations.findLastIndex(({ key }) => known.get(key)) + 1 : 0;
+    return new Map(
+      invocations.slice(firstNew).map((child) => {
+        const { retryIf: _, ...source } = this.#host.types.findSource(name, children, child);
+        return [child.key, source];
+      }),
+    );
+  }
+
+  #call({ id, method, argument }: Extract<Command, { type: 'call' }>): void {
+    const { sandbox, calls, types, wallMs } = this.#host;
+    const own = createActorCalls(types, { ...createIdleContext(wallMs()), chargeTo: sandbox.chargeTo });
+    const called = own[method as keyof ActorCalls] ?? calls?.[method];
+    const succeed = (value: unknown) => this.#report({ type: 'return', id, value });
+    const fail = (error: unknown) => this.#report({ type: 'return', id, failure: describeError(error) });
+    let value: unknown;
+    try {
+      const fault = sandbox.limit(() => {
+        value = sandbox.as({ actor: '', id }, () => called?.(argument as never));
+      });
+      if (fault !== null) return fail(fault.reason);
+    } catch (error) {
+      return fail(error);
+    }
+    if (value instanceof Promise) value.then(succeed, fail);
+    else succeed(value);
+  }
+
+  #createContext(epoch: string, token: string, group?: SharedSave): StepContext {
+    const { wallMs, sandbox } = this.#host;
+    return {
+      nowMs: wallMs(),
+      wallMs,
+      epoch,
+      token,
+      group,
+      chargeTo: sandbox.chargeTo,
+      log: this.#log,
+      sendLater: this.#sendLater,
+    };
+  }
+
+  readonly #log: StepContext['log'] = (name, text) => {
+    this.#report({ type: 'notice', kind: 'actor log', text: `${formatName(name)}: ${text}` });
+  };
+
+  readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, promise) => {
+    if (this.#isClosed || (from === null && this.#actionFloods.has(name))) return;
+    const captured = new Capture(event, this.#host.types.codec);
+    if ((this.#eventCounts.get(name) ?? 0) >= MAX_EVENTS) {
+      this.#stopFlood(name, from);
+      if (from !== null) return;
+      // This event goes behind the fault. So the node releases it, and ends the flood, only after the suspension.
+      this.#actionFloods.set(name, this.#eventId + 1);
+    }
+    const traceparent = promise?.traceparent;
+    const isKept = promise === undefined && !this.#actionFloods.has(name);
+    this.#eventId += 1;
+    this.#events.set(this.#eventId, { name, event: captured, isKept });
+    this.#eventCounts.set(name, (this.#eventCounts.get(name) ?? 0) + 1);
+    const eventType = typeof event?.type === 'string' ? event.type : null;
+    const cause = { type: 'invocation', from, to, eventId: this.#eventId, eventType, traceparent } as const;
+    this.#report({ type: 'event', name, cause });
+  };
+
+  /**
+   * Has the actor suspended, and drops the sender's unsent events, which would delay the node and other actors.
+   * @param from the key of the sending invocation, or null for the actor's actions
+   */
+  #stopFlood(name: string, from: string | null): void {
+    const isForActor = (report: Report): report is EventReport =>
+      report.type === 'event' && report.name === name;
+    // Another sender's event may stop the invocation, and then nothing is suspended. So keep all events before it.
+    const lastOther = this.#reports.findLastIndex(
+      (report) => isForActor(report) && report.cause.from !== from,
+    );
+    const kept = this.#reports.slice(0, lastOther + 1);
+    const droppedIds: number[] = [];
+    for (const report of this.#reports.slice(lastOther + 1)) {
+      if (isForActor(report)) droppedIds.push(report.cause.eventId);
+      else kept.push(report);
+    }
+    const reason = `${formatName(name)} has more than ${MAX_EVENTS} queued events; its invocations must send fewer`;
+    kept.push({ type: 'fault', name, reason, source: from === null ? 'actor' : { key: from } });
+    if (from !== null) this.#attempts.mute(name, from);
+    // A timeout can interrupt the sender at any point. So free the events last, when no report refers to them.
+    this.#reports = kept;
+    this.#flushSoon();
+    for (const eventId of droppedIds) this.#release(eventId);
+  }
+
+  #release(eventId: number): void {
+    const { name } = this.#events.get(eventId) ?? {};
+    if (name === undefined) return;
+    this.#events.delete(eventId);
+    this.#unshared.delete(eventId);
+    if (this.#actionFloods.get(name) === eventId) this.#actionFloods.delete(name);
+    const count = (this.#eventCounts.get(name) as number) - 1;
+    if (count > 0) this.#eventCounts.set(name, count);
+    else this.#eventCounts.delete(name);
+  }
+
+  #report(report: Report): void {
+    if (this.#isClosed) return;
+    if (report.type === 'notice') this.#addNotice(report);
+    else this.#reports.push(report);
+    this.#flushSoon();
+  }
+
+  #addNotice(notice: NoticeReport): void {
+    const count = (this.#noticeCounts.get(notice.kind) ?? 0) + 1;
+    this.#noticeCounts.set(notice.kind, count);
+    if (count <= MAX_NOTICES) this.#notices.push(notice);
+  }
+
+  /** Removes and returns the waiting notices, with one more for each kind that has exceeded `MAX_NOTICES`. */
+  #takeNotices(): NoticeReport[] {
+    const notices = this.#notices.splice(0);
+    for (const [kind, count] of this.#noticeCounts) {
+      if (count <= MAX_NOTICES) continue;
+      const what = kind === 'actor log' ? 'lines of `log`' : 'errors';
+      const text = `left out ${count - MAX_NOTICES} more ${what}, because actors cause more than ${MAX_NOTICES} at a time`;
+      notices.push({ type: 'notice', kind, text });
+    }
+    this.#noticeCounts.clear();
+    return notices;
+  }
+
+  #flushSoon(): void {
+    if (this.#isDue || this.#isClosed) return;
+    this.#isDue = true;
+    this.#host.sandbox.isolate(() =>
+      this.#host.defer(() => {
+        this.#isDue = false;
+        this.#flush();
+      }),
+    );
+  }
+
+  /** Sends the reports, and then runs the queued calls into invocations. Reports go first because calls may be slow. */
+  #flush(): void {
+    if (this.#isClosed) return;
+    const reports = [...this.#takeNotices(), ...this.#reports.splice(0, MAX_REPORTS)];
+    if (reports.length > 0) this.#host.send(reports);
+    this.#runTasks();
+    if (this.#reports.length + this.#tasks.length > 0) this.#flushSoon();
+  }
+
+  /** Runs queued calls into invocations for up to `TURN_MS`. The step timeout does not apply to them. */
+  #runTasks(): void {
+    const { sandbox, nowMs, invocationTimeoutMs: ms } = this.#host;
+    const endMs = nowMs() + TURN_MS;
+    let done = 0;
+    for (const { actor, run } of this.#tasks) {
+      const call = () => sandbox.as({ actor, id: 0 }, run);
+      sandbox.isolate(() => {
+        const fault = ms === undefined ? void call() : sandbox.limit(call, ms);
+        if (fault == null) return;
+        const reason = `${formatName(actor)} fails: it blocked the thread for ${ms} ms; split long computations with await`;
+        this.#report({ type: 'fault', name: actor, reason, stack: fault.stack, source: 'invocations' });
+      });
+      done += 1;
+      if (nowMs() > endMs) break;
+    }
+    if (done > 0) this.#tasks = this.#tasks.slice(done);
+  }
+}
+
+function copyEvent(event: AnyEventObject): AnyEventObject {
+  try {
+    return JSON.parse(shortText(event));
+  } catch {
+    return { type: String(event?.type) };
+  }
+}

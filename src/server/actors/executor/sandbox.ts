@@ -1,0 +1,193 @@
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
+import { existsSync } from 'node:fs';
+import { Session } from 'node:inspector';
+import { dirname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { inspect } from 'node:util';
+import { runInThisContext } from 'node:vm';
+import { isMainThread, MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
+import type { Task } from '../../../../machines/durable/executor.machine.ts';
+import { builtModuleFile } from '../../../host/package.ts';
+import { hideCredentials } from '../model/error-fields.ts';
+import type { Sandbox } from './ports.ts';
+import { LIMITED_SCRIPT, RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
+import type { WatchdogData } from './watchdog.ts';
+
+/** The directory that contains this package's code: `dist/` or `src/`. */
+const OWN_CODE = dirname(fileURLToPath(import.meta.url)).replace(
+  /(?<=[/\\]src)[/\\]server[/\\]actors[/\\]executor$/,
+  '',
+);
+
+const RUNTIME_REASON = `loading it, saving it, or starting and stopping its children has taken more than ${RUNTIME_TIMEOUT_MS} ms; start fewer children per step, and check its getters and meta.classes for endless loops`;
+
+export type SandboxOptions = {
+  readonly stepTimeoutMs: number;
+  /** Logs an uncaught exception or unhandled rejection. `actor` is null if the responsible actor is unknown. */
+  warn(actor: string | null, text: string): void;
+  /**
+   * Whether the process runs only this package and the user's modules. If false, the node is embedded, and uncaught
+   * errors that cannot be attributed to an actor are left to the host application.
+   */
+  readonly ownsProcess: boolean;
+  /** Called with the task when user code starts running, and with null when it stops. */
+  onSwitch?(task: Task | null): void;
+};
+
+/** The async context of user code: its task, and the function that logs its uncaught errors. */
+type Blamed = { readonly task: Task; readonly warn: SandboxOptions['warn'] };
+
+const blame = new AsyncLocalStorage<Blamed | undefined>();
+/** Runs a function in the async context in which this module was loaded, which belongs to no request. */
+const outsideOfRequests = AsyncLocalStorage.snapshot();
+const open = new Set<SandboxOptions>();
+
+/**
+ * The name of the global variable that the V8 inspector uses to call a function. It is defined on the main context's
+ * global object, because test runners give modules a different `globalThis`.
+ */
+const ENTRY = '__actorumBatch';
+const mainGlobal = runInThisContext('globalThis') as object;
+
+/** Shared memory that tells the watchdog thread what this thread is running. There is one per process. */
+export const board = new TaskBoard();
+let watchdog: { takeStack(): string | undefined } | null = null;
+
+/** Returns the task (an actor's step or invocation, or a call) that the running code belongs to, even after `await`. */
+export function currentTask(): Task | undefined {
+  return blame.getStore()?.task;
+}
+
+/**
+ * Starts the watchdog thread, which interrupts steps that run too long. Does nothing if the watchdog is already
+ * running, if this is not the main thread, or if a bundler has left out the watchdog's file.
+ * @param supervision the sockets to the node and the executor timeout. Set only in an executor process
+ */
+export function startWatchdog(supervision: WatchdogData['supervision'] = null): void {
+  if (watchdog !== null || !isMainThread) return;
+  const file = builtModuleFile('watchdog');
+  if (!existsSync(file)) return;
+  const { port1, port2: stacks } = new MessageChannel();
+  const workerData: WatchdogData = { memory: board.memory, stacks, supervision };
+  new Worker(file, { workerData, transferList: [stacks], execArgv: [], env: {} }).unref();
+  watchdog = { takeStack: () => receiveMessageOnPort(port1)?.message };
+}
+
+/**
+ * Creates the production sandbox for user code. It protects against bugs, not against malicious code.
+ *
+ * Steps run inside `Runtime.evaluate` of an inspector session that opens no port. When the watchdog terminates a step,
+ * V8 unwinds only to that call, so the process survives. If there is no watchdog, the `timeout` option of
+ * `Runtime.evaluate` enforces the deadline. It also counts time spent at a breakpoint.
+ */
+export function openSandbox(options: SandboxOptions): Sandbox & { close(): void } {
+  const { stepTimeoutMs, warn, onSwitch } = options;
+  const session = new Session();
+  const reason = `it has not returned within its deadline of ${stepTimeoutMs} ms; move long work into a promise`;
+  session.connect();
+  if (!(ENTRY in mainGlobal)) Object.defineProperty(mainGlobal, ENTRY, { value: {} });
+  const entry = Reflect.get(mainGlobal, ENTRY) as { run: (() => void) | null };
+  if (open.size === 0) process.on('uncaughtException', onUncaught);
+  open.add(options);
+  return {
+    limit(limited, timeoutMs = stepTimeoutMs) {
+      startWatchdog();
+      let ended = null as { readonly errors: readonly unknown[] } | null;
+      const run = () => {
+        try {
+          limited();
+          ended = { errors: [] };
+        } catch (error) {
+          ended = { errors: [error] };
+        }
+      };
+      // Keep `run` in a separate variable. If a function literal is assigned directly to a property, V8 allocates it in
+      // the old generation, and the closure would keep the whole batch in memory until the next major GC. See
+      // findings/v8-pretenures-assigned-functions.sh.
+      entry.run = run;
+      const { exit } = process;
+      process.exit = refuseExit;
+      board.stepTimeoutMs = timeoutMs;
+      // This runs synchronously: `post` returns only after the function has finished or been interrupted.
+      session.post('Runtime.evaluate', {
+        expression: `${ENTRY}.run() //# sourceURL=${LIMITED_SCRIPT}`,
+        silent: true,
+        ...(watchdog === null && { timeout: timeoutMs }),
+      });
+      board.stepTimeoutMs = 0;
+      process.exit = exit;
+      entry.run = null;
+      if (ended?.errors.length) throw ended.errors[0];
+      if (ended !== null) return null;
+      const { isRuntimeWork } = board;
+      // The interruption has skipped the `finally` block in `as`, so do that cleanup here.
+      blame.enterWith(undefined);
+      board.endTask();
+      onSwitch?.(null);
+      return { reason: isRuntimeWork ? RUNTIME_REASON : reason, stack: watchdog?.takeStack() };
+    },
+    // Use a fresh `AsyncResource` per call, because `enterWith` and interruptions leave stale context on a resource.
+    isolate: (run) => outsideOfRequests(() => new AsyncResource('actorum').runInAsyncScope(run)),
+    as(task, call) {
+      onSwitch?.(task);
+      board.beginTask();
+      try {
+        return blame.run({ task, warn }, call);
+      } finally {
+        board.endTask();
+        onSwitch?.(null);
+      }
+    },
+    chargeTo(account) {
+      const before = board.isRuntimeWork ? 'runtime' : 'user';
+      board.isRuntimeWork = account === 'runtime';
+      return before;
+    },
+    close() {
+      session.disconnect();
+      if (open.delete(options) && open.size === 0) process.off('uncaughtException', onUncaught);
+    },
+  };
+}
+
+function refuseExit(): never {
+  throw new Error('a step must not call process.exit, because that would stop all other actors');
+}
+
+/** Handles uncaught exceptions. Node.js also routes unhandled rejections here, unless they have their own listener. */
+function onUncaught(error: unknown, origin: string): void {
+  const text = `${origin === 'uncaughtException' ? 'uncaught exception' : 'unhandled rejection'}: ${brief(error)}`;
+  const { name, stack } = error instanceof Error ? error : { name: '', stack: '' };
+  const blamed = blame.getStore();
+  if (name !== 'InvariantViolation') {
+    if (blamed !== undefined) return blamed.warn(blamed.task.actor || null, text);
+    const owner = [...open].find(({ ownsProcess }) => ownsProcess);
+    if (owner !== undefined && !isOwn(String(stack))) return owner.warn(null, text);
+    if (owner === undefined && process.listenerCount('uncaughtException') > 1) return;
+  }
+  // Print the error and exit, as Node.js does by default.
+  process.stderr.write(`${inspect(error)}\n`);
+  process.exit(1);
+}
+
+/**
+ * Reports whether an error originated in this package rather than in user code, based on the topmost stack frame
+ * outside Node.js and third-party libraries.
+ */
+function isOwn(stack: string): boolean {
+  const frames = stack.match(/^ +at .*[/\\].*/gm) ?? [];
+  const first = frames.find((frame) => frame.includes(OWN_CODE) || !/[( ]node:|node_modules/.test(frame));
+  return first?.includes(OWN_CODE) === true;
+}
+
+/** Formats an error and its top stack frame as a single line. */
+function brief(error: unknown): string {
+  const lines = hideCredentials(inspect(error, { depth: 1, breakLength: Number.POSITIVE_INFINITY })).split(
+    '\n',
+  );
+  return lines
+    .slice(0, 2)
+    .map((line) => line.trim())
+    .join(' ')
+    .slice(0, 1000);
+}

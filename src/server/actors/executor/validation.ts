@@ -1,0 +1,59 @@
+import type { AnyEventObject } from 'xstate';
+import { isFields } from '../../../wire/values.ts';
+import type { ActorTypes } from '../model/actor-types.ts';
+import { type Issue, validate, validateEvent } from '../model/schemas.ts';
+import { Unstorable } from '../model/values.ts';
+
+/** Validates events and inputs against a machine's schemas. Schemas are user code, so the executor runs it. */
+
+/** A request to validate an event or an input for the actor `type/id`. */
+export type ValidateCall = {
+  readonly type: string;
+  readonly id: string;
+  readonly field: 'event' | 'input';
+  /** The encoded event or input. Null if the client has given no input. */
+  readonly text: string | null;
+};
+
+export type Validation = Valid | { readonly issues: readonly Issue[] };
+
+export type Valid = {
+  /** The schema's output, encoded. Null if the machine has no schema for the value. */
+  readonly text: string | null;
+  /** Set if the event cannot create its actor, because the input schema rejects the default input `{ id }`. */
+  readonly implicitIssues: readonly Issue[] | undefined;
+};
+
+export async function validateField(
+  types: ActorTypes,
+  { type, id, field, text }: ValidateCall,
+): Promise<Validation> {
+  const { schemas, isExplicit = true } = types.get(type) ?? {};
+  const { input, events } = schemas ?? {};
+  const value = text === null ? { id } : types.codec.decode(text);
+  const parsed =
+    field === 'input'
+      ? input && (await validate(input, value))
+      : events && (await validateEvent(events, value as AnyEventObject));
+  if (parsed?.issues !== undefined) return { issues: parsed.issues };
+  const implicit =
+    field === 'event' && input !== undefined && !isExplicit ? await validate(input, { id }) : undefined;
+  if (parsed === undefined) return { text: null, implicitIssues: implicit?.issues };
+  if (field === 'event' && !isClientEvent(parsed.value))
+    return { issues: [{ path: ['type'], message: 'its schema returns no event that a client may send' }] };
+  try {
+    return {
+      text: types.codec.encode(parsed.value, (path) => field + path),
+      implicitIssues: implicit?.issues,
+    };
+  } catch (error) {
+    if (!(error instanceof Unstorable)) throw error;
+    return { issues: [{ path: [], message: error.message }] };
+  }
+}
+
+/** Reports whether a value is an event that clients may send. Types that start with `xstate.` are mostly reserved. */
+export function isClientEvent(event: unknown): event is AnyEventObject {
+  if (!isFields(event) || typeof event.type !== 'string' || event.type === '') return false;
+  return !event.type.startsWith('xstate.') || event.type === 'xstate.route';
+}

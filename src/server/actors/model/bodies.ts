@@ -1,0 +1,35 @@
+import type { Json } from '../../../../machines/json.ts';
+import { revive } from '../../../client/wire/rich-json.ts';
+import { findJsonFault, nestsTooDeep } from '../../../wire/values.ts';
+import { malformed } from '../../util/http-error.ts';
+
+/** Parsers for the body of a request, which throw `HttpError` 400. The executor runs them for a large import. */
+
+/** Parses JSON. Rejects values that cannot be stored exactly, such as numbers that would lose precision. */
+export function parseBody(body: unknown): Json {
+  if (typeof body !== 'string' || body === '') throw malformed('the body is empty; it must be a JSON value');
+  if (nestsTooDeep(body)) throw malformed('the body is nested too deeply');
+  let value: unknown;
+  try {
+    value = JSON.parse(body);
+  } catch (error) {
+    throw malformed(`the body is not JSON: ${(error as Error).message}`);
+  }
+  const fault = findJsonFault(body, value, 'the body');
+  if (fault !== null) throw malformed(fault);
+  return value as Json;
+}
+
+/** Revives the dates, maps and so on that a body lists in `$types`, in place. */
+export function reviveBody(body: unknown, mayBeExport: boolean): unknown {
+  // An export has its rich values a second time, and the import restores those that are skipped here.
+  const isExport = mayBeExport && Object(body).snapshot?.actorum?.values !== undefined;
+  return revive(body, (entry) => {
+    if (isExport) return;
+    const limits =
+      'clients cannot send a RegExp, a BigInt of over 1000 digits, or a URL with a host of 400 characters';
+    throw malformed(
+      `$types has ${JSON.stringify(entry).slice(0, 200)}, which does not fit the body or the limits: ${limits}`,
+    );
+  });
+}

@@ -1,0 +1,148 @@
+import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
+import { hash } from '../../../util/hash.ts';
+import { normalizeSource } from './function-source.ts';
+import type { Declaration } from './record.ts';
+import { INLINE_INVOKE, INLINE_SPAWN, listSpawnedLogics, machineOf } from './xstate-internals.ts';
+
+/**
+ * This file describes a machine's declarations: each `after`, each `invoke`, and each `spawnChild` with inline logic.
+ * The descriptions are stored with an actor, so that its running timers and children can be matched to the new code
+ * after a deploy (see `matching.ts`).
+ */
+
+type Transition = {
+  readonly target?: readonly AnyStateNode[] | undefined;
+  readonly actions: readonly unknown[];
+};
+
+type Body = Pick<Declaration, 'body' | 'shape' | 'hasCode' | 'isOpaque'>;
+
+const ofStates = new WeakMap<AnyStateNode, readonly Declaration[]>();
+const ofSpawns = new WeakMap<AnyStateMachine, readonly Declaration[]>();
+
+/** Returns the path of a state, such as `shipping.packed`. The root has the empty path. */
+export function pathOf({ path }: AnyStateNode): string {
+  return path.join('.');
+}
+
+/** Returns a `Declaration` for each `after` and `invoke` of a state. */
+export function describeState(node: AnyStateNode): readonly Declaration[] {
+  let declarations = ofStates.get(node);
+  if (declarations === undefined) {
+    const timers = [...new Set(node.after.map(({ eventType }) => eventType))];
+    declarations = [
+      ...timers.map((id) => describeAfter(node, id)),
+      ...node.invoke.map((_, position) => describeInvoke(node, position)),
+    ];
+    ofStates.set(node, declarations);
+  }
+  return declarations;
+}
+
+/** Returns a `Declaration` for each `spawnChild` action whose logic is given inline. */
+export function describeSpawns(machine: AnyStateMachine): readonly Declaration[] {
+  let declarations = ofSpawns.get(machine);
+  if (declarations === undefined) {
+    declarations = listSpawnedLogics(machine).map(([label, logic, { id, input, systemId }]) => ({
+      kind: 'spawn',
+      id: INLINE_SPAWN + label,
+      state: '',
+      name: typeof id === 'string' ? id : undefined,
+      targets: [label.replace(/ \d+$/, '')],
+      ...describeChild(logic, [id, input, systemId]),
+    }));
+    ofSpawns.set(machine, declarations);
+  }
+  return declarations;
+}
+
+function describeAfter(node: AnyStateNode, id: string): Declaration {
+  const transitions = node.after.filter(({ eventType }) => eventType === id);
+  const actions = transitions.flatMap((one) => one.actions.flatMap(nameAction));
+  return {
+    kind: 'after',
+    id,
+    state: pathOf(node),
+    name: String(transitions[0]?.delay),
+    targets: listTargets(transitions),
+    actions: actions.length === 0 ? undefined : [...new Set(actions)].sort(),
+    ...describeBody(transitions.map((one) => [one.guard, one.actions])),
+  };
+}
+
+function describeInvoke(node: AnyStateNode, position: number): Declaration {
+  const { id, src, input, systemId } = node.invoke[position] as AnyStateNode['invoke'][number];
+  const config = [node.config.invoke].flat()[position];
+  const [done = [], ...others] = ['done.actor', 'error.actor', 'snapshot'].map(
+    (event) => node.transitions.get(`xstate.${event}.${id}`) ?? [],
+  );
+  const handlers = [done, ...others].map((some) => some.map((one) => [one.guard, one.actions]));
+  const isInline = String(src).startsWith(INLINE_INVOKE);
+  return {
+    kind: 'invoke',
+    id,
+    state: pathOf(node),
+    name: config?.id,
+    targets: listTargets(done),
+    ...describeChild(isInline ? (config?.src as AnyActorLogic) : String(src), [input, systemId, handlers]),
+  };
+}
+
+/** Identifies a child's logic by its name, by its `id` if it is an inline machine, or else by a hash of its source. */
+function describeChild(
+  logic: AnyActorLogic | string,
+  options: unknown,
+): Body & Pick<Declaration, 'src' | 'logic'> {
+  const body = describeBody(options);
+  if (typeof logic === 'string') return { ...body, src: logic };
+  const machine = machineOf(logic);
+  if (machine?.config.id !== undefined) return { ...body, src: `#${machine.id}` };
+  const inline = describeBody(machine?.config ?? logic.config);
+  return {
+    ...body,
+    logic: inline.body,
+    shape: hash(body.shape, String(inline.shape)),
+    isOpaque: body.isOpaque ?? inline.isOpaque,
+  };
+}
+
+function listTargets(transitions: readonly Transition[]): readonly string[] {
+  return [...new Set(transitions.flatMap(({ target = [] }) => target.map(pathOf)))].sort();
+}
+
+/** Returns the name of an action from `setup`, or the type of the event that a built-in action sends. */
+function nameAction(action: unknown): readonly string[] {
+  if (typeof action === 'string') return [action];
+  const { type, event } = (action ?? {}) as { readonly type?: unknown; readonly event?: { type?: unknown } };
+  const name = typeof action === 'function' ? event?.type : type;
+  return typeof name === 'string' ? [name] : [];
+}
+
+/** The fields in which XState's built-in actions and guards keep their implementation. Hashes skip them. */
+const BUILT_IN = ['resolve', 'retryResolve', 'execute', 'check'];
+
+/** Hashes a part of a machine's config: its plain data, and the normalized source of its functions. */
+function describeBody(config: unknown): Body {
+  const sources: ReturnType<typeof normalizeSource>[] = [];
+  const above = new Set<unknown>();
+  let hasCode: true | undefined;
+  const textOf = (value: unknown): string => {
+    if (Object(value) !== value) return String(value);
+    const object = value as object;
+    const isBuiltIn = typeof value === 'function' && BUILT_IN.some((field) => field in object);
+    const isPlain = Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
+    if (above.has(value) || !(isBuiltIn || isPlain)) {
+      hasCode = true;
+      if (typeof value === 'function') sources.push(normalizeSource(String(value)));
+      return typeof value;
+    }
+    above.add(value);
+    const fields = Object.entries(object).filter(([name]) => !isBuiltIn || !BUILT_IN.includes(name));
+    const text = `{${fields.map(([name, field]) => `${name}:${textOf(field)}`)}}`;
+    above.delete(value);
+    return text;
+  };
+  const shape = hash(0, textOf(config));
+  const body = sources.reduce((sum, { text }) => hash(sum, text), shape);
+  return { body, shape, hasCode, isOpaque: sources.some(({ isOpaque }) => isOpaque) || undefined };
+}

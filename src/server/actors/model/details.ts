@@ -1,0 +1,239 @@
+import { LRUCache } from 'lru-cache';
+import type { Json } from '../../../../machines/json.ts';
+import type { ChildRecord, Details, Invocation, InvocationKind, TimerRecord } from './record-types.ts';
+
+/**
+ * This file converts between `Details` and the text of `ActorRow.details`. The text has lines of JSON: first the fields
+ * of the root, then an object for each timer, then an array for each child. A step of a large actor changes few lines,
+ * so the latest parsed text of such an actor is cached, and only changed lines are parsed or serialized.
+ */
+
+type Part = TimerRecord | ChildRecord;
+
+/** A text with its lines. `parts[i]` is the parsed form of `lines[i + 1]`. All of it is shared, and must not change. */
+type Parsed = {
+  readonly text: string;
+  readonly lines: readonly string[];
+  readonly head: Details;
+  readonly parts: readonly Part[];
+  readonly details: Details;
+};
+
+const NOTHING: Parsed = { text: '', lines: [], head: {}, parts: [], details: {} };
+/** Shorter texts are always parsed whole. */
+const MIN_CACHED_LENGTH = 2000;
+/** How far to search for the earlier line of a changed part. If more parts have gone at once, the rest is converted. */
+const LOOKAHEAD = 256;
+
+const latest = new LRUCache<string, Parsed>({
+  maxSize: 8_000_000,
+  sizeCalculation: ({ text }) => text.length,
+});
+/** The two latest short texts. A step reads its details several times, before and after the save. */
+let recent: readonly [Parsed, Parsed] = [NOTHING, NOTHING];
+
+/** @param name the actor's name, which enables the cache. It never affects the result */
+export function decodeDetails(text: string, name?: string): Details {
+  if (text === '') return NOTHING.details;
+  if (name === undefined) return parse(text, NOTHING).details;
+  if (text.length < MIN_CACHED_LENGTH) return parseShort(text).details;
+  const before = latest.get(name) ?? NOTHING;
+  if (before.text === text) return before.details;
+  const parsed = parse(text, before);
+  latest.set(name, parsed);
+  return parsed.details;
+}
+
+/** @param name the actor's name, which enables the cache. It never affects the result */
+export function encodeDetails(details: Details, name?: string): string {
+  if (details.timers === undefined && details.children === undefined) {
+    const text = JSON.stringify(details);
+    return text === '{}' ? '' : text;
+  }
+  const { timers = [], children = [], ...head } = details;
+  const before = (name !== undefined && latest.get(name)) || NOTHING;
+  const lines = [JSON.stringify(head)];
+  let next = 0;
+  for (const part of (timers as readonly Part[]).concat(children)) {
+    const position = before.parts[next] === part ? next : findPart(before.parts, next, part.key);
+    if (position !== -1) next = position + 1;
+    if (position !== -1 && before.parts[position] === part) lines.push(before.lines[next] as string);
+    else lines.push(JSON.stringify(isTimer(part) ? part : encodeChild(part)));
+  }
+  return lines.join('\n');
+}
+
+function parseShort(text: string): Parsed {
+  const known = recent.find((one) => one.text === text);
+  if (known !== undefined) return known;
+  recent = [parse(text, NOTHING), recent[0]];
+  return recent[0];
+}
+
+function parse(text: string, before: Parsed): Parsed {
+  const lines = text.split('\n');
+  const head: Details = lines[0] === before.lines[0] ? before.head : JSON.parse(lines[0] as string);
+  const parts: Part[] = [];
+  let next = 0;
+  for (let number = 1; number < lines.length; number += 1) {
+    const line = lines[number] as string;
+    if (line === before.lines[next + 1]) {
+      parts.push(before.parts[next++] as Part);
+      continue;
+    }
+    const part: Part = line.startsWith('[') ? decodeChild(JSON.parse(line)) : JSON.parse(line);
+    const position = findPart(before.parts, next, part.key);
+    if (position !== -1) next = position + 1;
+    parts.push(part);
+  }
+  const firstChild = parts.findIndex((part) => !isTimer(part));
+  const timers = (firstChild === -1 ? parts : parts.slice(0, firstChild)) as TimerRecord[];
+  const details: Details = {
+    timers: timers.length === 0 ? undefined : timers,
+    children: firstChild === -1 ? undefined : (parts.slice(firstChild) as ChildRecord[]),
+    ...head,
+  };
+  return { text, lines, head, parts, details };
+}
+
+function isTimer(part: Part): part is TimerRecord {
+  return 'dueMs' in part;
+}
+
+function findPart(parts: readonly Part[], start: number, key: string): number {
+  const end = Math.min(parts.length, start + LOOKAHEAD);
+  for (let position = start; position < end; position += 1) if (parts[position]?.key === key) return position;
+  return -1;
+}
+
+/** The stored form of a child. The names of its fields would double the size of a large actor. */
+type EncodedChild = readonly [
+  key: string,
+  id: string,
+  src: string,
+  flags: number,
+  data: string,
+  parent: string | null,
+  value: Json,
+  declared: number | null,
+  invocation: EncodedInvocation | null,
+  rare: Pick<ChildRecord, 'slot' | 'systemId' | 'version' | 'history' | 'order' | 'refs'>,
+];
+type EncodedInvocation = readonly [
+  kind: InvocationKind,
+  sinceMs: number,
+  epoch: string,
+  attempts: number,
+  rare: Partial<Invocation>,
+];
+
+const FLAG = { isListedById: 1, isInvoked: 2, isSynced: 4, hasEnded: 8 } as const;
+
+function encodeChild(child: ChildRecord): EncodedChild {
+  const { key, id, src, data, parent = null, value = null, declared = null, invocation } = child;
+  const { slot, systemId, version, history, order, refs } = child;
+  const flags =
+    (slot === id ? FLAG.isListedById : 0) |
+    (child.isInvoked ? FLAG.isInvoked : 0) |
+    (child.isSynced ? FLAG.isSynced : 0) |
+    (child.hasEnded ? FLAG.hasEnded : 0);
+  const rare = { slot: slot === id ? undefined : slot, systemId, version, history, order, refs };
+  return [
+    key,
+    id,
+    src,
+    flags,
+    data,
+    parent,
+    value,
+    declared,
+    invocation ? encodeInvocation(invocation) : null,
+    rare,
+  ];
+}
+
+function decodeChild(encoded: EncodedChild): ChildRecord {
+  const [key, id, src, flags, data, parent, value, declared, invocation, rare] = encoded;
+  return {
+    key,
+    id,
+    src,
+    data,
+    parent: parent ?? undefined,
+    slot: flags & FLAG.isListedById ? id : rare.slot,
+    systemId: rare.systemId,
+    isInvoked: (flags & FLAG.isInvoked) !== 0,
+    isSynced: (flags & FLAG.isSynced) !== 0,
+    hasEnded: (flags & FLAG.hasEnded) !== 0,
+    value: value ?? undefined,
+    version: rare.version,
+    history: rare.history,
+    order: rare.order,
+    declared: declared ?? undefined,
+    invocation: invocation === null ? undefined : decodeInvocation(invocation),
+    refs: rare.refs,
+  };
+}
+
+function encodeInvocation({ kind, sinceMs, epoch, attempts, ...rare }: Invocation): EncodedInvocation {
+  return [kind, sinceMs, epoch, attempts, rare];
+}
+
+function decodeInvocation([kind, sinceMs, epoch, attempts, rare]: EncodedInvocation): Invocation {
+  return { kind, sinceMs, epoch, attempts, ...rare };
+}
+
+/** A list is scanned for this many lookups, and then indexed. Most steps look up only a child and its parent. */
+const MAX_SCANS = 8;
+
+/** Looks up the stored children of one row. */
+export class ChildIndex {
+  static readonly #known = new WeakMap<readonly ChildRecord[], ChildIndex>();
+  static readonly #empty = new ChildIndex([]);
+  readonly all: readonly ChildRecord[];
+  #byKey: Map<string, ChildRecord> | undefined;
+  #byParent: Map<string | undefined, ChildRecord[]> | undefined;
+  #named: readonly ChildRecord[] | undefined;
+  #keyScans = 0;
+  #parentScans = 0;
+
+  private constructor(all: readonly ChildRecord[]) {
+    this.all = all;
+  }
+
+  /** Returns the index of an actor's children. All invocations that start from one large row share it. */
+  static of({ children }: Details): ChildIndex {
+    if (children === undefined) return ChildIndex.#empty;
+    const index = ChildIndex.#known.get(children) ?? new ChildIndex(children);
+    if (children.length > MAX_SCANS) ChildIndex.#known.set(children, index);
+    return index;
+  }
+
+  /** The children that have a `systemId`. */
+  get named(): readonly ChildRecord[] {
+    this.#named ??= this.all.filter(({ systemId }) => systemId !== undefined);
+    return this.#named;
+  }
+
+  get(key: string): ChildRecord | undefined {
+    if (this.#byKey === undefined) {
+      if (++this.#keyScans <= MAX_SCANS) return this.all.find((child) => child.key === key);
+      this.#byKey = new Map();
+      for (const child of this.all) this.#byKey.set(child.key, child);
+    }
+    return this.#byKey.get(key);
+  }
+
+  /** Returns the direct children of the child with this key, or those of the root. */
+  below(parent: string | undefined): readonly ChildRecord[] {
+    if (this.#byParent === undefined) {
+      if (++this.#parentScans <= MAX_SCANS) return this.all.filter((child) => child.parent === parent);
+      this.#byParent = new Map();
+      for (const child of this.all) {
+        if (!this.#byParent.has(child.parent)) this.#byParent.set(child.parent, []);
+        this.#byParent.get(child.parent)?.push(child);
+      }
+    }
+    return this.#byParent.get(parent) ?? [];
+  }
+}

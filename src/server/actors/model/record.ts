@@ -1,0 +1,278 @@
+import type { ActorRow, ActorSummary } from '../../../../machines/durable/changes.ts';
+import type { Resting } from '../../../../machines/durable/durable-actor.machine.ts';
+import { type Json, type JsonText, jsonObject, toJson, withoutTypes } from '../../../../machines/json.ts';
+import type { ActorView } from '../../../../machines/operations.ts';
+import { plainText, Repeats, type Types, withTypes } from '../../../client/wire/rich-json.ts';
+import { storageFault } from '../../../wire/values.ts';
+import { ChildIndex, decodeDetails, encodeDetails } from './details.ts';
+import type { Indexed } from './indexes.ts';
+import { type Path, reviveDates, setAt } from './patches.ts';
+import type {
+  ChildData,
+  ChildRecord,
+  DelayedEvents,
+  Details,
+  Invocation,
+  TimerRecord,
+} from './record-types.ts';
+import { type Codec, decodePlain, type Refs } from './values.ts';
+
+/**
+ * This file defines the storage format of an actor. If you change it so that earlier builds cannot read it, add a new
+ * `FORMAT` in `src/wire/format.ts` (decision 0080).
+ */
+
+export type * from './record-types.ts';
+
+/** The state and the application data of a top-level actor. */
+export type RootData = ChildData & { readonly value: Json; readonly status: ActorView['status'] };
+
+/** The latest encoded `$types`, and the end of the view that lists them. The actor's next step need not parse them. */
+let latestTypes: { readonly types: Types; readonly suffix: string } | undefined;
+
+/**
+ * Encodes the `RootData` of an actor. The context and the output are stored once, as the JSON that clients see.
+ * @throws Unstorable if a value cannot be serialized
+ */
+export function encodeView(
+  codec: Codec,
+  { value, status, context, output }: ChildData,
+  events: DelayedEvents | undefined,
+  pathOf: (path: string) => string,
+  refs?: Refs,
+): Pick<ActorRow, 'view'> & Pick<Details, 'patches' | 'events'> {
+  const data = { context: context ?? null, output: output ?? null, $events: events ?? null };
+  const { plain, patches = {}, copies } = codec.split(data, pathOf, refs);
+  const isShown = (path: Path) => path[0] !== '$events';
+  // Record in `$types` that the output is really null, because a missing output is also written as null.
+  const types: Types = output === null ? [['null', 'output']] : [];
+  const hiddenDates: Path[] = [];
+  for (const path of patches.dates ?? []) {
+    if (isShown(path)) types.push(['Date', ...path]);
+    else hiddenDates.push(path);
+  }
+  for (const [, path] of patches.unset ?? []) if (isShown(path)) types.push(['undefined', ...path]);
+  const repeats = patches.others && new Repeats();
+  for (const [position, path] of (patches.others?.paths ?? []).entries())
+    if (isShown(path))
+      setAt(plain, path, JSON.parse(plainText(copies[position], types, path, undefined, repeats)));
+  const dates = hiddenDates.length === 0 ? undefined : hiddenDates;
+  const json = viewText(value, status, plain.context, plain.output);
+  const view = withTypes(json, types);
+  if (types.length > 0) latestTypes = { types, suffix: view.slice(json.length - 1) };
+  return {
+    view,
+    patches: dates || patches.unset || patches.refs || patches.others ? { ...patches, dates } : undefined,
+    events: events && JSON.stringify(plain.$events),
+  };
+}
+
+/**
+ * Decodes what `encodeView` has encoded.
+ * @throws Error if the actor holds an instance of an unregistered class
+ */
+export function decodeView(codec: Codec, view: JsonText, { patches, events }: Details, refs: Refs): RootData {
+  const { value, status, context, output, $types = [] } = parseWithTypes(view);
+  // The output of a suspended actor is the reason for the suspension.
+  const hasOutput = status !== 'error' && (output !== null || $types[0]?.[0] === 'null');
+  const $events = events === undefined ? undefined : JSON.parse(events);
+  const data = { value, status, context, output: hasOutput ? output : undefined, $events };
+  reviveDates(data, $types);
+  if (patches !== undefined) codec.patch(data, patches, refs);
+  return data;
+}
+
+function parseWithTypes(view: JsonText): RootData & { readonly $types?: Types } {
+  if (latestTypes === undefined) return JSON.parse(view);
+  const { types, suffix } = latestTypes;
+  if (view.slice(-suffix.length) !== suffix) return JSON.parse(view);
+  return { ...JSON.parse(`${view.slice(0, -suffix.length)}}`), $types: types };
+}
+
+export function parseView(row: ActorRow): ActorView {
+  return JSON.parse(withoutTypes(row.view)) as ActorView;
+}
+
+/** @param name the actor's name. With it, only the children that have changed since the last call are parsed */
+export function parseDetails(row: ActorRow, name?: string): Details {
+  return decodeDetails(row.details, name);
+}
+
+export function eventTypeOf({ type, id = '' }: TimerRecord): string {
+  return type ?? id;
+}
+
+/** Returns an actor's state value without parsing its context. Parallel states are sorted by name. */
+export function parseValue(row: ActorRow): Json {
+  return JSON.parse(row.summary.value);
+}
+
+/** What `buildRow` needs besides the details. `value` is the canonical JSON of the state value. */
+type RowParts = Pick<ActorRow, 'view'> & Pick<ActorSummary, 'value' | 'status'> & Partial<Indexed>;
+
+/** Builds an actor's row, and derives everything that stores index. */
+export function buildRow(
+  { view, value, status, fields = {}, stamp = '' }: RowParts,
+  details: Details,
+  name?: string,
+): ActorRow {
+  const { version = '', suspended, isPaused } = details;
+  const { timers = [], children = [] } = suspended === undefined && !isPaused ? details : {};
+  const isRetrying = children.some(({ invocation }) => (invocation?.failures ?? 0) > 0);
+  return {
+    view,
+    details: encodeDetails(details, name),
+    dueMs: timers[0]?.dueMs ?? null,
+    needsRecovery: suspended !== undefined || children.some(({ invocation }) => invocation !== undefined),
+    summary: { value, status, version, stamp, isRetrying },
+    fields,
+  };
+}
+
+/** Returns a copy of the row in which the given details are replaced. */
+export function withDetails(row: ActorRow, changes: Details, name?: string): ActorRow {
+  return buildRow({ ...row, ...row.summary }, { ...parseDetails(row, name), ...changes }, name);
+}
+
+/** Serializes what clients see of an actor. The context comes after the state, so that streams need not parse it. */
+export function viewText(value: unknown, status: string, context: unknown, output: unknown = null): JsonText {
+  return toJson({ value, status, context, output });
+}
+
+/** Builds the response to an event. Streams send the same for each step. */
+export function responseText(index: number, view: JsonText, emitted: JsonText): JsonText {
+  return jsonObject({ index }, view, { emitted });
+}
+
+/** Returns a copy of the row that shows another status. For `error`, the output is the reason. */
+export function withStatus(row: ActorRow, status: 'error' | 'paused', output: string | null): ActorRow {
+  const { value, context, $types = [] } = JSON.parse(row.view) as ActorView & { readonly $types?: Types };
+  const types = $types.filter(([, field]) => field === 'context');
+  const view = withTypes(viewText(value, status, context, output), types);
+  return { ...row, view, summary: { ...row.summary, status } };
+}
+
+/** Returns a copy of the row with its status set to `paused`. */
+export function pausedRow(row: ActorRow): ActorRow {
+  return withDetails(withStatus(row, 'paused', null), { isPaused: true });
+}
+
+/**
+ * Returns diagnostic information about an actor (timers, invocations, children and error). See docs/http.md.
+ * @param sinceMs the time at which the actor entered its current state, or 0 if unknown
+ */
+export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): JsonText {
+  const details = parseDetails(row);
+  const { version = null, timers = [], children = [], suspended, stack = null } = details;
+  const machines = children.filter(({ value }) => value !== undefined);
+  const contexts = decodeChildContexts(machines);
+  const index = ChildIndex.of(details);
+  const idOf = (key?: string) => (key === undefined ? undefined : index.get(key)?.id);
+  return toJson({
+    version,
+    since: sinceMs || null,
+    timers: timers.map((timer) => ({
+      key: timer.key,
+      event: eventTypeOf(timer),
+      due: timer.dueMs,
+      child: idOf(timer.from),
+    })),
+    invocations: children.flatMap(({ id, src, key, invocation }) => {
+      if (invocation === undefined) return [];
+      const { kind, sinceMs: since, attempts, isWaiting = false, error = null, retryMs = null } = invocation;
+      const ageMs = Math.max(0, Math.round(nowMs - since));
+      return { id, src, kind, key, since, ageMs, attempts, waiting: isWaiting, error, retryAt: retryMs };
+    }),
+    children: machines.map(({ id, src, value, parent, hasEnded }, position) => ({
+      id,
+      src,
+      value,
+      context: contexts[position],
+      parent: idOf(parent),
+      ended: hasEnded,
+    })),
+    error: row.summary.status === 'error' ? { message: suspended ?? parseView(row).output, stack } : null,
+  });
+}
+
+/**
+ * The size limit for all child contexts in a read response. Each key, value and string character counts as roughly
+ * one unit. Contexts beyond the limit are omitted.
+ */
+const MAX_SHOWN = 100_000;
+
+/** Decodes the children's contexts as plain JSON, stopping once their total size exceeds `MAX_SHOWN`. */
+function decodeChildContexts(machines: readonly ChildRecord[]): readonly Json[] {
+  const contexts: Json[] = [];
+  let size = 0;
+  for (const { data } of machines) {
+    const context = (decodePlain(data) as ChildData | undefined)?.context ?? null;
+    size += measure(context, MAX_SHOWN - size);
+    if (size > MAX_SHOWN) return contexts;
+    contexts.push(JSON.parse(plainText(context)));
+  }
+  return contexts;
+}
+
+/**
+ * Estimates a value's size as JSON, and stops once it exceeds `limit`. The JSON can be far larger than the stored text,
+ * because JSON repeats shared objects.
+ */
+function measure(root: unknown, limit: number): number {
+  const values = [root];
+  let size = 0;
+  for (const value of values) {
+    const isList = value instanceof Map || value instanceof Set;
+    const inner = typeof value !== 'object' ? [] : isList ? [...value] : Object.entries(value ?? {}).flat();
+    size += typeof value === 'string' ? value.length : inner.length;
+    if (size > limit) break;
+    for (const one of inner) values.push(one);
+  }
+  return size;
+}
+
+/** Converts an encoded event to plain JSON without running user code. If that is too large, only its type is kept. */
+export function explainEvent(text: string): JsonText {
+  const isJson = text.startsWith('{');
+  const event = (isJson ? JSON.parse(text) : decodePlain(text)) as { readonly type: string } | undefined;
+  // Check the nesting depth too: an external event can be nested so deeply that `JSON.stringify` would throw.
+  if (isJson && storageFault(event) === null) return text as JsonText;
+  const limit = 4 * text.length;
+  if (!isJson && event !== undefined && measure(event, limit) <= limit) return plainText(event);
+  return toJson({ type: event?.type ?? '', truncated: true });
+}
+
+const RESTING = {
+  active: 'active',
+  paused: 'paused',
+  done: 'done',
+  stopped: 'done',
+  error: 'suspended',
+} as const;
+
+export function restingStateOf(row: ActorRow | null): Resting {
+  return row === null ? 'absent' : RESTING[row.summary.status];
+}
+
+/** Returns the actor's invocations that should be running. A suspended or paused actor has none. */
+export function listInvocations(
+  row: ActorRow | null,
+  name?: string,
+): readonly (ChildRecord & { invocation: Invocation })[] {
+  if (row === null || !row.needsRecovery) return [];
+  const { children = [], suspended } = parseDetails(row, name);
+  return suspended === undefined
+    ? (children.filter(({ invocation }) => invocation !== undefined) as never)
+    : [];
+}
+
+/** Builds an actor's full name, such as `order/o-17`. Slashes are escaped in `type`, but left as they are in `id`. */
+export function nameOf(type: string, id: string): string {
+  return `${type.includes('/') || type.includes('%') ? type.replace(/[%/]/g, encodeURIComponent) : type}/${id}`;
+}
+
+export function splitName(name: string): readonly [type: string, id: string] {
+  const cut = name.indexOf('/');
+  const type = name.slice(0, cut);
+  return [type.includes('%') ? type.replace(/%25|%2F/g, decodeURIComponent) : type, name.slice(cut + 1)];
+}

@@ -1,0 +1,594 @@
+import {
+  type AnyActorLogic,
+  type AnyActorRef,
+  type AnyEventObject,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  type AnyStateNode,
+  createActor,
+  Actor as XStateActor,
+} from 'xstate';
+import type { Json } from '../../../../machines/json.ts';
+import type { InvocationKind, MachineRecord } from './record.ts';
+
+/**
+ * This file contains all access to XState internals by durable actors. XState runs the machines, while these functions
+ * take over its timers, promise startup and persistence. `test/server/actors/` tests them against the oldest and newest
+ * supported XState versions. User machines may load their own copy of XState, so do not use `instanceof` here.
+ */
+
+/** The snapshot of any kind of XState actor. */
+export type Snapshot = { readonly status: string; [field: string]: unknown };
+/** A machine's `snapshot.children`. */
+export type Slots = { [slot: string]: Actor | undefined };
+type Scope = {
+  self: Actor;
+  defer(run: () => void): void;
+  stopChild(child: Actor): void;
+  id: string;
+  sessionId: string;
+  actionExecutor(action: { readonly type: string }): void;
+};
+
+/** An XState actor, including the private fields that this file accesses. */
+export type Actor = Pick<AnyActorRef, 'start' | 'subscribe' | 'on'> & {
+  id: string;
+  sessionId: string;
+  systemId: string | undefined;
+  src: string | AnyActorLogic;
+  logic: AnyActorLogic;
+  getSnapshot(): Snapshot;
+  readonly system: System;
+  readonly options: { id?: string; input?: unknown };
+  ref: Actor;
+  readonly mailbox: { _process(event: AnyEventObject): void };
+  readonly _parent: Actor | undefined;
+  readonly _actorScope: Scope;
+  _snapshot: Snapshot;
+  _syncSnapshot: boolean | undefined;
+  _processingStatus: number;
+  _send(event: AnyEventObject): void;
+  _process(event: AnyEventObject): void;
+  _stop(): void;
+};
+
+type Inspected = {
+  readonly type: string;
+  readonly actorRef: Actor;
+  readonly snapshot?: Snapshot;
+  readonly action?: { readonly type: string; readonly params?: { readonly to?: unknown } };
+  readonly _transitions?: readonly { readonly target?: unknown; readonly actions: readonly unknown[] }[];
+};
+
+/** Hooks that intercept the timers, messages and logging of an XState actor system. */
+export type SystemHost = {
+  /** Called when an actor is created, before it computes its initial snapshot. */
+  onActor(actor: Actor): void;
+  /**
+   * Called after each microstep.
+   * @param isTaken whether the microstep took a transition that has a target or an action
+   */
+  onMicrostep(actor: Actor, isTaken: boolean): void;
+  /** Called for each `stopChild` action, including those with which XState ends invocations. */
+  onStopChild(): void;
+  /** Called when an actor has resolved the target of a `sendTo` action. */
+  onSendTo(actor: Actor, to: unknown): void;
+  /** Replaces actor refs in `value` that belong to other in-memory copies of the actor with this copy's refs. */
+  withOwnRefs<T>(value: T): T;
+  relay(source: Actor | undefined, target: Actor, event: AnyEventObject): void;
+  schedule(source: Actor, target: Actor, event: AnyEventObject, delayMs: number, id?: string): void;
+  /** Cancels the actor's timer with the given id, or all of its timers if `id` is undefined. */
+  cancel(source: Actor, id?: string): void;
+  /** Called when `system.get` does not find the id in the local actor system. */
+  find(systemId: string): unknown;
+  log(...parts: unknown[]): void;
+};
+
+type System = {
+  host?: SystemHost;
+  scheduler: object;
+  get(systemId: string): unknown;
+  inspect(observer: unknown): unknown;
+  getSnapshot(): unknown;
+  getAll(): { readonly [systemId: string]: unknown };
+  /** XState's original `getAll`, saved here because `redirectSystem` overrides `getAll`. */
+  getOwn: System['getAll'];
+  /** XState's original `get`. */
+  findOwn: System['get'];
+  _set(systemId: string, actor: Actor): void;
+  _relay: SystemHost['relay'];
+  _sendInspectionEvent(event: Inspected): void;
+};
+
+const RUNNING = 1;
+const STOPPED = 2;
+const WAITING: Snapshot = { status: 'active' };
+/** A placeholder logic, for an actor whose real logic is set later. */
+const BLANK = { getInitialSnapshot: () => WAITING } as unknown as AnyActorLogic;
+
+/** Creates a new XState actor system and returns its root actor. The root's logic must be set later. */
+export function createRoot(name: string, systemId: string | undefined, host: SystemHost): Actor {
+  const root = createActor(BLANK, {
+    ...(systemId !== undefined && { systemId }),
+    logger: (...parts) => host.log(...parts),
+  }) as unknown as Actor;
+  identify(root, name, name);
+  const { system } = root;
+  const { get } = system;
+  // Install the overrides with `Object.assign`. If a function literal is assigned directly to a property, V8 allocates
+  // it in the old generation, and the closure would keep the step's objects in memory until the next major GC.
+  const replaced: Partial<System> = {
+    host,
+    getOwn: system.getAll,
+    findOwn: get,
+    get: (systemId) => get(systemId) ?? host.find(systemId),
+    _relay: (source, target, event) => host.relay(source, target, event),
+    _sendInspectionEvent({ type, actorRef, action, snapshot, _transitions = [] }) {
+      if (type === '@xstate.actor') host.onActor(actorRef);
+      else if (action?.type === 'xstate.sendTo') host.onSendTo(actorRef.ref, action.params?.to);
+      else if (action?.type === 'xstate.stopChild') host.onStopChild();
+      else if (type === '@xstate.microstep') {
+        host.onMicrostep(
+          actorRef,
+          _transitions.some(({ target, actions }) => target !== undefined || actions.length > 0),
+        );
+        if (snapshot?.status === 'done') stopChildrenSingly(actorRef, snapshot);
+      }
+    },
+    scheduler: {
+      schedule: (...given: Parameters<SystemHost['schedule']>) => host.schedule(...given),
+      cancel: (source: Actor, id: unknown) => host.cancel(source, String(id)),
+      cancelAll: (source: Actor) => host.cancel(source),
+    },
+  };
+  Object.assign(system, replaced);
+  return root;
+}
+
+/** Up to this many children, XState's own way to stop them is fast enough. */
+const FEW_CHILDREN = 16;
+
+/**
+ * Stops the children of a machine that has just finished. XState would do so next, but it copies `snapshot.children`
+ * for each child, which takes two seconds for 1,000 of them. So it gets one child at a time here, and then sees none.
+ */
+function stopChildrenSingly({ _actorScope: scope }: Actor, snapshot: Snapshot): void {
+  const { children, machine } = snapshot as Snapshot & { children: Slots; machine: AnyStateMachine };
+  const all = Object.values(children);
+  if (all.length <= FEW_CHILDREN) return;
+  snapshot.children = {};
+  scope.defer(() => Object.assign(snapshot, { children }));
+  for (const child of all)
+    machine.transition({ ...snapshot, children: { child } } as never, STOP, scope as never);
+}
+
+/** Returns the actors that are registered in an actor's own system, by their `systemId`. */
+export function listRegistered({ system }: Actor): ReturnType<System['getAll']> {
+  return system.getOwn();
+}
+
+/**
+ * Patches an actor's XState system for use by invocations, after the actor's step has ended.
+ * @param listAll returns the registered actors, for `system.getAll` and `system.get`
+ * @param refuse returns a throwing stub for a method that cannot work outside a step
+ */
+export function redirectSystem(
+  { system }: Actor,
+  listAll: System['getAll'],
+  refuse: (method: string) => () => never,
+): void {
+  const replaced: Partial<System> = {
+    getAll: listAll,
+    get(systemId) {
+      const all = listAll();
+      return Object.hasOwn(all, systemId) ? all[systemId] : system.host?.find(systemId);
+    },
+    inspect: refuse('system.inspect'),
+    getSnapshot: refuse('system.getSnapshot'),
+    scheduler: {
+      schedule: refuse('system.scheduler.schedule'),
+      cancel: refuse('system.scheduler.cancel'),
+      cancelAll: refuse('system.scheduler.cancelAll'),
+    },
+  };
+  Object.assign(system, replaced);
+}
+
+/** Creates a child actor. If `logic` is omitted, the child gets a placeholder logic. */
+export function createChild(parent: Actor, logic = BLANK, options: object = {}): Actor {
+  return createActor(logic, { ...options, parent: parent as unknown as AnyActorRef }) as unknown as Actor;
+}
+
+/**
+ * A ref to a stored child that has not been loaded. It has only the child's identity, and costs far less than an actor.
+ * The first use of any other field calls `load`, which must pass the ref to `completeChild`.
+ */
+class LazyChild {
+  readonly id: string;
+  readonly sessionId: string;
+  readonly system: System;
+  readonly _parent: Actor;
+  readonly #load: (child: Actor) => void;
+
+  constructor(parent: Actor, id: string, sessionId: string, load: (child: Actor) => void) {
+    this.id = id;
+    this.sessionId = sessionId;
+    this.system = parent.system;
+    this._parent = parent;
+    this.#load = load;
+  }
+
+  static {
+    const loaded = (child: LazyChild) => {
+      child.#load(child as unknown as Actor);
+      return child;
+    };
+    Object.setPrototypeOf(LazyChild.prototype, XStateActor.prototype);
+    for (const field of Object.keys(createActor(BLANK))) {
+      if (['id', 'sessionId', 'system', '_parent'].includes(field)) continue;
+      Object.defineProperty(LazyChild.prototype, field, {
+        get() {
+          return Reflect.get(loaded(this), field);
+        },
+        set(value) {
+          Reflect.set(loaded(this), field, value);
+        },
+      });
+    }
+  }
+}
+
+/** @see LazyChild */
+export function createLazyChild(
+  parent: Actor,
+  id: string,
+  sessionId: string,
+  load: (child: Actor) => void,
+): Actor {
+  return new LazyChild(parent, id, sessionId, load) as unknown as Actor;
+}
+
+/**
+ * Turns a lazy child into an actor with a placeholder logic. It remains the same object, because XState compares refs
+ * by identity. A constructor cannot run on an existing object, so the child takes over the fields of a new actor.
+ */
+export function completeChild(child: Actor): void {
+  const { id, sessionId } = child;
+  const donor = createChild(child._parent as Actor);
+  const { stopChild } = donor._actorScope;
+  donor.ref = child;
+  Object.setPrototypeOf(child, XStateActor.prototype);
+  Object.assign(child, donor, { send: XStateActor.prototype.send.bind(child as never) });
+  identify(child, id, sessionId);
+  child.mailbox._process = child._process.bind(child);
+  Object.assign(child._actorScope, {
+    self: child,
+    stopChild: (one: Actor) => (one._parent === child ? one._stop() : stopChild(one)),
+  });
+  // The functions of the scope still read the donor's status, to decide whether an action runs now or after the start.
+  donor._processingStatus = RUNNING;
+}
+
+/** Makes the first read of an actor's snapshot call `load`, which must pass the actor to `setLogic`. */
+export function deferSnapshot(actor: Actor, load: () => void): void {
+  const set = (value: Snapshot) => Object.defineProperty(actor, '_snapshot', { value, writable: true });
+  const get = () => {
+    set(WAITING);
+    load();
+    return actor._snapshot;
+  };
+  Object.defineProperty(actor, '_snapshot', { get, set });
+}
+
+export function childrenOf(actor: Actor): Slots {
+  return (actor._snapshot.children ?? {}) as Slots;
+}
+
+/** Lets `system.get` find a child, without loading it. */
+export function register(child: Actor, systemId: string): void {
+  child.system._set(systemId, child);
+}
+
+/** Returns the `SystemHost` of an actor's system, or undefined if `value` is not an actor in a `createRoot` system. */
+export function hostOf(value: object): SystemHost | undefined {
+  return Object.hasOwn(value, '_parent') ? (value as Partial<Actor>).system?.host : undefined;
+}
+
+export function identify(actor: Actor, id: string, sessionId: string): void {
+  actor.id = actor._actorScope.id = id;
+  actor.sessionId = actor._actorScope.sessionId = sessionId;
+}
+
+export function parentOf(actor: Actor): Actor | undefined {
+  return actor._parent;
+}
+
+/** Reports whether the actor was created without an explicit id. */
+export function lacksId(actor: Actor): boolean {
+  return actor.options.id === undefined;
+}
+
+export function isRunning(actor: Actor): boolean {
+  return actor._processingStatus === RUNNING;
+}
+
+/** Returns a child's registered `systemId`, and whether it reports its snapshots to its parent. */
+export function linksOf(actor: Actor): { readonly systemId: string | undefined; readonly isSynced: boolean } {
+  const { systemId, system } = actor;
+  const isRegistered = systemId !== undefined && system.findOwn(systemId) === actor;
+  return { systemId: isRegistered ? systemId : undefined, isSynced: actor._syncSnapshot === true };
+}
+
+export function link(actor: Actor, systemId: string | undefined, isSynced: boolean): void {
+  actor.systemId = systemId;
+  actor._syncSnapshot = isSynced;
+}
+
+/** Marks an actor as stopped. Only for actors that were never started. */
+export function markEnded(actor: Actor): void {
+  actor._processingStatus = STOPPED;
+}
+
+/** Puts an event in an actor's mailbox. The actor processes it synchronously unless it is already processing one. */
+export function post(actor: Actor, event: AnyEventObject): void {
+  // Do not send to a stopped actor. XState's development build would log a warning, and some versions throw if the
+  // event cannot be serialized as JSON.
+  if (actor._processingStatus !== STOPPED) actor._send(event);
+}
+
+/** Returns the actor's internal snapshot, bypassing `getSnapshot`, which `CommittedRefs` may have patched. */
+export function snapshotOf(actor: Actor): Snapshot {
+  return actor._snapshot;
+}
+
+/** Sets the logic and snapshot of a placeholder actor. */
+export function setLogic(actor: Actor, logic: AnyActorLogic, snapshot: Snapshot): void {
+  actor.logic = logic;
+  actor._snapshot = snapshot;
+}
+
+/** Sets the logic of a placeholder actor, and computes its initial snapshot. */
+export function initialize(actor: Actor, logic: AnyActorLogic, input: unknown): void {
+  actor.options.input = input;
+  Object.assign(actor, { logic, _snapshot: undefined });
+  actor._snapshot = logic.getInitialSnapshot(actor._actorScope as never, input);
+}
+
+/** Restores the snapshot of a non-machine actor, such as a promise or reducer, from its persisted form. */
+export function restoreSnapshot(actor: Actor, logic: AnyActorLogic, persisted: Snapshot): Snapshot {
+  return logic.restoreSnapshot?.(persisted as never, actor._actorScope as never) ?? persisted;
+}
+
+/** Makes the actor skip user-defined actions. XState's built-in actions still run. */
+export function skipOwnActions({ _actorScope: scope }: Actor): void {
+  const execute = scope.actionExecutor;
+  scope.actionExecutor = (action) => (action.type.startsWith('xstate.') ? execute(action) : undefined);
+}
+
+/** Returns the state machine that `logic` is or wraps, or null for any other kind of logic. */
+export function machineOf(logic: unknown): AnyStateMachine | null {
+  return (logic as Partial<AnyStateMachine> | undefined)?.root?.machine ?? null;
+}
+
+/** The prefix of the `src` that XState generates for an `invoke` with inline logic. */
+export const INLINE_INVOKE = 'xstate.invoke.';
+/** The prefix of the stored `src` of a child whose logic was passed inline to `spawnChild`. */
+export const INLINE_SPAWN = '#action ';
+
+/**
+ * Looks up an actor logic by `src`, which is either a name from `setup` or XState's generated name for an inline
+ * `invoke`.
+ */
+export function findInvokedLogic(machine: AnyStateMachine, src: string): AnyActorLogic | undefined {
+  const [, position, id] = /^xstate\.invoke\.(\d+)\.(.*)/s.exec(src) ?? [];
+  const { actors } = machine.implementations;
+  if (id === undefined) return Object.hasOwn(actors, src) ? (actors[src] as AnyActorLogic) : undefined;
+  const logic = [stateById(machine, id)?.config.invoke].flat()[Number(position)]?.src;
+  return typeof logic === 'object' ? (logic as AnyActorLogic) : undefined;
+}
+
+/** The options that XState keeps on a `spawnChild` action. */
+type Spawn = { readonly [option in 'type' | 'src' | 'id' | 'input' | 'systemId']?: unknown };
+
+/**
+ * Lists the actor logics passed inline to a machine's `spawnChild` actions, each labeled with the action's location.
+ */
+export function listSpawnedLogics(
+  machine: AnyStateMachine,
+): readonly (readonly [location: string, AnyActorLogic, Spawn])[] {
+  return listActions(machine).flatMap(([location, actions]) =>
+    actions
+      .filter((action) => isSpawn(action) && typeof action.src === 'object')
+      .map((action, at) => [`${location} ${at}`, action.src as AnyActorLogic, action] as const),
+  );
+}
+
+const spawns = new WeakMap<AnyStateMachine, readonly Spawn[]>();
+
+/** Lists all `spawnChild` actions of a machine. */
+export function listSpawns(machine: AnyStateMachine): readonly Spawn[] {
+  const all = spawns.get(machine) ?? listActions(machine).flatMap(([, actions]) => actions.filter(isSpawn));
+  spawns.set(machine, all);
+  return all;
+}
+
+function isSpawn(action: Spawn | undefined): boolean {
+  return action?.type === 'xstate.spawnChild';
+}
+
+function listActions(machine: AnyStateMachine): readonly (readonly [location: string, readonly Spawn[]])[] {
+  const lists = Object.entries(machine.implementations.actions).map(
+    ([name, action]): [string, readonly unknown[]] => [name, [action]],
+  );
+  for (const node of idMapOf(machine).values()) {
+    const transitions = [...node.transitions, ['always', node.always ?? []] as const];
+    lists.push([`${node.id} entry`, node.entry], [`${node.id} exit`, node.exit]);
+    for (const [event, some] of transitions)
+      lists.push([`${node.id} on ${event}`, some.flatMap((one) => one.actions)]);
+  }
+  return lists as [string, readonly Spawn[]][];
+}
+
+function idMapOf(machine: AnyStateMachine): ReadonlyMap<string, AnyStateNode> {
+  return (machine as unknown as { readonly idMap: ReadonlyMap<string, AnyStateNode> }).idMap;
+}
+
+/** Looks up a state node by id. Unlike XState's `getStateNodeById`, this supports ids that contain dots. */
+export function stateById(machine: AnyStateMachine, id: string): AnyStateNode | undefined {
+  return idMapOf(machine).get(id);
+}
+
+/**
+ * The maximum number of resolved state values cached per machine. The cache is cleared when it is full. A limit is
+ * needed because parallel states can combine into a huge number of values.
+ */
+const MAX_RESOLVED = 10_000;
+const resolved = new WeakMap<AnyStateMachine, Map<string, AnyMachineSnapshot>>();
+
+/**
+ * Returns a snapshot of the machine in the given state, with an empty context.
+ * @throws Error if `value` names a state that the machine does not have
+ */
+export function resolveValue(machine: AnyStateMachine, value: unknown): AnyMachineSnapshot {
+  const known = resolved.get(machine) ?? new Map<string, AnyMachineSnapshot>();
+  const key = typeof value === 'string' ? `.${value}` : JSON.stringify(value);
+  let snapshot = known.get(key);
+  if (snapshot === undefined) {
+    snapshot = machine.resolveState({ value: value as never, context: {} }) as AnyMachineSnapshot;
+    if (known.size >= MAX_RESOLVED) known.clear();
+    resolved.set(machine, known.set(key, snapshot));
+  }
+  return snapshot;
+}
+
+/**
+ * Returns the state nodes that are active in `value`, or null if `value` names a state that the machine does not have.
+ */
+export function resolveNodes(machine: AnyStateMachine, value: Json): readonly AnyStateNode[] | null {
+  try {
+    return activeNodes(resolveValue(machine, value));
+  } catch {
+    return null;
+  }
+}
+
+export function activeNodes(snapshot: object): readonly AnyStateNode[] {
+  return (snapshot as Partial<AnyMachineSnapshot>)._nodes ?? [];
+}
+
+/** Returns the event types of the `after`s in a snapshot's active states. */
+export function listAfters(snapshot: object): ReadonlySet<string> {
+  return new Set(activeNodes(snapshot).flatMap(({ after }) => after.map(({ eventType }) => eventType)));
+}
+
+export function saveHistory(snapshot: Snapshot): MachineRecord['history'] {
+  const entries = Object.entries((snapshot.historyValue ?? {}) as { [id: string]: AnyStateNode[] });
+  if (entries.length === 0) return undefined;
+  return Object.fromEntries(entries.map(([id, nodes]) => [id, nodes.map((node) => node.id)]));
+}
+
+/**
+ * Returns the ids of the active states in entry order, or undefined if that order need not be stored. The order matters
+ * because XState tries the `always` transitions of parallel regions in it, and the first one wins a conflict.
+ */
+export function saveOrder(snapshot: Snapshot): MachineRecord['order'] {
+  const nodes = activeNodes(snapshot);
+  if (!nodes.some(({ always }) => always?.length)) return undefined;
+  const listLeaves = (all: readonly AnyStateNode[]) =>
+    all.filter(({ type }) => type === 'atomic' || type === 'final');
+  const derived = listLeaves(activeNodes(resolveValue(snapshot.machine as AnyStateMachine, snapshot.value)));
+  const isDerived = listLeaves(nodes).every((node, position) => node === derived[position]);
+  return isDerived ? undefined : nodes.map(({ id }) => id);
+}
+
+/** Returns a snapshot patch that sorts the active states into the saved order. States added by a deploy come last. */
+export function restoreOrder(snapshot: Snapshot, order: MachineRecord['order']): object {
+  if (order === undefined) return {};
+  const rankOf = ({ id }: AnyStateNode) => (order.includes(id) ? order.indexOf(id) : order.length);
+  return { _nodes: activeNodes(snapshot).toSorted((a, b) => rankOf(a) - rankOf(b)) };
+}
+
+/** The types of XState's internal events for resolving and rejecting a promise actor. */
+export const RESOLVED = 'xstate.promise.resolve';
+export const REJECTED = 'xstate.promise.reject';
+/** The types of the events whose `data` is the error of an invocation. */
+export const FAILURES: readonly unknown[] = [REJECTED, 'xstate.observable.error'];
+/** The types of the events that end a promise or an observable. */
+export const ENDINGS: readonly unknown[] = [RESOLVED, 'xstate.observable.complete', ...FAILURES];
+const STOP = { type: 'xstate.stop' };
+
+/**
+ * Classifies an actor logic as a promise, callback, observable or custom logic. Returns null for machines and reducers,
+ * which do no asynchronous work.
+ */
+export function detectInvocationKind(logic: AnyActorLogic): InvocationKind | null {
+  if (machineOf(logic) !== null || logic.start === undefined) return null;
+  if (typeof logic.config !== 'function') return 'custom';
+  // XState does not tag a logic with its kind, so infer the kind from the initial snapshot and one test transition.
+  // Neither runs user code.
+  const first = logic.getInitialSnapshot({} as never, undefined);
+  if ('_subscription' in first) return 'observable';
+  try {
+    return logic.transition(first, { type: RESOLVED }, {} as never).status === 'done' ? 'promise' : 'custom';
+  } catch {
+    return 'callback';
+  }
+}
+
+/**
+ * Wraps an actor logic so that it tracks its snapshot as usual but never starts its asynchronous work. The real work is
+ * started separately, after the step commits.
+ * @param forward receives the events sent to a callback actor
+ */
+export function withoutWork(
+  logic: AnyActorLogic,
+  kind: InvocationKind,
+  forward: (event: AnyEventObject) => void,
+): AnyActorLogic {
+  const transition: AnyActorLogic['transition'] = (snapshot, event, scope) => {
+    if (snapshot.status !== 'active') return snapshot;
+    if (event.type === STOP.type) return { ...snapshot, status: 'stopped', input: undefined };
+    if (event.type === RESOLVED) return { ...snapshot, status: 'done', output: event.data, input: undefined };
+    if (event.type === REJECTED) return { ...snapshot, status: 'error', error: event.data, input: undefined };
+    if (kind !== 'callback') return logic.transition(snapshot, event, scope);
+    forward(event);
+    return snapshot;
+  };
+  return { ...logic, start: () => {}, transition };
+}
+
+/** A handle to a running invocation. Both methods propagate exceptions from user code. */
+export type Work = { receive(event: AnyEventObject): void; stop(): void };
+
+/** Starts an invoked child's asynchronous work. Any events that it sends are passed to `SystemHost.relay`. */
+export function startWork(actor: Actor, logic: AnyActorLogic): Work {
+  const scope = actor._actorScope as never;
+  logic.start?.(actor._snapshot, scope);
+  return {
+    receive: (event) => void logic.transition(actor._snapshot, actor.system.host?.withOwnRefs(event), scope),
+    stop() {
+      const before = actor._snapshot;
+      actor._snapshot = { ...before, status: 'stopped' };
+      logic.transition(before, STOP, scope);
+    },
+  };
+}
+
+/**
+ * Records every machine that is created with the given XState module, until `stop` is called.
+ * @param xstate the exports of the XState module to observe
+ */
+export function watchMachines(xstate: object): {
+  readonly machines: readonly AnyStateMachine[];
+  stop(): void;
+} {
+  type Node = AnyStateNode & { _initialize(): void };
+  const { prototype } = (xstate as { readonly StateNode: { readonly prototype: Node } }).StateNode;
+  const { _initialize } = prototype;
+  const machines: AnyStateMachine[] = [];
+  prototype._initialize = function (this: Node) {
+    if (this.parent === undefined) machines.push(this.machine);
+    _initialize.call(this);
+  };
+  return { machines, stop: () => void Object.assign(prototype, { _initialize }) };
+}

@@ -1,0 +1,144 @@
+import type { AttemptKind, IdempotencyKey, Outcome } from '../../../../machines/operations.ts';
+import { type Edit, formatName } from '../step/step.ts';
+import type { Request } from './idempotency.ts';
+import type { Job, JobQueue, LoadedActor } from './queue.ts';
+import type { ActorStore } from './store.ts';
+
+/** An actor is suspended after this many recorded attempts of one step. The very first attempt is not recorded. */
+export const MAX_COUNTED_ATTEMPTS = 4;
+
+const NO_EDIT: Edit = { type: 'attempt', invocations: new Map() };
+
+type AttemptsHost = {
+  /** A hash of the deployed machines. It is part of each record's key, so changing them resets the counts. */
+  readonly fingerprint: number;
+  /** Commits an internal update together with an idempotency record, ahead of the actor's queued jobs. */
+  record(actor: LoadedActor, edit: Edit, request: Request): void;
+};
+
+/** A step whose attempts are being counted. `number` is the sequence number of its next attempt record. */
+type Counted = { readonly job: Job; readonly key: string; number: number; attempts: number };
+
+/**
+ * Protects against crash loops. A step that crashes or blocks its process commits nothing, so each new owner would run
+ * it again. A new owner therefore commits an attempt record before it repeats such a step, and suspends the actor after
+ * too many attempts. This applies only where the user's code runs in the node's process (`InProcessExecutor`).
+ *
+ * Attempts are stored as idempotency records, because those expire by themselves and work before the actor exists.
+ */
+export class StepAttempts {
+  readonly #store: ActorStore;
+  readonly #queue: JobQueue;
+  readonly #host: AttemptsHost;
+  readonly #counted = new Map<Job, Counted>();
+  /** Steps with an earlier recorded attempt. They run one at a time, so that a crash is blamed on the right one. */
+  readonly #suspects = new Set<Counted>();
+  /** The actors that have had a step in `#suspects`. Each of their repeated steps gets its own attempt record. */
+  readonly #suspectedActors = new Set<string>();
+
+  constructor(store: ActorStore, queue: JobQueue, host: AttemptsHost) {
+    this.#store = store;
+    this.#queue = queue;
+    this.#host = host;
+  }
+
+  /**
+   * Commits an attempt record for the actor's first queued job, and then lets the actor run.
+   * @param key identifies the timer, message or invocation that triggered the job
+   */
+  begin(job: Job, key: string): void {
+    const counted = { job, key: `${this.#host.fingerprint} ${key}`, number: 1, attempts: 0 };
+    this.#counted.set(job, counted);
+    this.#lookUp(counted);
+  }
+
+  /** Reports whether the attempts of this job are already being counted. */
+  has(job: Job): boolean {
+    return this.#counted.has(job);
+  }
+
+  /**
+   * Reports whether this job's attempt record also covers the actor's next steps in the same batch. If one of those
+   * crashes the process, this job stays uncommitted too, and the next owner records each step separately.
+   */
+  coversTurn(job: Job): boolean {
+    return this.#counted.has(job) && !this.#suspectedActors.has(job.actor.name);
+  }
+
+  /**
+   * Stops counting a finished job, and lets the next suspected step run.
+   * @param isHarmless true if the step ran but committed nothing, so that later owners will run it again
+   */
+  finish(job: Job, isHarmless: boolean): void {
+    const counted = this.#counted.get(job);
+    if (counted === undefined) return;
+    this.#counted.delete(job);
+    if (isHarmless && counted.attempts > 0) this.#record(counted, NO_EDIT, 'harmless');
+    const [first] = this.#suspects;
+    if (!this.#suspects.delete(counted)) return;
+    // The job was removed from its queue before its turn as a suspect came. Just let its actor continue.
+    if (counted !== first) return this.#queue.schedule(job.actor);
+    const [next] = this.#suspects;
+    if (next !== undefined) this.#attempt(next);
+  }
+
+  #lookUp(counted: Counted): void {
+    const { actor } = counted.job;
+    this.#store.load(actor.name, buildKey(counted), ({ storedResult }) => {
+      if (storedResult === null || storedResult === 'expired') return this.#decide(counted);
+      const { kind } = storedResult.outcome as Extract<Outcome, { type: 'step_attempt' }>;
+      if (kind === 'harmless') {
+        counted.attempts = 0;
+        return this.#queue.schedule(actor);
+      }
+      counted.number += 1;
+      counted.attempts = kind === 'suspended' ? 0 : counted.attempts + 1;
+      this.#lookUp(counted);
+    });
+  }
+
+  #decide(counted: Counted): void {
+    if (!this.#counted.has(counted.job)) return this.#queue.schedule(counted.job.actor);
+    if (counted.attempts > 0) this.#suspectedActors.add(counted.job.actor.name);
+    if (counted.attempts >= MAX_COUNTED_ATTEMPTS) return this.#suspend(counted);
+    if (counted.attempts > 0) this.#suspects.add(counted);
+    if (counted.attempts === 0 || this.#suspects.size === 1) this.#attempt(counted);
+  }
+
+  #attempt(counted: Counted): void {
+    counted.attempts += 1;
+    this.#record(counted, NO_EDIT, 'begun', () => this.#queue.schedule(counted.job.actor));
+  }
+
+  #suspend(counted: Counted): void {
+    const { job } = counted;
+    const reason = `${MAX_COUNTED_ATTEMPTS + 1} owners started this step without finishing it; it may crash or block its process`;
+    counted.attempts = 0;
+    const isExternal = job.cause.type === 'message' && job.cause.message.isExternal;
+    if (job.actor.row === null || isExternal) job.fault = { reason };
+    else {
+      const text = `${formatName(job.actor.name)} fails: ${reason}`;
+      this.#record(counted, { type: 'suspend', reason: text, source: 'actor' }, 'suspended');
+    }
+    this.#queue.schedule(job.actor);
+  }
+
+  #record(counted: Counted, edit: Edit, kind: AttemptKind, reply = () => {}): void {
+    const idempotencyKey = buildKey(counted);
+    counted.number += 1;
+    this.#host.record(counted.job.actor, edit, {
+      idempotencyKey,
+      outcome: { type: 'step_attempt', kind },
+      hash: 0,
+      ifIndex: undefined,
+      startByMs: Number.POSITIVE_INFINITY,
+      storedResult: null,
+      reply,
+    });
+  }
+}
+
+/** Builds the idempotency key of an attempt record. It contains newlines, so it cannot collide with a client's key. */
+function buildKey({ job, key, number }: Counted): IdempotencyKey {
+  return { clientId: `${job.actor.name}\n${key}\nattempt ${number}`, number: 0, ackedBelow: 0 };
+}

@@ -1,0 +1,176 @@
+import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
+import { counted } from '../../../util/format.ts';
+import type { Source } from '../model/sources.ts';
+import { formatName } from '../step/step.ts';
+import { CulpritSearch, type SearchStep } from './culprit-search.ts';
+import type { OwnerHost } from './ports.ts';
+import { type Concurrency, Throttle } from './throttle.ts';
+
+type PolicyHost = Pick<OwnerHost, 'executor' | 'timers' | 'wallMs' | 'notify'> & {
+  /** Whether the actor has an open invocation or an uncommitted job. */
+  hasWork(name: string): boolean;
+  /** Whether an invocation waits because of `limitOf`. */
+  isThrottled(): boolean;
+  /** Called when invocations that had to wait may be able to start. */
+  onRelease(): void;
+};
+
+/** An invocation that was running when the executor crashed. */
+export type LostInvocation = {
+  readonly actor: string;
+  readonly key: string;
+  readonly isPromise: boolean;
+  /** The time since the start of its attempt. */
+  readonly ageMs: number;
+};
+
+const TICK_TIMER = 'crash policy';
+const SEARCH_TIMER = 'culprit search';
+const TICK_MS = 250;
+/**
+ * A suspect runs alone for `marginMs` plus twice the age of its invocations. Other invocations wait meanwhile, so
+ * only ages up to `firstAgeMs` count, or up to `laterAgeMs` if the previous crash had the same suspect.
+ */
+const TRIAL = { marginMs: 2000, firstAgeMs: 2500, laterAgeMs: 60_000 } as const;
+/** A suspect that crashes with more promises than this is not blamed yet. They may succeed if fewer run at a time. */
+const MAX_BLAMED_PROMISES = 2;
+/** Callbacks may never end, so they are limited only from this many related crashes on. */
+const CRASHES_TO_LIMIT_CALLBACKS = 3;
+/** Two crashes that are further apart are unrelated. */
+const RELATED_MS = 900_000;
+
+/**
+ * Decides which actor is to blame for an executor crash, and which invocations may run afterwards.
+ *
+ * A signal or a full heap can hit any code, so the actor that was running is only a suspect. It gets a trial, in which
+ * no other actor's invocations run, and is blamed if the executor crashes in its code again.
+ */
+export class CrashPolicy {
+  readonly #host: PolicyHost;
+  readonly #throttle = new Throttle();
+  readonly #search = new CulpritSearch();
+  #searchStep: SearchStep = { heldBack: new Set(), trialMs: null };
+  /** `isShared` is true if the suspect is thought to crash in code that belongs to no actor. */
+  #trial: { readonly actor: string; readonly isShared: boolean; leftMs: number } | null = null;
+  #previousSuspect: string | null = null;
+  /** The current series of related crashes, with the time and the lost invocations of the latest one. */
+  #series = { crashes: 0, atMs: 0, keys: new Set<string>() };
+
+  constructor(host: PolicyHost) {
+    this.#host = host;
+  }
+
+  /** Whether the invocations of this actor must not start now. */
+  holdsBack(name: string): boolean {
+    return this.#trial === null ? this.#searchStep.heldBack.has(name) : this.#trial.actor !== name;
+  }
+
+  /** Returns how many invocations of this source's kind may run, counting all sources. */
+  limitOf({ isPromise }: Source): number {
+    const { promises, callbacks } = this.#throttle.limits;
+    if (!isPromise) return callbacks;
+    return this.#trial === null ? promises : Math.max(promises, MAX_BLAMED_PROMISES);
+  }
+
+  /** Returns the task that has caused the crash, or null if there is no evidence against any. */
+  onCrash(ending: Ending, lost: readonly LostInvocation[]): Task | null {
+    const { suspect, isCertain } = ending;
+    if (isCertain) return suspect === 'module' ? this.#continueSearch(lost) : suspect;
+    const promises = lost.filter(({ isPromise }) => isPromise).length;
+    const culprit = promises <= MAX_BLAMED_PROMISES ? this.#findInTrial(suspect) : null;
+    this.#trial = null;
+    this.#tickSoon();
+    if (culprit !== null) {
+      this.#throttle.lift();
+      this.#series.keys.clear();
+      return culprit;
+    }
+    this.#countCrash(lost);
+    if (promises > 1) this.#halve('promises', promises, ending);
+    else if (suspect === 'module') this.#beginTrial(this.#continueSearch(lost), lost, true);
+    else if (ending.isOutOfMemory && this.#series.crashes >= CRASHES_TO_LIMIT_CALLBACKS)
+      this.#halve('callbacks', lost.length - promises, ending);
+    if (suspect !== 'module') this.#beginTrial(suspect, lost, false);
+    return null;
+  }
+
+  stop(): void {
+    this.#host.timers.clear(TICK_TIMER);
+    this.#host.timers.clear(SEARCH_TIMER);
+  }
+
+  /** Returns the task to blame if the actor on trial was running at the crash. */
+  #findInTrial(suspect: Ending['suspect']): Task | null {
+    if (this.#trial === null) return null;
+    const { actor, isShared } = this.#trial;
+    if (suspect === 'module') return isShared ? { actor, id: 0 } : null;
+    return suspect?.actor === actor ? suspect : null;
+  }
+
+  #countCrash(lost: readonly LostInvocation[]): void {
+    const { crashes, atMs, keys } = this.#series;
+    const nowMs = this.#host.wallMs();
+    const lostAgain = lost.filter(({ key }) => keys.has(key)).length;
+    const isSameWork = 2 * lostAgain > keys.size && nowMs - atMs < RELATED_MS;
+    this.#series = {
+      crashes: isSameWork || this.#throttle.isActive ? crashes + 1 : 1,
+      atMs: nowMs,
+      keys: new Set(lost.map(({ key }) => key)),
+    };
+  }
+
+  #halve(kind: keyof Concurrency, running: number, { isOutOfMemory = false }: Ending): void {
+    if (running <= 1) return;
+    this.#throttle.halve(kind, running, { isRepeat: this.#series.crashes > 1, isOutOfMemory });
+    const limit = counted(this.#throttle.limits[kind], kind.slice(0, -1));
+    const text = `the executor crashed with ${running} ${kind} running, so it is limited to ${limit} for a while`;
+    this.#host.notify({ kind: 'executor', text });
+  }
+
+  #beginTrial(suspect: Task | null, lost: readonly LostInvocation[], isShared: boolean): void {
+    if (suspect === null || suspect.actor === '') return;
+    const { actor } = suspect;
+    const maxAgeMs = isShared || actor === this.#previousSuspect ? TRIAL.laterAgeMs : TRIAL.firstAgeMs;
+    const ages = lost.filter((one) => one.actor === actor && one.ageMs <= maxAgeMs).map(({ ageMs }) => ageMs);
+    this.#previousSuspect = actor;
+    this.#trial = { actor, isShared, leftMs: TRIAL.marginMs + 2 * Math.max(0, ...ages) };
+    const text = `${formatName(actor)} may have caused the crash, so the invocations of other actors wait briefly`;
+    this.#host.notify({ kind: 'executor', actor, text });
+  }
+
+  #continueSearch(lost: readonly LostInvocation[]): Task | null {
+    const step = this.#search.onCrash(new Set(lost.map(({ actor }) => actor)), this.#host.wallMs());
+    this.#followSearch(step);
+    return step.culprit === undefined ? null : { actor: step.culprit, id: 0 };
+  }
+
+  #followSearch(step: SearchStep): void {
+    const { timers, onRelease } = this.#host;
+    this.#searchStep = step;
+    if (step.trialMs === null) return timers.clear(SEARCH_TIMER);
+    timers.set(SEARCH_TIMER, step.trialMs, () => {
+      this.#followSearch(this.#search.onSurvival());
+      onRelease();
+    });
+  }
+
+  #tickSoon(): void {
+    this.#host.timers.set(TICK_TIMER, TICK_MS, () => {
+      if (this.#host.executor.isRunning) this.#countSurvival();
+      if (this.#trial !== null || this.#throttle.isActive) this.#tickSoon();
+    });
+  }
+
+  /** Ends the trial or raises the limits, once the executor has run for long enough. */
+  #countSurvival(): void {
+    const { hasWork, isThrottled, onRelease } = this.#host;
+    if (this.#trial !== null) {
+      this.#trial.leftMs -= TICK_MS;
+      if (this.#trial.leftMs > 0 && hasWork(this.#trial.actor)) return;
+      this.#trial = null;
+    } else if (this.#searchStep.trialMs !== null) return;
+    else if (isThrottled()) this.#throttle.advance(TICK_MS);
+    else this.#throttle.lift();
+    onRelease();
+  }
+}

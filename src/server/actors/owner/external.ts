@@ -1,0 +1,113 @@
+import type { OutboxMessage } from '../../../../machines/durable/changes.ts';
+import { findJsonFault } from '../../../wire/values.ts';
+import type { Returned } from '../executor/protocol.ts';
+import { isClientEvent, type ValidateCall, type Validation } from '../executor/validation.ts';
+import { findRouteProblem, knowsEvent } from '../model/actor-types.ts';
+import { splitName } from '../model/record.ts';
+import type { Issue } from '../model/schemas.ts';
+import type { Checked } from '../step/step.ts';
+import type { OwnerHost } from './ports.ts';
+
+/** The time limit for an asynchronous schema. After it, the event is rejected, so that later events are not blocked. */
+const SCHEMA_TIMEOUT_MS = 30_000;
+/** The delay before validation is retried, if the executor was unavailable. */
+const RETRY_MS = 200;
+const MAX_PROBLEM_LENGTH = 2000;
+
+/**
+ * Validates external events, which applications send with the SQL function `actorum.send`, before they are delivered.
+ * This cannot happen inside the step, because a schema may be asynchronous.
+ */
+export class ExternalValidator {
+  readonly #host: OwnerHost;
+  readonly #results = new WeakMap<OutboxMessage, Checked>();
+  /** The messages in whose schema an executor has died once. A second death rejects them, or it would repeat forever. */
+  readonly #suspects = new WeakSet<OutboxMessage>();
+  /** The names of the timeout timers of the pending validation calls. */
+  readonly #timers = new Set<string>();
+
+  constructor(host: OwnerHost) {
+    this.#host = host;
+  }
+
+  /** Returns a message's validation result from `checkAll`, or undefined if the message is not external. */
+  get(message: OutboxMessage): Checked | undefined {
+    return this.#results.get(message);
+  }
+
+  /** Validates the external events among these messages, one after another. `done` may be called synchronously. */
+  checkAll(messages: readonly OutboxMessage[], done: () => void): void {
+    for (const message of messages) {
+      if (!message.isExternal || this.#results.has(message)) continue;
+      const checked = this.#checkWithoutSchema(message);
+      if (checked === null) return this.#runSchemas(message, () => this.checkAll(messages, done));
+      this.#results.set(message, checked);
+    }
+    done();
+  }
+
+  stop(): void {
+    for (const name of this.#timers) this.#host.timers.clear(name);
+    this.#timers.clear();
+  }
+
+  /** Runs the checks that need no user code. Returns null if the machine's schemas still have to run. */
+  #checkWithoutSchema({ to, event: text }: OutboxMessage): Checked | null {
+    const type = this.#host.types.get(splitName(to)[0]);
+    const event: unknown = JSON.parse(text);
+    if (!isClientEvent(event))
+      return invalid('an event must be an object with a type, which does not begin with "xstate."');
+    const fault = findJsonFault(text, event, 'the event');
+    if (fault !== null) return invalid(fault);
+    // Accept the event if the actor type is unknown. The step that delivers it reports that error.
+    if (type === undefined) return { kind: 'valid', event: text };
+    const problem = findRouteProblem(type, event.type);
+    if (problem !== null) return invalid(problem);
+    if (type.schemas !== null) return null;
+    if (knowsEvent(type.machine, event.type)) return { kind: 'valid', event: text };
+    return invalid(`the machine ${type.machine.id} does not know ${event.type}`);
+  }
+
+  /** Validates a message in the executor. Calls `next` when the result is recorded, or when it is time to retry. */
+  #runSchemas(message: OutboxMessage, next: () => void): void {
+    const { executor, timers } = this.#host;
+    const [type, id] = splitName(message.to);
+    const name = `schema ${executor.createId()}`;
+    const end = (checked?: Checked) => {
+      this.#timers.delete(name);
+      timers.clear(name);
+      if (checked !== undefined) this.#results.set(message, checked);
+      next();
+    };
+    this.#timers.add(name);
+    timers.set(name, SCHEMA_TIMEOUT_MS, () =>
+      end(invalid(`its schema takes more than ${SCHEMA_TIMEOUT_MS} ms`)),
+    );
+    const call: ValidateCall = { type, id, field: 'event', text: message.event };
+    executor.call<Validation>('validate', call, (returned) => {
+      if (!this.#timers.has(name)) return;
+      const isLost = returned.failure !== undefined && returned.isLost;
+      if (!isLost || (returned.isSuspect && this.#suspects.has(message)))
+        return end(toChecked(returned, message.event));
+      if (returned.isSuspect) this.#suspects.add(message);
+      timers.set(name, RETRY_MS, () => end());
+    });
+  }
+}
+
+function toChecked(returned: Returned<Validation>, given: string): Checked {
+  if (returned.failure !== undefined) return invalid(`its schema fails: ${returned.failure}`);
+  if ('issues' in returned.value) return invalid(formatIssues('event', returned.value.issues));
+  const { text, implicitIssues } = returned.value;
+  const creationProblem = implicitIssues && formatIssues('input', implicitIssues);
+  return { kind: 'valid', event: text ?? given, creationProblem };
+}
+
+function invalid(reason: string): Checked {
+  return { kind: 'invalid', reason: reason.slice(0, MAX_PROBLEM_LENGTH) };
+}
+
+function formatIssues(field: string, issues: readonly Issue[]): string {
+  const texts = issues.map(({ path, message }) => `${[field, ...path].join('.')}: ${message}`);
+  return texts.join('; ').slice(0, MAX_PROBLEM_LENGTH);
+}

@@ -1,0 +1,598 @@
+import type { ActorRow } from '../../../../machines/durable/changes.ts';
+import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
+import { DueQueue } from '../../../util/due-queue.ts';
+import { hash } from '../../../util/hash.ts';
+import type { ActorReport, StepReport } from '../executor/protocol.ts';
+import { type ChildRecord, type Invocation, listInvocations } from '../model/record.ts';
+import { computeBackoffMs, MAX_PROMISES, Slots, type Source } from '../model/sources.ts';
+import type { AttemptOutcome } from '../step/actor-monitor.ts';
+import { type Edit, formatName } from '../step/step.ts';
+import { CrashPolicy } from './crash-policy.ts';
+import type { Backlog, OwnerHost } from './ports.ts';
+
+type InvocationsHost = OwnerHost & {
+  epochOf(name: string): string;
+  holds(name: string): boolean;
+  /** Whether the actor has jobs that are not committed yet. */
+  isBusy(name: string): boolean;
+  submit(name: string, cause: Edit | { readonly type: 'recover' }): void;
+};
+
+/** An actor that has unfinished invocations as of its latest commit. */
+type InvokingActor = {
+  /** The index of the actor's latest committed step. */
+  index: number;
+  readonly name: string;
+  readonly open: Map<string, OpenInvocation>;
+  /** The number of commits that `follow` has seen. */
+  commits: number;
+};
+type OpenInvocation = {
+  readonly actor: InvokingActor;
+  readonly child: ChildRecord;
+  readonly source: Source;
+  /** The invocation's latest progress record, which may not be committed yet. */
+  invocation: Invocation;
+  /**
+   * The invocation's lifecycle phase:
+   * - `waiting`: it is waiting for a concurrency slot, for its retry back-off, or to be restarted after crashes.
+   * - `starting`: it has a slot, and will start once the attempt is committed.
+   * - `running`: it has a slot and is running.
+   * - `ended`: it has produced a result or was stopped.
+   */
+  phase: 'waiting' | 'starting' | 'running' | 'ended';
+  /** The number of the actor's latest commit that still had this invocation. */
+  seenInCommit: number;
+  /** The id of the running attempt. Each retry or restart is a new attempt. */
+  attemptId: number | null;
+  /** The wall-clock time at which the latest attempt began. */
+  beganMs: number;
+  /** Whether a previous owner of the actor had already started this invocation. */
+  readonly isInherited: boolean;
+  /**
+   * The number of `PROBATION.capacity` units that this invocation holds. It is nonzero only while the invocation is
+   * suspected of crashing the process.
+   */
+  weight: number;
+};
+
+/**
+ * The crash limit. If the node itself crashes this many times in a row, each time soon after starting the same invocation,
+ * the actor that owns the invocation is suspended. Crashes count only where the user's code runs in the node's process.
+ */
+export const MAX_CRASHES = 5;
+/** An invocation's crash count is reset once the process has stayed alive for this long after starting it. */
+const SURVIVED_MS = 10_000;
+/**
+ * Settings for isolating an invocation that crashes the node. A crash does not reveal which invocation caused it, so
+ * any invocation that was running during two crashes becomes a suspect and is restarted "on probation": it uses
+ * `weights[crashes]` units of `capacity` for `ms` milliseconds. Suspects therefore restart in groups of 256, then 16,
+ * then alone, and only the real culprit reaches `MAX_CRASHES`.
+ */
+const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as const;
+/**
+ * Rate limits for recovery after a failover. Every `tickMs`, the new owner loads up to `actors` unfinished actors and
+ * restarts up to `starts` invocations.
+ */
+const RESUMING = { tickMs: 25, actors: 100, starts: 25 } as const;
+
+/**
+ * Decides when the executor starts and stops promises, callbacks and observables. An invocation starts after the step that invoked it commits, and is
+ * restarted after every failover until its result is committed. It therefore runs at least once, always with the same
+ * idempotency key.
+ *
+ * Every attempt is committed before it starts. The invoking step records the first attempt, so the common case needs no
+ * extra commit. If no concurrency slot is free for that attempt, a later commit decrements the attempt count again.
+ */
+export class Invocations {
+  readonly #host: InvocationsHost;
+  readonly #actors = new Map<string, InvokingActor>();
+  readonly #slots: Slots<OpenInvocation>;
+  /**
+   * Invocations suspected of crashing the process that are waiting to restart, ordered by crash count, lowest first.
+   */
+  readonly #suspects = new DueQueue<OpenInvocation>();
+  /** Updated invocation records that still need to be saved, keyed by actor name and then by invocation key. */
+  readonly #unsaved = new Map<string, Map<string, Invocation>>();
+  /** The invocations that are running in the executor, keyed by attempt id. */
+  readonly #running = new Map<number, OpenInvocation>();
+  /** Interns the `Source` objects that the executor reports, because `#slots` tells sources apart by identity. */
+  readonly #sources = new Map<string, Source>();
+  /** Reports whether an actor will soon move to another process. If so, its new promises are not started here. */
+  #isLeaving: (name: string) => boolean = () => false;
+  readonly #crashPolicy: CrashPolicy;
+  /** Invocations that may not start yet, because their actor is moving or `#crashPolicy` holds it back. */
+  readonly #parked = new Set<OpenInvocation>();
+  /**
+   * The names of the actors that still need to be recovered after a failover. They are loaded from the end of the list.
+   */
+  #unread: string[] = [];
+  /**
+   * The number of actors currently being loaded for recovery. It is subtracted from the next tick's quota
+   * (`RESUMING.actors`), so that recovery does not starve client requests.
+   */
+  #reading = 0;
+  /** The number of invocations that recovery may still restart in the current tick. */
+  #budget: number = RESUMING.starts;
+  /**
+   * Invocations that recovery is restarting, but whose new attempt is not yet committed. They count against the next
+   * tick's quota (`RESUMING.starts`), so recovery slows down when the store is slow.
+   */
+  readonly #resuming = new Set<OpenInvocation>();
+  #progressSerial = 0;
+  #weight = 0;
+  #isTicking = false;
+  #isStopping = false;
+
+  constructor(host: InvocationsHost) {
+    this.#host = host;
+    this.#slots = new Slots(host.maxPromises ?? MAX_PROMISES, (source) => this.#crashPolicy.limitOf(source));
+    this.#crashPolicy = new CrashPolicy({
+      ...host,
+      hasWork: (name) => this.#actors.has(name) || host.isBusy(name),
+      isThrottled: () => this.#slots.isThrottled,
+      onRelease: () => this.#unpark(),
+    });
+  }
+
+  /** Reports whether the actor has invocations that this owner runs or will run. */
+  has(name: string): boolean {
+    return this.#actors.has(name);
+  }
+
+  get hasUnsaved(): boolean {
+    return this.#unsaved.size > 0;
+  }
+
+  /** The number of running and waiting invocations, keyed by the name of the invoked logic. */
+  get counts(): Backlog['sources'] {
+    const counts = new Map(this.#slots.sources.map(({ name }) => [name, { running: 0, waiting: 0 }]));
+    for (const { open } of this.#actors.values()) {
+      for (const { source, phase } of open.values()) {
+        const count = counts.get(source.name) ?? { running: 0, waiting: 0 };
+        if (phase !== 'ended') count[phase === 'running' ? 'running' : 'waiting'] += 1;
+        counts.set(source.name, count);
+      }
+    }
+    return counts;
+  }
+
+  /**
+   * Schedules the recovery of actors that previous owners left unfinished. They are loaded gradually, so that client
+   * requests are not delayed.
+   */
+  recover(names: readonly string[]): void {
+    if (names.length === 0) return;
+    this.#unread = names.toReversed().concat(this.#unread);
+    this.#tick();
+  }
+
+  /** Called when one of the actors passed to `recover` has been loaded and its recovery step has run. */
+  onRecovered(): void {
+    this.#reading -= 1;
+  }
+
+  /**
+   * Reconciles an actor's running invocations with its committed row: stops those that are no longer in the row, and
+   * starts the new ones.
+   * @param report the result of the step that wrote the row
+   * @param step the id of that step if the executor still keeps its result, and otherwise null
+   */
+  follow(
+    name: string,
+    row: ActorRow | null,
+    { sources }: Pick<StepReport, 'sources'>,
+    step: number | null,
+  ): void {
+    if (row?.needsRecovery !== true && step === null && !this.#actors.has(name)) return;
+    const wanted = listInvocations(row, name);
+    const actor: InvokingActor = this.#actors.get(name) ?? { name, index: 0, open: new Map(), commits: 0 };
+    actor.commits += 1;
+    const unstarted = wanted.filter(({ key }) => {
+      const open = actor.open.get(key);
+      if (open !== undefined) open.seenInCommit = actor.commits;
+      return open === undefined || open.phase === 'starting';
+    });
+    const ended = [...actor.open.values()].filter(({ seenInCommit }) => seenInCommit !== actor.commits);
+    // Order matters here. Deliver events before stopping, because an exit action may send a final event. Stop before
+    // starting, because a new invocation may need a resource that the old one holds.
+    this.#host.executor.send({ type: 'follow', name, isInvoking: wanted.length > 0, step });
+    for (const open of ended) this.#stop(open);
+    this.#dispatch();
+    for (const child of unstarted) {
+      const open = actor.open.get(child.key);
+      const source = sources?.get(child.key);
+      // `source` is missing if the row was written without a step. The actor's recovery step adds the invocation later.
+      if (open === undefined && source !== undefined) this.#add(actor, child, row as ActorRow, source);
+      else if (open?.phase === 'starting' && isSameAttempt(open.invocation, child.invocation))
+        this.#start(open, row as ActorRow);
+    }
+    if (actor.open.size === 0) this.#actors.delete(name);
+    else this.#actors.set(name, actor);
+    this.#dispatch();
+    this.#host.wake();
+  }
+
+  /** Queues the jobs that save changed attempt counters. */
+  work(): void {
+    for (const [name, invocations] of this.#unsaved)
+      this.#host.submit(name, { type: 'attempt', invocations });
+    this.#unsaved.clear();
+  }
+
+  /** Reports whether the invocation `key` is a promise that a previous owner of the actor had already started. */
+  isInheritedPromise(name: string, key: string | null): boolean {
+    const open = key === null ? undefined : this.#actors.get(name)?.open.get(key);
+    return open?.isInherited === true && open.source.isPromise;
+  }
+
+  /** Records the index of an actor's latest committed step, which its progress events carry. */
+  noteStep(name: string, index: number): void {
+    const actor = this.#actors.get(name);
+    if (actor !== undefined && index > actor.index) actor.index = index;
+  }
+
+  onProgress({ id, event }: Extract<ActorReport, { type: 'progress' }>): void {
+    const actor = this.#running.get(id)?.actor;
+    if (actor === undefined) return;
+    this.#progressSerial = Math.max(this.#progressSerial + 1, Math.floor(1000 * this.#host.wallMs()));
+    this.#host.publishProgress?.({
+      name: actor.name,
+      index: actor.index,
+      serial: this.#progressSerial,
+      event,
+    });
+  }
+
+  onSettled({ id, outcome, retriedError }: Extract<ActorReport, { type: 'settled' }>): void {
+    const open = this.#running.get(id);
+    if (open === undefined) return;
+    this.#end(open, outcome);
+    if (retriedError !== undefined && !this.#host.executor.isDraining) this.#retry(open, retriedError);
+    this.#dispatch();
+  }
+
+  /**
+   * Restarts the invocations that were lost in an executor crash, except those of the actor that caused it. The restart
+   * does not count against an invocation's crash limit or retry limit.
+   * @returns the task that caused the crash, or null if it is unknown
+   */
+  onLoss(ending: Ending): Task | null {
+    const nowMs = this.#host.wallMs();
+    const started = this.#listOpen().filter(({ phase }) => phase !== 'waiting');
+    const lost = started
+      .filter(({ phase }) => phase !== 'starting')
+      .map(({ actor, child, source, beganMs }) => ({
+        actor: actor.name,
+        key: child.key,
+        isPromise: source.isPromise,
+        ageMs: nowMs - beganMs,
+      }));
+    const culprit = this.#crashPolicy.onCrash(ending, lost);
+    for (const open of started) {
+      this.#end(open);
+      // If a step caused the crash, only that step fails. The actor may stay active, so restart its invocations too.
+      if (open.actor.name === culprit?.actor && culprit.id === 0) continue;
+      open.phase = 'waiting';
+      open.invocation = { ...open.invocation, isWaiting: true };
+      this.#endProbation(open);
+      this.#slots.enqueue(open, open.invocation.sinceMs);
+    }
+    this.#unpark();
+    return culprit;
+  }
+
+  /**
+   * Stops starting promises for the actors that will move to another process. `isLeaving` replaces any earlier
+   * predicate.
+   * @returns whether any promises of those actors are still running, or have a result that is not committed yet
+   */
+  windDown(isLeaving: (name: string) => boolean): boolean {
+    this.#isLeaving = isLeaving;
+    this.#unpark();
+    if (this.#host.executor.problem !== null) return false;
+    return this.#listOpen().some(({ actor, source, phase }) => {
+      if (!source.isPromise || phase === 'waiting' || !isLeaving(actor.name)) return false;
+      return phase !== 'ended' || this.#host.isBusy(actor.name);
+    });
+  }
+
+  /**
+   * Prepares for a graceful shutdown. Stops starting invocations, and resets the crash counts of the running ones,
+   * since they did not cause the shutdown.
+   */
+  release(): void {
+    this.#isStopping = true;
+    for (const one of this.#listOpen()) if (one.phase !== 'waiting') this.#markSurvived(one);
+    this.work();
+  }
+
+  /** Resets the crash counts of running invocations whose actors are being handed over to another process. */
+  drain(): void {
+    for (const one of this.#listMoving()) {
+      if (one.phase !== 'waiting') this.#markSurvived(one);
+    }
+    this.work();
+  }
+
+  /** Schedules the cancellation of all invocations whose actors are being handed over to another process. */
+  drop(): void {
+    for (const one of this.#listMoving()) {
+      this.#stop(one);
+      this.#actors.delete(one.actor.name);
+      this.#host.executor.send({ type: 'follow', name: one.actor.name, isInvoking: false, step: null });
+    }
+    this.#dispatch();
+    this.#host.wake();
+  }
+
+  #listOpen(): readonly OpenInvocation[] {
+    return [...this.#actors.values()].flatMap(({ open }) => [...open.values()]);
+  }
+
+  #listMoving(): readonly OpenInvocation[] {
+    return this.#listOpen().filter(({ actor }) => !this.#host.holds(actor.name));
+  }
+
+  /** Forgets all invocations and starts no new ones. Running code stops when the owner detaches from the executor. */
+  close(): void {
+    this.#isStopping = true;
+    this.#host.timers.clear('invocations');
+    this.#crashPolicy.stop();
+    for (const one of this.#listOpen()) this.#stop(one);
+    this.#actors.clear();
+    this.#unsaved.clear();
+  }
+
+  #mustWait({ actor, source }: OpenInvocation): boolean {
+    if (this.#crashPolicy.holdsBack(actor.name)) return true;
+    return source.isPromise && (this.#host.executor.isDraining || this.#isLeaving(actor.name));
+  }
+
+  #unpark(): void {
+    for (const open of this.#parked) {
+      if (this.#mustWait(open)) continue;
+      this.#parked.delete(open);
+      this.#slots.enqueue(open, open.invocation.sinceMs);
+    }
+    this.#dispatch();
+  }
+
+  #add(
+    actor: InvokingActor,
+    child: ChildRecord & { invocation: Invocation },
+    row: ActorRow,
+    reported: Source,
+  ): void {
+    const { epochOf, holds, wallMs, submit, executor } = this.#host;
+    const sourceKey = JSON.stringify(reported);
+    const source = this.#sources.get(sourceKey) ?? reported;
+    let { invocation } = child;
+    const isInherited = invocation.epoch !== epochOf(actor.name) && invocation.attempts > 0;
+    // An outage is no evidence against an invocation, so treat it as one that has been waiting.
+    if (isInherited && !executor.mayHaveEndedOwner)
+      invocation = { ...invocation, crashes: undefined, isWaiting: true };
+    const open: OpenInvocation = {
+      actor,
+      child,
+      source,
+      invocation,
+      phase: 'waiting',
+      seenInCommit: actor.commits,
+      attemptId: null,
+      beganMs: 0,
+      isInherited,
+      weight: 0,
+    };
+    this.#sources.set(sourceKey, source);
+    actor.open.set(child.key, open);
+    const { attempts, failures = 0, retryMs, isWaiting, sinceMs } = invocation;
+    if (invocation.epoch === epochOf(actor.name) && !isWaiting) {
+      const mayStart = !this.#isStopping && holds(actor.name) && !this.#mustWait(open);
+      if (mayStart && this.#slots.take(source)) return this.#start(open, row);
+      this.#save(open, { attempts: attempts - 1, isWaiting: true });
+    } else if (retryMs !== undefined) {
+      // Cap the wait at one full back-off period, in case the previous owner's clock was ahead of ours.
+      return this.#backOff(open, Math.min(retryMs - wallMs(), computeBackoffMs(source, failures)));
+    } else if (countCrashes(invocation) >= MAX_CRASHES) {
+      const reason = `${formatName(actor.name)} fails in "${child.id}": ${MAX_CRASHES} owners crashed soon after starting it, so it may kill its process`;
+      return submit(actor.name, { type: 'suspend', reason, source: 'invocations' });
+    } else if (probationWeight(invocation) > 1) return this.#addSuspect(open);
+    this.#slots.enqueue(open, sinceMs);
+  }
+
+  /** Assigns free concurrency slots to waiting invocations, and records a new attempt for each. */
+  #dispatch(): void {
+    const { epochOf, holds } = this.#host;
+    const isInherited = ({ actor, invocation }: OpenInvocation) => invocation.epoch !== epochOf(actor.name);
+    while (!this.#isStopping) {
+      const open = this.#slots.next((one) => this.#budget > 0 || !isInherited(one));
+      if (open === undefined) break;
+      const { actor, invocation } = open;
+      if (!holds(actor.name)) {
+        this.#slots.release(open.source);
+        continue;
+      }
+      if (this.#mustWait(open)) {
+        this.#slots.release(open.source);
+        this.#parked.add(open);
+        continue;
+      }
+      if (this.#weight + probationWeight(invocation) > PROBATION.capacity) {
+        this.#slots.release(open.source);
+        this.#addSuspect(open);
+        continue;
+      }
+      if (isInherited(open)) {
+        this.#budget -= 1;
+        this.#resuming.add(open);
+        this.#tickSoon();
+      }
+      open.phase = 'starting';
+      open.weight = probationWeight(invocation);
+      this.#weight += open.weight;
+      const [attempts, crashes] = [invocation.attempts + 1, countCrashes(invocation) || undefined];
+      this.#save(open, {
+        epoch: epochOf(actor.name),
+        attempts,
+        crashes,
+        isWaiting: undefined,
+        retryMs: undefined,
+      });
+    }
+  }
+
+  #tickSoon(): void {
+    if (!this.#isTicking) this.#host.timers.set('invocations', RESUMING.tickMs, () => this.#tick());
+    this.#isTicking = true;
+  }
+
+  #tick(): void {
+    this.#isTicking = false;
+    if (this.#isStopping) return;
+    for (const name of this.#takeUnread()) this.#host.submit(name, { type: 'recover' });
+    // Restart the invocations suspected of causing crashes last, after all actors have been loaded. Otherwise the same
+    // invocations would be running at every unrelated crash, and would be blamed for it.
+    for (let capacity = PROBATION.capacity - this.#weight; this.#unread.length === 0; ) {
+      const next = this.#suspects.first;
+      if (next === undefined) break;
+      if (next.phase === 'waiting') {
+        capacity -= probationWeight(next.invocation);
+        if (capacity < 0) break;
+        this.#slots.enqueue(next, this.#host.wallMs());
+      }
+      this.#suspects.takeFirst();
+    }
+    this.#budget = RESUMING.starts - this.#resuming.size;
+    if (this.#unread.length + this.#suspects.size + this.#resuming.size > 0) this.#tickSoon();
+    this.#dispatch();
+  }
+
+  #takeUnread(): readonly string[] {
+    const names = this.#unread
+      .splice(Math.max(0, this.#unread.length - (RESUMING.actors - this.#reading)))
+      .filter((name) => this.#host.holds(name));
+    this.#reading += names.length;
+    return names.reverse();
+  }
+
+  #addSuspect(open: OpenInvocation): void {
+    this.#suspects.add(countCrashes(open.invocation), open);
+    this.#tickSoon();
+  }
+
+  #endProbation(open: OpenInvocation): void {
+    this.#weight -= open.weight;
+    open.weight = 0;
+  }
+
+  #markSurvived(open: OpenInvocation): void {
+    this.#endProbation(open);
+    if (open.invocation.crashes !== undefined) this.#save(open, { crashes: undefined });
+  }
+
+  #save(open: OpenInvocation, change: Partial<Invocation>): void {
+    const { name } = open.actor;
+    open.invocation = { ...open.invocation, ...change };
+    this.#unsaved.set(name, (this.#unsaved.get(name) ?? new Map()).set(open.child.key, open.invocation));
+    this.#host.wake();
+  }
+
+  /** Starts an invocation. The attempt must already be committed and hold a concurrency slot. */
+  #start(open: OpenInvocation, row: ActorRow): void {
+    const { timers, types, wallMs, executor, epochOf } = this.#host;
+    const { actor, child, invocation } = open;
+    const { name } = actor;
+    const id = executor.createId();
+    const epoch = epochOf(name);
+    open.phase = 'running';
+    open.attemptId = id;
+    open.beganMs = wallMs();
+    this.#running.set(id, open);
+    this.#resuming.delete(open);
+    types.environment.onAttempt(name, child.key);
+    const token = `${epoch}-${id.toString(36)}`;
+    executor.send({ type: 'start', attempt: { id, name, epoch, token, row, child, invocation } });
+    if (invocation.crashes === undefined) return;
+    const timer = `probation ${child.key}`;
+    const survive = () => this.#markSurvived(open);
+    // One more crash would suspend this actor. Start no other suspected invocation until this one has run for
+    // `SURVIVED_MS`, or this one could be blamed for a crash that the other caused.
+    if (invocation.crashes === MAX_CRASHES - 1) return timers.set(timer, SURVIVED_MS, survive);
+    timers.set(timer, PROBATION.ms, () => {
+      this.#endProbation(open);
+      timers.set(timer, SURVIVED_MS - PROBATION.ms, survive);
+    });
+  }
+
+  #retry(open: OpenInvocation, error: string): void {
+    const failures = (open.invocation.failures ?? 0) + 1;
+    // Add jitter so that invocations that failed together do not all retry at once.
+    const share = 0.5 + ((hash(failures, open.child.key) >>> 8) % 1000) / 2000;
+    const ms = Math.ceil(
+      this.#host.types.environment.scaleDelay(share * computeBackoffMs(open.source, failures)),
+    );
+    const retryMs = this.#host.wallMs() + ms;
+    this.#host.measure?.({ kind: 'retry', source: open.source.name });
+    this.#host.timers.clear(`probation ${open.child.key}`);
+    this.#endProbation(open);
+    this.#save(open, { failures, error, retryMs, isWaiting: true, crashes: undefined });
+    this.#backOff(open, ms);
+  }
+
+  #backOff(open: OpenInvocation, ms: number): void {
+    const { timers, wallMs } = this.#host;
+    open.phase = 'waiting';
+    timers.set(`delay ${open.child.key}`, Math.max(0, ms), () => {
+      this.#slots.enqueue(open, wallMs());
+      this.#dispatch();
+    });
+  }
+
+  /** Releases the invocation's concurrency slot, and stops its attempt. A pending promise has its signal aborted. */
+  #end(open: OpenInvocation, outcome: AttemptOutcome = 'stopped'): void {
+    const { timers, executor, measure, wallMs } = this.#host;
+    const { child, source, phase, attemptId, beganMs } = open;
+    open.phase = 'ended';
+    open.attemptId = null;
+    timers.clear(`delay ${child.key}`);
+    this.#resuming.delete(open);
+    this.#parked.delete(open);
+    if (phase === 'waiting') this.#slots.remove(open);
+    else if (phase !== 'ended') this.#slots.release(source);
+    if (attemptId === null) return;
+    this.#running.delete(attemptId);
+    executor.send({ type: 'stop', id: attemptId });
+    if (source.isPromise)
+      measure?.({
+        kind: 'attempt',
+        source: source.name,
+        outcome,
+        ms: Math.max(0, wallMs() - beganMs),
+      });
+  }
+
+  #stop(open: OpenInvocation): void {
+    open.actor.open.delete(open.child.key);
+    this.#unsaved.get(open.actor.name)?.delete(open.child.key);
+    this.#host.timers.clear(`probation ${open.child.key}`);
+    this.#endProbation(open);
+    this.#end(open);
+  }
+}
+
+function isSameAttempt(a: Invocation, b: Invocation): boolean {
+  return a.epoch === b.epoch && a.attempts === b.attempts && a.isWaiting === b.isWaiting;
+}
+
+/**
+ * Returns the number of consecutive process crashes attributed to an invocation. If the previous owner left the
+ * invocation running, that counts as one more crash.
+ */
+function countCrashes({ crashes = 0, isWaiting }: Invocation): number {
+  return isWaiting ? crashes : crashes + 1;
+}
+
+function probationWeight(invocation: Invocation): number {
+  return PROBATION.weights[countCrashes(invocation)] ?? 0;
+}

@@ -1,0 +1,387 @@
+import type { ActorChange, MailboxCounts, OutboxMessage } from '../../../../machines/durable/changes.ts';
+import { counted } from '../../../util/format.ts';
+import type { Notice } from '../../../wire/notice.ts';
+import type { JobCause } from '../executor/protocol.ts';
+import { splitName } from '../model/record.ts';
+import { holdsMessage, type StepResult, writesOf } from '../step/result.ts';
+import { type Edit, formatName } from '../step/step.ts';
+import { FairQueue, type Flow } from './fair-queue.ts';
+import type { ActorStore } from './store.ts';
+
+/** A receiver's mailbox counts as full once this many messages, or this many characters of events, are waiting. */
+const FULL = { messages: 100_000, characters: 1_000_000_000 } as const;
+/** The limit on messages loaded into memory, for all receivers together. The last batch may exceed it. */
+const IN_MEMORY = { messages: 4096, characters: 16_000_000 } as const;
+/** The fraction of the free memory budget that one batch may use, so that a busy receiver cannot starve the others. */
+const WINDOW_SHARE = 1 / 16;
+/** The limits on loaded messages for the levels of a flow: in total, from one type to another, and from one sender. */
+const QUOTAS = [IN_MEMORY.messages, IN_MEMORY.messages / 2, IN_MEMORY.messages / 4];
+
+/** A batch of one receiver's messages, from the time it is read from the store until its deliveries are committed. */
+type Window = {
+  readonly flow: Flow;
+  /** The number of messages in the batch whose delivery has not finished. */
+  open: number;
+  /** The batch's share of the memory budget, in messages and in characters. */
+  messages: number;
+  characters: number;
+  /** Set if delivery has stopped for the rest of the batch. Those messages stay in the store. */
+  isHolding: boolean;
+};
+
+/** The message counts and the delivery state for one receiver. The messages themselves are in the store. */
+type Mailbox = { -readonly [Field in Exclude<keyof MailboxCounts, 'sender'>]: MailboxCounts[Field] } & {
+  /** The flow of the latest sender, or of a timer that waits for these messages. */
+  flow: Flow;
+  /** The due time of that timer, or null. */
+  timerDueMs: number | null;
+  /** Whether there are dead letters that this owner has not yet tried to redeliver. */
+  hasUntried: boolean;
+  /** The id of the latest dead letter that this owner has failed to redeliver. The next read starts after it. */
+  tried: string | null;
+  /** Set after a `retry`: the next batch begins with the oldest dead letter. */
+  isRetryDue: boolean;
+  /** Set while the dead letters are offered because of a `retry`, which includes the refused ones. */
+  isRetrying: boolean;
+  /** Set if the receiver cannot process its next message. Delivery resumes after the receiver's next step. */
+  isBlocked: boolean;
+  /** The number of uncommitted changes that discard messages of this mailbox. */
+  discards: number;
+  window: Window | null;
+  /** The dead-letter reasons already logged for this receiver, so that each is logged only once. */
+  logged?: Set<string>;
+};
+
+/** The fields of a write that delete the receiver's stored messages or turn them into dead letters. */
+type MailboxChange = Pick<ActorChange, 'taken' | 'kept' | 'isRefused' | 'discarded'>;
+
+export type OutboxHost = {
+  /**
+   * Queues a job that delivers the message. The jobs of one receiver must run in order.
+   * @returns false if queuing is delayed. The batch then ends with this message, so that no later one overtakes it
+   */
+  deliver(message: OutboxMessage): boolean;
+  /** @see JobQueue.setMessageFlow */
+  setMessageFlow(name: string, flow: Flow): void;
+  /** Called when no message delays the actor's timer any more. */
+  releaseTimer(name: string, dueMs: number): void;
+  notify(notice: Notice): void;
+};
+
+/**
+ * Delivers the messages between top-level actors (the transactional outbox pattern). A message is stored atomically
+ * with the sender's step and deleted atomically with the receiver's step, so it is processed exactly once. Each
+ * receiver gets its messages in commit order. If it cannot process one yet, all later ones wait.
+ *
+ * Messages stay in the store. For each receiver, the outbox keeps only counts and at most one batch (`Window`). It
+ * reads the next batch after the previous one is committed, so it always reads the oldest messages and needs no cursor.
+ *
+ * A message whose event type the receiver does not know becomes a dead letter, and later messages overtake it. New code
+ * arrives only with a new owner, so each owner retries each dead letter once, before other messages. The repair
+ * `retry` does that again. Only `retry` delivers an external event that the receiver's state has refused.
+ */
+export class Outbox {
+  readonly #store: Pick<ActorStore, 'readMessages' | 'share'>;
+  readonly #host: OutboxHost;
+  readonly #mailboxes = new Map<string, Mailbox>();
+  /** The mailboxes that have messages to load and are waiting for memory budget. */
+  readonly #ready = new FairQueue<Mailbox>(QUOTAS);
+  readonly #free: { messages: number; characters: number } = { ...IN_MEMORY };
+  #isFilling = false;
+
+  constructor(store: Pick<ActorStore, 'readMessages' | 'share'>, host: OutboxHost) {
+    this.#store = store;
+    this.#host = host;
+  }
+
+  /** The names of the actors whose mailboxes are full. */
+  get full(): readonly string[] {
+    return [...this.#mailboxes.keys()].filter((name) => this.#isFull(name));
+  }
+
+  /** The total number of messages waiting for delivery, and the total number of dead letters. */
+  get counts(): { readonly waiting: number; readonly deadLetters: number } {
+    const counts = { waiting: 0, deadLetters: 0 };
+    for (const { waiting, deadLetters } of this.#mailboxes.values()) {
+      counts.waiting += waiting;
+      counts.deadLetters += deadLetters;
+    }
+    return counts;
+  }
+
+  /** Adds newly stored messages to their receivers' counts, and starts delivering them. */
+  add(arrivals: readonly MailboxCounts[]): void {
+    for (const { to, sender, waiting, characters, deadLetters } of arrivals) {
+      const mailbox = this.#mailboxes.get(to) ?? createMailbox(to);
+      this.#mailboxes.set(to, mailbox);
+      mailbox.waiting += waiting;
+      mailbox.characters += characters;
+      mailbox.deadLetters += deadLetters;
+      mailbox.hasUntried ||= deadLetters > 0;
+      this.#joinFlow(mailbox, flowOf(to, sender));
+    }
+    this.#fill();
+  }
+
+  /** Reports whether an actor's mailbox is full, even if another process owns the actor. */
+  isFull(name: string): boolean {
+    return this.#isFull(name) || this.#store.share?.isFull(name) === true;
+  }
+
+  /** Reports whether a timer must wait, because undelivered messages may be older. If so, `releaseTimer` follows. */
+  delaysTimer(name: string, dueMs: number): boolean {
+    const mailbox = this.#mailboxes.get(name);
+    if (mailbox === undefined || !hasUndelivered(mailbox)) return false;
+    mailbox.timerDueMs = dueMs;
+    this.#joinFlow(mailbox, flowOf(name, 'timer/'));
+    this.#fill();
+    return true;
+  }
+
+  hasWaiting(name: string): boolean {
+    return (this.#mailboxes.get(name)?.waiting ?? 0) > 0;
+  }
+
+  isBlocked(name: string): boolean {
+    return this.#mailboxes.get(name)?.isBlocked === true;
+  }
+
+  hasDeadLetters(name: string): boolean {
+    return (this.#mailboxes.get(name)?.deadLetters ?? 0) > 0;
+  }
+
+  /** Reports whether a dead letter must not reach its receiver, because it was refused and no `retry` is in progress. */
+  awaitsRetry({ to, isRefused }: OutboxMessage): boolean {
+    return isRefused === true && !this.#mailboxes.get(to)?.isRetrying;
+  }
+
+  /** Resumes delivery to an actor that earlier could not process its next message. */
+  resume(name: string): void {
+    const mailbox = this.#mailboxes.get(name);
+    if (!mailbox?.isBlocked) return;
+    mailbox.isBlocked = false;
+    this.#schedule(mailbox);
+    this.#fill();
+  }
+
+  /** Reports whether delivery to this actor has stopped, so that its queued messages must stay in the store. */
+  isHolding(name: string): boolean {
+    return this.#mailboxes.get(name)?.window?.isHolding === true;
+  }
+
+  /**
+   * Updates the actor's mailbox with a job's result, before that result is committed.
+   * @returns the changes to the actor's stored messages that the commit must include, or null if there are none
+   */
+  settle(name: string, cause: JobCause | Edit, result: StepResult): MailboxChange | null {
+    const isDeletion = cause.type === 'remove';
+    let mailbox = this.#mailboxes.get(name);
+    if (cause.type === 'message') return this.#settleMessage(mailbox as Mailbox, cause.message, result);
+    if (result.kind === 'refused') return null;
+    if (cause.type === 'discard' || (isDeletion && mailbox !== undefined)) {
+      mailbox ??= createMailbox(name);
+      this.#mailboxes.set(name, mailbox);
+      // If the deleted actor was blocked, drop its waiting messages too. They would recreate it and block it again.
+      const discarded = isDeletion && mailbox.isBlocked ? 'all' : 'deadLetters';
+      if (isDeletion) this.#logLoss(mailbox, discarded);
+      mailbox.discards += 1;
+      mailbox.isBlocked = false;
+      if (mailbox.window !== null) mailbox.window.isHolding = true;
+      return { discarded };
+    }
+    if (cause.type === 'retry' && mailbox !== undefined) {
+      mailbox.isRetryDue = true;
+      this.#schedule(mailbox);
+      this.#fill();
+    }
+    if (writesOf(result).emitted !== undefined) this.resume(name);
+    return null;
+  }
+
+  /**
+   * Updates the mailbox counts after a job has finished, and continues delivery.
+   * @param change the committed changes that `settle` returned for the job
+   */
+  finish(name: string, cause: JobCause | Edit, change: MailboxChange = {}): void {
+    if (cause.type !== 'message' && change.discarded === undefined) return;
+    const mailbox = this.#mailboxes.get(name) as Mailbox;
+    if (cause.type === 'message') {
+      countDelivery(mailbox, cause.message, change);
+      const window = mailbox.window as Window;
+      window.open -= 1;
+      if (window.open === 0) this.#close(mailbox);
+    } else {
+      Object.assign(mailbox, { deadLetters: 0, hasUntried: false, isRetrying: false, tried: null });
+      if (change.discarded === 'all') Object.assign(mailbox, { waiting: 0, characters: 0 });
+      mailbox.discards -= 1;
+    }
+    this.#schedule(mailbox);
+    this.#fill();
+  }
+
+  /** Forgets the mailboxes for which `isKept` returns false. Their messages remain in the store. */
+  retain(isKept: (name: string) => boolean): void {
+    for (const [name, mailbox] of this.#mailboxes) {
+      if (isKept(name)) continue;
+      this.#close(mailbox);
+      this.#ready.delete(mailbox);
+      this.#mailboxes.delete(name);
+    }
+    this.#fill();
+  }
+
+  #settleMessage(mailbox: Mailbox, message: OutboxMessage, result: StepResult): MailboxChange | null {
+    if (holdsMessage(result)) {
+      const window = mailbox.window as Window;
+      mailbox.isBlocked ||= !window.isHolding;
+      window.isHolding = true;
+      return null;
+    }
+    if (result.kind !== 'deadLetter') return { taken: [message.id] };
+    this.#log(mailbox, message, result.reason);
+    if (message.isDeadLetter) mailbox.tried = message.id;
+    if (result.isRefused && !message.isRefused) return { kept: [message.id], isRefused: true };
+    return message.isDeadLetter ? null : { kept: [message.id] };
+  }
+
+  #log(mailbox: Mailbox, { from, to, isExternal }: OutboxMessage, reason: string): void {
+    mailbox.logged ??= new Set();
+    if (mailbox.logged.has(reason)) return;
+    mailbox.logged.add(reason);
+    const advice = isExternal
+      ? 'Retry the actor when it can accept the event'
+      : 'Deploy code that handles the event';
+    const text = `${formatName(to)} keeps an event from ${formatName(from)} as a dead letter: ${reason}. ${advice}, or discard it`;
+    this.#host.notify({ kind: 'dead letter', actor: to, text });
+  }
+
+  #logLoss({ to, waiting, deadLetters }: Mailbox, discarded: MailboxChange['discarded']): void {
+    const count = deadLetters + (discarded === 'all' ? waiting : 0);
+    if (count === 0) return;
+    const text = `${formatName(to)} is deleted with ${counted(count, 'dead letter')}`;
+    this.#host.notify({ kind: 'dead letter', actor: to, text });
+  }
+
+  #isFull(name: string): boolean {
+    const { waiting = 0, characters = 0 } = this.#mailboxes.get(name) ?? {};
+    return waiting >= FULL.messages || characters >= FULL.characters;
+  }
+
+  #joinFlow(mailbox: Mailbox, flow: Flow): void {
+    mailbox.flow = flow;
+    if (mailbox.window !== null) this.#host.setMessageFlow(mailbox.to, flow);
+    this.#schedule(mailbox);
+  }
+
+  /** Queues a mailbox for loading its next batch if it has messages to deliver, and forgets it if it is empty. */
+  #schedule(mailbox: Mailbox): void {
+    const isBusy = mailbox.window !== null || mailbox.discards > 0;
+    if (!isBusy && !mailbox.isBlocked && hasUndelivered(mailbox))
+      return this.#ready.add(mailbox, mailbox.flow);
+    this.#ready.delete(mailbox);
+    if (!isBusy && mailbox.waiting + mailbox.deadLetters === 0) this.#mailboxes.delete(mailbox.to);
+    if (mailbox.timerDueMs === null || (this.#mailboxes.has(mailbox.to) && hasUndelivered(mailbox))) return;
+    this.#host.releaseTimer(mailbox.to, mailbox.timerDueMs);
+    mailbox.timerDueMs = null;
+  }
+
+  /** Loads batches while the memory budget lasts. `#isFilling` stops recursion if the store responds synchronously. */
+  #fill(): void {
+    if (this.#isFilling) return;
+    this.#isFilling = true;
+    while (this.#free.characters > 0) {
+      const next = this.#ready.take();
+      if (next === undefined) break;
+      if (next[0].discards === 0) this.#open(...next);
+    }
+    this.#isFilling = false;
+  }
+
+  #open(mailbox: Mailbox, flow: Flow): void {
+    if (mailbox.isRetryDue)
+      Object.assign(mailbox, { isRetryDue: false, isRetrying: true, hasUntried: true, tried: null });
+    const { to, hasUntried: isDeadLetter, tried } = mailbox;
+    const count = isDeadLetter ? mailbox.deadLetters : mailbox.waiting;
+    const limit = Math.max(1, Math.min(count, Math.ceil(this.#free.messages * WINDOW_SHARE)));
+    const characters = Math.ceil(this.#free.characters * WINDOW_SHARE);
+    const window: Window = { flow, open: 0, messages: 0, characters: 0, isHolding: false };
+    mailbox.window = window;
+    this.#resize(window, limit, isDeadLetter ? characters : estimateSize(mailbox, limit, characters));
+    const after = isDeadLetter ? tried : null;
+    this.#store.readMessages({ to, isDeadLetter, after, limit, characters }, (messages) => {
+      if (mailbox.window !== window) return;
+      window.open = messages.length;
+      const size = messages.reduce((sum, { event }) => sum + event.length, 0);
+      this.#resize(window, messages.length, size);
+      const last = messages.findIndex((message) => !this.#host.deliver(message));
+      this.#host.setMessageFlow(to, mailbox.flow);
+      if (last !== -1) window.open = last + 1;
+      if (messages.length === 0) {
+        Object.assign(
+          mailbox,
+          isDeadLetter ? { hasUntried: false, isRetrying: false } : { waiting: 0, characters: 0 },
+        );
+        this.#close(mailbox);
+        this.#schedule(mailbox);
+      }
+      this.#fill();
+    });
+  }
+
+  #close(mailbox: Mailbox): void {
+    if (mailbox.window !== null) this.#resize(mailbox.window, 0, 0);
+    mailbox.window = null;
+  }
+
+  #resize(window: Window, messages: number, characters: number): void {
+    this.#ready.charge(window.flow, messages - window.messages);
+    this.#free.messages -= messages - window.messages;
+    this.#free.characters -= characters - window.characters;
+    window.messages = messages;
+    window.characters = characters;
+  }
+}
+
+function flowOf(to: string, sender = '/'): Flow {
+  return ['message', `${splitName(sender)[0]} ${splitName(to)[0]}`, sender];
+}
+
+function hasUndelivered({ waiting, hasUntried, isRetryDue }: Mailbox): boolean {
+  return waiting > 0 || hasUntried || isRetryDue;
+}
+
+function createMailbox(to: string): Mailbox {
+  return {
+    to,
+    flow: flowOf(to),
+    timerDueMs: null,
+    waiting: 0,
+    characters: 0,
+    deadLetters: 0,
+    hasUntried: false,
+    tried: null,
+    isRetryDue: false,
+    isRetrying: false,
+    isBlocked: false,
+    discards: 0,
+    window: null,
+  };
+}
+
+/** Estimates the characters to reserve for a batch before reading it. A batch has at least one message, of any size. */
+function estimateSize({ waiting, characters }: Mailbox, limit: number, share: number): number {
+  const mean = characters / waiting;
+  return Math.ceil(Math.max(mean, Math.min(share, limit * mean)));
+}
+
+/** Updates the counts after a committed delivery. They are clamped at 0, because a discard may have reset them. */
+function countDelivery(mailbox: Mailbox, message: OutboxMessage, { taken, kept }: MailboxChange): void {
+  if (taken === undefined && kept === undefined) return;
+  if (message.isDeadLetter) {
+    if (taken !== undefined) mailbox.deadLetters = Math.max(0, mailbox.deadLetters - 1);
+    return;
+  }
+  mailbox.waiting = Math.max(0, mailbox.waiting - 1);
+  mailbox.characters = Math.max(0, mailbox.characters - message.event.length);
+  if (kept !== undefined) mailbox.deadLetters += 1;
+}

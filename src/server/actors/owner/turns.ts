@@ -1,0 +1,502 @@
+import { invariant } from '../../../../machines/assert.ts';
+import type { ActorRow } from '../../../../machines/durable/changes.ts';
+import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
+import { ERROR } from '../../../../machines/operations.ts';
+import {
+  countOrders,
+  type JobCause,
+  LOST_EVENT,
+  type StepOrder,
+  type StepReport,
+  type Turn,
+} from '../executor/protocol.ts';
+import { maySaveTogether } from '../executor/shared-save.ts';
+import { parseDetails, restingStateOf } from '../model/record.ts';
+import { createIdleContext } from '../step/live-actor.ts';
+import { HELD, refuse, type StepResult, UNCHANGED, writesOf } from '../step/result.ts';
+import { applyEdit, type Edit, formatName, isInspection, step } from '../step/step.ts';
+import type { StepAttempts } from './attempts.ts';
+import { BackPressure } from './back-pressure.ts';
+import type { Flow } from './fair-queue.ts';
+import type { Outbox } from './outbox.ts';
+import type { OwnerHost } from './ports.ts';
+import type { Job, JobQueue, LoadedActor } from './queue.ts';
+
+type TurnsHost = OwnerHost & {
+  readonly queue: JobQueue;
+  readonly outbox: Outbox;
+  readonly attempts: StepAttempts;
+  epochOf(name: string): string;
+  /** Reports whether this owner already knows the actor's invocations. */
+  isInvoking(name: string): boolean;
+  /** @see TimerPoller.freeQuota */
+  freeTimerQuota(name: string): void;
+  /** Returns the wall-clock time at which this process last took over actors from another owner. */
+  takenOverMs(): number;
+  /**
+   * Receives the result of a job that has been removed from its queue.
+   * @param cause the job's final trigger: an `expire` check that deletes the actor is `remove`
+   */
+  complete(job: Job, cause: JobCause | Edit, result: StepResult | StepReport): void;
+};
+
+/** One actor's steps that are running in the executor. `jobs` is emptied if their results must be ignored. */
+type RunningTurn = {
+  readonly actor: LoadedActor;
+  readonly flow: Flow;
+  readonly turn: Turn;
+  jobs: readonly Job[];
+};
+
+/** The size limits of one batch for the executor. A batch always has at least one step, however large. */
+const BATCH = { actors: 256, steps: 1000, characters: 2_000_000 } as const;
+const MAX_TURN_STEPS = 128;
+/** A dummy step context for `pause`, `remove` and `discard`, which never run the user's machine. */
+const NO_CONTEXT = createIdleContext(0);
+const STOPPING: readonly Job['cause']['type'][] = ['pause', 'remove', 'suspend'];
+const EVENTS: readonly Job['cause']['type'][] = ['send', 'message', 'invocation'];
+const SWEEP_TIMER = 'waiting jobs';
+/** The interval between checks for jobs that wait too long. A job counts as old once two checks have seen it. */
+const SWEEP_MS = 125;
+
+/**
+ * Runs the queued jobs. Jobs without user code run in the node, and all others in the executor, one batch at a time. A
+ * job stays in its queue until it has a result, so an executor crash loses no job.
+ */
+export class Turns {
+  readonly #host: TurnsHost;
+  readonly #backPressure: BackPressure;
+  #batch: readonly RunningTurn[] | null = null;
+  /** The highest job id at the previous run of `#sweep`. Jobs up to this id have waited for at least `SWEEP_MS`. */
+  #sweptId = 0;
+  #isSweepDue = false;
+  /** The highest job id at the latest executor crash. Invocation events with job ids up to this one are lost. */
+  #lostId = 0;
+
+  constructor(host: TurnsHost) {
+    this.#host = host;
+    this.#backPressure = new BackPressure(host);
+  }
+
+  /** Whether any job is ready for `run`. */
+  get hasWork(): boolean {
+    const { queue } = this.#host;
+    return queue.hasArrivals || (queue.hasTurns && this.#maySendBatch);
+  }
+
+  /** Whether a batch can be sent now. No event signals free disk space, so `#sweep` keeps waking the owner to check. */
+  get #maySendBatch(): boolean {
+    return this.#batch === null && this.#host.executor.isRunning && !this.#host.lacksSpace?.();
+  }
+
+  /** Runs the jobs that need no user code. If the executor is idle, also sends it the steps of up to `limit` actors. */
+  run(limit: number): void {
+    const { queue, executor, observer, timers } = this.#host;
+    for (const actor of queue.takeArrivals()) if (this.#advance(actor) !== null) queue.lineUp(actor);
+    if (!this.#isSweepDue && !queue.isIdle) {
+      this.#isSweepDue = true;
+      timers.set(SWEEP_TIMER, SWEEP_MS, () => this.#sweep());
+    }
+    if (limit === 0 || !queue.hasTurns || !this.#maySendBatch) return;
+    const batch = this.#buildBatch(queue.nextTurns(Math.min(limit, BATCH.actors)));
+    if (batch.length === 0) return;
+    this.#batch = batch;
+    executor.send({ type: 'run', turns: batch.map(({ turn }) => turn), showsEvents: observer() !== null });
+  }
+
+  /** Runs an internal update at once, before the actor's queued jobs. The actor must have no steps in the executor. */
+  runEdit(job: Job): void {
+    const { cause, result = UNCHANGED } = this.#decide(job);
+    this.#host.complete(job, cause, result);
+  }
+
+  /** Handles the executor's results for the running batch, and reschedules its actors. */
+  onSteps(reports: readonly (readonly StepReport[])[]): void {
+    const batch = this.#batch ?? [];
+    this.#batch = null;
+    for (const [position, running] of batch.entries()) {
+      const done = reports[position] ?? [];
+      const taken = this.#takeReports(running, done);
+      let reported = 0;
+      for (const [at, report] of done.entries()) {
+        reported += countOrders(report);
+        const { id } = running.turn.steps[reported - 1] as StepOrder;
+        if (report.isRetained && at >= taken) this.#host.executor.send({ type: 'discard', step: id });
+      }
+      if (running.jobs.length > 0 && done.length > 0) this.#continue(running.actor, done[taken]);
+    }
+  }
+
+  /**
+   * Handles an executor crash: requeues the running batch, and drops the invocation events that the executor held.
+   * @returns whether a step of that batch caused the crash. That step is marked to fail
+   */
+  onLoss(ending: Ending, culprit: Task | null): boolean {
+    const { queue, executor } = this.#host;
+    const batch = (this.#batch ?? []).filter(({ jobs }) => jobs.length > 0);
+    const id = culprit?.id;
+    const guilty = batch.flatMap(({ jobs }) => jobs).find((job) => job.id === id);
+    const wasAbandoned = (this.#batch ?? []).some(({ turn }) => turn.steps.some((order) => order.id === id));
+    this.#batch = null;
+    this.#lostId = executor.createId();
+    if (guilty !== undefined) guilty.fault = { reason: ending.reason, stack: ending.stack };
+    for (const { actor } of batch) actor.running = 0;
+    for (const actor of queue.waiting)
+      this.#removeJobs(actor, (job) =>
+        job.cause.type === 'invocation' && job !== guilty ? UNCHANGED : null,
+      );
+    return guilty !== undefined || wasAbandoned;
+  }
+
+  stop(): void {
+    this.#host.timers.clear(SWEEP_TIMER);
+    this.#backPressure.stop();
+  }
+
+  /**
+   * Reschedules an actor after its steps have run, or applies backpressure if one has sent to a full mailbox.
+   * @param overflow the discarded result of the step that sent to a full mailbox, if any
+   */
+  #continue(actor: LoadedActor, overflow: StepReport | undefined): void {
+    const { queue, complete } = this.#host;
+    const [job] = actor.queue;
+    if (overflow === undefined || job === undefined) return queue.schedule(actor);
+    const receiver = this.#findFull(actor, overflow);
+    if (receiver === undefined) return queue.schedule(actor);
+    if (job.request === undefined && job.cause.type !== 'message')
+      return this.#backPressure.holdJob(job, receiver);
+    actor.queue.shift();
+    if (job.cause.type === 'message') {
+      // Return the message to the store. Keeping it would use up memory budget that the full mailbox needs to drain.
+      complete(job, job.cause, HELD);
+      this.#backPressure.holdMessage(actor.name, receiver);
+    } else {
+      const text = `too many events wait for ${formatName(receiver)}; retry later`;
+      complete(job, job.cause, refuse(ERROR.temporarilyUnavailable, text, { isBusy: true }));
+    }
+    queue.schedule(actor);
+  }
+
+  /** Returns a receiver of the step's events whose mailbox is full. The actor itself is exempt, to avoid a deadlock. */
+  #findFull({ name }: LoadedActor, report: StepReport): string | undefined {
+    return writesOf(report).sent?.find(({ to }) => to !== name && this.#host.outbox.isFull(to))?.to;
+  }
+
+  /** Completes an actor's jobs with their results, up to the first that sent to a full mailbox. Returns the count. */
+  #takeReports({ actor, flow, turn, jobs }: RunningTurn, reports: readonly StepReport[]): number {
+    const { queue, complete, measure } = this.#host;
+    if (jobs.length === 0) return 0;
+    invariant(actor.row === turn.row, 'a row stays as it is during its turn', () => actor.name);
+    const overflow = reports.findIndex((report) => this.#findFull(actor, report) !== undefined);
+    const taken = overflow === -1 ? reports : reports.slice(0, overflow);
+    actor.running = 0;
+    actor.queue.splice(
+      0,
+      taken.reduce((sum, report) => sum + countOrders(report), 0),
+    );
+    if (reports.length === 0) return 0;
+    queue.endTurn(actor, flow);
+    queue.noteTurn(actor, reports);
+    let reported = 0;
+    for (const report of taken) {
+      const at = reported + countOrders(report) - 1;
+      for (const job of jobs.slice(reported, at)) complete(job, job.cause, { kind: 'merged' });
+      reported = at + 1;
+      const { cause } = turn.steps[at] as StepOrder;
+      // Leave recovery, reindexing and background migration out of the step metrics, which they would distort.
+      if (!isInspection(cause)) measure?.({ kind: 'step', actor: actor.name, ms: report.durationMs });
+      complete(jobs[at] as Job, cause, report);
+    }
+    return taken.length;
+  }
+
+  #buildBatch(actors: ReadonlyMap<LoadedActor, Flow>): readonly RunningTurn[] {
+    const batch: RunningTurn[] = [];
+    let steps = 0;
+    let characters = 0;
+    for (const [actor, flow] of actors) {
+      if (steps >= BATCH.steps || characters >= BATCH.characters) break;
+      const first = this.#advance(actor);
+      if (first === null) {
+        this.#host.queue.endTurn(actor, flow);
+        continue;
+      }
+      const running = this.#buildTurn(actor, flow, first, BATCH.characters - characters);
+      batch.push(running);
+      steps += running.jobs.length;
+      characters += running.jobs.reduce((sum, job) => sum + estimateSize(job), 0);
+    }
+    return batch;
+  }
+
+  /** Collects an actor's next steps for the executor. It stops at a job that depends on earlier steps' results. */
+  #buildTurn(actor: LoadedActor, flow: Flow, first: JobCause, maxCharacters: number): RunningTurn {
+    const { name, queue, row = null } = actor;
+    const epoch = this.#host.epochOf(name);
+    const steps: StepOrder[] = [];
+    let characters = 0;
+    for (const job of queue) {
+      const isFull = steps.length === (actor.isSlow ? 1 : MAX_TURN_STEPS) || characters >= maxCharacters;
+      if (steps.length > 0 && (isFull || !this.#canFollow(job, queue[0] as Job))) break;
+      const { id, fault, request } = job;
+      const cause = steps.length === 0 ? first : (job.cause as JobCause);
+      const startByMs =
+        fault === null ? (request?.startByMs ?? Number.POSITIVE_INFINITY) : Number.POSITIVE_INFINITY;
+      steps.push({ id, cause, token: `${epoch}-${id.toString(36)}`, fault, startByMs });
+      if (steps.length === 1 || !maySaveTogether(row, cause)) characters += estimateSize(job);
+    }
+    actor.running = steps.length;
+    const isInvoking = this.#host.isInvoking(name);
+    return { actor, flow, turn: { name, epoch, row, isInvoking, steps }, jobs: queue.slice(0, steps.length) };
+  }
+
+  #canFollow(job: Job, first: Job): boolean {
+    const { id, actor, cause, request, isRepeat } = job;
+    // A step such as `resume` or `import` can bring overdue timers. An event only sets later ones.
+    if (!EVENTS.includes(first.cause.type) || followsTimer(job)) return false;
+    if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversTurn(first))
+      return false;
+    if (request !== undefined && request.storedResult !== null) return false;
+    if (cause.type === 'message')
+      return !this.#host.outbox.isHolding(actor.name) && !this.#host.outbox.awaitsRetry(cause.message);
+    if (cause.type === 'send') return request?.ifIndex === undefined;
+    return cause.type === 'invocation' && id > this.#lostId;
+  }
+
+  /**
+   * Completes the jobs at the front of the actor's queue that need no user code.
+   * @returns the trigger of the next step for the executor, or null if there is none or the step must wait
+   */
+  #advance(actor: LoadedActor): JobCause | null {
+    const { queue, attempts, complete } = this.#host;
+    for (let job = actor.queue[0]; job !== undefined; job = actor.queue[0]) {
+      if (followsTimer(job) && !this.#orderAroundTimer(job)) return null;
+      if (job !== actor.queue[0]) continue;
+      const { cause, result } = this.#decide(job);
+      if (result !== undefined) {
+        actor.queue.shift();
+        complete(job, cause, result);
+        continue;
+      }
+      const key = attempts.has(job) ? null : this.#findRepeatKey(job, cause as JobCause);
+      // Record no attempt while the disk is full. The step cannot start, so a restart must not count as its crash.
+      if (key === null || this.#host.lacksSpace?.()) return cause as JobCause;
+      attempts.begin(job, key);
+      return null;
+    }
+    queue.schedule(actor);
+    return null;
+  }
+
+  /**
+   * Puts ahead of an actor's first job what must precede it: the messages that were stored before the next timer was
+   * due, and after them that timer.
+   * @returns false if the actor must wait for the store
+   */
+  #orderAroundTimer(job: Job): boolean {
+    const { queue, outbox } = this.#host;
+    const { actor, cause } = job;
+    const { name } = actor;
+    const [timer] = parseDetails(actor.row as ActorRow, name).timers ?? [];
+    if (timer === undefined || timer.key === job.timerAhead) return true;
+    const messages = actor.queue.filter((one) => one.cause.type === 'message');
+    const later = outbox.isHolding(name) ? undefined : messages.find(followsTimer);
+    const earlier = messages.slice(0, later && messages.indexOf(later));
+    const isDeadLetter = later?.cause.type === 'message' && later.cause.message.isDeadLetter;
+    // Dead letters are delivered first, so a late one does not show that the other messages are late, too.
+    const ahead = isDeadLetter && outbox.hasWaiting(name) ? messages : earlier;
+    if (ahead.length > 0) {
+      actor.queue = [...new Set([...ahead, ...actor.queue])];
+      return true;
+    }
+    const { length } = actor.queue;
+    if (!queue.holds(name) || (later === undefined && outbox.delaysTimer(name, timer.dueMs))) {
+      // Repairs never wait. Nor does an event if only a repair can unblock the messages.
+      const isStuck = outbox.isBlocked(name) && !this.#backPressure.holdsMessages(name);
+      if (isStuck || !EVENTS.includes(cause.type)) return true;
+      this.#host.freeTimerQuota(name);
+      // The next job schedules the actor again. A synchronous store has queued it already.
+      if (actor.queue.length > length) queue.schedule(actor);
+      else actor.isScheduled = false;
+      return false;
+    }
+    if ((later === undefined || isDeadLetter) && queue.scanMailbox(actor, timer.dueMs)) return false;
+    job.timerAhead = timer.key;
+    actor.queue.unshift(queue.createJob(actor, { type: 'timer', key: timer.key }));
+    return true;
+  }
+
+  /** Resolves a job against the actor's current state. Returns a `result` too, unless the job needs the executor. */
+  #decide(job: Job): { readonly cause: JobCause | Edit; readonly result?: StepResult } {
+    const { types, outbox, wallMs } = this.#host;
+    const { actor, request } = job;
+    const { name, row = null, index } = actor;
+    const cause = this.#getCause(job);
+    // The job's event was lost in an executor crash while the actor was loading. Skip the job: the invocation restarts.
+    if (cause !== job.cause && job.fault === null) return { cause, result: UNCHANGED };
+    if (request !== undefined && request.storedResult !== null) return { cause, result: UNCHANGED };
+    if (request?.ifIndex !== undefined && request.ifIndex !== index) {
+      const text = `${formatName(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
+      return { cause, result: refuse(ERROR.preconditionFailed, text) };
+    }
+    if (isExpired(job, wallMs())) return { cause, result: this.#refuseLate(job) };
+    if (cause.type === 'message' && outbox.isHolding(name)) return { cause, result: HELD };
+    if (cause.type === 'message' && outbox.awaitsRetry(cause.message))
+      return { cause, result: { kind: 'deadLetter', reason: 'the actor has refused it before' } };
+    if (cause.type === 'attempt' || cause.type === 'suspend')
+      return { cause, result: row === null ? UNCHANGED : applyEdit(name, row, cause) };
+    if (cause.type === 'due' || (cause.type === 'timer' && row?.dueMs == null))
+      return { cause, result: UNCHANGED };
+    if (cause.type === 'retry') return { cause: { ...cause, hasDeadLetters: outbox.hasDeadLetters(name) } };
+    if (cause.type === 'expire' && cause.index !== index) return { cause, result: UNCHANGED };
+    const given = cause.type === 'expire' ? ({ type: 'remove' } as const) : cause;
+    if (given.type !== 'pause' && given.type !== 'remove' && given.type !== 'discard')
+      return { cause: given };
+    if (given.type !== 'pause' && this.#host.reserveDeletion?.(name, given.type) === false) {
+      const text =
+        `nothing was deleted: the disk or the memory of a member has no space to record this deletion for ${formatName(name)} now. ` +
+        'Delete in parts, smaller actors or keys first; each part frees space within seconds. Or add disk space';
+      return { cause: given, result: refuse(ERROR.temporarilyUnavailable, text) };
+    }
+    return { cause: given, result: step(types, name, row, { type: given.type }, NO_CONTEXT) };
+  }
+
+  /** Returns the job's trigger. An event id from a crashed executor becomes `LOST_EVENT`, since ids get reused. */
+  #getCause({ id, cause }: Job): JobCause | Edit {
+    return cause.type === 'invocation' && id <= this.#lostId ? { ...cause, eventId: LOST_EVENT } : cause;
+  }
+
+  /** Returns the key for counting the step's attempts, or null if the step cannot have ended a previous owner. */
+  #findRepeatKey({ actor: { row = null }, isRepeat, fault }: Job, cause: JobCause): string | null {
+    if (!this.#host.executor.mayHaveEndedOwner) return null;
+    if (cause.type === 'timer')
+      return (row?.dueMs as number) <= this.#host.takenOverMs() && !fault ? cause.key : null;
+    if (!isRepeat || fault !== null || !['active', 'absent'].includes(restingStateOf(row))) return null;
+    if (cause.type === 'message') return cause.message.id;
+    return cause.type === 'invocation' ? cause.from : null;
+  }
+
+  #refuseLate({ actor }: Job): StepResult {
+    const title = formatName(actor.name);
+    const code = ERROR.temporarilyUnavailable;
+    if (this.#host.lacksSpace?.()) return refuse(code, `a disk is almost full, so ${title} takes no steps`);
+    const isFlooded = actor.isSlow || !actor.isScheduled || actor.queue.length * actor.stepMs > SWEEP_MS;
+    if (isFlooded)
+      return refuse(code, `${title} is receiving events faster than it can process them; reduce the rate`, {
+        isBusy: true,
+      });
+    return refuse(code, `the executor was too busy to run ${title}; retry the request`);
+  }
+
+  /** Periodically handles jobs that have waited long: rejects late requests, and lets pauses and deletions go first. */
+  #sweep(): void {
+    const { queue, executor, wallMs, wake } = this.#host;
+    const nowMs = wallMs();
+    const sweptId = this.#sweptId;
+    const isOld = ({ id }: Job) => id <= sweptId;
+    this.#sweptId = executor.createId();
+    this.#isSweepDue = false;
+    for (const actor of queue.waiting) {
+      if (!queue.holds(actor.name) && actor.queue.some(isOld)) this.#evict(actor);
+      else this.#overtake(actor, isOld);
+      this.#removeJobs(actor, (job, position) => {
+        if (job.request === undefined || !isOld(job)) return null;
+        if (job.request.storedResult !== null) return UNCHANGED;
+        // Reject a request now if its step would start too late, so that a flood cannot hit the open-request limit.
+        return isExpired(job, nowMs + position * actor.stepMs) ? this.#refuseLate(job) : null;
+      });
+      this.#freeQuotasIfBlocked(actor);
+      if (!actor.isScheduled) queue.schedule(actor);
+    }
+    if (!queue.isIdle) wake();
+  }
+
+  /** An actor may wait for a full mailbox indefinitely, so it must not use up the quotas for timers and messages. */
+  #freeQuotasIfBlocked(actor: LoadedActor): void {
+    const receiver = actor.queue[0] && this.#backPressure.findBlocker(actor.queue[0]);
+    if (receiver === undefined) return;
+    this.#host.freeTimerQuota(actor.name);
+    this.#removeJobs(actor, ({ cause }) => (cause.type === 'message' ? HELD : null));
+    this.#backPressure.holdMessage(actor.name, receiver);
+  }
+
+  /** Runs a waiting `pause`, `remove` or `suspend` job ahead of the actor's other jobs, even those in the executor. */
+  #overtake(actor: LoadedActor, isOld: (job: Job) => boolean): void {
+    for (const job of actor.queue) {
+      if (!isOld(job) || !STOPPING.includes(job.cause.type)) continue;
+      const { cause, result = UNCHANGED } = this.#decide(job);
+      if (writesOf(result).row === undefined) continue;
+      this.#abandonTurn(actor);
+      actor.queue.splice(actor.queue.indexOf(job), 1);
+      this.#host.complete(job, cause, result);
+      return this.#dropEvents(actor);
+    }
+  }
+
+  /** Drops the waiting events of an actor's invocations. It skips `complete`, because there can be 100,000 of them. */
+  #dropEvents(actor: LoadedActor): void {
+    const { queue, attempts, executor } = this.#host;
+    const jobs = actor.queue;
+    const eventIds: number[] = [];
+    actor.queue = jobs.filter(({ cause }) => cause.type !== 'invocation');
+    for (const job of jobs) {
+      const cause = this.#getCause(job);
+      if (cause.type !== 'invocation') continue;
+      eventIds.push(cause.eventId);
+      attempts.finish(job, job.fault === null);
+      queue.finish(job);
+    }
+    if (eventIds.length > 0) executor.send({ type: 'release', eventIds });
+  }
+
+  /** Ends all jobs of an actor that is moving to another process, so that the handover does not wait for user code. */
+  #evict(actor: LoadedActor): void {
+    const text = `${formatName(actor.name)} is moving to another worker; retry the request`;
+    this.#abandonTurn(actor);
+    this.#removeJobs(actor, ({ cause, request }) => {
+      if (cause.type === 'attempt')
+        return actor.row == null ? UNCHANGED : applyEdit(actor.name, actor.row, cause);
+      if (cause.type === 'message') return HELD;
+      if (request?.storedResult !== null) return UNCHANGED;
+      return refuse(ERROR.temporarilyUnavailable, text);
+    });
+  }
+
+  /** Ignores the results of the actor's steps that are running in the executor. Their jobs stay queued. */
+  #abandonTurn(actor: LoadedActor): void {
+    const running = this.#batch?.find((one) => one.actor === actor && one.jobs.length > 0);
+    if (running === undefined) return;
+    running.jobs = [];
+    actor.running = 0;
+    this.#host.queue.endTurn(actor, running.flow);
+    this.#host.queue.schedule(actor);
+  }
+
+  /** Removes and completes each waiting job for which `resultOf` returns a result, wherever it is in the queue. */
+  #removeJobs(actor: LoadedActor, resultOf: (job: Job, position: number) => StepResult | null): void {
+    const removed = new Set<Job>();
+    for (const [position, job] of actor.queue.slice(actor.running).entries()) {
+      const result = resultOf(job, position - removed.size);
+      if (result === null) continue;
+      removed.add(job);
+      this.#host.complete(job, this.#getCause(job), result);
+    }
+    if (removed.size > 0) actor.queue = actor.queue.filter((job) => !removed.has(job));
+  }
+}
+
+/** Reports whether the actor's next timer was due before the cause of this job. */
+function followsTimer({ actor: { row }, cause, timeMs }: Job): boolean {
+  if (row?.dueMs == null || cause.type === 'timer') return false;
+  return cause.type === 'due' ? row.dueMs <= cause.untilMs : row.dueMs < timeMs;
+}
+
+function isExpired({ request, fault }: Job, nowMs: number): boolean {
+  return request !== undefined && fault === null && nowMs > request.startByMs;
+}
+
+/** Estimates the size of a step's result in characters, from the sizes of its event and of the actor's row. */
+function estimateSize({ actor: { row }, cause }: Job): number {
+  const event = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
+  return event.length + (row == null ? 0 : row.view.length + row.details.length);
+}

@@ -1,0 +1,528 @@
+import * as v from 'valibot';
+import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
+import { define, replaceObjects } from '../../../util/containers.ts';
+import { knowsEvent } from '../model/actor-types.ts';
+import { type MachineRecord, splitName } from '../model/record.ts';
+import type { Issue } from '../model/schemas.ts';
+import { describeError, Unstorable } from '../model/values.ts';
+import type { Actor, Snapshot } from '../model/xstate-internals.ts';
+import * as xstate from '../model/xstate-internals.ts';
+import { applyExactValues, EXACT_VALUES } from './exact-values.ts';
+import type { LiveActor } from './live-actor.ts';
+import { checkValue, enter, restore } from './restore.ts';
+import { save } from './save.ts';
+
+/**
+ * This file builds an actor from XState's persisted snapshot (see `ImportedActor`). XState's own restore is too lenient
+ * for that: it silently drops the children, refs and history states that it cannot find.
+ */
+
+type Path = Issue['path'];
+
+const OBJECT = v.custom<{ readonly [name: string]: unknown }>(
+  (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
+  'it must be an object',
+);
+/** A path from the root: keys of `children`, and positions in `actorum.unlisted`. */
+const PLACES = v.array(v.union([v.string(), v.number()]));
+const TIMER = v.strictObject({
+  event: v.union([v.string(), v.looseObject({ type: v.string() })]),
+  due: v.nullable(v.pipe(v.number('it must be a time in Unix milliseconds'), v.minValue(0), v.finite())),
+  id: v.optional(v.string()),
+  child: v.optional(PLACES, []),
+  isShadowed: v.optional(v.literal(true)),
+  to: v.optional(v.unknown()),
+});
+const BODY = v.strictObject(
+  {
+    snapshot: OBJECT,
+    timers: v.optional(v.array(TIMER), []),
+    promises: v.optional(v.picklist(['restart', 'fail'])),
+  },
+  'the fields are snapshot, timers and promises',
+);
+const STATUS = v.object({ status: v.picklist(['active', 'done', 'error', 'stopped']) });
+const FAMILY = v.object({
+  children: v.optional(OBJECT, {}),
+  actorum: v.optional(
+    v.object({
+      version: v.optional(v.string()),
+      order: v.optional(v.array(v.string())),
+      unlisted: v.optional(v.array(OBJECT), []),
+      /** The ids of the active `invoke`s that have no child. */
+      stopped: v.optional(v.array(v.string()), []),
+      values: v.optional(EXACT_VALUES),
+    }),
+    {},
+  ),
+});
+const MACHINE = v.object({
+  value: v.union([v.string(), OBJECT]),
+  context: OBJECT,
+  historyValue: v.nullish(v.record(v.string(), v.array(v.object({ id: v.string() }))), {}),
+});
+const CHILD = v.object({
+  snapshot: OBJECT,
+  src: v.string('it must be a name from setup({ actors })'),
+  systemId: v.nullish(v.string()),
+  syncSnapshot: v.nullish(v.boolean()),
+  actorum: v.optional(
+    v.partial(v.object({ id: v.string(), isRunning: v.boolean(), isUnread: v.boolean() })),
+    {},
+  ),
+});
+const REF = v.object({
+  xstate$$type: v.literal(1),
+  id: v.string(),
+  /** Null for a child that no longer exists. */
+  path: v.nullish(PLACES),
+  /** Whether `id` names another durable actor, and `child` one of its children. */
+  isDurable: v.optional(v.boolean()),
+  child: v.optional(v.string()),
+});
+const GENERATED_ID = /^x:(\d{1,15})$/;
+
+/** A part of a snapshot does not fit the machine. */
+export class Misfit extends Unstorable {
+  readonly issue: Issue;
+
+  constructor(path: Path, message: string) {
+    super(`${path.join('.')}: ${message}`);
+    this.issue = { path, message };
+  }
+}
+
+/** Begins the `state` of an import that `packImport` has converted. No text of the codec begins with it. */
+const PACKED = 'row\n';
+
+export function isPacked(state: string): boolean {
+  return state.startsWith(PACKED);
+}
+
+/**
+ * Gives a new in-memory actor an imported state. No action runs, unless the caller lets open promises fail.
+ * @param state an encoded `ImportedActor`, or the result of `packImport`
+ */
+export function importActor(live: LiveActor, state: string): void {
+  const failing = live.runAs('runtime', () =>
+    isPacked(state) ? unpackImport(live, state) : new Importer(live).build(live.types.codec.decode(state)),
+  );
+  for (const promise of failing) {
+    const error = new Error(`the promise "${promise.id}" was open when its actor was imported`);
+    const event = { type: xstate.REJECTED, data: Object.assign(error, { name: 'ImportError' }) };
+    if (xstate.isRunning(promise)) live.deliver([live.name, promise.sessionId], event);
+  }
+}
+
+/**
+ * Checks an `ImportedActor`. It uses up `live`, and runs no action.
+ * @throws Misfit for the first part that does not fit the machine
+ */
+export function checkImport(live: LiveActor, body: unknown): void {
+  try {
+    new Importer(live).build(body);
+  } finally {
+    live.phase = 'discarded';
+  }
+}
+
+/**
+ * Like `checkImport`, but returns the actor as a row. A snapshot can be many times as long as its row, and only the row
+ * is sure to fit in a message between nodes. The keys of timers and children come from the token of `live`.
+ * @throws Unstorable if the actor is too large
+ */
+export function packImport(live: LiveActor, body: unknown): string {
+  try {
+    const failing = new Importer(live).build(body).map(({ sessionId }) => sessionId);
+    const { view, details, ...rest } = save(live);
+    // Within JSON, the two long texts would be escaped once more.
+    return PACKED + [JSON.stringify({ failing, rest }), view, details].join('\n');
+  } finally {
+    live.phase = 'discarded';
+  }
+}
+
+/** Loads the result of `packImport`, and returns the open promises that must fail. */
+function unpackImport(live: LiveActor, state: string): readonly Actor[] {
+  const [head = '', view, ...details] = state.slice(PACKED.length).split('\n');
+  const { failing, rest } = JSON.parse(head);
+  if (restore(live, { ...rest, view, details: details.join('\n') }).hasChanged)
+    throw new Unstorable('the node that has read the snapshot runs other code; import it after the deploy');
+  live.restartInvocations(0);
+  return failing.map((key: string) => live.findActor(key));
+}
+
+/** The root or a descendant, with its persisted snapshot and the path of that in the request. */
+type Part = {
+  readonly actor: Actor;
+  /** Null for a finished child that the exporting code could not read. */
+  readonly logic: AnyActorLogic | null;
+  readonly persisted: Snapshot;
+  readonly path: Path;
+  readonly parent: Part | null;
+  readonly children: Map<string | number, Part>;
+  readonly isRunning: boolean;
+  /** The events of its active `after`s that the request has not listed. */
+  readonly unsetAfters: Set<string>;
+};
+
+class Importer {
+  readonly #live: LiveActor;
+  /** Parents precede their children. */
+  readonly #parts: Part[] = [];
+  readonly #systemIds: Set<string | undefined>;
+  /** The objects within the exact values of an export. None of them stands for a ref. */
+  readonly #exact = new Set<object>();
+  /** The id that the root had in its former process, once a ref has shown it. */
+  #rootId: string | undefined;
+
+  constructor(live: LiveActor) {
+    this.#live = live;
+    this.#systemIds = new Set([live.type.systemId]);
+  }
+
+  /** Returns the open promises that must fail. */
+  build(body: unknown): readonly Actor[] {
+    const live = this.#live;
+    const { snapshot, promises } = parse(BODY, body, []);
+    if (snapshot.status !== 'active' && snapshot.status !== 'done')
+      throw new Misfit(
+        ['snapshot', 'status'],
+        `it is ${JSON.stringify(snapshot.status)}; it must be "active" or "done"`,
+      );
+    // A ref can point to any actor, so all of them must exist before the first one gets its data.
+    const root = this.#add(live.root, live.type.machine, snapshot, ['snapshot'], null, true);
+    this.#restoreValues(root, body);
+    live.phase = 'loading';
+    for (const part of this.#parts) this.#fill(part);
+    const running = this.#parts.filter(({ isRunning }) => isRunning);
+    for (const { actor } of running) actor.start();
+    // XState would start the finished children of an actor again, so it gets them only now.
+    for (const { actor, children } of this.#parts) {
+      for (const [slot, child] of children)
+        if (typeof slot === 'string') define(xstate.childrenOf(actor), slot, child.actor);
+    }
+    live.phase = 'stepping';
+
+    const { timers } = parse(BODY, body, []);
+    for (const [position, timer] of timers.entries()) this.#setTimer(timer, ['timers', position]);
+    for (const { actor, unsetAfters } of running)
+      for (const node of listActive(actor)) enter(live, actor, node, [...unsetAfters]);
+
+    const open = running.filter(({ logic }) => logic && xstate.detectInvocationKind(logic) === 'promise');
+    if (open[0] !== undefined && promises === undefined)
+      throw new Misfit(
+        open[0].path.slice(0, -1),
+        'this promise is open, and may have done its work; set "promises" to "restart" to run it again, or to "fail" to reject it',
+      );
+    return promises === 'fail' ? open.map(({ actor }) => actor) : [];
+  }
+
+  #add(
+    actor: Actor,
+    logic: Part['logic'],
+    given: object,
+    path: Path,
+    parent: Part | null,
+    mayRun: boolean,
+  ): Part {
+    const isRunning = parse(STATUS, given, path).status === 'active' && mayRun;
+    const part: Part = {
+      actor,
+      logic,
+      persisted: given as Snapshot,
+      path,
+      parent,
+      children: new Map(),
+      unsetAfters: new Set(),
+      isRunning,
+    };
+    this.#parts.push(part);
+    if (!isRunning) xstate.markEnded(actor);
+    const machine = xstate.machineOf(logic);
+    if (logic !== null && machine === null) {
+      if ('historyValue' in given)
+        throw new Misfit(path, `it belongs to a machine, and "${actor.src}" is none`);
+      return part;
+    }
+    const { children, actorum: own } = parse(FAMILY, given, path);
+    if (machine === null) this.#live.adoptUnread(actor, { status: 'stopped' }, own);
+    else this.#setState(part, machine, own);
+    const invokes = isRunning ? listActive(actor).flatMap(({ invoke }) => invoke) : [];
+    for (const [id, child] of Object.entries(children))
+      this.#addChild(
+        part,
+        id,
+        child,
+        invokes.find((invoke) => invoke.id === id),
+      );
+    for (const [position, child] of own.unlisted.entries()) this.#addChild(part, position, child, undefined);
+    const awaited = invokes.find(
+      ({ id, onDone }) => onDone !== undefined && !part.children.has(id) && !own.stopped.includes(id),
+    );
+    if (awaited !== undefined)
+      throw new Misfit(
+        [...path, 'children', awaited.id],
+        `the state waits for this child; add it, such as {"src": "${awaited.src}", "snapshot": {"status": "active", "input": …}}`,
+      );
+    return part;
+  }
+
+  #setState(part: Part, machine: AnyStateMachine, { version, order }: MachineRecord): void {
+    const { actor, logic, persisted, path } = part;
+    const present = this.#live.versionOf(actor, machine);
+    if (version !== undefined && version !== present)
+      throw new Misfit(
+        [...path, 'actorum', 'version'],
+        `it is "${version}", but this code has "${present}", and an import runs no migration; export the actor with this code`,
+      );
+    const { value, historyValue } = parse(MACHINE, persisted, path);
+    const resolved = resolveState(machine, value, part);
+    xstate.setLogic(actor, logic as AnyActorLogic, {
+      ...resolved,
+      ...xstate.restoreOrder(resolved, order),
+      historyValue: resolveHistory(machine, historyValue, path),
+    });
+    for (const event of xstate.listAfters(resolved)) part.unsetAfters.add(event);
+  }
+
+  #addChild(
+    parent: Part,
+    place: string | number,
+    given: unknown,
+    invoke: AnyStateNode['invoke'][number] | undefined,
+  ): void {
+    const live = this.#live;
+    const path = [
+      ...parent.path,
+      ...(typeof place === 'string' ? ['children'] : ['actorum', 'unlisted']),
+      place,
+    ];
+    const { snapshot, src, systemId, syncSnapshot, actorum: own } = parse(CHILD, given, path);
+    const { id = String(place), isRunning = parent.isRunning } = own;
+    const above = xstate.machineOf(parent.logic);
+    const logic = above === null || own.isUnread ? null : live.types.findLogic(above, src);
+    if (logic === undefined) throw new Misfit([...path, 'src'], `setup({ actors }) lacks "${src}"`);
+    if (invoke !== undefined && invoke.src !== src)
+      throw new Misfit(
+        [...path, 'src'],
+        `it is "${src}", but the state invokes "${invoke.src}" under this id`,
+      );
+    const actor = xstate.createChild(parent.actor, undefined, { id, src });
+    if (logic !== null) live.adopt(actor, logic);
+    live.spawned = Math.max(live.spawned, numberOf(id) ?? 0);
+    const part = this.#add(
+      actor,
+      logic,
+      snapshot,
+      [...path, 'snapshot'],
+      parent,
+      isRunning && logic !== null,
+    );
+    parent.children.set(place, part);
+    if (own.isRunning === undefined && !isRunning && snapshot.status === 'active')
+      Object.assign(snapshot, { status: 'stopped' });
+    if (!part.isRunning) return;
+    if (
+      invoke === undefined &&
+      parent.isRunning &&
+      typeof place === 'string' &&
+      src.startsWith(xstate.INLINE_INVOKE)
+    )
+      throw new Misfit(path, 'no active state invokes this child; remove it, or correct the state value');
+    const registered = invoke === undefined ? (systemId ?? undefined) : invoke.systemId;
+    if (registered !== undefined && this.#systemIds.has(registered))
+      throw new Misfit([...path, 'systemId'], `another actor has the systemId "${registered}"`);
+    this.#systemIds.add(registered);
+    xstate.link(
+      actor,
+      registered,
+      invoke === undefined ? syncSnapshot === true : invoke.onSnapshot !== undefined,
+    );
+  }
+
+  #fill(part: Part): void {
+    const { actor, logic, persisted, path } = part;
+    if (logic !== null && xstate.machineOf(logic) === null) {
+      const data = this.#reviveRefs(part, persisted, path);
+      return xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data));
+    }
+    const { status, value, context, output, error } = persisted;
+    const data = this.#reviveRefs(part, { context, output, error }, path);
+    xstate.setLogic(actor, actor.logic, {
+      value,
+      ...xstate.snapshotOf(actor),
+      ...data,
+      status,
+      children: {},
+    });
+  }
+
+  #restoreValues(root: Part, body: unknown): void {
+    const { values } = parse(FAMILY, root.persisted, root.path).actorum;
+    if (values === undefined) return;
+    const path = [...root.path, 'actorum', 'values'];
+    try {
+      const restored = applyExactValues(this.#live.types.codec, body as object, values, {
+        addressOf: () => undefined,
+        refOf: ([marker = '']) => this.#reviveRefs(root, JSON.parse(marker), path),
+      });
+      replaceObjects(restored, (one) => {
+        this.#exact.add(one);
+        return one;
+      });
+    } catch (error) {
+      throw error instanceof Misfit ? error : new Misfit(path, describeError(error));
+    }
+  }
+
+  #reviveRefs<T>(holder: Part, value: T, path: Path): T {
+    return replaceObjects(value, (one) => {
+      if (!('xstate$$type' in one) || this.#exact.has(one) || !v.is(REF, one)) return one;
+      const ref = this.#findRef(holder, one);
+      if (ref !== undefined) return ref;
+      throw new Misfit(
+        [...path, ...findPath(value, one)],
+        one.path === undefined
+          ? `no single actor of the snapshot has the id "${one.id}"; give this ref a path, replace it with null, or set its id to the TYPE/ID of a durable actor`
+          : `the snapshot has no actor at the path ${JSON.stringify(one.path)}`,
+      );
+    });
+  }
+
+  #findPart(places: v.InferOutput<typeof PLACES>): Part | undefined {
+    return places.reduce((part, place) => part?.children.get(place), this.#parts[0]);
+  }
+
+  #findRef(holder: Part, ref: v.InferOutput<typeof REF>): object | undefined {
+    const live = this.#live;
+    if (ref.path === null) return live.refOf([live.name, 'ended']);
+    if (ref.path !== undefined) return this.#findPart(ref.path)?.actor;
+    return ref.isDurable ? this.#findDurable(ref) : this.#findById(holder, ref);
+  }
+
+  #findDurable({ id, child }: v.InferOutput<typeof REF>): object | undefined {
+    const name = this.#live.types.resolveAddress(id);
+    if (name === null) return undefined;
+    return this.#live.refOf(child === undefined ? [name] : [name, child]);
+  }
+
+  /** XState writes only the id of a ref, which means a child of its holder. Any other id must be unique. */
+  #findById(holder: Part, ref: v.InferOutput<typeof REF>): object | undefined {
+    const live = this.#live;
+    const { id } = ref;
+    if (holder.children.has(id)) return holder.children.get(id)?.actor;
+    if (id === this.#rootId) return live.root;
+    const [first, second] = this.#parts.filter(({ actor }) => actor.id === id);
+    if (first !== undefined) return second === undefined ? first.actor : undefined;
+    const durable = this.#findDurable(ref);
+    if (durable !== undefined) return durable;
+    if (holder.parent === null || this.#rootId !== undefined || !this.#mayBeRoot(id)) return undefined;
+    this.#rootId = id;
+    return live.root;
+  }
+
+  /** A snapshot lacks the id of its root. If XState has generated that id, it is lower than those of all children. */
+  #mayBeRoot(id: string): boolean {
+    const number = numberOf(id);
+    if (number === undefined) return splitName(this.#live.name).includes(id);
+    return this.#parts.every(({ actor }) => number < (numberOf(actor.id) ?? Number.POSITIVE_INFINITY));
+  }
+
+  #setTimer(timer: v.InferOutput<typeof TIMER>, path: Path): void {
+    const live = this.#live;
+    const sender = this.#findPart(timer.child);
+    if (sender === undefined || !(sender.isRunning || timer.isShadowed))
+      throw new Misfit([...path, 'child'], `no actor runs at ${JSON.stringify(timer.child)}`);
+    const { actor } = sender;
+    const given = this.#reviveRefs(sender, { event: timer.event, to: timer.to }, path);
+    const event = typeof given.event === 'string' ? { type: given.event } : given.event;
+    const target = (given.to ?? actor) as Actor;
+    if (timer.to !== undefined) parse(REF, timer.to, [...path, 'to']);
+    const isAfter = event.type.startsWith('xstate.');
+    const machine = xstate.machineOf(target.logic);
+    if (isAfter) {
+      if (target !== actor || !sender.unsetAfters.delete(event.type))
+        throw new Misfit(
+          [...path, 'event'],
+          `it is "${event.type}"; the active timers without a deadline are ${JSON.stringify([...sender.unsetAfters])}`,
+        );
+    } else if (typeof timer.event === 'string' && machine !== null && !knowsEvent(machine, event.type))
+      throw new Misfit([...path, 'event'], `the machine ${machine.id} does not know ${event.type}`);
+    const { due: dueMs, isShadowed } = timer;
+    const id = isAfter ? event.type : timer.id;
+    if (dueMs !== null)
+      live.scheduleAt(actor, target, event, { dueMs, id, ...(isShadowed && { isShadowed }) });
+  }
+}
+
+function parse<Schema extends v.GenericSchema>(
+  schema: Schema,
+  value: unknown,
+  path: Path,
+): v.InferOutput<Schema> {
+  const result = v.safeParse(schema, value, { abortEarly: true });
+  if (result.success) return result.output;
+  const [{ path: inner = [], message, input }] = result.issues;
+  throw new Misfit(
+    [...path, ...inner.map(({ key }) => key as string)],
+    input === undefined ? 'it is missing' : message,
+  );
+}
+
+function resolveState(machine: AnyStateMachine, value: unknown, { path, persisted }: Part): Snapshot {
+  let resolved: Snapshot;
+  try {
+    resolved = xstate.resolveValue(machine, checkValue(machine.root, value)) as unknown as Snapshot;
+  } catch (error) {
+    throw new Misfit([...path, 'value'], describeError(error));
+  }
+  if (['active', 'done'].includes(persisted.status) && persisted.status !== resolved.status)
+    throw new Misfit(
+      [...path, 'status'],
+      `it is "${persisted.status}", but in this state the machine is "${resolved.status}"`,
+    );
+  return resolved;
+}
+
+function resolveHistory(
+  machine: AnyStateMachine,
+  given: v.InferOutput<typeof MACHINE>['historyValue'],
+  above: Path,
+): object {
+  const entries = Object.entries(given).map(([id, states]) => {
+    const path = [...above, 'historyValue', id];
+    const history = xstate.stateById(machine, id);
+    if (history?.type !== 'history')
+      throw new Misfit(path, `the machine ${machine.id} has no such history state`);
+    const isWithin = (node?: AnyStateNode): boolean =>
+      node !== undefined && (node.parent === history.parent || isWithin(node.parent));
+    const nodes = states.map((state, position) => {
+      const node = xstate.stateById(machine, state.id);
+      if (isWithin(node) && node?.type !== 'history') return node;
+      throw new Misfit([...path, position], `${history.parent?.id} has no state "${state.id}"`);
+    });
+    return [id, nodes];
+  });
+  return Object.fromEntries(entries);
+}
+
+function listActive(actor: Actor): readonly AnyStateNode[] {
+  return xstate.activeNodes(xstate.snapshotOf(actor));
+}
+
+function numberOf(id: string): number | undefined {
+  const digits = GENERATED_ID.exec(id)?.[1];
+  return digits === undefined ? undefined : Number(digits);
+}
+
+/** Returns the field names that lead from `root` to `target`. The path is empty if only a map or a set leads there. */
+function findPath(root: unknown, target: object): Path {
+  const paths = new Map<unknown, Path>([[root, []]]);
+  for (const [value, path] of paths) {
+    if (value === target) return path;
+    for (const [name, field] of Object.entries(value as object))
+      if (Object(field) === field && !paths.has(field)) paths.set(field, [...path, name]);
+  }
+  return [];
+}

@@ -1,0 +1,569 @@
+import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
+import type { ActorRow } from '../../../../machines/durable/changes.ts';
+import type { Json, JsonText } from '../../../../machines/json.ts';
+import { define } from '../../../util/containers.ts';
+import { describeSpawns, describeState } from '../model/declarations.ts';
+import { ChildIndex } from '../model/details.ts';
+import { isActiveIn, type Migration, runMigrations } from '../model/migration.ts';
+import {
+  type ChildData,
+  type ChildRecord,
+  type Details,
+  decodeView,
+  type MachineRecord,
+  parseDetails,
+  type TimerRecord,
+} from '../model/record.ts';
+import { describeError, refusing, Unstorable } from '../model/values.ts';
+import type { Actor, Slots, Snapshot } from '../model/xstate-internals.ts';
+import * as xstate from '../model/xstate-internals.ts';
+import type { LiveActor, StoredChildren } from './live-actor.ts';
+import { formatDeclaration } from './matching.ts';
+import { findAddedSystemId, matchMachine, renameTargets } from './upgrade.ts';
+
+/**
+ * This file converts a row to an in-memory actor. If the same code has stored the row, each child is loaded on first
+ * use. After a deploy all children are loaded at once, so that they are migrated and matched together.
+ */
+
+/** Thrown during a step if a child that is used for the first time cannot be loaded. */
+export class UnreadableChild extends Error {}
+
+/** The new state that an operator supplies to overwrite an actor's state. Omitted fields keep their current values. */
+export type Replacement = { readonly value?: unknown; readonly context?: unknown };
+
+/** Describes how loading with the current code has changed a stored actor. */
+export type Upgrade = {
+  /** Whether a migration ran, a state became active, or a running timer or child was renamed or stopped. */
+  readonly hasChanged: boolean;
+  /** Descriptions of the running timers and children that loading has stopped, for the log. */
+  readonly dropped: readonly string[];
+  /**
+   * Starts the timers and invocations of the states that became active without a transition.
+   * @returns whether anything was started
+   */
+  start(): boolean;
+};
+
+export const NO_UPGRADE: Upgrade = { hasChanged: false, dropped: [], start: () => false };
+
+/** Restores an actor from its row, and starts the timers and invocations of any states that a migration has entered. */
+export function load(live: LiveActor, row: ActorRow): void {
+  restore(live, row).start();
+}
+
+/**
+ * Loads a row into a new in-memory actor, migrating it to the current machine version. A suspended actor is restored to
+ * the state it had before it failed.
+ * @param replacement overrides the stored state. Timers and invocations are stopped for exited states and started for
+ * entered states, but no actions run
+ * @throws Error if the row is incompatible with the current machine
+ */
+export function restore(live: LiveActor, row: ActorRow, replacement?: Replacement): Upgrade {
+  const loader = live.runAs('runtime', () => {
+    const created = new Loader(live, row, replacement);
+    created.load();
+    return created;
+  });
+  const start = () =>
+    loader.toStart.map(([actor, node, ids]) => enter(live, actor, node, ids)).includes(true);
+  return { hasChanged: loader.hasChanged, dropped: loader.dropped, start };
+}
+
+/**
+ * Connects an in-memory actor to a row that the current code has stored, for an invocation. Not even the root is loaded
+ * before its first use, and the actor takes no step.
+ */
+export function attach(live: LiveActor, row: ActorRow): void {
+  new Loader(live, row, undefined).attach();
+}
+
+/** What is stored for a machine, besides its application data. */
+type StoredMachine = MachineRecord & Pick<Details, 'declared'> & { readonly value?: Json | undefined };
+
+/** Restores the logic and snapshot of a stored actor and of its children, parents first. */
+class Loader implements StoredChildren {
+  details: Details;
+  index: ChildIndex;
+  hasChanged = false;
+  readonly dropped: string[] = [];
+  /** The states whose timers and invocations must start after loading. If `ids` is given, only those start. */
+  readonly toStart: (readonly [Actor, AnyStateNode, ids?: readonly string[]])[] = [];
+  readonly #live: LiveActor;
+  #view: JsonText | null;
+  readonly #replacement: Replacement | undefined;
+  readonly #isSameCode: boolean;
+  readonly #isLazy: boolean;
+  readonly #ended = new Set<Actor>();
+  #lazySlots: Set<Slots> | undefined;
+  /** Whether the actor that is being loaded can take events. After its step, it only provides its snapshot. */
+  #isForStep = true;
+  /** Maps each stored child to its `invoke` (or, in `#spawns`, its `src`) in the current code. Null stops the child. */
+  readonly #invokes = new Map<ChildRecord, AnyStateNode['invoke'][number] | null>();
+  readonly #spawns = new Map<ChildRecord, string | null>();
+  readonly #addedSystemIds = new Set<string>();
+  #running: readonly ChildRecord[] | undefined;
+
+  constructor(live: LiveActor, row: ActorRow, replacement: Replacement | undefined) {
+    this.details = parseDetails(row, live.name);
+    this.index = ChildIndex.of(this.details);
+    this.#live = live;
+    this.#view = row.view;
+    this.#replacement = replacement;
+    this.#isSameCode = this.details.code === live.types.fingerprint;
+    this.#isLazy = this.#isSameCode && replacement === undefined;
+    live.stored = this;
+  }
+
+  load(): void {
+    const live = this.#live;
+    live.phase = 'loading';
+    live.spawned = this.details.spawned ?? 0;
+    live.timers = this.details.timers?.slice() ?? [];
+    this.#loadRoot();
+    if (this.#isLazy) this.#registerChildren();
+    else for (const record of this.index.all) this.#loadChild(live.findStored(record), record);
+    live.phase = 'stepping';
+  }
+
+  attach(): void {
+    const live = this.#live;
+    live.phase = 'ended';
+    live.root.logic = live.type.machine;
+    xstate.deferSnapshot(live.root, () => this.#loadLater(() => this.#loadRoot()));
+    this.#registerChildren();
+  }
+
+  createRef(record: ChildRecord): Actor {
+    const parent = this.#live.findActor(record.parent) as Actor;
+    if (!this.#isLazy) {
+      // Values can contain refs, and migrations need those values. So a child begins as a placeholder.
+      const child = xstate.createChild(parent);
+      xstate.identify(child, record.id, record.key);
+      return child;
+    }
+    return xstate.createLazyChild(parent, record.id, record.key, (child) =>
+      this.#loadLater(() => {
+        xstate.completeChild(child);
+        this.#loadChild(child, record);
+      }),
+    );
+  }
+
+  isUnchanged(slots: Slots): boolean {
+    return this.#lazySlots?.has(slots) === true;
+  }
+
+  release(): void {
+    this.details = {};
+    this.index = ChildIndex.of(this.details);
+    this.#view = null;
+  }
+
+  #registerChildren(): void {
+    for (const record of this.index.named)
+      xstate.register(this.#live.findStored(record), record.systemId as string);
+  }
+
+  /** Loads a part of the actor on its first use, which may be in the middle of a step or after it. */
+  #loadLater(load: () => void): void {
+    const live = this.#live;
+    const { phase } = live;
+    if (phase !== 'loading') this.#isForStep = phase === 'stepping';
+    live.phase = 'loading';
+    try {
+      live.runAs('runtime', load);
+    } catch (error) {
+      live.fail(new UnreadableChild(describeError(error)));
+    } finally {
+      live.phase = phase;
+    }
+  }
+
+  #loadRoot(): void {
+    if (this.#view === null) return;
+    const live = this.#live;
+    const replacement = this.#replacement;
+    const { version, history, order, declared } = this.details;
+    live.root.logic = live.type.machine;
+    const { value, status, context, output, $events } = decodeView(
+      live.types.codec,
+      this.#view,
+      this.details,
+      live,
+    );
+    if ($events !== undefined) live.addDelayedEvents(live.root, $events);
+    const data = {
+      status: status === 'error' || status === 'paused' || replacement ? 'active' : status,
+      context,
+      output: replacement ? undefined : output,
+    };
+    const stored = { version, history, order, declared, value };
+    this.#loadMachine(live.root, live.type.machine, stored, data, replacement, status === 'done');
+    this.#start(live.root);
+  }
+
+  /** Starts a loaded actor. It gets its children afterwards, because XState would start, and so load, all of them. */
+  #start(actor: Actor): void {
+    if (!this.#ended.has(actor)) actor.start();
+    if (!this.#isLazy || this.index.all.length === 0 || xstate.snapshotOf(actor).children === undefined)
+      return;
+    const key = this.#live.keyOf(actor);
+    const { index } = this;
+    const slots = createLazySlots(this.#live, () => index.below(key));
+    xstate.snapshotOf(actor).children = slots;
+    this.#lazySlots ??= new Set();
+    this.#lazySlots.add(slots);
+  }
+
+  /**
+   * Restores the root machine or a child machine.
+   * @param wasDone whether the stored actor had finished. If so, all its active states are treated as newly entered
+   */
+  #loadMachine(
+    actor: Actor,
+    logic: AnyActorLogic,
+    record: StoredMachine,
+    data: Snapshot,
+    replacement?: Replacement,
+    wasDone = false,
+  ): void {
+    const live = this.#live;
+    const machine = xstate.machineOf(logic) as AnyStateMachine;
+    const { version, chain } = actor === live.root ? live.type : live.types.findVersions(machine);
+    const isOutdated = (record.version ?? '') !== version;
+    let current: Migration = { value: record.value, context: data.context, settled: NONE_SETTLED, start: [] };
+    let { declared } = record;
+    if (isOutdated && (replacement?.value === undefined || replacement.context === undefined)) {
+      const migrate = (value: unknown, context: unknown) =>
+        live.runAs('user', () => runMigrations(chain, { value, context }, record.version ?? '', version));
+      // `renameTargets` runs the migration on trial values. Give it copies, since a migration may mutate the context.
+      const { codec } = live.types;
+      const copy = () => codec.decode(codec.encode(data.context, String, live), live);
+      declared &&= renameTargets(machine, declared, (value) => migrate(value, copy()).value);
+      current = migrate(record.value, data.context);
+      this.hasChanged = true;
+    }
+    if (replacement !== undefined) current = { ...current, ...replacement };
+    const isMoved = replacement?.value !== undefined;
+    const resolved = resolve(machine, isMoved ? checkValue(machine.root, current.value) : current.value);
+    const status = data.status === 'active' ? resolved.status : data.status;
+    const historyValue = loadHistory(machine, record, isOutdated || replacement !== undefined);
+    const { output, error } = data;
+    const snapshot = {
+      ...resolved,
+      ...(!isMoved && xstate.restoreOrder(resolved, record.order)),
+      status,
+      context: current.context,
+      output,
+      error,
+      children: {},
+      historyValue,
+    };
+    xstate.setLogic(actor, logic, snapshot);
+    const nodes = xstate.activeNodes(resolved);
+    const entered = nodes.filter(({ path }) => wasDone || !isActiveIn(record.value, path));
+    if (data.status === 'active' && !isMoved && !this.#ended.has(actor))
+      checkCompletion(actor, resolved, entered);
+    if (data.status === 'active' && status !== 'active') this.#noteDropped(actor, declared, new Map());
+    if (status !== 'active') this.#end(actor);
+    if (this.#ended.has(actor)) return;
+
+    for (const node of nodes) {
+      if (entered.includes(node)) this.toStart.push([actor, node]);
+      else if (current.start.length > 0) this.toStart.push([actor, node, current.start]);
+    }
+    this.hasChanged ||= entered.length > 0;
+    if (this.#isLazy || live.timers.length + this.index.all.length === 0) return;
+    const present = [...nodes.flatMap(describeState), ...describeSpawns(machine)];
+    // A deploy leaves most children as they are, and matching thousands of them is slow.
+    const isUntouched =
+      actor !== live.root && !isOutdated && JSON.stringify(declared) === JSON.stringify(present);
+    if ((this.#isSameCode || isUntouched) && !isMoved) return this.#rebindChildren(actor, nodes, (id) => id);
+    const matches = matchMachine(machine, nodes, entered, {
+      before: declared ?? present,
+      running: this.#listRunning(actor),
+      settled: current.settled,
+      isReplaced: isMoved,
+    });
+    if (!isMoved) this.#noteDropped(actor, declared, matches);
+    this.hasChanged ||= [...this.#listRunning(actor)].some((id) => matches.get(id) !== id);
+    this.#rebindTimers(actor, matches);
+    this.#rebindChildren(actor, nodes, (id) => matches.get(id));
+  }
+
+  #loadChild(actor: Actor, record: ChildRecord): void {
+    const live = this.#live;
+    const decode = () => live.types.codec.decode(record.data, live) as ChildData;
+    const { $lost, $events, ...data } = decode();
+    if ($events !== undefined) live.addDelayedEvents(actor, $events);
+    if (this.#isForStep) live.observe(actor);
+    const parent = xstate.parentOf(actor) as Actor;
+    const invoke = this.#invokes.get(record);
+    const spawn = this.#spawns.get(record);
+    const isDropped = invoke === null || (spawn === null && !record.hasEnded);
+    if (record.hasEnded || isDropped || this.#isCutOff(parent)) this.#end(actor);
+    const hasEnded = this.#ended.has(actor);
+    const src = String(invoke?.src ?? spawn ?? record.src);
+    const above = live.machineAbove(actor);
+    const logic = live.children.get(parent.sessionId)?.unread ? undefined : live.types.findLogic(above, src);
+    actor.src = src;
+    if (invoke) xstate.identify(actor, invoke.id, record.key);
+    if (!hasEnded)
+      xstate.link(
+        actor,
+        invoke ? invoke.systemId : (record.systemId ?? this.#findSystemId(actor, record, logic)),
+        this.#isForStep && (invoke ? !!invoke.onSnapshot : record.isSynced),
+      );
+    if (!this.#isLazy && record.slot !== undefined && !isDropped)
+      xstate.childrenOf(parent)[invoke?.id ?? record.slot] = actor;
+    try {
+      if (logic === undefined) throw new Error(`setup({ actors }) lacks "${src}"`);
+      if ((xstate.machineOf(logic) === null) !== (record.value === undefined))
+        throw new Error(`"${src}" has become another kind of actor`);
+      live.adopt(actor, logic, record);
+      const declared = this.details.declarations?.find(([key]) => key === record.declared)?.[1];
+      if (record.value !== undefined)
+        this.#loadMachine(actor, logic, { ...record, declared }, data as Snapshot);
+      else xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data as Snapshot));
+    } catch (error) {
+      // The parent can read a finished child, and would take the data of another version for its own.
+      if (!hasEnded || (record.hasEnded && !isDropped && this.#hasOtherVersion(record, logic)))
+        throw new Error(`its child "${record.id}" is incompatible: ${(error as Error).message}`);
+      // A failed migration may have changed `data`.
+      const { $events: _, ...stored } = decode();
+      live.adoptUnread(actor, { ...stored, value: record.value }, record);
+    }
+    const snapshot = xstate.snapshotOf(actor);
+    if ($lost !== undefined) snapshot.$lost = $lost;
+    for (const [name, text] of Object.entries($lost ?? {})) {
+      const get = refusing(() => new Unstorable(text));
+      Object.defineProperty(snapshot, name, { get, enumerable: false, configurable: true });
+    }
+    this.#start(actor);
+  }
+
+  #hasOtherVersion({ value, version = '' }: ChildRecord, logic: AnyActorLogic | undefined): boolean {
+    const machine = xstate.machineOf(logic);
+    return (
+      machine !== null && value !== undefined && this.#live.types.findVersions(machine).version !== version
+    );
+  }
+
+  #findSystemId(actor: Actor, record: ChildRecord, logic: AnyActorLogic | undefined): string | undefined {
+    if (this.#isSameCode) return undefined;
+    this.#running ??= this.index.all.filter(({ hasEnded }) => !hasEnded);
+    const systemId = findAddedSystemId(this.#live.machineAbove(actor), record, logic, this.#running);
+    if (systemId === undefined || this.#addedSystemIds.has(systemId)) return undefined;
+    this.#addedSystemIds.add(systemId);
+    return systemId;
+  }
+
+  /**
+   * Reports whether this actor was stopped during loading (by a code change, for example), in which case its children
+   * must stop too. The children of an actor that failed on its own keep running, as in XState.
+   */
+  #isCutOff(actor: Actor): boolean {
+    return this.#ended.has(actor) && !this.#live.children.get(actor.sessionId)?.record?.hasEnded;
+  }
+
+  #end(actor: Actor): void {
+    this.#ended.add(actor);
+    xstate.markEnded(actor);
+    if (!this.#isLazy) this.#live.cancel(actor);
+  }
+
+  /** Returns the declaration ids of a machine's running `after` timers, invocations and inline-spawned children. */
+  #listRunning(actor: Actor): ReadonlySet<string> {
+    const key = this.#live.keyOf(actor);
+    const timers = this.#live.timers.filter((timer) => timer.from === key && isAfter(timer));
+    const children = this.index.below(key).filter(({ hasEnded }) => !hasEnded);
+    return new Set([
+      ...timers.map(({ id }) => id as string),
+      ...children.filter(({ isInvoked }) => isInvoked).map(({ id }) => id),
+      ...children.filter(isSpawnedInline).map(({ src }) => src),
+    ]);
+  }
+
+  #noteDropped(actor: Actor, declared: Details['declared'], matches: ReadonlyMap<string, string>): void {
+    const running = this.#listRunning(actor);
+    for (const one of declared ?? [])
+      if (running.has(one.id) && !matches.has(one.id)) this.dropped.push(formatDeclaration(one));
+  }
+
+  #rebindTimers(actor: Actor, matches: ReadonlyMap<string, string>): void {
+    const live = this.#live;
+    const key = live.keyOf(actor);
+    const isOwn = (timer: TimerRecord) => timer.from === key && isAfter(timer);
+    live.timers = live.timers
+      .filter((timer) => !isOwn(timer) || matches.has(timer.id as string))
+      .map((timer) => (isOwn(timer) ? { ...timer, id: matches.get(timer.id as string) } : timer));
+  }
+
+  /** Links stored children to their declarations in the current code. They keep their idempotency keys. */
+  #rebindChildren(
+    actor: Actor,
+    nodes: readonly AnyStateNode[],
+    follow: (id: string) => string | undefined,
+  ): void {
+    for (const record of this.index.below(this.#live.keyOf(actor))) {
+      if (isSpawnedInline(record)) this.#spawns.set(record, follow(record.src) ?? null);
+      if (!record.isInvoked) continue;
+      const invoke = nodes.flatMap((node) => node.invoke).find(({ id }) => id === follow(record.id));
+      this.#invokes.set(record, invoke ?? null);
+    }
+  }
+}
+
+/** A lazy `snapshot.children` is searched for this many reads of a child, and then filled. */
+const MAX_SEARCHES = 8;
+
+/** Returns the `snapshot.children` of a stored machine. It creates the refs to all children only if they are listed. */
+function createLazySlots(live: LiveActor, listRecords: () => readonly ChildRecord[]): Slots {
+  const slots: Slots = {};
+  let searches = 0;
+  const fill = () => {
+    for (const trap of Object.keys(traps)) Reflect.deleteProperty(traps, trap);
+    for (const record of listRecords()) {
+      if (record.slot === '__proto__') define(slots, record.slot, live.findStored(record));
+      else if (record.slot !== undefined) slots[record.slot] = live.findStored(record);
+    }
+    return slots;
+  };
+  const traps: ProxyHandler<Slots> = {
+    get(_, slot) {
+      if (++searches > MAX_SEARCHES) return Reflect.get(fill(), slot);
+      const record = listRecords().find((child) => child.slot === slot);
+      return record === undefined ? Reflect.get(slots, slot) : live.findStored(record);
+    },
+    has: (_, slot) => slot in fill(),
+    ownKeys: () => Reflect.ownKeys(fill()),
+    getOwnPropertyDescriptor: (_, slot) => Reflect.getOwnPropertyDescriptor(fill(), slot),
+    preventExtensions: () => Reflect.preventExtensions(fill()),
+  };
+  return new Proxy(slots, traps);
+}
+
+const NONE_SETTLED: Migration['settled'] = new Map();
+
+function isAfter({ id }: TimerRecord): boolean {
+  return id?.startsWith('xstate.after.') === true;
+}
+
+function isSpawnedInline({ src, isInvoked }: ChildRecord): boolean {
+  return !isInvoked && src.startsWith(xstate.INLINE_SPAWN);
+}
+
+/**
+ * Validates a state value supplied by an operator. XState itself accepts many invalid values, such as two active
+ * sibling states or a history state.
+ * @returns the value with its parallel regions in definition order, because XState 5.33 prioritizes them by key order
+ */
+export function checkValue(node: AnyStateNode, value: unknown): unknown {
+  const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
+  const parts =
+    typeof value === 'string' ? [[value, undefined] as const] : isObject ? Object.entries(value) : null;
+  const names = Object.keys(node.states).filter((name) => node.states[name]?.type !== 'history');
+  const isOne = node.type !== 'compound' || parts?.length === 1;
+  if (parts === null || !isOne || parts.some(([name]) => !names.includes(name))) {
+    const where = node.path.length === 0 ? `the machine ${node.id}` : `the state ${node.path.join('.')}`;
+    const known = names.length === 0 ? 'it has none' : `its states are ${names.join(', ')}`;
+    throw new Unstorable(`${where} has no state ${JSON.stringify(value)}; ${known}`);
+  }
+  const given = new Map(parts);
+  const regions = names.filter((name) => node.type === 'parallel' || given.has(name));
+  return Object.fromEntries(
+    regions.map((name) => {
+      const inner = given.get(name);
+      return [name, inner === undefined ? {} : checkValue(node.states[name] as AnyStateNode, inner)];
+    }),
+  );
+}
+
+/**
+ * Refuses a final state that a deploy has made active, if something depends on it. Only a transition raises a done event
+ * and computes an output.
+ */
+function checkCompletion(actor: Actor, resolved: Snapshot, entered: readonly AnyStateNode[]): void {
+  const refuse = (what: string) => {
+    const advice = 'migrate it to a state that leads there with after: { 0: … }';
+    throw new Error(
+      `this code puts it in the final state ${JSON.stringify(resolved.value)} without ${what}: ${advice}`,
+    );
+  };
+  if (resolved.status === 'done') {
+    if (xstate.parentOf(actor) !== undefined) refuse('telling its parent');
+    if (xstate.machineOf(actor.logic)?.root.output !== undefined) refuse('its output');
+    return;
+  }
+  const isComplete = (node: AnyStateNode): boolean => {
+    const inner = xstate.activeNodes(resolved).filter(({ parent }) => parent === node);
+    if (node.type === 'parallel') return inner.every(isComplete);
+    return node.type === 'final' || inner[0]?.type === 'final';
+  };
+  for (const final of entered.filter(({ type }) => type === 'final')) {
+    for (let node = final.parent; node !== undefined && isComplete(node); node = node.parent)
+      if (node.config.onDone !== undefined) refuse(`the onDone of ${node.id}`);
+  }
+}
+
+function resolve(machine: AnyStateMachine, value: unknown): Snapshot {
+  try {
+    return xstate.resolveValue(machine, value) as unknown as Snapshot;
+  } catch {
+    const advice = `bring the state back, or give ${machine.id} a later version with meta.migrate`;
+    throw new Error(
+      `it is in the state ${JSON.stringify(value)}, which the machine ${machine.id} lacks: ${advice}`,
+    );
+  }
+}
+
+/**
+ * Restores the values of a machine's history states.
+ * @param mayForget whether to drop entries that refer to removed states instead of throwing. Set after a migration or a
+ * state replacement, since neither can edit history states
+ */
+function loadHistory(machine: AnyStateMachine, { history }: MachineRecord, mayForget: boolean): object {
+  if (history === undefined) return {};
+  const entries = Object.entries(history).flatMap(([id, states]) => {
+    const nodes = states.map((state) => xstate.stateById(machine, state));
+    if (!nodes.includes(undefined)) return [[id, nodes] as const];
+    if (mayForget || xstate.stateById(machine, id) === undefined) return [];
+    const gone = states[nodes.indexOf(undefined)];
+    throw new Error(
+      `its history has the state ${gone}, which the machine lacks: give the machine a later version`,
+    );
+  });
+  return Object.fromEntries(entries);
+}
+
+/**
+ * Starts any missing timers and invocations for a state that became active without a transition, as in a migration.
+ * @param ids if given, only the timers and invocations with these ids start
+ * @returns whether anything was started
+ */
+export function enter(live: LiveActor, actor: Actor, node: AnyStateNode, ids?: readonly string[]): boolean {
+  let hasStarted = false;
+  const { machine } = node;
+  const args = { context: xstate.snapshotOf(actor).context, event: { type: 'xstate.init' }, self: actor };
+  const evaluate = (given: unknown) =>
+    typeof given === 'function' ? given({ ...args, system: actor.system }) : given;
+  for (const { eventType, delay } of node.after) {
+    if (live.timers.some(({ id, from }) => id === eventType && from === live.keyOf(actor))) continue;
+    if (ids?.includes(eventType) === false) continue;
+    hasStarted = true;
+    const ms = evaluate(typeof delay === 'string' ? machine.implementations.delays[delay] : delay);
+    live.schedule(actor, actor, { type: eventType }, ms, eventType);
+  }
+  for (const { id, src, systemId, input, onSnapshot } of node.invoke) {
+    const logic = live.types.findLogic(machine, String(src));
+    if (logic === undefined || xstate.childrenOf(actor)[id] !== undefined || ids?.includes(id) === false)
+      continue;
+    hasStarted = true;
+    const options = { id, src, systemId, input: evaluate(input), syncSnapshot: !!onSnapshot };
+    const child = xstate.createChild(actor, logic, options);
+    xstate.childrenOf(actor)[id] = child;
+    child.start();
+  }
+  return hasStarted;
+}

@@ -1,0 +1,93 @@
+import type { AnyEventObject } from 'xstate';
+import type { ActorChange, ActorRow, OutboxMessage } from '../../../../machines/durable/changes.ts';
+import type { JsonText } from '../../../../machines/json.ts';
+import type { Outcome } from '../../../../machines/operations.ts';
+import type { LiveActor } from './live-actor.ts';
+
+export type Refusal = Extract<Outcome, { type: 'error' }>;
+
+/** An error of user code. `isUnreadable` means that this code cannot load the stored actor. */
+export type Failure = {
+  readonly text: string;
+  readonly isUnreadable: boolean;
+  readonly stack?: string | undefined;
+};
+
+/** What running invocations learn from a step, once it is committed. It never leaves the executor. */
+export type InvocationUpdate = {
+  /** The XState actor that ran the step, if invocations may have subscribed to its snapshots. */
+  readonly live: LiveActor | null;
+  readonly forCallbacks: LiveActor['forCallbacks'];
+  /** The rows before and after the step, from which a callback that is not running can start. */
+  readonly rows: readonly ActorRow[];
+  /** The keys of the invocations that have ended. */
+  readonly ended: readonly string[];
+};
+
+/** The actor has taken a step, which gets an index and enters its history. */
+export type Stepped = {
+  readonly kind: 'stepped';
+  readonly row: ActorRow;
+  /** The emitted events, as a JSON array. */
+  readonly emitted: JsonText;
+  readonly sent: readonly OutboxMessage[];
+  /** The step has consumed a message for which the actor's state has no enabled transition. */
+  readonly isIgnored: boolean;
+};
+
+/** `sent` has the event of a callback that a suspended actor keeps. */
+type Written = { readonly row: ActorRow; readonly sent?: readonly OutboxMessage[] };
+
+/** What a job has done to its actor. */
+export type StepResult = Diagnostics &
+  (
+    | Stepped
+    /** The actor keeps its state with the status `error`. A message that has caused this stays in the outbox. */
+    | (Written & { readonly kind: 'suspended'; readonly failure: Failure })
+    /** Only bookkeeping has changed, such as indexed fields or attempt counters. The actor keeps its index. */
+    | (Written & { readonly kind: 'updated' })
+    | { readonly kind: 'deleted' }
+    /** The event is part of the next step, which saves its changes. See `SharedSave`. */
+    | { readonly kind: 'merged' }
+    | { readonly kind: 'refused'; readonly error: Refusal }
+    /** The current code cannot handle the message. With `isRefused`, it can, but not in the present state. */
+    | { readonly kind: 'deadLetter'; readonly reason: string; readonly isRefused?: true }
+    /** The actor cannot take the message yet, so it stays in the outbox. */
+    | { readonly kind: 'held' }
+    /** There was nothing to do, as for the result of an invocation that has been cancelled. */
+    | { readonly kind: 'unchanged' }
+  );
+
+/** For logs and traces: the event that the machine got, and the error that it threw. */
+export type Diagnostics = { event?: AnyEventObject | undefined; readonly failure?: Failure | undefined };
+
+export const UNCHANGED: StepResult = { kind: 'unchanged' };
+export const HELD: StepResult = { kind: 'held' };
+
+export function refuse(code: Refusal['code'], text: string, more?: Partial<Refusal>): StepResult {
+  return { kind: 'refused', error: { type: 'error', code, text, ...more } };
+}
+
+/** Returns what the store must write for a result. */
+export function writesOf(result: StepResult): Pick<ActorChange, 'row' | 'emitted' | 'sent'> {
+  switch (result.kind) {
+    case 'stepped':
+    case 'updated':
+      return result;
+    case 'suspended':
+      return { ...result, emitted: '[]' };
+    case 'deleted':
+      return { row: null };
+    case 'refused':
+    case 'deadLetter':
+    case 'held':
+    case 'merged':
+    case 'unchanged':
+      return {};
+  }
+}
+
+/** Reports whether the message that has caused a result stays in the outbox, and blocks later ones. */
+export function holdsMessage({ kind }: StepResult): boolean {
+  return kind === 'held' || kind === 'suspended';
+}

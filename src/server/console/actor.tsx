@@ -1,0 +1,190 @@
+import { useState } from 'preact/hooks';
+import { Drawing, Zoom } from '../../ui/inspect/page/chart.tsx';
+import { Fields } from '../../ui/inspect/page/context.tsx';
+import { useKeys } from '../../ui/inspect/page/playback-buttons.tsx';
+import { change, pathOf, type Refused, RICH, request, useAction, usePolled } from './api.ts';
+import { ageText, timeText } from './clock.ts';
+import { Create, Replace, Send } from './forms.tsx';
+import { fieldsOf } from './history.ts';
+import { marked } from './kinds.ts';
+import { Problem, Sheet, Status, statesText, useDrawing } from './parts.tsx';
+import { listLink } from './places.ts';
+import type { Actor, Chart, DeadLetterFields } from './responses.ts';
+import { type ShownStep, Steps, withLaterSteps } from './steps.tsx';
+import { DeadLetters, Work } from './work.tsx';
+
+type ActorProps = { readonly chart: Chart; readonly id: string; readonly files: readonly string[] };
+/** The actor is null if it does not exist. */
+type Loaded = {
+  readonly actor: Actor | null;
+  readonly steps: readonly ShownStep[];
+  readonly problem?: string;
+  /** An actor that does not exist can have dead letters, too. */
+  readonly absent?: DeadLetterFields;
+};
+
+async function load(path: string, signal: AbortSignal, before: Loaded | undefined): Promise<Loaded> {
+  let absent: DeadLetterFields = {};
+  const actor = await request<Actor>(path, { ...RICH, signal }).then(marked, (error: Refused) => {
+    if (error.status !== 404) throw error;
+    absent = error.body;
+    return null;
+  });
+  const known = before?.steps ?? [];
+  if (actor === null) return { actor, steps: [], absent };
+  if (actor.index === before?.actor?.index && before.problem === undefined) return { actor, steps: known };
+  // A client may be allowed to see an actor, but not its history.
+  return withLaterSteps(path, known, signal).then(
+    (steps) => ({ actor, steps }),
+    (error: Refused) => ({ actor, steps: known, problem: error.message }),
+  );
+}
+
+/** One actor: its chart, its context, what it waits for, and its history. */
+export function ActorScreen({ chart, id, files }: ActorProps) {
+  const { type } = chart;
+  const { value, error } = usePolled<Loaded>(id, async (signal, before) =>
+    load(pathOf(type, id), signal, before),
+  );
+  const { drawn, problem } = useDrawing(chart, false);
+  const [zoom, setZoom] = useState(1);
+  /** The index of the step that is shown; null for the present. */
+  const [chosen, choose] = useState<number | null>(null);
+  const { actor, steps = [] } = value ?? {};
+  const past = steps.findIndex(({ index }) => index === chosen);
+  const place = past < 0 ? steps.length - 1 : past;
+  const move = (by: number) =>
+    choose(place + by >= steps.length - 1 ? null : (steps[Math.max(0, place + by)]?.index ?? null));
+  useKeys({ ArrowLeft: () => move(-1), ArrowRight: () => move(1) });
+  const step = steps[place];
+  const shown = past < 0 ? actor : step;
+  const lit = drawn && {
+    chart: drawn.model.root.id,
+    state: shown?.value ?? {},
+    from: steps[place - 1]?.value ?? drawn.model.root.initial ?? {},
+    event: step?.event.type ?? '',
+  };
+  const when = past < 0 || step === undefined ? null : <span class="tag past">at {timeText(step.time)}</span>;
+  return (
+    <>
+      <Heading type={type} id={id} actor={actor} />
+      <Problem text={error?.status === 0 ? undefined : error?.message} />
+      {actor?.error ? (
+        <div class="problem" role="alert">
+          <b>{String(actor.error.message)}</b>
+          {actor.error.stack === null ? null : (
+            <details>
+              <summary>Stack</summary>
+              <pre>{actor.error.stack}</pre>
+            </details>
+          )}
+        </div>
+      ) : null}
+      <div class="columns actor-columns">
+        <div>
+          <Sheet
+            title="Chart"
+            name="lit"
+            tools={
+              <>
+                {when}
+                <Zoom zoom={zoom} setZoom={setZoom} />
+              </>
+            }
+          >
+            {drawn === undefined ? (
+              <p class="empty">{problem ?? 'Drawing the chart …'}</p>
+            ) : (
+              <Drawing svg={drawn.svg} actor={lit} zoom={zoom} height={540} scales={[0.65, 1.15]} />
+            )}
+          </Sheet>
+        </div>
+        <div class="side">
+          {actor ? (
+            <Steps {...{ type, id, files, steps, place, move, choose }} problem={value?.problem} />
+          ) : null}
+          <DeadLetters path={pathOf(type, id)} letters={actor ?? value?.absent ?? {}} />
+          {shown ? (
+            <Sheet title="Context" name="context" tools={when}>
+              <Fields
+                fields={fieldsOf(shown.context)}
+                changed={step?.changes.map(({ path }) => String(path[0])) ?? []}
+              />
+            </Sheet>
+          ) : null}
+          {shown?.status === 'done' && shown.output !== null ? (
+            <Sheet title="Output">
+              <Fields fields={fieldsOf(shown.output)} changed={[]} />
+            </Sheet>
+          ) : null}
+          {actor ? <Work path={pathOf(type, id)} actor={actor} /> : null}
+        </div>
+        <div>
+          {actor === null || actor?.status === 'active' ? (
+            <Send
+              path={pathOf(type, id)}
+              accepts={actor?.accepts ?? drawn?.model.events ?? []}
+              steps={steps}
+            />
+          ) : null}
+          {actor === null ? <Create path={pathOf(type, id)} id={id} /> : null}
+          {actor ? <Replace path={pathOf(type, id)} actor={actor} /> : null}
+        </div>
+      </div>
+    </>
+  );
+}
+
+type HeadingProps = { readonly type: string; readonly id: string; readonly actor: Actor | null | undefined };
+
+function Heading({ type, id, actor }: HeadingProps) {
+  const action = useAction();
+  const repair = (name: string, text: string, look = '') => (
+    <button
+      type="button"
+      class={look}
+      disabled={action.isBusy}
+      onClick={() => action.run(() => change('POST', `${pathOf(type, id)}/${name}`, {}))}
+    >
+      {text}
+    </button>
+  );
+  const remove = () => {
+    if (confirm(`Delete ${type} ${id} and its history? This cannot be undone.`))
+      void action.run(() => change('DELETE', pathOf(type, id)));
+  };
+  return (
+    <>
+      <div class="row heading">
+        <h1>
+          <a href={listLink(type)}>{type}</a> <i>/</i> <bdi>{id}</bdi>
+        </h1>
+        {actor === null ? <span class="quiet">does not exist</span> : null}
+        {actor ? (
+          <>
+            <Status
+              status={actor.status}
+              isRetrying={actor.status === 'active' && actor.invocations.some(({ error }) => error !== null)}
+            />
+            <span class="quiet" data-now={statesText(actor.value)}>
+              {statesText(actor.value) === '' ? '' : 'in '}
+              <b>{statesText(actor.value)}</b> {actor.since === null ? '' : `for ${ageText(actor.since)}`}
+              {actor.version === null ? '' : ` · version ${actor.version}`}
+            </span>
+            <span class="grow" />
+            <span class="row">
+              {actor.status === 'error' ? repair('retry', 'Retry', 'main') : null}
+              {actor.status === 'active' && actor.deadLetterCount ? repair('retry', 'Retry') : null}
+              {actor.status === 'paused' ? repair('resume', 'Resume', 'main') : null}
+              {actor.status === 'active' ? repair('pause', 'Pause') : null}
+              <button type="button" class="danger" disabled={action.isBusy} onClick={remove}>
+                Delete
+              </button>
+            </span>
+          </>
+        ) : null}
+      </div>
+      <Problem text={action.problem} />
+    </>
+  );
+}

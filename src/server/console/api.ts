@@ -1,0 +1,174 @@
+import { useEffect, useState } from 'preact/hooks';
+import { BehaviorSubject, EMPTY, fromEvent, merge, repeat, Subject, startWith, switchMap } from 'rxjs';
+import type { Json } from '../../../machines/json.ts';
+import { RICH_JSON } from '../../client/wire/rich-json.ts';
+import { abortable } from '../../util/abort.ts';
+import { messageOf } from '../../util/format.ts';
+import { setClock } from './clock.ts';
+import { unmarked } from './kinds.ts';
+import { encoded } from './places.ts';
+import type { Register } from './responses.ts';
+
+/** Requests to the node that has served this page. */
+
+const POLL_MS = 1000;
+/** The token lasts as long as the tab, and no other tab can read it. */
+const TOKEN = `actorum token ${location.pathname}`;
+
+/** Asks for the richer encoding. */
+export const RICH = { headers: { accept: RICH_JSON } };
+
+export class Refused extends Error {
+  /** 0 without a response. */
+  readonly status: number;
+  readonly body: object;
+
+  constructor(status: number, text: string, body: object = {}) {
+    super(text);
+    this.status = status;
+    this.body = body;
+  }
+}
+
+/** Why `actorum dev` could not load the latest code; null if it could. */
+export const codeProblem = new BehaviorSubject<string | null>(null);
+/** Emits when the page has changed something, so that all parts read again. */
+const changes = new Subject<void>();
+
+export function hasToken(): boolean {
+  return sessionStorage.getItem(TOKEN) !== null;
+}
+
+export function setToken(token: string | null): void {
+  if (token === null) sessionStorage.removeItem(TOKEN);
+  else sessionStorage.setItem(TOKEN, token);
+  changes.next();
+}
+
+type Options = { method?: string; body?: string; headers?: Record<string, string>; signal?: AbortSignal };
+
+/** @param path without a slash at its start, because the node may be mounted below a prefix */
+export function open(path: string, { headers, ...options }: Options = {}): Promise<Response> {
+  const token = sessionStorage.getItem(TOKEN);
+  const authorization = token === null ? {} : { authorization: `Bearer ${token}` };
+  return fetch(`../${path}`, { ...options, headers: { ...headers, ...authorization } });
+}
+
+/** @throws Refused */
+export async function request<T>(path: string, options: Options = {}): Promise<T> {
+  const response = await open(path, options).catch(() => {
+    const outcome = options.method === undefined ? '' : '; the change may have been applied';
+    throw new Refused(0, `the node is not responding${outcome}`);
+  });
+  setClock(response.headers.get('date'));
+  if (path === 'charts')
+    codeProblem.next(decodeURIComponent(response.headers.get('actorum-problem') ?? '') || null);
+  const body = await response.json().catch(() => null);
+  if (response.ok && body !== null) return body;
+  throw new Refused(
+    response.status,
+    String(body?.text ?? `the node responded with status ${response.status}`),
+    body ?? {},
+  );
+}
+
+/** Sends a change. Its body may have the marks of `marked`. @param ifIndex only if this is still the latest step of the actor */
+export function change<T>(method: string, path: string, body?: unknown, ifIndex?: number): Promise<T> {
+  const headers = {
+    ...(ifIndex !== undefined && { 'if-match': `"${ifIndex}"` }),
+    ...(body !== undefined && { 'content-type': RICH_JSON }),
+  };
+  const content = body === undefined ? {} : { body: JSON.stringify(unmarked(body as Json)) };
+  return request<T>(path, { method, headers, ...content }).finally(() => changes.next());
+}
+
+/** Writes or deletes a key. Except in mode lww, it replaces only the versions that the user has `seen`. A write keeps the lease. */
+export function changeKey(
+  method: 'PUT' | 'DELETE',
+  key: string,
+  seen: Register,
+  value?: unknown,
+): Promise<unknown> {
+  const [version] = seen.versions;
+  const headers: Record<string, string> = {};
+  if (seen.context !== undefined) headers['actorum-context'] = seen.context;
+  else if (version !== undefined && 'index' in version) headers['if-match'] = `"${version.index}"`;
+  else if (seen.chart === 'linear-register') headers['if-none-match'] = '*';
+  const content = value === undefined ? {} : { body: JSON.stringify(value) };
+  const query = method === 'PUT' && seen.lease !== undefined ? `?lease=${seen.lease}` : '';
+  return request(`kv/${encoded(key)}${query}`, { method, headers, ...content }).finally(() => changes.next());
+}
+
+/** @throws Refused for an id that a browser would remove from the path */
+export function pathOf(type: string, id: string): string {
+  if (id === '.' || id === '..')
+    throw new Refused(400, `a browser cannot address the id "${id}"; use curl --path-as-is`);
+  return `actors/${encoded(type)}/${encoded(id)}`;
+}
+
+export type Polled<T> = {
+  /** The latest response. It stays during an outage. */
+  readonly value?: T | undefined;
+  readonly error?: Refused;
+};
+
+/**
+ * Reads once a second, or each `pollMs`, while the page is visible, and after each change.
+ * @param read gets its previous result
+ * @param key another one discards the result, and starts again
+ */
+export function usePolled<T>(
+  key: string,
+  read: (signal: AbortSignal, before?: T) => Promise<T>,
+  pollMs = POLL_MS,
+): Polled<T> {
+  const [polled, setPolled] = useState<Polled<T> & { readonly key: string }>();
+  useEffect(() => {
+    let value: T | undefined;
+    const once = abortable(async (signal): Promise<Polled<T>> => {
+      try {
+        return { value: await read(signal, value) };
+      } catch (thrown) {
+        const error = thrown instanceof Refused ? thrown : new Refused(0, messageOf(thrown));
+        return { value: error.status >= 400 && error.status < 429 ? undefined : value, error };
+      }
+    });
+    const subscription = merge(changes, fromEvent(document, 'visibilitychange'))
+      .pipe(
+        startWith(null),
+        switchMap((_, count) =>
+          document.hidden && count > 0 ? EMPTY : once.pipe(repeat({ delay: pollMs })),
+        ),
+      )
+      .subscribe((result) => {
+        ({ value } = result);
+        setPolled({ ...result, key });
+      });
+    return () => subscription.unsubscribe();
+  }, [key]);
+  return polled?.key === key ? polled : {};
+}
+
+/** Polls one path. */
+export function useResponse<T>(path: string, pollMs?: number): Polled<T> {
+  return usePolled(path, (signal) => request<T>(path, { signal }), pollMs);
+}
+
+/** Runs one action at a time, and keeps the text of its outcome. */
+export function useAction() {
+  const [state, setState] = useState<{ isBusy?: true; problem?: string; note?: string }>({});
+  const run = async (act: (tell: (note: string) => void) => Promise<unknown>) => {
+    let note = {};
+    setState({ isBusy: true });
+    try {
+      await act((text) => {
+        note = { note: text };
+        setState({ isBusy: true, ...note });
+      });
+      setState(note);
+    } catch (error) {
+      setState({ problem: messageOf(error) });
+    }
+  };
+  return { ...state, isBusy: state.isBusy === true, run };
+}

@@ -1,0 +1,199 @@
+import { useState } from 'preact/hooks';
+import { Drawing, Zoom } from '../../ui/inspect/page/chart.tsx';
+import { drawingOf } from '../../ui/inspect/page/charts.ts';
+import { tint } from '../../ui/inspect/page/labels.ts';
+import { counted, formatNumber, truncated } from '../../util/format.ts';
+import { changeKey, useAction, useResponse } from './api.ts';
+import { spanText, timeText } from './clock.ts';
+import { JsonForm } from './forms.tsx';
+import { KeyLink } from './keys.tsx';
+import { Problem, Sheet } from './parts.tsx';
+import { encoded } from './places.ts';
+import type { Register } from './responses.ts';
+
+const SHOWN_CHARACTERS = 2000;
+const SHOWN_KEYS = 20;
+
+type Lease = {
+  readonly ttlMs: number;
+  readonly remainingMs: number;
+  readonly keys: readonly string[];
+  readonly next: string | null;
+};
+type KeyProps = { readonly name: string; readonly register: Register };
+
+/** One key: the chart of its register, its versions, its lease, and the ways to change it. */
+export function KeyScreen({ name }: { readonly name: string }) {
+  const { value: register, error } = useResponse<Register>(`registers/${encoded(name)}`);
+  const action = useAction();
+  const remove = (seen: Register) => {
+    if (confirm(`Delete the key ${name}? This cannot be undone.`))
+      void action.run(() => changeKey('DELETE', name, seen));
+  };
+  return (
+    <>
+      <div class="row heading">
+        <h1>
+          <a href="#/keys">Keys</a> <i>/</i> <bdi>{name}</bdi>
+        </h1>
+        {register ? (
+          <span class="tag" style={tint(register.versions.length > 1 ? 'forward' : 'soft')} data-now>
+            {register.state}
+          </span>
+        ) : null}
+        <span class="grow" />
+        {register?.versions.length ? (
+          <button type="button" class="danger" disabled={action.isBusy} onClick={() => remove(register)}>
+            Delete
+          </button>
+        ) : null}
+      </div>
+      <Problem text={action.problem ?? (error?.status === 0 ? undefined : error?.message)} />
+      {register ? (
+        <div class="columns register">
+          <div class="charts">
+            <LitChart chart={register.chart} state={register.state} />
+            {register.lease ? <LitChart chart="lease" state="granted" /> : null}
+          </div>
+          <div>
+            <Versions name={name} register={register} />
+            {register.lease === 'hidden' ? (
+              <Sheet title="Lease" name="lease">
+                <p class="empty">
+                  The authorize hook hides this key's lease. A write would detach the key, so it is read-only
+                  here.
+                </p>
+              </Sheet>
+            ) : (
+              <>
+                {register.lease ? <LeaseDetails name={name} id={register.lease} /> : null}
+                <Editor name={name} register={register} />
+              </>
+            )}
+          </div>
+        </div>
+      ) : null}
+    </>
+  );
+}
+
+function LitChart({ chart, state }: { readonly chart: string; readonly state: string }) {
+  const [zoom, setZoom] = useState(1);
+  const svg = drawingOf(chart, undefined)?.svg ?? '';
+  const lit = { chart, state, from: {}, event: '' };
+  return (
+    <Sheet title={chart} name="lit" tools={<Zoom zoom={zoom} setZoom={setZoom} />}>
+      <Drawing svg={svg} actor={lit} zoom={zoom} height={640} scales={[0.65, 1.15]} />
+    </Sheet>
+  );
+}
+
+function LeaseDetails({ name, id }: { readonly name: string; readonly id: string }) {
+  const { value: lease, error } = useResponse<Lease>(`leases/${id}?limit=${SHOWN_KEYS}`);
+  const others = lease?.keys.filter((key) => key !== name) ?? [];
+  return (
+    <Sheet title="Lease" name="lease" tools={<code>{id}</code>}>
+      <Problem text={error?.status === 0 ? undefined : error?.message} />
+      {lease ? (
+        <div class="lease-facts">
+          <progress max={lease.ttlMs} value={lease.remainingMs} aria-label="remaining time" />
+          <p>
+            Expires in <b>{spanText(lease.remainingMs)}</b> unless it is renewed. Its TTL is{' '}
+            {spanText(lease.ttlMs)}. A write here keeps the key attached.
+          </p>
+          <p class="quiet">{introduceKeys(others.length, lease.next !== null)}</p>
+          <ul hidden={others.length === 0}>
+            {others.map((key) => (
+              <li key={key}>
+                <KeyLink name={key} />
+              </li>
+            ))}
+          </ul>
+        </div>
+      ) : null}
+    </Sheet>
+  );
+}
+
+function introduceKeys(count: number, hasMore: boolean): string {
+  if (hasMore) return `It has more than ${SHOWN_KEYS} keys, including:`;
+  return count === 0 ? 'It has no other keys.' : `It has ${counted(count, 'other key')}:`;
+}
+
+function Versions({ name, register }: KeyProps) {
+  const { versions } = register;
+  const action = useAction();
+  const isConflict = versions.length > 1;
+  return (
+    <Sheet title={isConflict ? counted(versions.length, 'sibling') : 'Value'} name="versions">
+      <Problem text={action.problem} />
+      {versions.length === 0 ? <p class="empty">The key has no value.</p> : null}
+      <ul>
+        {versions.map((version) => (
+          <li key={describeWrite(version).join()}>
+            <pre>{truncated(JSON.stringify(version.value), SHOWN_CHARACTERS)}</pre>
+            {isConflict ? (
+              <button
+                type="button"
+                disabled={action.isBusy}
+                onClick={() => action.run(() => changeKey('PUT', name, register, version.value))}
+              >
+                Keep only this
+              </button>
+            ) : null}
+            <div class="row">
+              {describeWrite(version).map((text) => (
+                <span key={text} class="tag" style={tint('soft')}>
+                  {text}
+                </span>
+              ))}
+            </div>
+          </li>
+        ))}
+      </ul>
+    </Sheet>
+  );
+}
+
+/** The entries of a version's vector, or its timestamp, or its index. */
+function describeWrite(version: Register['versions'][number]): string[] {
+  if ('index' in version) return [`written at index ${formatNumber(version.index)}`];
+  if ('ts' in version) return [`written at ${timeText(1000 * version.ts)}`];
+  return Object.entries(version.vector).map(([actor, count]) => `${actor}: ${count}`);
+}
+
+function Editor({ name, register }: KeyProps) {
+  /** The text, and the key as it was when the editing began. A later write must not be overwritten. */
+  const [draft, setDraft] = useState<{ readonly text: string; readonly seen: Register } | null>(null);
+  const seen = draft?.seen ?? register;
+  const values = seen.versions.map(({ value }) => value);
+  const isConflict = values.length > 1;
+  const text = draft?.text ?? JSON.stringify(isConflict ? values : (values[0] ?? null), null, 2);
+  const write = async (value: unknown) => {
+    if (isConflict && draft === null)
+      throw new Error('These are all the siblings. Merge them into a single value that replaces them.');
+    try {
+      await changeKey('PUT', name, seen, value);
+    } catch (error) {
+      if ((error as { readonly status?: number }).status !== 412) throw error;
+      throw new Error('Another client has changed this key. Press Discard to start from its new value.');
+    }
+    setDraft(null);
+  };
+  const discard = (
+    <button type="button" hidden={draft === null} onClick={() => setDraft(null)}>
+      Discard
+    </button>
+  );
+  return (
+    <Sheet title={isConflict ? 'Or merge them' : 'Write a value'} tools={discard}>
+      <JsonForm
+        label="value"
+        verb={isConflict ? `Replace ${counted(values.length, 'sibling')}` : 'Write'}
+        text={text}
+        setText={(typed) => setDraft({ text: typed, seen })}
+        submit={write}
+      />
+    </Sheet>
+  );
+}

@@ -1,0 +1,92 @@
+import { useState } from 'preact/hooks';
+import type { Json } from '../../../machines/json.ts';
+import { encodeParameter } from '../../client/reads.ts';
+import { tint } from '../../ui/inspect/page/labels.ts';
+import { counted, truncated } from '../../util/format.ts';
+import { useResponse } from './api.ts';
+import { Pages, Problem, Sheet } from './parts.tsx';
+import { encoded, keyLink } from './places.ts';
+import type { Health, Page } from './responses.ts';
+
+const PAGE_SIZE = 20;
+/** For each page, a node of the conflict store visits all its keys. */
+const POLL_MS = 5000;
+const SHOWN_CHARACTERS = 80;
+
+/** It has `values` in mode vv, and `value` otherwise. */
+type Item = { readonly key: string; readonly value?: Json; readonly values?: readonly Json[] };
+
+/** The keys with a prefix, page by page. */
+export function KeysScreen({ health: { node, mode } }: { readonly health: Health }) {
+  const [prefix, setPrefix] = useState('');
+  const [afters, setAfters] = useState<readonly string[]>([]);
+  const path = `kv?prefix=${encoded(prefix)}&limit=${PAGE_SIZE}&after=${encodeParameter(afters.at(-1) ?? '')}`;
+  const { value: page, error } = useResponse<Page<Item, string>>(path, POLL_MS);
+  const search = (
+    <form
+      class="row"
+      onSubmit={(event) => {
+        event.preventDefault();
+        location.assign(keyLink(prefix));
+      }}
+    >
+      <input
+        aria-label="key or prefix"
+        placeholder="key or prefix"
+        required
+        value={prefix}
+        onInput={({ currentTarget }) => {
+          setPrefix(currentTarget.value);
+          setAfters([]);
+        }}
+      />
+      <button type="submit">Open or create</button>
+    </form>
+  );
+  return (
+    <>
+      <div class="row heading">
+        <h1>Keys</h1>
+        <span class="quiet">
+          {mode === undefined ? 'of the Raft store' : `in mode ${mode}, as seen by ${node}`}
+        </span>
+      </div>
+      <Sheet title="By name" tools={search} name="keys">
+        <Problem text={error?.status === 0 ? undefined : error?.message} />
+        {page?.items.length === 0 ? <p class="empty">No matching keys.</p> : null}
+        <table>
+          <tbody>
+            {page?.items.map((item) => (
+              <Row key={item.key} item={item} />
+            ))}
+          </tbody>
+        </table>
+        <Pages afters={afters} next={page?.next} setAfters={setAfters} />
+      </Sheet>
+    </>
+  );
+}
+
+function Row({ item: { key, value = null, values = [value] } }: { readonly item: Item }) {
+  return (
+    <tr>
+      <td>
+        <KeyLink name={key} />
+      </td>
+      <td>
+        {values.length > 1 ? (
+          <span class="tag" style={tint('forward')}>
+            {counted(values.length, 'sibling')}
+          </span>
+        ) : (
+          <code>{truncated(JSON.stringify(values[0]), SHOWN_CHARACTERS)}</code>
+        )}
+      </td>
+    </tr>
+  );
+}
+
+export function KeyLink({ name }: { readonly name: string }) {
+  if (/\p{Surrogate}/u.test(name)) return <span title="This key is not UTF-8">{encodeParameter(name)}</span>;
+  return <a href={keyLink(name)}>{name}</a>;
+}

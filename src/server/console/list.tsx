@@ -1,0 +1,158 @@
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { BulkResult, ListItem } from '../../client/wire/actor-lists.ts';
+import type { StateValue } from '../../trace/format.ts';
+import { counted } from '../../util/format.ts';
+import { durationOf } from '../util/duration.ts';
+import { change, useAction, useResponse } from './api.ts';
+import { ageText, spanText } from './clock.ts';
+import { Pages, Problem, Sheet, STATUS_TEXTS, Status, statesText } from './parts.tsx';
+import { actorLink, type Filter, listLink, listPath } from './places.ts';
+import type { Chart, Page } from './responses.ts';
+
+const PAGE_SIZE = 20;
+const STATUSES = [['', 'any status'], ...STATUS_TEXTS];
+
+type ListProps = { readonly chart: Chart; readonly filter: Filter };
+
+/** One page of the actors that match a filter. */
+export function List({ chart, filter }: ListProps) {
+  const { type } = chart;
+  const [afters, setAfters] = useState<readonly string[]>([]);
+  const path = listPath(type, { ...filter, limit: String(PAGE_SIZE), after: afters.at(-1) ?? '' });
+  const { value: page, error } = useResponse<Page<ListItem<StateValue>, string>>(path);
+  const action = useAction();
+  const end = useRef<HTMLDivElement>(null);
+  // On a narrow screen, the list is below the chart.
+  useEffect(() => {
+    if (page !== undefined && innerWidth < 900) end.current?.parentElement?.scrollIntoView();
+  }, [page === undefined]);
+  const { status = '', ...others } = filter;
+  const tools = (
+    <>
+      {Object.entries(others).map(([name, text]) => (
+        <a key={name} class="tag" href={listLink(type, { ...filter, [name]: '' })} title="Remove this filter">
+          {describeFilter(name, text)} ✕
+        </a>
+      ))}
+      <select
+        aria-label="status"
+        value={status}
+        onChange={({ currentTarget }) =>
+          location.assign(listLink(type, { ...filter, status: currentTarget.value }))
+        }
+      >
+        {STATUSES.map(([value, text]) => (
+          <option key={value} value={value}>
+            {text}
+          </option>
+        ))}
+      </select>
+      {status === 'error' && page?.items.length ? (
+        <button
+          type="button"
+          class="main"
+          disabled={action.isBusy}
+          onClick={() => action.run((tell) => retryAll(type, filter, tell))}
+        >
+          Retry all
+        </button>
+      ) : null}
+    </>
+  );
+  return (
+    <Sheet title="Actors" tools={tools} name="actors">
+      <Problem text={action.problem ?? (error?.status === 0 ? undefined : error?.message)} />
+      {action.note === undefined ? null : (
+        <p class="empty" role="status">
+          {action.note}
+        </p>
+      )}
+      {page?.items.length ? (
+        <Rows chart={chart} filter={filter} items={page.items} />
+      ) : (
+        <p class="empty">{page !== undefined ? 'No matching actors.' : error ? '' : 'Loading …'}</p>
+      )}
+      <Pages afters={afters} next={page?.next} setAfters={setAfters} />
+      <div ref={end} />
+    </Sheet>
+  );
+}
+
+/** The actors of a page. A click on the value of an indexed field adds it to the filter. */
+function Rows({
+  chart: { type, indexes },
+  filter,
+  items,
+}: ListProps & { readonly items: readonly ListItem<StateValue>[] }) {
+  const hasVersions = items.some(({ version }) => version !== null);
+  const formatField = (name: string, { fields }: ListItem<StateValue>) => {
+    const text = Object.hasOwn(fields, name) ? String(fields[name]) : '';
+    return (
+      <td key={name} class="indexed">
+        <a
+          href={listLink(type, { ...filter, [`where.${name}`]: text })}
+          title={`Only ${name} = ${text}`}
+          hidden={text === ''}
+        >
+          {text}
+        </a>
+      </td>
+    );
+  };
+  return (
+    <div class="rows">
+      <table>
+        <thead>
+          <tr>
+            <th>id</th>
+            {indexes.map((name) => (
+              <th key={name}>{name}</th>
+            ))}
+            <th>state</th>
+            <th>status</th>
+            {hasVersions ? <th>version</th> : null}
+            <th class="number">time in state</th>
+          </tr>
+        </thead>
+        <tbody>
+          {items.map((actor) => (
+            <tr key={actor.id}>
+              <td>
+                <a href={actorLink(type, actor.id)}>{actor.id}</a>
+              </td>
+              {indexes.map((name) => formatField(name, actor))}
+              <td>{statesText(actor.value)}</td>
+              <td>
+                <Status status={actor.status} isRetrying={actor.retrying === true} />
+              </td>
+              {hasVersions ? <td>{actor.version}</td> : null}
+              <td class="number quiet">{ageText(actor.since)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+function describeFilter(name: string, text: string): string {
+  if (name === 'state') return text;
+  if (name === 'olderThan') return `longer than ${spanText(durationOf(text) ?? 0)}`;
+  if (name.startsWith('where.')) return `${name.slice('where.'.length)} = ${text}`;
+  return text === 'true' ? name : `${name} ${text}`;
+}
+
+async function retryAll(type: string, filter: Filter, tell: (note: string) => void): Promise<void> {
+  type Result = BulkResult & { readonly next: string | null };
+  let [changed, refused, reason] = [0, 0, ''];
+  for (let after: string | null = ''; after !== null; ) {
+    const result: Result = await change('POST', listPath(type, { ...filter, after }), { action: 'retry' });
+    changed += result.changed;
+    refused += result.refused.length;
+    reason ||= result.refused[0]?.text ?? '';
+    after = result.next;
+    tell(
+      `Retried ${counted(changed, 'actor')}.${refused === 0 ? '' : ` ${refused} refused, such as: ${reason}`}`,
+    );
+  }
+}

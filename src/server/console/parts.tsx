@@ -1,0 +1,123 @@
+import type { ComponentChildren } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { ChartModel } from '../../runtime/introspection/model.ts';
+import type { StateValue } from '../../trace/format.ts';
+import { drawModel } from '../../ui/charts/draw/index.ts';
+import { overviewOf } from '../../ui/charts/overview.ts';
+import { stateText, tint } from '../../ui/inspect/page/labels.ts';
+import { messageOf } from '../../util/format.ts';
+import { request } from './api.ts';
+import { encoded } from './places.ts';
+import type { Chart } from './responses.ts';
+
+/** Parts that several screens use. */
+
+type SheetProps = {
+  readonly title: ComponentChildren;
+  readonly tools?: ComponentChildren;
+  readonly name?: string;
+  readonly children: ComponentChildren;
+};
+
+export function Sheet({ title, tools, name = '', children }: SheetProps) {
+  return (
+    <section class={`sheet ${name}`}>
+      <header class="row">
+        <h2>{title}</h2>
+        <span class="grow" />
+        {tools}
+      </header>
+      {children}
+    </section>
+  );
+}
+
+export function Problem({ text }: { readonly text: string | undefined }) {
+  return text === undefined ? null : (
+    <p class="problem" role="alert">
+      {text}
+    </p>
+  );
+}
+
+type PagesProps = {
+  /** Where the pages up to this one begin. */
+  readonly afters: readonly string[];
+  readonly next: string | null | undefined;
+  readonly setAfters: (afters: readonly string[]) => void;
+};
+
+export function Pages({ afters, next, setAfters }: PagesProps) {
+  return (
+    <div class="row pages" hidden={afters.length === 0 && !next}>
+      <button type="button" disabled={afters.length === 0} onClick={() => setAfters(afters.slice(0, -1))}>
+        Previous
+      </button>
+      <span class="quiet">page {afters.length + 1}</span>
+      <button type="button" disabled={!next} onClick={() => setAfters([...afters, next ?? ''])}>
+        Next
+      </button>
+    </div>
+  );
+}
+
+const COLOURS = new Map(Object.entries({ active: 'good', error: 'lost', paused: 'paused' }));
+
+/** The console's words for the statuses. Many machines have a state "active", so the status has another word. */
+export const STATUS_TEXTS: ReadonlyMap<string, string> = new Map(
+  Object.entries({ active: 'running', error: 'suspended', paused: 'paused', done: 'done' }),
+);
+
+export function Status({ status, isRetrying }: { readonly status: string; readonly isRetrying: boolean }) {
+  if (isRetrying)
+    return (
+      <span class="tag retrying" data-status={status}>
+        retrying
+      </span>
+    );
+  return (
+    <span class="tag" style={tint(COLOURS.get(status) ?? 'soft')} data-status={status}>
+      {STATUS_TEXTS.get(status) ?? status}
+    </span>
+  );
+}
+
+/** The innermost states of a state value; empty for a machine without states. */
+export function statesText(value: StateValue): string {
+  return stateText('chart', value ?? {});
+}
+
+export type Drawn = { readonly model: ChartModel; readonly svg: string };
+
+const drawings = new Map<string, Promise<Drawn>>();
+
+async function draw({ type }: Chart, isOverview: boolean): Promise<Drawn> {
+  const model = await request<ChartModel>(`charts/${encoded(type)}`);
+  const overview = overviewOf(model);
+  // An overview without arrows would show nothing of what the machine does.
+  const hasArrows = overview.states.some(({ transitions }) => transitions.length > 0);
+  return { model, svg: await drawModel(isOverview && hasArrows ? overview : model) };
+}
+
+/** The drawing of a type's chart. After a deploy, the old one stays until the new one is drawn. */
+export function useDrawing(chart: Chart, isOverview: boolean): { drawn?: Drawn; problem?: string } {
+  const [state, setState] = useState<{ drawn?: Drawn; problem?: string }>({});
+  const key = `${isOverview} ${chart.hash}`;
+  // Each poll gives a new object, so a failed request is repeated.
+  useEffect(() => {
+    let isCurrent = true;
+    const drawing = drawings.get(key) ?? draw(chart, isOverview);
+    drawings.set(key, drawing);
+    drawing.then(
+      (drawn) => isCurrent && setState((before) => (before.drawn === drawn ? before : { drawn })),
+      (error) => {
+        drawings.delete(key);
+        if (isCurrent) setState({ problem: `The chart cannot be drawn: ${messageOf(error)}` });
+      },
+    );
+    return () => {
+      isCurrent = false;
+    };
+  }, [chart, key]);
+  return state;
+}

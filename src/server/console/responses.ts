@@ -1,0 +1,69 @@
+import type { Json } from '../../../machines/json.ts';
+import type { SentCause, SentExplanation, SentSnapshot } from '../../client/snapshots.ts';
+import type { CountGroup } from '../../client/wire/actor-lists.ts';
+import type { StateValue } from '../../trace/format.ts';
+
+/** The responses of a node, as docs/http.md describes them. Times are in milliseconds since 1970. */
+
+export type Chart = {
+  readonly type: string;
+  readonly version: string | null;
+  readonly hash: string;
+  /** The names of its `meta.indexes`. */
+  readonly indexes: readonly string[];
+};
+export type Charts = { readonly items: readonly Chart[]; readonly files: readonly string[] };
+
+export type Group = CountGroup<StateValue>;
+export type Page<Item, Next> = { readonly items: readonly Item[]; readonly next: Next | null };
+
+type Snapshot = SentSnapshot & { readonly output: Json };
+export type Step = Snapshot & SentCause;
+
+/** The dead letters of an actor. Both fields are left out without any. */
+export type DeadLetterFields = Pick<SentExplanation, 'deadLetters' | 'deadLetterCount'>;
+
+export type Actor = Snapshot &
+  SentExplanation & {
+    readonly accepts: readonly string[];
+    readonly children: readonly {
+      id: string;
+      src: string;
+      value: StateValue;
+      context?: Json;
+      parent?: string;
+      ended: boolean;
+    }[];
+  };
+
+export type RaftMembers = {
+  readonly leader: string | null;
+  readonly voters: readonly string[];
+  readonly learners: readonly string[];
+  readonly match?: { readonly [node: string]: number };
+  readonly unreachable?: readonly string[];
+};
+export type ConflictNodes = {
+  readonly mode: string;
+  readonly nodes: readonly string[];
+  readonly unreachable: readonly string[];
+};
+
+/** `store` is left out by the Raft store, and only the conflict store has a `mode`. */
+export type Health = {
+  readonly node: string;
+  readonly store?: 'postgres' | 'conflict';
+  readonly mode?: string;
+};
+
+export type Register = {
+  readonly chart: string;
+  readonly state: string;
+  readonly versions: readonly ({ readonly value: Json } & (
+    | { readonly index: number }
+    | { readonly ts: number }
+    | { readonly vector: { readonly [actor: string]: number } }
+  ))[];
+  readonly context?: string;
+  readonly lease?: string;
+};

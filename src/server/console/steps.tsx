@@ -1,0 +1,173 @@
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import type { Json } from '../../../machines/json.ts';
+import { eventText, valueText } from '../../ui/inspect/page/labels.ts';
+import { shortened } from '../../util/format.ts';
+import { pathOf, RICH, request, useAction } from './api.ts';
+import { timeText } from './clock.ts';
+import { type Change, changesOf, pathText, testOf } from './history.ts';
+import { marked } from './kinds.ts';
+import { Problem, Sheet, statesText } from './parts.tsx';
+import type { Page, Step } from './responses.ts';
+
+/** The history of an actor. */
+
+export type ShownStep = Step & { readonly changes: readonly Change[] };
+
+/** The page keeps so many of the latest steps. A test gets all of them. */
+const MAX_SHOWN = 500;
+
+async function* pagesOf(path: string, after: number, options: Parameters<typeof request>[1]) {
+  for (let next: number | null = after; next !== null; ) {
+    const page: Page<Step, number> & { truncated: boolean } = await request(
+      `${path}/history?limit=1000&after=${next}`,
+      options,
+    );
+    yield page;
+    ({ next } = page);
+  }
+}
+
+export async function withLaterSteps(path: string, known: readonly ShownStep[], signal: AbortSignal) {
+  let steps: readonly (Step | ShownStep)[] = known;
+  for await (const { items, truncated } of pagesOf(path, known.at(-1)?.index ?? 0, { ...RICH, signal })) {
+    const later = items.map((step) => ({ ...marked(step), event: marked(step.event) }));
+    // After a gap, or a new actor with the same id, the earlier steps do not lead to these.
+    steps = [...(truncated || items[0]?.cause === 'create' ? [] : steps), ...later].slice(-MAX_SHOWN);
+  }
+  return steps.map((step, place): ShownStep => {
+    if ('changes' in step) return step;
+    return { ...step, changes: place === 0 ? [] : changesOf(steps[place - 1]?.context, step.context) };
+  });
+}
+
+type StepsProps = {
+  readonly type: string;
+  readonly id: string;
+  readonly files: readonly string[];
+  readonly steps: readonly ShownStep[];
+  readonly problem: string | undefined;
+  /** The position of the step that is shown. */
+  readonly place: number;
+  readonly move: (by: number) => void;
+  readonly choose: (index: number | null) => void;
+};
+
+/** The steps, the latest first. The one that is shown has all its changes. */
+export function Steps(props: StepsProps) {
+  const { steps, place, move, choose, problem } = props;
+  const action = useAction();
+  const list = useRef<HTMLOListElement>(null);
+  const isLatest = place === steps.length - 1;
+  useLayoutEffect(() => {
+    const [all, row] = [list.current, list.current?.querySelector<HTMLElement>('.chosen')];
+    if (all && row)
+      all.scrollTop = Math.min(
+        row.offsetTop,
+        Math.max(all.scrollTop, row.offsetTop + row.offsetHeight - all.clientHeight),
+      );
+  }, [isLatest ? null : steps[place]?.index]);
+  const tools = (
+    <>
+      <button type="button" title="previous step (←)" disabled={place <= 0} onClick={() => move(-1)}>
+        ← Earlier
+      </button>
+      <button type="button" title="next step (→)" disabled={isLatest} onClick={() => move(1)}>
+        Later →
+      </button>
+      <button
+        type="button"
+        disabled={action.isBusy || steps.length === 0}
+        onClick={() => action.run(() => download(props))}
+      >
+        Download as a test
+      </button>
+    </>
+  );
+  return (
+    <Sheet title="History" name="history" tools={tools}>
+      <Problem text={action.problem ?? problem} />
+      {steps.length === 0 && problem === undefined ? (
+        <p class="empty">No history is stored. See meta.history in the machine.</p>
+      ) : null}
+      <ol ref={list}>
+        {steps
+          .map((step, at) => (
+            <li
+              key={step.index}
+              class={`${at === place ? 'chosen' : ''} ${step.status === 'error' ? 'failing' : ''}`}
+            >
+              <button type="button" onClick={() => choose(at === steps.length - 1 ? null : step.index)}>
+                <time>{timeText(step.time)}</time>
+                <span>
+                  <b>{eventText(step.event.type).replace(/^actorum\./, '')}</b> <i>{sourceText(step)}</i>
+                </span>
+                <span>{outcomeText(step)}</span>
+                <i>{[...new Set(step.changes.map(({ path }) => path[0]))].join(', ')}</i>
+              </button>
+              {at === place ? <Changes step={step} /> : null}
+            </li>
+          ))
+          .reverse()}
+      </ol>
+    </Sheet>
+  );
+}
+
+function outcomeText({ status, ignored, value }: Step): string {
+  if (status === 'error') return 'suspended';
+  return ignored ? 'ignored' : statesText(value).replace(/^./, '→ $&');
+}
+
+/** Where the event of a step came from, unless a client has sent it. */
+function sourceText({ cause, from, event, earlierEvents }: Step): string {
+  if (earlierEvents !== undefined) return `${earlierEvents.length + 1} results`;
+  if (cause === 'message') return `from ${from}`;
+  if (cause === 'fire') return 'fired early';
+  if (cause === 'invocation')
+    return /^xstate\.\w+\.actor\.(?!\d+\.)(.*)$/s.exec(event.type)?.[1] ?? 'invocation';
+  return cause === 'timer' ? 'timer' : '';
+}
+
+function Changes({ step: { event, changes, status, output } }: { readonly step: ShownStep }) {
+  const text = (value: Json) => shortened(valueText(value), 400);
+  const { type: _, ...fields } = event;
+  return (
+    <dl class="changes">
+      {Object.keys(fields).length === 0 ? null : (
+        <div>
+          <dt>event</dt>
+          <dd>{text(fields)}</dd>
+        </div>
+      )}
+      {status === 'error' ? (
+        <div>
+          <dt>error</dt>
+          <dd>{String(output)}</dd>
+        </div>
+      ) : null}
+      {changes.map(({ path, before, after }, place) => (
+        <div key={place} data-change={pathText(path)}>
+          <dt>{pathText(path)}</dt>
+          <dd>
+            {before === undefined ? null : <del>{text(before)}</del>}
+            {after === undefined ? null : <ins>{text(after)}</ins>}
+          </dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+async function download({ type, id, files }: StepsProps): Promise<void> {
+  let steps: Step[] = [];
+  let isTruncated = false;
+  for await (const { items, truncated } of pagesOf(pathOf(type, id), 0, RICH)) {
+    if (truncated) [steps, isTruncated] = [[], true];
+    steps.push(...items);
+  }
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(new Blob([testOf({ type, id, files, steps, isTruncated })]));
+  link.download = `${`${type}-${id}`.replace(/[^\w-]+/g, '_').slice(0, 80)}.test.ts`;
+  link.click();
+  URL.revokeObjectURL(link.href);
+}

@@ -1,0 +1,404 @@
+import { map, type Observable, Subject } from 'rxjs';
+import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
+import type { Mode, StoreOperation } from '../../../../machines/conflict-store/operations.ts';
+import { canonical } from '../../../../machines/json.ts';
+import { type ClientOutcome, ERROR } from '../../../../machines/operations.ts';
+import { addParents, prune } from '../../../../machines/register/lineage.ts';
+import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
+import type { Versions } from '../../../../machines/register/versions.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, sleep, wallMs } from '../../../host/clock.ts';
+import { freshSeed, randomId } from '../../../host/entropy.ts';
+import type { Line } from '../../../host/lines.ts';
+import { ConflictStoreReplica } from '../../../replica/gossip/conflict-store-replica.ts';
+import { isTombstone } from '../../../replica/gossip/items.ts';
+import type { Readiness } from '../../../replica/gossip/readiness.ts';
+import type { DirectorySpace } from '../../../replica/open-disk.ts';
+import { sortable } from '../../../replica/raft/keys/key-registers.ts';
+import { type OpenedDisk, type StoreOptions, Streams } from '../../../replica/replica.ts';
+import { emit, listen } from '../../../runtime/chart-actor.ts';
+import type { Tracer } from '../../../trace/tracer.ts';
+import { formatNumber } from '../../../util/format.ts';
+import { sortedMap } from '../../../util/sorted-map.ts';
+import { TransientMap } from '../../../util/transient-map.ts';
+import { keyValueProtocol } from '../../../wire/messages.ts';
+import type { Notice } from '../../../wire/notice.ts';
+import { isForeign, type PeerState, type PeerTransport } from '../../transport/peer-transport.ts';
+import { DiskWatch, describeFullDisk } from '../disk-watch.ts';
+import { PeerWire } from '../peer-wire.ts';
+import { timed } from '../timed-disk.ts';
+import { decodeContext, encodeContext, type Scope } from './contexts.ts';
+import type { Label } from './directory.ts';
+
+export type ConflictSettings = Pick<StoreOptions, 'mode' | 'gossipIntervalMs' | 'tombstoneGraceMs'> & {
+  /** Milliseconds to add to the wall clock when timestamping a write. It simulates clock skew. */
+  readonly clockOffsetMs: number;
+};
+
+export type ConflictNodeOptions = ConflictSettings & {
+  readonly id: string;
+  /** The ids of the members, including this node. They count only until the node has met its cluster. */
+  readonly nodes: readonly string[];
+  /**
+   * The cluster name. It must be the same on all nodes, because they use it to validate the causal contexts (encoded
+   * version vectors) that clients send.
+   */
+  readonly clusterName: string;
+  readonly storage: OpenedDisk;
+  /** Measures and frees the disk space of the data directory. Null or omitted if the storage is in memory. */
+  readonly space?: DirectorySpace | null;
+  readonly transport: PeerTransport;
+};
+
+/** The client id of the requests that this process submits to its own replica. */
+const CLIENT = 'application';
+const DISK_CHECK_MS = 1000;
+const POLL_MS = 20;
+/** A context with more actors names no earlier incarnations, so that it stays within the limits of a request. */
+const MAX_EXPANDED_ACTORS = 32;
+/** How often the log says why the node is not ready. */
+const PROGRESS_MS = 3000;
+
+/**
+ * A node of `actorum serve --workload lww-kv`. It connects a conflict store replica to real clocks and sockets, and
+ * offers a promise-based API. Requests are served locally and never wait for another node.
+ */
+export class ConflictNode {
+  readonly id: string;
+  readonly mode: Mode;
+  /** The reason why the node rejects all requests, such as a disk failure. Null while the node is healthy. */
+  failure: string | null = null;
+  readonly failures: Observable<string>;
+  readonly notices: Observable<Notice>;
+  /** Emits the duration of each disk sync, in milliseconds. */
+  readonly syncs = new Subject<number>();
+  /** Tracks how full the disk is. Null if the node has no data directory. */
+  readonly disk: DiskWatch | null;
+  readonly #replica: ConflictStoreReplica;
+  readonly #transport: PeerTransport;
+  readonly #wire: PeerWire;
+  readonly #streams = new Streams();
+  readonly #timers = new NamedTimers();
+  readonly #clusterName: string;
+  /** The keys that have a value, in UTF-8 order. The replica keeps its items in the order of their hashes. */
+  readonly #keys = sortedMap<string>();
+  /** Maps the message id of each pending request to its completion callback. */
+  readonly #open = new TransientMap<number, (outcome: ClientOutcome) => void>();
+  #lastId = 0;
+  #isTurnDue = false;
+  /** Whether a client has deleted a key since the last disk check. */
+  #hasDeleted = false;
+
+  constructor(options: ConflictNodeOptions) {
+    const { id, nodes, clusterName, storage, space = null, transport, clockOffsetMs, ...settings } = options;
+    this.id = id;
+    this.mode = settings.mode;
+    this.#transport = transport;
+    this.#wire = new PeerWire(id, transport, keyValueProtocol('lww-kv'), this.#streams);
+    const ports = {
+      nowMs: monotonicMs,
+      wallMs: () => wallMs() + clockOffsetMs,
+      timers: this.#timers,
+      wire: this.#wire,
+      disk: timed(storage.disk, (ms) => this.syncs.next(ms)),
+    };
+    const { incarnation, store: restored } = storage.restored;
+    const store = { ...settings, isServed: true, incarnationId: randomId(), restored };
+    const replica = new ConflictStoreReplica(
+      id,
+      nodes,
+      ports,
+      { workload: 'lww-kv', store, incarnation, seed: freshSeed(), rywWaitMs: 0 },
+      this.#streams,
+    );
+    this.#replica = replica;
+    this.#clusterName = clusterName;
+    for (const name of replica.names(this.mode)) this.#index(name, true);
+    listen(replica.changes, (item) => {
+      if (item.kind === this.mode) this.#index(item.name, !isTombstone(item));
+    });
+    if (restored?.counters.mode === undefined || replica.size === 0)
+      this.#writeLabel(storage, { mode: this.mode, clusterName });
+    this.notices = this.#streams.notices.asObservable();
+    this.failures = replica.failures.pipe(map(({ text }) => text));
+    listen(replica.failures, ({ text }) => {
+      this.failure = text;
+    });
+    listen(replica.responses, (responses) => {
+      for (const { msgId, outcome } of responses) {
+        this.#open.get(msgId as number)?.(outcome);
+        this.#open.delete(msgId as number);
+        for (const tracer of this.#wire.tracers) tracer.sent(id, CLIENT, outcome);
+      }
+    });
+    replica.start();
+    replica.endTurn();
+    this.disk = space && new DiskWatch(id, space, (notice) => emit(this.#streams.notices, notice));
+    if (space !== null) this.#watchDisk(space);
+    this.#reportProgress(null);
+  }
+
+  /** Records the options in a directory without keys, or in one of `actorum node`. */
+  #writeLabel({ disk }: OpenedDisk, label: Label): void {
+    const other = label.mode === 'lww' ? 'vv' : 'lww';
+    if (this.#replica.names(other).next().done) disk.write({ type: 'store', changes: [], counters: label });
+    else
+      this.failure = `the directory has keys of mode ${other}, which a node in mode ${label.mode} would hide`;
+  }
+
+  #index(name: string, hasValue: boolean): void {
+    const key: unknown = JSON.parse(name);
+    if (typeof key !== 'string') return;
+    if (hasValue) this.#keys.set(sortable(key), key);
+    else this.#keys.delete(sortable(key));
+  }
+
+  /** Logs why the node is not ready whenever the reason changes, and then that it is ready. */
+  #reportProgress(reported: string | null): void {
+    this.#timers.set('progress', PROGRESS_MS, () => {
+      const { obstacle } = this;
+      const text = obstacle ?? `${this.id} has caught up, and is ready`;
+      const kind = obstacle === null ? 'catching up' : 'readiness';
+      if (obstacle !== reported) emit(this.#streams.notices, { kind, text });
+      this.#reportProgress(obstacle);
+    });
+  }
+
+  /** The current members, as this node knows them. */
+  get nodes(): readonly string[] {
+    return this.#replica.metadata.members;
+  }
+
+  /** The cluster's random id; null until this node has met its cluster. */
+  get clusterId(): string | null {
+    return this.#replica.metadata.value.id;
+  }
+
+  get hasMetCluster(): boolean {
+    return this.clusterId !== null;
+  }
+
+  get readiness(): Readiness {
+    const reason = this.hasMetCluster ? undefined : this.peers().find(({ refusal }) => refusal)?.refusal;
+    if (reason !== undefined) return { state: 'refused', reason };
+    const strangers = this.peers().filter(isForeign);
+    if (2 * strangers.length > this.nodes.length)
+      return { state: 'foreign', peers: strangers.map(({ id }) => id) };
+    const { readiness } = this.#replica;
+    // The replica notices at the end of a turn that its wait for a peer is over.
+    if (readiness.state === 'syncing') this.#endTurnSoon();
+    return readiness;
+  }
+
+  /** Why the node is not ready; null if it is. */
+  get obstacle(): string | null {
+    return this.#describe(this.readiness);
+  }
+
+  #describe(readiness: Readiness): string | null {
+    const { id } = this;
+    switch (readiness.state) {
+      case 'ready':
+        return null;
+      case 'syncing': {
+        const total = formatNumber(Math.max(this.size, readiness.total));
+        return `${id} is catching up with ${readiness.peers.join(', ') || 'its cluster'}: it has ${formatNumber(this.size)} of about ${total} keys`;
+      }
+      case 'waiting':
+        return `${id} started without data, and cannot reach ${readiness.peers.join(', ')}. It needs one member that has the data, or all members of a new cluster`;
+      case 'foreign':
+        return `the directory of ${id} belongs to another cluster than ${readiness.peers.join(', ')}; give the node its own directory or an empty one`;
+      case 'refused':
+        return `a peer refuses ${id}: ${readiness.reason}. Start all nodes with the same options`;
+      case 'outside':
+        return `${id} is not a member of the cluster ${this.nodes.join(', ')}; stop it, or run "actorum admin add ${id} --via URL" with the URL of a member`;
+    }
+  }
+
+  /** Resolves with null once the readiness meets a condition or the time is over, or with the node's failure. */
+  async waitFor(
+    isMet: (readiness: Readiness) => boolean,
+    timeoutMs = Number.POSITIVE_INFINITY,
+  ): Promise<string | null> {
+    const endMs = monotonicMs() + timeoutMs;
+    while (this.failure === null && !isMet(this.readiness) && monotonicMs() < endMs) await sleep(POLL_MS);
+    return this.failure;
+  }
+
+  /**
+   * Adds and removes members. The other nodes learn of the change when they reach a node that has it.
+   * @returns why nothing was changed; null if the change was made. Await a call to `request` to make it durable
+   */
+  changeMembers(add: readonly string[], remove: readonly string[]): string | null {
+    const { metadata } = this.#replica;
+    const isRunning = (name: string) => name === this.id || this.#isConnected(name);
+    if (!this.hasMetCluster) return `${this.id} has not connected to its cluster yet; ask another member`;
+    for (const name of add) {
+      if (this.nodes.includes(name) || isRunning(name)) continue;
+      return `${name} is not connected to ${this.id}; start it first, with itself and all members in --cluster`;
+    }
+    for (const name of remove) {
+      if (!metadata.knows(name)) return `${name} is not a member; the members are ${this.nodes.join(', ')}`;
+      if (name === this.id) return `${name} cannot remove itself; send the request to another member`;
+      if (this.obstacle !== null && isRunning(name))
+        return `${this.obstacle}. Remove ${name} when ${this.id} is ready`;
+    }
+    for (const name of add) metadata.setMember(name, true);
+    for (const name of remove) metadata.setMember(name, false);
+    return null;
+  }
+
+  /** Prepares a planned stop: waits until another member has all items of this node on its disk, or warns. */
+  async handOver(timeoutMs: number): Promise<void> {
+    const replica = this.#replica;
+    if (this.failure !== null || replica.peers.length === 0 || this.size === 0) return;
+    const endMs = monotonicMs() + timeoutMs;
+    const isDone = () => replica.peers.some(({ synced }) => synced !== null);
+    const hasReceiver = () =>
+      replica.metadata.knows(this.id) &&
+      replica.peers.some(({ name, contact }) => contact !== 'unreachable' && this.#isConnected(name));
+    replica.resync();
+    while (!isDone() && hasReceiver() && monotonicMs() < endMs) await sleep(POLL_MS);
+    if (isDone()) return;
+    const text = `no other member has confirmed the latest writes of ${this.id}; keep its directory, which may have the only copy`;
+    emit(this.#streams.notices, { kind: 'unreplicated writes', text });
+  }
+
+  #isConnected(name: string): boolean {
+    return this.#transport.peers().some(({ id, isConnected }) => id === name && isConnected);
+  }
+
+  #watchDisk(space: DirectorySpace): void {
+    this.#timers.set('disk', DISK_CHECK_MS, () => {
+      this.#watchDisk(space);
+      this.disk?.tick();
+      // Free the space of deleted keys now. Normally later writes trigger that, but a full disk rejects writes.
+      if (this.#hasDeleted && this.disk?.use.isFull) void space.dropGarbage();
+      this.#hasDeleted = false;
+    });
+  }
+
+  get openRequests(): number {
+    return this.#open.size;
+  }
+
+  /** The number of stored keys, including tombstones. Counts both last-writer-wins and version-vector keys. */
+  get size(): number {
+    return this.#replica.size;
+  }
+
+  /**
+   * Applies an operation immediately. The promise resolves once the operation and all earlier writes are on disk. It
+   * never rejects.
+   * @param bytes the size of the request in bytes
+   */
+  request(op: StoreOperation, bytes: number): Promise<ClientOutcome> {
+    if (this.failure !== null) {
+      const text = `${this.id} accepts no more requests: ${this.failure}`;
+      return Promise.resolve({ type: 'error', code: ERROR.temporarilyUnavailable, text });
+    }
+    if ('value' in op && this.disk?.use.isFull) {
+      const text = describeFullDisk(this.id, this.disk.use);
+      return Promise.resolve({ type: 'error', code: ERROR.temporarilyUnavailable, text });
+    }
+    this.#hasDeleted ||= op.type.endsWith('delete');
+    this.disk?.countWritten(bytes);
+    for (const tracer of this.#wire.tracers) tracer.heard(CLIENT, this.id, op);
+    return new Promise((resolve) => {
+      this.#lastId += 1;
+      this.#open.set(this.#lastId, resolve);
+      this.#replica.submit([{ client: CLIENT, msgId: this.#lastId, op, bytes }]);
+      this.#endTurnSoon();
+    });
+  }
+
+  /**
+   * Reads a key in last-writer-wins mode. The entry may not be durable yet: await a call to `request` before returning
+   * it to a client.
+   */
+  entry(key: string): LwwEntry | null {
+    return this.#replica.entry(canonical(key));
+  }
+
+  /**
+   * Reads the concurrent versions of a key in version-vector mode. They may not be durable yet: await a call to
+   * `request` before returning them to a client.
+   */
+  versions(key: string): Versions {
+    return this.#replica.versions(canonical(key));
+  }
+
+  /**
+   * Yields the keys that have a value, in UTF-8 order. End the iteration before the next write.
+   * @param after the last key of the previous page, or null for the first page
+   */
+  *listKeys(prefix: string, after: string | null): Generator<string, void> {
+    const start = after !== null && sortable(after) > sortable(prefix) ? after : prefix;
+    for (const [, key] of this.#keys.entries(sortable(start))) {
+      if (!key.startsWith(prefix)) return;
+      if (key !== after) yield key;
+    }
+  }
+
+  get #contextScope(): Scope {
+    return { name: this.#clusterName, id: this.#replica.metadata.value.id };
+  }
+
+  /**
+   * Encodes a vector for a client. The context also names the two previous incarnations of each actor, because the
+   * client may take it to a node that has not heard of the latest restarts.
+   */
+  encodeContext(key: string, vector: VersionVector): string {
+    if (vector.length > MAX_EXPANDED_ACTORS) return encodeContext(this.#contextScope, key, vector);
+    const { lineage } = this.#replica.metadata.value;
+    const withParents = addParents(prune(vector, lineage), lineage);
+    return encodeContext(this.#contextScope, key, addParents(withParents, lineage));
+  }
+
+  /**
+   * Decodes a client's context string into a version vector. Returns null if the string was not issued by this cluster
+   * for this key.
+   */
+  decodeContext(key: string, context: string): VersionVector | null {
+    return decodeContext(this.#contextScope, key, context);
+  }
+
+  /** Delivers a batch of messages from another node to the replica. */
+  receive(lines: readonly Line[], from: string): void {
+    if (this.failure !== null) return;
+    this.#replica.deliver(this.#wire.decode(lines, from));
+    this.#endTurnSoon();
+  }
+
+  trace(tracer: Tracer): () => void {
+    return this.#wire.trace(tracer);
+  }
+
+  peers(): readonly PeerState[] {
+    return this.#transport.peers().filter(({ id }) => this.nodes.includes(id));
+  }
+
+  /** Shuts the node down, after responding to pending requests and sending their writes to the peers. */
+  async close(): Promise<void> {
+    const hasFailed = this.failure !== null;
+    this.failure ??= 'it has stopped';
+    if (!hasFailed) {
+      // Wait until the replica has drained or failed. If the last disk sync fails, `drain` never calls back.
+      await new Promise<void>((resolve) => {
+        this.failures.subscribe(() => resolve());
+        this.#replica.drain(resolve);
+      });
+    }
+    this.#timers.clearAll();
+    this.#streams.complete();
+  }
+
+  /** Defers the replica's flush (`endTurn`), so that messages and requests that arrive together share one disk sync. */
+  #endTurnSoon(): void {
+    if (this.#isTurnDue) return;
+    this.#isTurnDue = true;
+    afterThisTurn(() => {
+      this.#isTurnDue = false;
+      if (this.failure === null) this.#replica.endTurn();
+    });
+  }
+}

@@ -1,0 +1,75 @@
+import type { DirectorySpace } from '../../replica/open-disk.ts';
+import type { DiskUse } from '../../storage/files/disk-space.ts';
+import { formatBytes } from '../../util/format.ts';
+import type { Notice } from '../../wire/notice.ts';
+
+/** Besides the periodic check, the disk is measured again whenever this many bytes have been written. */
+const MEASURED_BYTES = 256 * 1024;
+/** If `bytes` are free, the ballast file (reserved disk space) is written only after `ticks`, so short runs skip it. */
+const AMPLE = { bytes: 4 * 1024 ** 3, ticks: 30 } as const;
+
+/** Tracks how full a node's disk is, and logs when the disk becomes full or has free space again. */
+export class DiskWatch {
+  #use: DiskUse;
+  readonly #id: string;
+  readonly #space: DirectorySpace;
+  readonly #notify: (notice: Notice) => void;
+  #unmeasuredBytes = 0;
+  #ticks = 0;
+  #isLoggedAsFull = false;
+
+  constructor(id: string, space: DirectorySpace, notify: (notice: Notice) => void) {
+    this.#id = id;
+    this.#space = space;
+    this.#notify = notify;
+    this.#use = space.measure();
+    this.#keepBallast();
+  }
+
+  get use(): DiskUse {
+    return this.#use;
+  }
+
+  /** Measures the disk and refills the ballast file. Call it about once a second, as other programs use space too. */
+  tick(): void {
+    this.#ticks += 1;
+    this.measure();
+    this.#keepBallast();
+  }
+
+  /** Counts written bytes, and measures the disk early, because fast writes can fill it between two ticks. */
+  countWritten(bytes: number): void {
+    this.#unmeasuredBytes += bytes;
+    if (this.#unmeasuredBytes >= MEASURED_BYTES) this.measure();
+  }
+
+  measure(): void {
+    this.#unmeasuredBytes = 0;
+    try {
+      this.#use = this.#space.measure();
+    } catch {
+      // The directory is gone, or its device has failed. Ignore that here: the next write reports the error.
+      return;
+    }
+    const { isFull, roomBytes } = this.#use;
+    if (isFull === this.#isLoggedAsFull) return;
+    this.#isLoggedAsFull = isFull;
+    if (isFull) this.#notify({ kind: 'disk full', text: describeFullDisk(this.#id, this.#use) });
+    else
+      this.#notify({
+        kind: 'disk free',
+        text: `the disk of ${this.#id} has space for ${formatBytes(roomBytes)} again`,
+      });
+  }
+
+  #keepBallast(): void {
+    if (this.#use.freeBytes < AMPLE.bytes || this.#ticks >= AMPLE.ticks) this.#space.fillBallast();
+  }
+}
+
+export function describeFullDisk(node: string, { freeBytes, totalBytes }: DiskUse): string {
+  return (
+    `the disk of ${node} is almost full (${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free), so writes ` +
+    'are refused if they need this node. Reads and deletions still work: delete data, or free other space on that disk'
+  );
+}

@@ -1,0 +1,85 @@
+import type { Json } from '../../../machines/json.ts';
+import type { NodeMessage } from '../../../machines/maelstrom/events.ts';
+import type { Line } from '../../host/lines.ts';
+import type { Streams } from '../../replica/replica.ts';
+import { emit } from '../../runtime/chart-actor.ts';
+import type { Tracer } from '../../trace/tracer.ts';
+import { decode, decodeMessage } from '../../wire/codec.ts';
+import { FORMAT } from '../../wire/format.ts';
+import type { Protocol } from '../../wire/messages.ts';
+import { pack, unpack } from '../../wire/packing.ts';
+import type { PeerTransport } from '../transport/peer-transport.ts';
+
+/**
+ * Encodes and decodes the messages that a node of `actorum serve` exchanges with its peers. It also validates incoming
+ * messages, and records all traffic for the `/trace` endpoint.
+ */
+export class PeerWire {
+  readonly tracers = new Set<Tracer>();
+  readonly #id: string;
+  readonly #transport: PeerTransport;
+  readonly #protocol: Protocol;
+  readonly #streams: Streams;
+  readonly #reported = new Set<string>();
+
+  constructor(id: string, transport: PeerTransport, protocol: Protocol, streams: Streams) {
+    this.#id = id;
+    this.#transport = transport;
+    this.#protocol = protocol;
+    this.#streams = streams;
+  }
+
+  send(src: string, to: string, body: { readonly [name: string]: Json }): void {
+    for (const tracer of this.tracers) tracer.sent(src, to, body as { readonly type: string });
+    // Append and snapshot requests must be delivered in order. A heartbeat must not overtake log entries, and a
+    // retransmitted snapshot chunk (which may be truncated) must not overtake the original chunk.
+    const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
+    this.#transport.send(to, pack({ src, dest: to, body }), isOrdered);
+  }
+
+  /** Parses a batch of lines from another node, and returns the valid messages. */
+  decode(lines: readonly Line[], from: string): NodeMessage[] {
+    const messages: NodeMessage[] = [];
+    for (const { text, bytes, packed } of lines) {
+      const decoded =
+        packed === undefined
+          ? decode(text, bytes, this.#protocol)
+          : decodeMessage(unpack(packed), bytes, text, this.#protocol);
+      if (decoded.type !== 'peer' || decoded.src !== from) continue;
+      if (decoded.message === null) {
+        this.#reportUnreadable(decoded.messageType, from);
+        continue;
+      }
+      for (const tracer of this.tracers) {
+        const { from: _, ...body } = decoded.message;
+        tracer.heard(from, this.#id, body);
+      }
+      messages.push(decoded.message);
+    }
+    return messages;
+  }
+
+  /** Starts recording this node's state transitions and messages. Returns a function that stops the recording. */
+  trace(tracer: Tracer): () => void {
+    const steps = this.#streams.steps.subscribe((step) => tracer.step(this.#id, step));
+    this.tracers.add(tracer);
+    return () => {
+      steps.unsubscribe();
+      this.tracers.delete(tracer);
+    };
+  }
+
+  /**
+   * Warns about a message that cannot be decoded. The sender retries it forever, so the warning is emitted only once
+   * per sender and message type.
+   */
+  #reportUnreadable(type: string, from: string): void {
+    const [what, sender] = [type === 'snapshot.request' ? 'a snapshot' : type, JSON.stringify(from)];
+    const text =
+      `ignored ${what} from ${sender}, because this node cannot read it. This node reads up to storage format ${FORMAT}. ` +
+      `If ${sender} runs a later version of actorum, upgrade this node`;
+    if (this.#reported.has(text)) return;
+    this.#reported.add(text);
+    emit(this.#streams.notices, { kind: 'unreadable message', text });
+  }
+}

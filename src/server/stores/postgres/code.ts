@@ -1,0 +1,25 @@
+import { hash } from '../../../util/hash.ts';
+import { type ActorType, type ActorTypes, listStates } from '../../actors/model/actor-types.ts';
+
+/**
+ * The fingerprint of each actor type that a worker runs. Workers compare these to detect a rolling deploy. A
+ * fingerprint is a hash of the machine's version, states, event types and indexes.
+ */
+export type Code = readonly (readonly [type: string, fingerprint: number])[];
+
+export function describeCode(types: ActorTypes): Code {
+  return types.all.map((type) => [type.name, computeFingerprint(type)]);
+}
+
+/** Reports whether any other worker runs a different machine for this actor type. */
+export function differsIn(type: string, own: Code, others: readonly Code[]): boolean {
+  const [, fingerprint] = own.find(([one]) => one === type) ?? [];
+  // Treat an unknown type as different. The requesting worker knows it, but may be too new to appear in `others`.
+  if (fingerprint === undefined) return true;
+  return others.some((code) => code.some(([one, other]) => one === type && other !== fingerprint));
+}
+
+function computeFingerprint({ version, machine, indexes }: ActorType): number {
+  const states = listStates(machine.root).map(({ path, transitions }) => [path, ...transitions.keys()]);
+  return hash(0, JSON.stringify([version, ...states, ...indexes.marks.values()]));
+}

@@ -1,0 +1,509 @@
+import { context, createContextKey, ROOT_CONTEXT } from '@opentelemetry/api';
+import pg from 'pg';
+import { monotonicMs, NamedTimers } from '../../../host/clock.ts';
+import { randomId } from '../../../host/entropy.ts';
+import type { Logger } from '../../../host/log.ts';
+import { hash } from '../../../util/hash.ts';
+import { UsageError } from '../../../util/usage.ts';
+import { ClusterFormat, describeWriter, isSupported } from '../../../wire/format.ts';
+import type { PostgresPool } from './pool.ts';
+import { queryReadCommitted } from './read-committed.ts';
+import { MIGRATIONS } from './schema.ts';
+import { enforce } from './security.ts';
+import { parseUrl } from './url.ts';
+
+/** The error thrown when a SQL statement or a connection attempt fails. */
+export class DatabaseFailure extends Error {
+  override readonly name = 'DatabaseFailure';
+  /** The SQLSTATE code, or a system error code such as ECONNREFUSED. */
+  readonly code: string;
+  /** True if the statement is known to have had no effect. If false, it may have been committed. */
+  readonly isDefinite: boolean;
+
+  constructor(error: unknown, wasSent: boolean) {
+    const { message, code = '', errors } = error as Error & { code?: string; errors?: Error[] };
+    super(
+      /client password must be/.test(message)
+        ? 'the server requires a password'
+        : message || errors?.[0]?.message || code,
+    );
+    this.code = code;
+    // The outcome is unknown after an OS error (E...), a connection loss or shutdown (SQLSTATE classes 08 and 57), or
+    // an internal server error (58 and XX), because any of these can occur during the commit.
+    this.isDefinite = !wasSent || (/^[\dA-Z]{5}$/.test(code) && !/^(E|08|57|58|XX)/.test(code));
+  }
+}
+
+/** Reports whether a statement has found corrupt data, such as a step with a wrong checksum. A retry cannot succeed. */
+export function isCorruption(error: unknown): error is DatabaseFailure {
+  return error instanceof DatabaseFailure && error.code === 'XX001';
+}
+
+/** Thrown by `Database.prepare` if the server is unreachable or still starting, so that a retry may succeed. */
+export class DatabaseAway extends UsageError {}
+
+/**
+ * Runs a SQL statement, after replacing `$schema` with the schema name.
+ * @throws DatabaseFailure
+ */
+export type Query = <Row>(text: string, values?: readonly unknown[]) => Promise<Row[]>;
+
+/** Wraps `query` so that a statement fails unless it runs on the server that granted this session's lease. */
+export function underLease(query: Query, session: string): Query {
+  return (text, values = []) =>
+    query(`select * from (${text}) found where $schema.is_serving($${values.length + 1})`, [
+      ...values,
+      session,
+    ]);
+}
+
+export type DatabaseOptions = {
+  readonly store: string | PostgresPool;
+  readonly schema: string;
+  /** The timeout for `Database.query`, which runs lease renewals, actor loads and commits. */
+  readonly timeoutMs: number;
+  /** The user-facing name of the `store` option, for use in error messages. */
+  readonly option: string;
+  readonly log: Logger;
+};
+
+/**
+ * The sizes of the three connection pools. `owner` serves lease renewals, actor loads and commits. `reads` serves
+ * client reads, which have their own pool so that they cannot starve lease renewals. `transactions` has capacity for eight
+ * backups and one restore; a backup holds its connection until the client has downloaded it.
+ */
+const CONNECTIONS = { owner: 4, reads: 6, transactions: 9 } as const;
+type Use = keyof typeof CONNECTIONS;
+const CONNECT_MS = 3000;
+/**
+ * With `sslmode=prefer` or `allow`, a rejected connection is retried with TLS toggled. New connections then keep using
+ * that fallback setting for this long.
+ */
+const FALLBACK_MS = 10_000;
+/**
+ * Matches the connection errors that trigger a retry with TLS toggled: no TLS support on the server, a failed
+ * handshake, or rejected authentication.
+ */
+const REFUSED_WAY = /^28|^08P01|^EPROTO|SSL|TLS/;
+/** Matches the error codes which mean that the server is unreachable, starting, stopping or out of connections. */
+const AWAY_CODE =
+  /^(?:ECONN|ENOTFOUND|EAI_AGAIN|E(?:HOST|NET)(?:UNREACH|DOWN)|ETIMEDOUT|EPIPE|ENOENT|57P0|53300)/;
+/** Matches the error messages with which the `pg` driver and PgBouncer report an unavailable server. */
+const AWAY_TEXT =
+  /^Connection terminated|timeout|has not responded|server login has been failing|server conn crashed/;
+/** The context in which an OpenTelemetry SDK records no spans, as `suppressTracing` of @opentelemetry/core builds it. */
+const UNTRACED = ROOT_CONTEXT.setValue(
+  createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRACING'),
+  true,
+);
+const READ_MS = 30_000;
+const OLDEST_SERVER = 13;
+
+/**
+ * Parsers for column values, by type OID. The driver's global parsers are not used, because the application may have
+ * overridden them. All integers in the schema fit in a JavaScript number.
+ */
+const PARSERS = new Map<number, (text: string) => unknown>([
+  [pg.types.builtins.BOOL, (text) => text === 't'],
+  [pg.types.builtins.JSON, JSON.parse],
+  ...(['INT2', 'INT4', 'INT8', 'FLOAT8', 'NUMERIC'] as const).map(
+    (name) => [pg.types.builtins[name], Number] as const,
+  ),
+]);
+const TYPES = { getTypeParser: (oid: number) => PARSERS.get(oid) ?? String } as pg.CustomTypesConfig;
+
+/** Manages a worker's PostgreSQL connection pools, and runs SQL statements on them. */
+export class Database {
+  /** A description of the database for logs and error messages. It contains no credentials. */
+  readonly title: string;
+  /** The secret with which the cluster's workers authenticate each other. Empty until `prepare` has finished. */
+  secret = '';
+  /** The format that this worker writes. It follows the column `store.version`. */
+  readonly format = new ClusterFormat();
+  readonly #options: DatabaseOptions;
+  readonly #pools: { readonly [use in Use]: pg.Pool };
+  /** The checked-out connections. Each key is a function that destroys one connection, and the value names its pool. */
+  readonly #busy = new Map<() => void, Use>();
+  /**
+   * The error from the latest `query` timeout, or null if a later `query` has completed in time. While this is set,
+   * `read` fails immediately with this error.
+   */
+  #timeoutFailure: DatabaseFailure | null = null;
+  /**
+   * The number of `query` timeouts so far. Connections last used before the latest timeout are presumed dead and
+   * replaced.
+   */
+  #timeouts = 0;
+  /** True if `sslmode` is `prefer` or `allow`, so that a rejected connection can be retried with TLS toggled. */
+  readonly #hasFallback: boolean = false;
+  #fallbackUntilMs = 0;
+  #cluster: string | undefined;
+  readonly #timeoutsAtUse = new WeakMap<pg.PoolClient, number>();
+
+  /** @throws UsageError when the URL is malformed */
+  constructor(options: DatabaseOptions) {
+    const { store, timeoutMs } = options;
+    this.#options = options;
+    if (typeof store !== 'string') {
+      this.#pools = { owner: store as pg.Pool, reads: store as pg.Pool, transactions: store as pg.Pool };
+      this.title = 'the database of the pool';
+      return;
+    }
+    const connectionTimeoutMillis = Math.max(timeoutMs, CONNECT_MS);
+    const [config, fallback] = parseUrl(store, options.option);
+    const { host, port, database } = new pg.Client(config);
+    this.#hasFallback = fallback !== undefined;
+    const next = () => (this.#isFallingBack ? fallback : config);
+    class Client extends pg.Client {
+      constructor() {
+        super({ ...next(), connectionTimeoutMillis });
+        enforce(this, config);
+        // Close the socket on error. The driver leaks it after client-side errors, such as a missing password.
+        this.connection.once('error', () => this.connection.stream.destroy());
+      }
+    }
+    // Ignore errors on idle connections. If the problem persists, the next statement fails and reports it.
+    const createPool = (max: number) =>
+      new pg.Pool({ Client, max, connectionTimeoutMillis }).on('error', ignore);
+    this.#pools = {
+      owner: createPool(CONNECTIONS.owner),
+      reads: createPool(CONNECTIONS.reads),
+      transactions: createPool(CONNECTIONS.transactions),
+    };
+    this.title = `the database ${database ?? 'without a name'} at ${host}:${port}`;
+  }
+
+  /** Runs a latency-critical SQL statement (a lease renewal, an actor load or a commit) with a short timeout. */
+  readonly query: Query = async <Row>(text: string, values?: readonly unknown[]) => {
+    const [{ timeoutMs }, beganMs] = [this.#options, monotonicMs()];
+    try {
+      const rows = await this.#with('owner', timeoutMs, (query) => query<Row>(text, values));
+      this.#timeoutFailure = null;
+      return rows;
+    } catch (error) {
+      // Treat a failure after 90% of the timeout as a timeout, because timers can fire slightly early.
+      if (monotonicMs() - beganMs > 0.9 * timeoutMs) this.#onTimeout();
+      else this.#timeoutFailure = null;
+      throw error;
+    }
+  };
+
+  /**
+   * Runs a client read or another potentially slow SQL statement on the `reads` pool. It fails early if a `query` call
+   * times out, because the database is then presumed unreachable.
+   */
+  readonly read: Query = <Row>(text: string, values?: readonly unknown[]) =>
+    this.#timeoutFailure !== null
+      ? Promise.reject(this.#timeoutFailure)
+      : this.#with('reads', READ_MS, (query) => query<Row>(text, values)).catch((error) => {
+          throw this.#timeoutFailure ?? error;
+        });
+
+  /** Calls a SQL function of the schema, and returns its scalar result. */
+  async call<T>(name: string, ...values: readonly unknown[]): Promise<T> {
+    const [row] = await this.query<{ value: T }>(`select ${formatCall(name, values)} as value`, values);
+    return (row as { value: T }).value;
+  }
+
+  /** Calls a set-returning SQL function of the schema, and returns its rows. */
+  rows<Row>(name: string, values: readonly unknown[], query = this.query): Promise<Row[]> {
+    return query<Row>(`select * from ${formatCall(name, values)}`, values);
+  }
+
+  /**
+   * Calls `run` inside a transaction. PostgreSQL aborts the transaction if it is idle for `idleMs`.
+   * @throws DatabaseFailure, or any error thrown by `run`
+   */
+  transaction<T>(mode: string, idleMs: number, run: (query: Query) => Promise<T>): Promise<T> {
+    return this.#with('transactions', 10 * READ_MS, async (query) => {
+      await query(`begin isolation level ${mode}; set local idle_in_transaction_session_timeout = ${idleMs}`);
+      const result = await run(query);
+      await query('commit');
+      return result;
+    });
+  }
+
+  /**
+   * Checks the server's version and settings, and applies pending schema migrations. Safe to call from several workers
+   * concurrently.
+   * @returns the cluster name, and the shared secret that workers use to authenticate each other
+   * @throws UsageError if the database is unusable; the error includes advice on how to fix it
+   * @throws DatabaseAway if the server is unreachable, which may be temporary
+   */
+  async prepare(): Promise<{ readonly cluster: string; readonly secret: string }> {
+    try {
+      await this.#checkServer();
+      if ((await this.#countMigrations(this.read)) < MIGRATIONS.length)
+        await this.transaction('read committed', READ_MS, (query) => this.#migrate(query));
+      await this.#checkRights();
+      const [names] = await this.read<{ cluster: string; secret: string }>(
+        'select cluster, secret from $schema.store',
+      );
+      this.#cluster = names?.cluster;
+      this.secret = names?.secret ?? '';
+      return names as NonNullable<typeof names>;
+    } catch (error) {
+      if (!(error instanceof DatabaseFailure)) throw error;
+      if (AWAY_CODE.test(error.code) || AWAY_TEXT.test(error.message))
+        throw new DatabaseAway(
+          `cannot reach ${this.title}: ${error.message}`,
+          'check the host and the port, and that the server is running',
+        );
+      const advice =
+        ADVICE.find(([code]) => code.test(error.code || error.message))?.[1] ??
+        'check the URL, and see docs/postgres.md';
+      throw this.#refusal(error.message, advice.replaceAll('$schema', this.#options.schema));
+    }
+  }
+
+  /**
+   * Adopts the format of the store. Returns an error instead if this program does not support the format, or if the
+   * schema now belongs to a different cluster.
+   */
+  adoptFormat(version: number, cluster = this.#cluster): UsageError | null {
+    // A different cluster name means that the schema was dropped and recreated. The shared secret has then changed too,
+    // so new workers could not connect to this worker.
+    if (cluster !== this.#cluster)
+      return this.#refusal(`its schema ${this.#options.schema} was created again`, 'restart this worker');
+    if (!isSupported(version)) {
+      const problem = `its schema ${this.#options.schema} was written by ${describeWriter(version)}`;
+      return this.#refusal(problem, 'run that version (docs/upgrades.md)');
+    }
+    this.format.raise(version);
+    return null;
+  }
+
+  /** Aborts running statements and closes all connections. A pool supplied by the application is left open. */
+  async close(): Promise<void> {
+    for (const destroy of this.#busy.keys()) destroy();
+    if (typeof this.#options.store === 'string')
+      await Promise.all(Object.values(this.#pools).map((pool) => pool.end()));
+  }
+
+  /**
+   * Handles a `query` timeout by treating all connections as dead. An unreachable host does not close its connections,
+   * so each connection would otherwise have to time out separately.
+   */
+  #onTimeout(): void {
+    this.#timeoutFailure = new DatabaseFailure(buildTimeout(this.#options.timeoutMs), false);
+    this.#timeouts += 1;
+    for (const [destroy, use] of this.#busy) if (use === 'reads') destroy();
+  }
+
+  /**
+   * Checks out a connection from `pool`. Discards any that were last used before the latest `query` timeout, and any
+   * with an open transaction. An application's own pool can contain the latter if one of its ROLLBACKs timed out.
+   */
+  async #connect(pool: pg.Pool): Promise<pg.PoolClient> {
+    const { store, timeoutMs } = this.#options;
+    for (;;) {
+      const client = await (typeof store === 'string'
+        ? this.#connectEitherWay(pool)
+        : connectWithin(pool, Math.max(timeoutMs, CONNECT_MS)));
+      const isStale = (this.#timeoutsAtUse.get(client) ?? this.#timeouts) < this.#timeouts;
+      this.#timeoutsAtUse.set(client, this.#timeouts);
+      // Older versions of the `pg` driver lack `getTransactionStatus`. Assume an idle connection there.
+      const isInTransaction = /[TE]/.test(client.getTransactionStatus?.() ?? 'I');
+      if (!isStale && !isInTransaction) return client;
+      client.release(true);
+    }
+  }
+
+  get #isFallingBack(): boolean {
+    return monotonicMs() < this.#fallbackUntilMs;
+  }
+
+  /** Checks out a connection. With `sslmode=prefer` or `allow`, a rejected attempt is retried once with TLS toggled. */
+  async #connectEitherWay(pool: pg.Pool): Promise<pg.PoolClient> {
+    const wasFallingBack = this.#isFallingBack;
+    try {
+      return await pool.connect();
+    } catch (first) {
+      if (!this.#hasFallback || !REFUSED_WAY.test(getErrorCode(first))) throw first;
+      this.#fallbackUntilMs = wasFallingBack ? 0 : monotonicMs() + FALLBACK_MS;
+      return pool.connect().catch((second) => {
+        this.#fallbackUntilMs = 0;
+        // Both attempts failed, so throw the more useful error. For example, prefer "wrong password" to an error that
+        // only says that the server rejects the other TLS setting.
+        throw /^28000|does not support SSL/.test(getErrorCode(second)) &&
+          !/does not support SSL/.test(getErrorCode(first))
+          ? first
+          : second;
+      });
+    }
+  }
+
+  /** Statements are polls, or serve many requests at once. An instrumented driver would start a trace for each. */
+  #with<T>(use: Use, timeoutMs: number, run: (query: Query) => Promise<T>): Promise<T> {
+    return context.with(UNTRACED, () => this.#withConnection(use, timeoutMs, run));
+  }
+
+  async #withConnection<T>(use: Use, timeoutMs: number, run: (query: Query) => Promise<T>): Promise<T> {
+    const client = await this.#connect(this.#pools[use]).catch((error) => {
+      throw new DatabaseFailure(error, false);
+    });
+    // Without an error listener, a connection that breaks between two statements would crash the process.
+    client.on('error', ignore);
+    // Treat a cancelled wait for a synchronous standby as a failure. PostgreSQL reports success, with only a warning.
+    let unconfirmed: Error | null = null;
+    const onNotice = ({
+      routine,
+      message,
+    }: {
+      routine?: string | undefined;
+      message?: string | undefined;
+    }) => {
+      if (routine === 'SyncRepWaitForLSN') unconfirmed = new Error(message);
+    };
+    client.on('notice', onNotice);
+    const destroy = () => void (this.#busy.delete(destroy) && client.release(true));
+    this.#busy.set(destroy, use);
+    const query: Query = async (statement, values = []) => {
+      const text = statement.replaceAll('$schema', `"${this.#options.schema}"`);
+      const config = { text, values: values as unknown[], types: TYPES, query_timeout: timeoutMs };
+      try {
+        const { rows } = await (use === 'transactions'
+          ? client.query(config)
+          : queryReadCommitted(client, config));
+        if (unconfirmed !== null) throw unconfirmed;
+        return rows;
+      } catch (error) {
+        const isTimeout = (error as Error).message === 'Query read timeout';
+        throw new DatabaseFailure(isTimeout ? buildTimeout(timeoutMs) : error, true);
+      }
+    };
+    try {
+      const result = await run(query);
+      if (this.#busy.delete(destroy)) client.off('error', ignore).off('notice', onNotice).release();
+      return result;
+    } finally {
+      // Destroy the connection unless it was released above, which also rolls back any open transaction. An explicit
+      // ROLLBACK could time out behind a running statement, and leave the transaction open in the pool.
+      destroy();
+    }
+  }
+
+  async #checkServer(): Promise<void> {
+    const names = [
+      'server_version_num',
+      'server_encoding',
+      'synchronous_commit',
+      'fsync',
+      'transaction_read_only',
+    ];
+    const rows = await this.read<{ value: string }>('select current_setting(unnest($1::text[])) as value', [
+      names,
+    ]);
+    const [number, encoding, synchronous, fsync, isReadOnly] = rows.map(({ value }) => value);
+    const major = Math.floor(Number(number) / 10_000);
+    if (major < OLDEST_SERVER)
+      throw this.#refusal(`it runs PostgreSQL ${major}`, `use ${OLDEST_SERVER} or later`);
+    if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII')
+      throw this.#refusal(`its encoding is ${encoding}`, "create a database with ENCODING 'UTF8'");
+    if (isReadOnly === 'on')
+      throw this.#refusal('it is read-only', 'connect to the primary instead of a standby');
+    const { warn } = this.#options.log;
+    if (synchronous === 'off')
+      warn(
+        `${this.title} has synchronous_commit=off, which loses commits in a crash; this worker turns it on for its own`,
+      );
+    if (fsync === 'off') warn(`${this.title} has fsync=off, so a power failure can corrupt it; turn it on`);
+  }
+
+  /**
+   * Returns the number of applied migrations. During a rolling upgrade, this program may not know the last ones.
+   * @throws UsageError if this program does not support the format of the store
+   */
+  async #countMigrations(query: Query): Promise<number> {
+    const tables = await query("select from pg_tables where schemaname = $1 and tablename = 'store'", [
+      this.#options.schema,
+    ]);
+    if (tables.length === 0) return 0;
+    const [store] = await query<{ version: number; migrations: number }>('select * from $schema.store');
+    if (store === undefined) return 0;
+    const fault = this.adoptFormat(store.version);
+    if (fault !== null) throw fault;
+    return store.migrations;
+  }
+
+  async #migrate(query: Query): Promise<void> {
+    const { schema, log } = this.#options;
+    await query('select pg_advisory_xact_lock($1)', [hash(0, `actorum ${schema}`)]);
+    const applied = await this.#countMigrations(query);
+    if (applied >= MIGRATIONS.length) return;
+    // Avoid CREATE SCHEMA IF NOT EXISTS, which requires the CREATE privilege even when the schema already exists.
+    const schemas = await query('select from pg_namespace where nspname = $1', [schema]);
+    if (schemas.length === 0) await query('create schema $schema');
+    for (const migration of MIGRATIONS.slice(applied))
+      await query(`set local search_path = $schema; ${migration}`);
+    await query(
+      `insert into $schema.store (version, migrations, cluster, secret) values ($1, $2, $3, $4)
+       on conflict (is_one) do update set migrations = excluded.migrations`,
+      [this.format.current, MIGRATIONS.length, randomId(), [1, 2, 3, 4].map(randomId).join('')],
+    );
+    log.info(`brought the schema ${schema} of ${this.title} up to migration ${MIGRATIONS.length}`);
+  }
+
+  async #checkRights(): Promise<void> {
+    const { schema } = this.#options;
+    const [lack] = await this.read<{ table: string; privilege: string }>(
+      `select tablename as table, privilege
+       from pg_tables, unnest(array['select', 'insert', 'update', 'delete', 'truncate']) privilege
+       where schemaname = $1 and not has_table_privilege(format('%I.%I', schemaname, tablename), privilege) limit 1`,
+      [schema],
+    );
+    if (lack !== undefined)
+      throw this.#refusal(
+        `this user lacks the privilege ${lack.privilege.toUpperCase()} on ${schema}.${lack.table}`,
+        `connect as the owner of the schema ${schema}`,
+      );
+  }
+
+  #refusal(problem: string, advice: string): UsageError {
+    return new UsageError(`${this.#options.option}: cannot use ${this.title}: ${problem}`, advice);
+  }
+}
+
+const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
+  [/^28000/, 'check the user in the URL, and add sslmode=verify-full if the server requires TLS'],
+  [/^28|requires a password/, 'check the user and the password in the URL, or in PGUSER and PGPASSWORD'],
+  [/^3D000/, 'create it, or name another one'],
+  [
+    /^42501/,
+    'connect as the owner of the schema $schema; an administrator makes one with CREATE SCHEMA $schema AUTHORIZATION USER',
+  ],
+  [/^42/, 'the schema $schema contains tables from another program; choose another schema'],
+  [/^E(?!RR_)/, 'check the host and the port, and that the server is running'],
+  [/does not support SSL/, 'turn TLS on in the server, or write sslmode=prefer'],
+  [/^UNMET_DEMAND/, 'check the host in the URL, and the method for this user in pg_hba.conf'],
+  [/CRL|REVOKED/, 'the server needs a certificate that is not revoked, and sslcrl a current list of each CA'],
+  [/CERT|SIGNATURE/, 'name the CA of the server with sslrootcert=FILE in the URL'],
+];
+
+/** Checks out a connection, and fails after `ms`. A pool supplied by the application may have no timeout of its own. */
+function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
+  const [connecting, timers] = [pool.connect(), new NamedTimers()];
+  return new Promise((resolve, reject) => {
+    timers.set('connect', ms, () => {
+      reject(new Error(`the pool had no free connection for ${ms} ms`));
+      connecting.then((client) => client.release(), ignore);
+    });
+    connecting.then(resolve, reject).finally(() => timers.clearAll());
+  });
+}
+
+function buildTimeout(ms: number): Error {
+  return new Error(`it has not responded within ${ms} ms`);
+}
+
+/** Returns the code of a driver error, or its message if it has no code. */
+function getErrorCode(error: unknown): string {
+  const { code, message } = error as Error & { code?: string };
+  return code ?? message;
+}
+
+function formatCall(name: string, values: readonly unknown[]): string {
+  return `$schema.${name}(${values.map((_, position) => `$${position + 1}`).join()})`;
+}
+
+function ignore(): void {}

@@ -1,0 +1,89 @@
+import type { ActorSummary } from '../../../../machines/durable/changes.ts';
+import { decodeListing } from '../../../../machines/durable/encoding.ts';
+import { type FieldCondition, fieldPrefix } from '../../../wire/index-entries.ts';
+import {
+  type ActorFilter,
+  type ActorService,
+  describeSummary,
+  type FoundActor,
+  matchesFilter,
+  PAGE_CHARACTERS,
+} from '../../actors/actor-service.ts';
+import type { ActorType } from '../../actors/model/actor-types.ts';
+import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
+import { nameOf, splitName } from '../../actors/model/record.ts';
+import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
+
+/** This file finds actors by their indexed fields (`meta.indexes`), using the table `index_entries`. */
+
+export type Group = ActorSummary & { readonly summary: string; readonly count: number };
+export type GroupColumns = Pick<Group, 'summary' | 'count'> & { readonly content: string };
+export type Select = <Row>(text: string, ...values: unknown[]) => Promise<Row[]>;
+
+/** SQL that counts the actors of type `$1`, grouped by state, status and version. Decode rows with `decodeGroup`. */
+export const SELECT_GROUPS = `
+  select summary, min(content) as content, sum(count) as count from $schema.summaries
+  where type = $1 group by summary having sum(count) > 0 order by summary`;
+
+/** Converts a row of `actor_rows` to an item of a list that is sorted by id. */
+export function decodeListed({ indexes }: ActorType, columns: ActorColumns, withRows: boolean): FoundActor {
+  const [, id] = splitName(fromText(columns.name));
+  const listing = decodeListing(JSON.parse(columns.listing));
+  const fields = selectCurrentFields(indexes, listing);
+  const actor = { id, ...describeSummary(listing.summary, columns.since_ms), index: columns.index, fields };
+  return { actor, position: id, row: withRows ? decodeRowColumns(columns) : null };
+}
+
+export function decodeGroup({ content, summary, count }: GroupColumns): Group {
+  return { ...JSON.parse(content), summary, count };
+}
+
+// SQL for one page of an index lookup. The first result row also carries the actor counts, so that they come from the
+// same snapshot; its other columns are null if no actor matches. The entries under a prefix P lie between "P/" and
+// "P0", because "0" follows "/" in ASCII.
+const LOOKUP = `
+  with page as (
+    select e.id from unnest($2::text[]) g (prefix), lateral (
+      select substr(entry, length(g.prefix) + 2) as id from $schema.index_entries
+      where entry > g.prefix || '/' || $3 and entry < g.prefix || '0' order by entry limit $4) e
+    order by e.id limit $4),
+  found as (
+    select a.*, not $5 or coalesce(sum(octet_length(view) + octet_length(details)) over (
+      order by name rows between unbounded preceding and 1 preceding), 0) <= ${PAGE_CHARACTERS} as fits
+    from page, lateral (select * from $schema.actor_rows where name = $1 || page.id offset 0) a)
+  select name, index, since_ms, due_ms, needs_recovery, fits, listing,
+    case when $5 and fits then view end as view, case when $5 and fits then details end as details,
+    case when row_number() over (order by name) = 1 then (select coalesce(json_agg(g), '[]') from (${SELECT_GROUPS}) g) end as groups
+  from (select) one left join found on true order by name`;
+
+type Row = ActorColumns & { readonly fits: boolean | null; readonly groups: readonly GroupColumns[] | null };
+
+/**
+ * Lists the actors that match the first condition of `filter.where`.
+ * @param expected the actor groups (by state, status and version) that matched the filter in an earlier query
+ * @throws HttpError 503 if the backfill of an index has not finished
+ */
+export async function lookUp(
+  query: Select,
+  type: ActorType,
+  filter: ActorFilter & { readonly where: readonly FieldCondition[] },
+  { after, limit, withRows }: Parameters<ActorService['list']>[2],
+  expected: readonly Group[],
+): ReturnType<ActorService['list']> {
+  const prefix = nameOf(type.name, '');
+  const field = fieldPrefix(prefix, filter.where[0] as FieldCondition);
+  const prefixes = expected.map(({ summary }) => field + summary);
+  const rows = await query<Row>(LOOKUP, toText(prefix), prefixes, toText(after ?? ''), limit + 1, withRows);
+  const groups = (rows[0]?.groups ?? []).map(decodeGroup);
+  const names = filter.where.map(({ name }) => name);
+  requireFilled(type, names, groups);
+  const summaries = new Set(expected.map(({ summary }) => summary));
+  // Repeat the lookup if a new actor group has appeared since `expected` was read, or its actors would be missed.
+  const missed = groups.filter((group) => matchesFilter(filter, group) && !summaries.has(group.summary));
+  if (missed.length > 0)
+    return lookUp(query, type, filter, { after, limit, withRows }, [...expected, ...missed]);
+  const found = rows.filter(({ fits }) => fits !== null);
+  const page = found.slice(0, limit).filter(({ fits }) => fits);
+  const items = page.map((columns) => decodeListed(type, columns, withRows));
+  return { items, hasMore: found.length > page.length, index: 0 };
+}

@@ -1,0 +1,276 @@
+import type { OutboxMessage } from '../../../../machines/durable/changes.ts';
+import type { JsonText } from '../../../../machines/json.ts';
+import { ERROR, type Outcome } from '../../../../machines/operations.ts';
+import { afterThisTurn, wallMs } from '../../../host/clock.ts';
+import { timeField } from '../../../wire/stored-actors.ts';
+import {
+  type ActorFilter,
+  type ActorService,
+  describeSummary,
+  matchesFilter,
+  PAGE_CHARACTERS,
+} from '../../actors/actor-service.ts';
+import type { ActorType } from '../../actors/model/actor-types.ts';
+import { nameOf } from '../../actors/model/record.ts';
+import type { OwnerHost } from '../../actors/owner/ports.ts';
+import {
+  ABSENT,
+  buildDeployError,
+  buildReadOutcome,
+  SHOWN_DEAD_LETTERS,
+  showActor,
+  withDeadLetters,
+} from '../../actors/owner/reads.ts';
+import type { Refusal } from '../../actors/step/result.ts';
+import type { Shown } from '../../actors/step/step.ts';
+import { type HttpError, unavailable } from '../../util/http-error.ts';
+import { type Database, DatabaseFailure, isCorruption, type Query } from './database.ts';
+import {
+  decodeGroup,
+  decodeListed,
+  type Group,
+  type GroupColumns,
+  lookUp,
+  SELECT_GROUPS,
+  type Select,
+} from './lookups.ts';
+import { type ActorColumns, decodeRowColumns, decodeStepColumns, partitionOf, toText } from './rows.ts';
+import { VIEW_BYTES, WHOLE_VIEW } from './schema.ts';
+import type { Topology } from './worker.ts';
+
+type Reads = Pick<
+  ActorService,
+  'read' | 'readRow' | 'history' | 'list' | 'counts' | 'messages' | 'hasElsewhere' | 'findDeletion'
+>;
+type ReadHost = Pick<OwnerHost, 'types' | 'executor' | 'hasOtherCode'>;
+/**
+ * A row returned by the SQL function `read_actors`. If the actor does not exist, the columns of `actor_rows` are null.
+ */
+type Found = { readonly position: number; readonly dead_letters: number; readonly oldest: string } & Pick<
+  ActorColumns,
+  'index' | 'since_ms' | 'view' | 'details' | 'listing'
+>;
+
+/** The maximum number of lookups that are batched into one SQL query. Further lookups start a new batch. */
+const MAX_READS = 100;
+/** The number of concurrent queries for one kind of lookup. Further lookups wait, and share the next query. */
+const MAX_QUERIES = 3;
+/** Builds a SQL window expression for the total size in bytes of all rows before the current row. */
+const earlier = (bytes: string, order: string) =>
+  `coalesce(sum(${bytes}) over (order by ${order} rows between unbounded preceding and 1 preceding), 0)`;
+
+/** Rethrows a database error as an `HttpError` with status 503. Rethrows any other error unchanged. */
+export function asUnavailable(error: unknown): never {
+  if (isCorruption(error)) throw unavailable(error.message);
+  throw error instanceof DatabaseFailure
+    ? unavailable(`the database does not respond: ${error.message}`)
+    : error;
+}
+
+/**
+ * Creates the read operations of the actor API. They query the database directly instead of asking the worker that owns
+ * the actor. Writes are acknowledged only after they commit, so these reads are linearizable while the lease holds.
+ * @param read runs a SELECT, and fails if this worker has no lease
+ */
+export function openReads(database: Database, read: Query, host: ReadHost): Reads {
+  const query = <Row>(text: string, ...values: unknown[]) => read<Row>(text, values).catch(asUnavailable);
+
+  return {
+    hasElsewhere: inBatches(async (types: readonly string[]) => {
+      const [row] = await database.rows<{ topology: Topology }>('topology', [], read).catch(asUnavailable);
+      const known = new Set(row?.topology.codes.flat().map(([type]) => type));
+      return types.map((type) => known.has(type));
+    }),
+
+    ...openActorReads(database, read, host),
+
+    async history(type, id, { after, limit }) {
+      type Row = {
+        latest: number;
+        index: number | null;
+        before: number;
+        cause: JsonText;
+        view: JsonText;
+        emitted: JsonText;
+      };
+      const rows = await query<Row>(
+        `select a.index as latest, s.index, s.before, s.cause, ${WHOLE_VIEW} as view, s.emitted
+         from $schema.actor_rows a left join lateral (
+           select *, ${earlier(`octet_length(cause) + ${VIEW_BYTES} + octet_length(emitted)`, 'index')} as earlier
+           from $schema.steps s where name = a.name and index > $2 and index >= a.born and number >= a.first_step
+           order by index limit $3) s on s.earlier <= ${PAGE_CHARACTERS}
+         where a.name = $1 order by s.index`,
+        toText(nameOf(type, id)),
+        after,
+        limit,
+      );
+      const [first] = rows;
+      if (first === undefined) return null;
+      const items = rows.flatMap(({ index, ...step }) =>
+        index === null ? [] : { index, step: decodeStepColumns(step) },
+      );
+      const { latest } = first;
+      const isTruncated = (first.index === null ? latest : first.before) > after;
+      return { items, hasMore: (items.at(-1)?.index ?? latest) < latest, isTruncated, index: latest };
+    },
+
+    findDeletion: openDeletionRead(query),
+
+    async list(type, filter, { after, limit, withRows }) {
+      const [prefix, groups, { beforeMs, where }] = [
+        nameOf(type, ''),
+        await readGroups(query, type, filter),
+        filter,
+      ];
+      const actorType = host.types.get(type) as ActorType;
+      if (where !== undefined)
+        return lookUp(query, actorType, { ...filter, where }, { after, limit, withRows }, groups);
+      const [, afterMs = 0, afterId = ''] =
+        (beforeMs === undefined ? ['', 0, after ?? ''] : after?.match(/^(\d{1,16})\/(.*)$/s)) ?? [];
+      const order = beforeMs === undefined ? 'name' : 'since_ms, name';
+      const range = beforeMs === undefined ? 'name > $3' : '(since_ms, name) > ($4, $3) and since_ms <= $5';
+      const rows = await query<ActorColumns & { fits: boolean }>(
+        `select name, index, since_ms, due_ms, needs_recovery, fits, listing,
+           ${withRows ? 'case when fits then view end as view, case when fits then details end as details' : 'null'}
+         from (
+           select *, ${earlier(withRows ? 'octet_length(view) + octet_length(details)' : '0', order)} <= ${PAGE_CHARACTERS} as fits
+           from (
+             select a.* from unnest($1::text[]) g (summary), lateral (
+               select * from $schema.actor_rows where summary = g.summary collate "C" and ${range} order by ${order} limit $2) a
+             order by ${order} limit $2) page) sized
+         order by ${order}`,
+        groups.map(({ summary }) => summary),
+        limit + 1,
+        toText(prefix + afterId),
+        ...(beforeMs === undefined ? [] : [afterMs, beforeMs]),
+      );
+      const page = rows.slice(0, limit).filter(({ fits }) => fits);
+      const items = page.map((columns) => {
+        const found = decodeListed(actorType, columns, withRows);
+        if (beforeMs === undefined) return found;
+        return { ...found, position: `${timeField(columns.since_ms)}/${found.actor.id}` };
+      });
+      return { items, hasMore: rows.length > page.length, index: 0 };
+    },
+
+    async messages(after, limit) {
+      const rows = await query<{ message: string | null; is_dead_letter: boolean }>(
+        `select case when ${earlier('characters', 'id')} <= ${PAGE_CHARACTERS} then message end as message, is_dead_letter
+         from (select * from $schema.outbox where id > $1 order by id limit $2) page
+         order by id`,
+        toText(after ?? ''),
+        limit + 1,
+      );
+      const items = rows
+        .slice(0, limit)
+        .flatMap(({ message, is_dead_letter: isDeadLetter }): OutboxMessage[] =>
+          message === null ? [] : [{ ...JSON.parse(message), ...(isDeadLetter && { isDeadLetter }) }],
+        );
+      return { items, hasMore: rows.length > items.length, index: 0 };
+    },
+
+    async counts(type, filter) {
+      const groups = await readGroups(query, type, filter);
+      const rows = await query<{ since_ms: number | null; older: number | null }>(
+        `select (select min(since_ms) from $schema.actor_rows where summary = g.summary collate "C") as since_ms,
+           case when $2::bigint is not null then
+             (select count(*) from $schema.actor_rows where summary = g.summary collate "C" and since_ms <= $2) end as older
+         from unnest($1::text[]) with ordinality g (summary, place) order by place`,
+        groups.map(({ summary }) => summary),
+        filter.beforeMs,
+      );
+      const counts = groups.map((group, position) => ({
+        ...describeSummary(group, rows[position]?.since_ms ?? 0),
+        count: rows[position]?.older ?? group.count,
+      }));
+      return { groups: counts.filter(({ count }) => count > 0), index: 0 };
+    },
+  };
+}
+
+async function readGroups(query: Select, type: string, filter: ActorFilter): Promise<readonly Group[]> {
+  const rows = await query<GroupColumns>(SELECT_GROUPS, toText(nameOf(type, '')));
+  return rows.map(decodeGroup).filter((group) => matchesFilter(filter, group));
+}
+
+function openDeletionRead(query: Select): Reads['findDeletion'] {
+  const find = inBatches((asked: readonly { readonly name: string; readonly after: number }[]) =>
+    query<{ index: number | null }>(
+      `select (select max(index) from $schema.steps s where s.name = w.name and index > w.after and number = -1) as index
+       from unnest($1::text[], $2::bigint[]) with ordinality w (name, after, place) order by place`,
+      asked.map(({ name }) => toText(name)),
+      asked.map(({ after }) => after),
+    ),
+  );
+  return async (type, id, after) => (await find({ name: nameOf(type, id), after })).index ?? 0;
+}
+
+function openActorReads(database: Database, read: Query, host: ReadHost): Pick<Reads, 'read' | 'readRow'> {
+  const find = inBatches((names: readonly string[]) =>
+    database
+      .rows<Found>(
+        'read_actors',
+        [names.map(toText), names.map(partitionOf), SHOWN_DEAD_LETTERS.limit, SHOWN_DEAD_LETTERS.characters],
+        read,
+      )
+      .catch(asUnavailable),
+  );
+  const readRow: Reads['readRow'] = async (type, id) => {
+    const found = await find(nameOf(type, id));
+    return { row: found.view === null ? null : decodeRowColumns(found), index: found.position };
+  };
+  const readActor: Reads['read'] = async (type, id) => {
+    const name = nameOf(type, id);
+    const found = await find(name).catch((error: HttpError) => error);
+    if (found instanceof Error)
+      return {
+        outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text: found.message },
+        index: null,
+      };
+    const responseWith = (outcome: Outcome) => ({
+      outcome: withDeadLetters(outcome, JSON.parse(found.oldest), found.dead_letters),
+      index: found.position,
+    });
+    if (found.view === null) return responseWith(ABSENT);
+    const row = decodeRowColumns(found);
+    const actor = await new Promise<Shown | Refusal>((resolve) => showActor(host, name, row, resolve));
+    if ('code' in actor) return { outcome: actor, index: null };
+    if (actor.fault !== undefined && host.hasOtherCode?.(type))
+      return { outcome: buildDeployError(actor.fault), index: null };
+    return responseWith(buildReadOutcome(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()));
+  };
+  return { read: readActor, readRow };
+}
+
+/**
+ * Returns a function that combines concurrent calls into few calls of `all`. Batches grow while the database is slow or
+ * far away, so the number of round trips does not grow with the load.
+ * @param all returns one result per item, in order. If it returns fewer, the remaining items go into the next batch
+ */
+export function inBatches<T, R>(
+  all: (items: readonly T[]) => Promise<readonly R[]>,
+): (item: T) => Promise<R> {
+  const waiting: { readonly item: T; resolve(result: R): void; reject(error: unknown): void }[] = [];
+  let running = 0;
+  async function drain(): Promise<void> {
+    while (waiting.length > 0) {
+      const batch = waiting.splice(0, MAX_READS);
+      try {
+        const results = await all(batch.map(({ item }) => item));
+        for (const result of results) batch.shift()?.resolve(result);
+        waiting.unshift(...batch);
+      } catch (error) {
+        // Fail the waiting calls, too. Otherwise each batch of them would wait for a timeout of its own.
+        for (const { reject } of [...batch, ...waiting.splice(0)]) reject(error);
+      }
+    }
+    running -= 1;
+  }
+  return (item) =>
+    new Promise((resolve, reject) => {
+      waiting.push({ item, resolve, reject });
+      if (running === MAX_QUERIES) return;
+      running += 1;
+      afterThisTurn(drain);
+    });
+}

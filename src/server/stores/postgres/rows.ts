@@ -1,0 +1,378 @@
+import { createHash } from 'node:crypto';
+import {
+  type ActorChange,
+  type ActorRow,
+  type ActorSummary,
+  type OutboxMessage,
+  outcomeOf,
+  type StoredStep,
+} from '../../../../machines/durable/changes.ts';
+import {
+  decodeListing,
+  decodeRow,
+  decodeStep,
+  encodeListing,
+} from '../../../../machines/durable/encoding.ts';
+import type { JsonText } from '../../../../machines/json.ts';
+import type { Outcome } from '../../../../machines/operations.ts';
+import { fmix32, hash } from '../../../util/hash.ts';
+import type { BackupRecord } from '../../../wire/backup.ts';
+import {
+  decodeClientRecord,
+  hasActorData,
+  keyOfMessage,
+  RETENTION_MS,
+  type StoredResult,
+  trimOutcome,
+} from '../../../wire/idempotency.ts';
+import { diffEntries } from '../../../wire/index-entries.ts';
+import {
+  DELETED_VIEW,
+  groupKey,
+  isSameSummary,
+  type StoredActor,
+  timeField,
+} from '../../../wire/stored-actors.ts';
+import { SEPARATOR } from './schema.ts';
+import { type Base, extendBase, formatDelta } from './step-views.ts';
+
+/** Converts between in-memory actor data and the rows of the tables of the schema. */
+
+export const PARTITIONS = 256;
+
+/** Maps an actor name to its partition. Partition numbers are persisted, so this mapping must never change. */
+export function partitionOf(name: string): number {
+  return fmix32(hash(0, name)) & (PARTITIONS - 1);
+}
+
+// biome-ignore-start lint/suspicious/noControlCharactersInRegex: these are the characters in question.
+const MAYBE_UNFIT = /[\0\x01\ud800-\udfff]/;
+const UNFIT = /[\0\x01]|\p{Surrogate}/gu;
+const ESCAPED = /\x01(?:[01]|d...)/g;
+// biome-ignore-end lint/suspicious/noControlCharactersInRegex: see above.
+
+/**
+ * Escapes the characters that PostgreSQL text cannot store (U+0000 and lone surrogates), and the escape character
+ * U+0001. Each is replaced by U+0001 followed by its code in hex.
+ */
+export function toText(text: string): string {
+  return MAYBE_UNFIT.test(text)
+    ? text.replace(UNFIT, (unit) => `\x01${unit.charCodeAt(0).toString(16)}`)
+    : text;
+}
+
+export function fromText<Text extends string>(text: Text): Text {
+  if (!text.includes('\x01')) return text;
+  return text.replace(ESCAPED, (code) => String.fromCharCode(Number.parseInt(code.slice(1), 16))) as Text;
+}
+
+/**
+ * The maximum length of an actor type name. PostgreSQL limits an index entry to 2,704 bytes, and an escaped actor id
+ * can use up to 2,048 of them.
+ */
+export const MAX_TYPE_BYTES = 512;
+const MAX_KEY_LENGTH = 200;
+
+/**
+ * Encodes a client id as the `key` and `series` columns of the `requests` table. A short id is stored directly in
+ * `key`. A long id is stored in `series`, with its hash in `key`.
+ */
+export function encodeClientId(clientId: string): { readonly key: string; readonly series: string | null } {
+  const text = toText(clientId);
+  if (text.length <= MAX_KEY_LENGTH) return { key: text, series: null };
+  return { key: `\x01#${createHash('sha256').update(text).digest('base64')}`, series: text };
+}
+
+/**
+ * An actor as stored in the `actor_rows` table. `born` is the commit index at which the actor was created. `key`
+ * identifies the actor's type and summary (state, status, version), and groups actors for counting.
+ */
+export type PostgresActor = StoredActor & {
+  readonly born: number;
+  readonly key: string;
+  readonly base?: Base | undefined;
+};
+
+/** A row of `actor_rows`. */
+export type ActorColumns = {
+  readonly name: string;
+  readonly index: number;
+  readonly born: number;
+  readonly first_step: number;
+  readonly next_step: number;
+  readonly since_ms: number;
+  readonly due_ms: number | null;
+  readonly needs_recovery: boolean;
+  readonly summary: string;
+  readonly view: JsonText;
+  readonly details: string;
+  readonly listing: string;
+};
+
+export function decodeActor(columns: ActorColumns): PostgresActor {
+  const {
+    index,
+    born,
+    first_step: firstStep,
+    next_step: nextStep,
+    since_ms: sinceMs,
+    summary: key,
+  } = columns;
+  const row = decodeRowColumns(columns);
+  return { row, index, sinceMs, firstStep, nextStep, born, key };
+}
+
+export function decodeRowColumns(
+  columns: Pick<ActorColumns, 'view' | 'details' | 'listing'> & Partial<ActorColumns>,
+): ActorRow {
+  return {
+    view: fromText(columns.view),
+    details: fromText(columns.details),
+    dueMs: columns.due_ms ?? null,
+    needsRecovery: columns.needs_recovery ?? false,
+    ...decodeListing(JSON.parse(columns.listing)),
+  };
+}
+
+export function decodeStepColumns({ cause, view, emitted }: StoredStep): StoredStep {
+  return { cause: fromText(cause), view: fromText(view), emitted: fromText(emitted) };
+}
+
+/**
+ * Encodes a response for the `outcome` column of an idempotency record. In a `send_ok` response, `emitted` and `view`
+ * are already JSON strings, so they are concatenated with a length prefix instead of being JSON-encoded again.
+ */
+function encodeOutcome(outcome: Outcome): string {
+  if (outcome.type !== 'send_ok') return JSON.stringify(outcome);
+  return `${outcome.emitted.length} ${toText(outcome.emitted)}${toText(outcome.view)}`;
+}
+
+export function decodeOutcome(column: string): Outcome {
+  if (column.startsWith('{')) return JSON.parse(column);
+  const [length, text] = [Number.parseInt(column, 10), fromText(column.slice(column.indexOf(' ') + 1))];
+  return {
+    type: 'send_ok',
+    view: text.slice(length) as JsonText,
+    emitted: text.slice(0, length) as JsonText,
+  };
+}
+
+/** Returns the `type/` prefix of an actor name of the form `type/id`. */
+const prefixOf = (name: string) => name.slice(0, name.indexOf('/') + 1);
+
+type Count = { readonly type: string; readonly summary: ActorSummary; readonly count: number };
+
+/**
+ * The fields of several rows, flattened into one array in the order that the SQL function `write` expects. Null is sent
+ * as an empty string.
+ */
+type List = (string | number | boolean | null)[];
+
+const GARBAGE_DELAYS = { outcomes: '0', steps: '1 minute', tombstone: '1 hour' } as const;
+
+/** Collects the rows that one transaction writes. */
+export class Writes {
+  /** Maps the name of each modified actor to its latest state, or to null if the actor was deleted. */
+  readonly #actors = new Map<string, PostgresActor | null>();
+  /** The row of each modified actor before this transaction; null if it did not exist. */
+  readonly #originals = new Map<string, ActorRow | null>();
+  readonly #counts = new Map<string, Count>();
+  readonly #steps: List = [];
+  readonly #garbage: List = [];
+  readonly #requests: List = [];
+  readonly #sent: List = [];
+  readonly #taken: List = [];
+  readonly #kept: List = [];
+  /** The actors whose outbox messages are discarded, and which ones. `Outbox` delivers none of them until the commit. */
+  readonly #discarded: List = [];
+
+  /** Adds one actor write to the transaction. Returns the actor's new state, or null if it no longer exists. */
+  apply(change: ActorChange, index: number, before: PostgresActor | null): PostgresActor | null {
+    const { name, row, sent, taken, kept, discarded, request } = change;
+    if (sent !== undefined)
+      for (const [position, message] of sent.entries()) this.#send(message, index, position);
+    if (taken !== undefined) for (const id of taken) this.#taken.push(toText(id));
+    if (kept !== undefined)
+      for (const id of kept) this.#kept.push(toText(id), change.isRefused ? 'refused' : 'unknown');
+    if (discarded !== undefined) this.#discarded.push(toText(name), discarded);
+    if (request !== undefined) {
+      const { clientId, number } = request.idempotencyKey;
+      const outcome = trimOutcome(outcomeOf(change), 0);
+      const { hash, retentionMs = RETENTION_MS.internal } = request;
+      const actor = hasActorData(outcome, () => before !== null) ? name : undefined;
+      this.#remember(clientId, number, { index, outcome, hash, actor }, retentionMs);
+    }
+    if (row === undefined || (row === null && before === null)) return before;
+    const after =
+      row === null
+        ? this.#delete(name, index, before as PostgresActor)
+        : this.#advance(change, row, index, before);
+    this.#put(name, before, after);
+    return after;
+  }
+
+  /** Adds the rows needed to restore one backup record. */
+  load(record: Exclude<BackupRecord, { key: unknown } | { lease: string }>): void {
+    if ('actor' in record) {
+      const { actor: name, index, since, steps } = record;
+      const row = decodeRow(record.row);
+      const [key, sinceMs] = [groupKey(prefixOf(name), row.summary), Number(timeField(since))];
+      this.#put(name, null, { row, index, sinceMs, firstStep: steps[0], nextStep: steps[1], born: 0, key });
+    } else if ('history' in record)
+      this.#step(record.history, record.index, record.number, record.before, decodeStep(record.step));
+    else if ('message' in record) this.#send(record.message, record.index, record.place);
+    else {
+      const { clientId, ackedBelow, results } = decodeClientRecord(record);
+      const retentionMs = Math.min(record.retentionMs ?? RETENTION_MS.internal, RETENTION_MS.most);
+      for (const result of results) this.#remember(clientId, result.number, result, retentionMs);
+      const { key, series } = encodeClientId(clientId);
+      if (ackedBelow > 0) this.#requests.push(key, series, -1, ackedBelow, 0, '', null, retentionMs);
+    }
+  }
+
+  /**
+   * Serializes the collected rows as arguments for the SQL function `write`.
+   * @param shard the shard of the `summaries` table in which to update actor counts. Concurrent transactions must use
+   * different shards
+   */
+  lists(shard: number): (string | null)[] {
+    const [rows, deleted, counts]: [List, List, List] = [[], [], []];
+    for (const [name, actor] of this.#actors) {
+      if (actor === null) deleted.push(toText(name));
+      else {
+        const { row, index, born, firstStep, nextStep, sinceMs, key } = actor;
+        rows.push(toText(name), partitionOf(name), index, born, firstStep, nextStep, sinceMs);
+        rows.push(row.dueMs, row.needsRecovery, key, toText(row.view), toText(row.details));
+        rows.push(JSON.stringify(encodeListing(row)));
+      }
+    }
+    for (const [key, { type, summary, count }] of this.#counts)
+      if (count !== 0) counts.push(type, key, shard, count, toText(summary.status), JSON.stringify(summary));
+    const messages = [this.#sent, this.#taken, this.#kept, this.#discarded];
+    return [
+      rows,
+      deleted,
+      counts,
+      this.#steps,
+      this.#garbage,
+      this.#requests,
+      ...messages,
+      ...this.#listEntries(),
+    ].map((list) => (list.length === 0 ? null : list.join(SEPARATOR)));
+  }
+
+  /** Returns the entries that this transaction removes from and adds to the table `index_entries`. */
+  #listEntries(): readonly [removed: List, added: List] {
+    const lists: [List, List] = [[], []];
+    for (const [name, actor] of this.#actors) {
+      const { removed, added } = diffEntries(name, this.#originals.get(name) ?? null, actor?.row ?? null);
+      lists[0].push(...removed.map(toText));
+      lists[1].push(...added.map(toText));
+    }
+    return lists;
+  }
+
+  #advance(
+    { name, timeMs, delta, emitted, step }: ActorChange,
+    row: ActorRow,
+    own: number,
+    before: PostgresActor | null,
+  ): PostgresActor {
+    const { summary } = row;
+    const was = before?.row.summary;
+    const key =
+      before !== null && isSameSummary(was, summary) ? before.key : groupKey(prefixOf(name), summary);
+    let { index = own, born = own, sinceMs = 0, firstStep = 0, nextStep = 0 } = before ?? {};
+    let base = before?.base;
+    if (step !== undefined) {
+      const { cause, limit } = step;
+      if (was?.value !== summary.value) sinceMs = Math.ceil(timeMs);
+      const number = nextStep++;
+      // To save database writes, do not delete an old history row on every step. Delete them in batches instead, each a
+      // quarter of the maximum history length.
+      const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
+      if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard('steps', name, own, first);
+      firstStep = first;
+      // Store the step as a delta from an earlier step, its base. A base cannot be deleted while a step needs it, so
+      // start a new base after `part` steps. Also start one when the deltas together are larger than the full view.
+      if (base && before && delta?.view && number - base.number < part && base.weight < row.view.length)
+        base = extendBase(base, before.row.view, delta.view);
+      else base = { index: own, number, delta: null, weight: 0 };
+      this.#step(
+        name,
+        own,
+        number,
+        before?.index ?? 0,
+        { cause, view: row.view, emitted: emitted ?? '[]' },
+        base,
+        isSameSummary(was, summary),
+      );
+    } else if (row.view !== before?.row.view) base = undefined;
+    if (emitted !== undefined) index = own;
+    return { row, index, sinceMs, firstStep, nextStep, born, key, base };
+  }
+
+  #delete(name: string, index: number, before: PostgresActor): null {
+    this.#step(name, index, -1, before.index, { cause: '{}', view: DELETED_VIEW, emitted: '[]' });
+    this.#discard('steps', name, index, before.nextStep);
+    this.#discard('tombstone', name, index);
+    this.#discard('outcomes', name, index);
+    return null;
+  }
+
+  #put(name: string, before: PostgresActor | null, after: PostgresActor | null): void {
+    if (!this.#actors.has(name)) this.#originals.set(name, before?.row ?? null);
+    this.#actors.set(name, after);
+    if (before?.key === after?.key) return;
+    if (before !== null) this.#count(name, before, -1);
+    if (after !== null) this.#count(name, after, 1);
+  }
+
+  #count(name: string, { key, row }: PostgresActor, by: number): void {
+    const count = (this.#counts.get(key)?.count ?? 0) + by;
+    this.#counts.set(key, { type: toText(prefixOf(name)), summary: row.summary, count });
+  }
+
+  #step(
+    name: string,
+    index: number,
+    number: number,
+    before: number,
+    { cause, view, emitted }: StoredStep,
+    base?: Base,
+    keepsState = false,
+  ): void {
+    this.#steps.push(toText(name), index, number, before, toText(cause));
+    // The delta's offsets stay valid after escaping, because `toText` never changes the output of `JSON.stringify`.
+    if (base?.delta == null) this.#steps.push(toText(view), toText(emitted), null, null);
+    else this.#steps.push(formatDelta(base.delta, view), toText(emitted), base.index, view.length);
+    this.#steps.push(keepsState);
+  }
+
+  /** Schedules garbage collection of an actor's data up to `index`. Of its steps, those from `firstStep` on stay. */
+  #discard(
+    kind: keyof typeof GARBAGE_DELAYS,
+    name: string,
+    index: number,
+    firstStep: number | null = null,
+  ): void {
+    this.#garbage.push(toText(name), partitionOf(name), index, firstStep, kind, GARBAGE_DELAYS[kind]);
+  }
+
+  #remember(
+    clientId: string,
+    number: number,
+    { index, outcome, hash, actor = '' }: StoredResult,
+    retentionMs: number,
+  ): void {
+    const { key, series } = encodeClientId(clientId);
+    this.#requests.push(key, series, number, index, hash, encodeOutcome(outcome), toText(actor), retentionMs);
+  }
+
+  #send({ isDeadLetter, ...message }: OutboxMessage, index: number, position: number): void {
+    const { id, to, event } = message;
+    this.#sent.push(toText(id), toText(to), partitionOf(to), index, position);
+    this.#sent.push(event.length, isDeadLetter === true, JSON.stringify(message));
+    this.#sent.push(toText(keyOfMessage(message)?.clientId ?? ''), toText(message.from));
+  }
+}

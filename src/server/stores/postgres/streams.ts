@@ -1,0 +1,276 @@
+import type { ActorSummary } from '../../../../machines/durable/changes.ts';
+import type { JsonText } from '../../../../machines/json.ts';
+import { monotonicMs } from '../../../host/clock.ts';
+import type { Timers } from '../../../runtime/ports.ts';
+import { isSameSummary } from '../../../wire/stored-actors.ts';
+import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
+import { nameOf, responseText } from '../../actors/model/record.ts';
+import { changesGone, HttpError, unavailable } from '../../util/http-error.ts';
+import { type Database, DatabaseFailure, isCorruption } from './database.ts';
+import { asUnavailable, inBatches } from './reads.ts';
+import { fromText, partitionOf, toText } from './rows.ts';
+import { mayBeCut } from './schema.ts';
+import type { Worker } from './worker.ts';
+
+type Stream = {
+  readonly name: string;
+  readonly sink: ChangeSink;
+  /** The stream's cursor: all steps of the watched actor up to this commit index have been sent to the client. */
+  index: number;
+  /** True while the sink's write buffer is full. Sending resumes on the sink's `drain` event. */
+  isBehind: boolean;
+  /** True once a sink that needs only states has got a step. It then gets no step that keeps the state. */
+  skipsRepeats?: boolean;
+  /** The actor's summary at the latest call of `wake`. */
+  summary?: ActorSummary | undefined;
+};
+/** The streams of one actor that have the same cursor. */
+type Group = readonly [Stream, ...Stream[]];
+type Step = { place: number; index: number; before: number; view: JsonText | ''; emitted: JsonText };
+type Check = { position: number; is_complete: boolean; is_current: boolean };
+
+/** The minimum interval at which the database is polled for actor steps that other workers have committed. */
+const POLL_MS = 50;
+/**
+ * The backoff factor for slow polls. The pause after a poll is this multiple of the poll's duration, up to one second.
+ */
+const REST = 3;
+/** The batch size for reading and checking streams. Larger sets of streams are split across several SQL queries. */
+const CHUNK = 500;
+
+/**
+ * Streams actor steps (committed state transitions) to the clients of one worker. Streams read from the `steps` table,
+ * so they miss nothing when an actor moves to another worker. They poll, because LISTEN does not work through PgBouncer
+ * in transaction mode. A step that this worker committed or forwarded triggers an immediate read.
+ */
+export class StepStreams {
+  readonly #database: Database;
+  readonly #worker: Worker;
+  readonly #timers: Timers;
+  readonly #byName = new Map<string, Set<Stream>>();
+  /** The names of the watched actors that may have new steps to read. */
+  readonly #due = new Set<string>();
+  /**
+   * The sum of every session's latest commit index, as of the last poll. Any commit by any worker changes the sum, so
+   * an unchanged sum means that there is nothing new to read.
+   */
+  #mark = '';
+  readonly #checkOne = inBatches(this.#check.bind(this));
+  #isReading = false;
+  #isClosed = false;
+  size = 0;
+
+  constructor(database: Database, worker: Worker, timers: Timers, keepAliveMs: number) {
+    this.#database = database;
+    this.#worker = worker;
+    this.#timers = timers;
+    this.#pollAfter(POLL_MS);
+    this.#keepAliveAfter(keepAliveMs);
+  }
+
+  /** Prepares a stream of an actor's steps after the commit index `after`. Throws 410 if they are no longer stored. */
+  async prepare(type: string, id: string, after: number | null): Promise<PreparedStream> {
+    const name = nameOf(type, id);
+    const check = await this.#checkOne({ name, index: after ?? 0 }).catch(asUnavailable);
+    const index = after ?? check.position;
+    if (this.#isClosed) throw unavailable('this node is shutting down');
+    if (after !== null && !check.is_complete) throw changesGone(index);
+    return { index, open: (sink) => this.#open({ name, sink, index, isBehind: false }) };
+  }
+
+  /**
+   * Schedules a read of the named actor's new steps, if any client is waiting for them.
+   * @param summary that of the new step, if it is known
+   */
+  wake(name: string, summary?: ActorSummary): void {
+    let isWanted = false;
+    for (const stream of this.#byName.get(name) ?? []) {
+      const isRepeat = stream.sink.needsOnlyStates && summary && isSameSummary(stream.summary, summary);
+      if (!isRepeat) isWanted = true;
+      stream.summary = summary;
+      if (!stream.sink.needsOnlyStates) break;
+    }
+    if (!isWanted) return;
+    this.#due.add(name);
+    this.#timers.set('stream steps', 0, () => this.#readDue());
+  }
+
+  /** Closes all streams and rejects new ones. */
+  close(): void {
+    this.#isClosed = true;
+    for (const timer of ['stream steps', 'stream poll', 'stream keep-alive']) this.#timers.clear(timer);
+    for (const stream of this.#all()) this.#end(stream);
+  }
+
+  #open(stream: Stream): void {
+    const { name, sink } = stream;
+    if (this.#isClosed) return void sink.end();
+    this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(stream));
+    this.size += 1;
+    sink.on('close', () => this.#remove(stream));
+    sink.on('drain', () => {
+      stream.isBehind = false;
+      this.wake(name);
+    });
+    stream.isBehind = !sink.progress(stream.index);
+    this.wake(name);
+  }
+
+  #remove(stream: Stream): void {
+    const streams = this.#byName.get(stream.name);
+    if (streams?.delete(stream)) this.size -= 1;
+    if (streams?.size === 0) this.#byName.delete(stream.name);
+  }
+
+  #end(stream: Stream): void {
+    this.#remove(stream);
+    stream.sink.end();
+  }
+
+  #fail(stream: Stream, error: HttpError): void {
+    if (!this.#isReady(stream)) return;
+    this.#remove(stream);
+    if (stream.sink.fail === undefined) stream.sink.end();
+    else stream.sink.fail(error);
+  }
+
+  #all(): readonly Stream[] {
+    return [...this.#byName.values()].flatMap((streams) => [...streams]);
+  }
+
+  #isReady(stream: Stream): boolean {
+    return !stream.isBehind && this.#byName.get(stream.name)?.has(stream) === true;
+  }
+
+  #pollAfter(delayMs: number): void {
+    const poll = async () => {
+      const beganMs = monotonicMs();
+      // Without a lease, this worker could be reading from a stale server. End streams, so clients resume elsewhere.
+      if (!this.#worker.mayRead) for (const stream of this.#all()) this.#end(stream);
+      if (this.size > 0) {
+        const text = 'select sum(last_index)::text as mark from $schema.sessions';
+        const [{ mark = this.#mark } = {}] = await this.#worker.read<{ mark: string }>(text).catch(orNothing);
+        if (mark !== this.#mark) for (const name of this.#byName.keys()) this.#due.add(name);
+        this.#mark = mark;
+        await this.#readDue();
+      }
+      this.#pollAfter(Math.min(20 * POLL_MS, Math.max(POLL_MS, REST * (monotonicMs() - beganMs))));
+    };
+    if (!this.#isClosed) this.#timers.set('stream poll', delayMs, poll);
+  }
+
+  async #readDue(): Promise<void> {
+    if (this.#isReading) return;
+    this.#isReading = true;
+    try {
+      while (this.#due.size > 0) {
+        const names = [...this.#due].slice(0, CHUNK);
+        for (const name of names) this.#due.delete(name);
+        await this.#read(
+          names.flatMap((name) => [...(this.#byName.get(name) ?? [])]).filter((one) => !one.isBehind),
+        );
+      }
+    } catch (error) {
+      orNothing(error);
+      // Forget the last poll's result, so that the next poll re-reads every stream.
+      this.#mark = '';
+    }
+    this.#isReading = false;
+  }
+
+  async #read(streams: readonly Stream[]): Promise<void> {
+    // Group the streams by actor and cursor, so that each group needs to be read only once.
+    const alike = new Map<string, Stream[]>();
+    for (const stream of streams) {
+      const key = `${stream.index} ${stream.skipsRepeats === true} ${stream.name}`;
+      if (alike.get(key)?.push(stream) === undefined) alike.set(key, [stream]);
+    }
+    if (alike.size > 0) await this.#readAroundCorruption([...alike.values()] as [Stream, ...Stream[]][]);
+  }
+
+  /** One corrupt step fails the query for all groups. Halving them finds the streams that need it, and ends only those. */
+  async #readAroundCorruption(groups: readonly Group[]): Promise<void> {
+    try {
+      await this.#readGroups(groups);
+    } catch (error) {
+      if (!isCorruption(error)) throw error;
+      if (groups.length === 1) {
+        for (const stream of groups.flat()) this.#fail(stream, unavailable(error.message));
+        return;
+      }
+      const half = Math.floor(groups.length / 2);
+      await this.#readAroundCorruption(groups.slice(0, half));
+      await this.#readAroundCorruption(groups.slice(half));
+    }
+  }
+
+  async #readGroups(groups: readonly Group[]): Promise<void> {
+    const values = [
+      groups.map(([{ name }]) => toText(name)),
+      groups.map(([{ index }]) => index),
+      groups.map(([{ skipsRepeats = false }]) => skipsRepeats),
+    ];
+    const steps = await this.#database.rows<Step>('next_steps', values, this.#worker.read);
+    // The result may have been truncated at its size limit. In that case, requeue the actors that come after the last
+    // returned row, so that they are read first next time.
+    if (mayBeCut(steps.flatMap(({ view, emitted }) => [view, emitted])))
+      for (const [{ name }] of groups.slice((steps.at(-1) as Step).place)) this.#due.add(name);
+    for (const step of steps) {
+      const text =
+        step.view === '' ? null : responseText(step.index, fromText(step.view), fromText(step.emitted));
+      for (const stream of groups[step.place - 1] ?? []) {
+        if (!this.#isReady(stream)) continue;
+        // If steps were deleted before this stream could send them, close the stream. The client gets HTTP 410 when it
+        // reconnects.
+        if (step.before > stream.index) this.#end(stream);
+        else this.#send(stream, step.index, text);
+        this.#due.add(stream.name);
+      }
+    }
+  }
+
+  /** @param text null for a step that the stream skips */
+  #send(stream: Stream, index: number, text: JsonText | null): void {
+    stream.index = index;
+    stream.skipsRepeats = stream.sink.needsOnlyStates === true;
+    if (text !== null) stream.isBehind = !stream.sink.change(index, text);
+  }
+
+  /**
+   * Schedules periodic keep-alive messages on all streams. A stream is closed instead if the database is unavailable,
+   * or if steps that it needs were deleted.
+   */
+  #keepAliveAfter(delayMs: number): void {
+    const keepAlive = async () => {
+      const all = this.#all();
+      for (let start = 0; start < all.length; start += CHUNK) {
+        const chunk = all.slice(start, start + CHUNK).map((stream) => ({ ...stream, stream }));
+        const checks = await this.#check(chunk).catch(orNothing);
+        for (const [position, { stream, index }] of chunk.entries()) {
+          const check = checks[position];
+          if (!check?.is_complete) this.#end(stream);
+          else if (this.#isReady(stream)) {
+            // If the stream has no steps left to send, advance its cursor. Otherwise, when an actor stays idle for a
+            // long time, the cursor would become too old for the client to resume from after a reconnect.
+            if (check.is_current && stream.index === index) stream.index = Math.max(index, check.position);
+            stream.isBehind = !stream.sink.progress(stream.index);
+          }
+        }
+      }
+      this.#keepAliveAfter(delayMs);
+    };
+    if (!this.#isClosed) this.#timers.set('stream keep-alive', delayMs, keepAlive);
+  }
+
+  #check(streams: readonly Pick<Stream, 'name' | 'index'>[]): Promise<Check[]> {
+    const names = streams.map(({ name }) => name);
+    const values = [names.map(toText), names.map(partitionOf), streams.map(({ index }) => index)];
+    return this.#database.rows<Check>('check_streams', values, this.#worker.read);
+  }
+}
+
+/** Converts a database error or a missing lease into an empty result. `Worker` already logs both. */
+function orNothing(error: unknown): never[] {
+  if (error instanceof DatabaseFailure || error instanceof HttpError) return [];
+  throw error;
+}

@@ -1,0 +1,581 @@
+import { ReplaySubject, Subject } from 'rxjs';
+import type { ActorChange } from '../../../../machines/durable/changes.ts';
+import {
+  type Claim,
+  type OwnershipEffect,
+  type OwnershipEvent,
+  ownershipMachine,
+  shareOf,
+} from '../../../../machines/durable/ownership.machine.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '../../../host/clock.ts';
+import { randomId } from '../../../host/entropy.ts';
+import type { Logger } from '../../../host/log.ts';
+import { packageVersion } from '../../../host/package.ts';
+import { ChartActor, listen } from '../../../runtime/chart-actor.ts';
+import { createStepper } from '../../../runtime/step.ts';
+import { counted } from '../../../util/format.ts';
+import { Owner } from '../../actors/owner/owner.ts';
+import type { OwnerHost, ProgressEvent } from '../../actors/owner/ports.ts';
+import { unavailable } from '../../util/http-error.ts';
+import { type Code, describeCode, differsIn } from './code.ts';
+import { type Database, DatabaseFailure, type Query } from './database.ts';
+import { DatabaseClock } from './database-clock.ts';
+import { PARTITIONS, partitionOf } from './rows.ts';
+import { Session, splitClaims } from './session.ts';
+import { PostgresStore } from './store.ts';
+import { startSweeping } from './sweeper.ts';
+
+/**
+ * The cluster state as recorded in the database: the sessions of all workers, oldest first, and the session that owns
+ * each partition.
+ */
+export type Topology = {
+  /** The cluster format. */
+  readonly version: number;
+  readonly cluster: string;
+  /** The time on the database's clock, in Unix milliseconds. */
+  readonly nowMs: number;
+  /**
+   * Ranges of commit indexes that were skipped after a database restart, failover or restore. The database has no
+   * commits in these ranges.
+   */
+  readonly skipped: readonly (readonly [first: number, end: number])[];
+  /** The distinct code versions that the live workers run, each as a list of machine fingerprints. */
+  readonly codes: readonly Code[];
+  readonly sessions: readonly {
+    readonly session: string;
+    /** The unique name of the worker's process. Other workers connect to it at `address`. */
+    readonly process: string;
+    readonly address: string;
+    /** The `--id` of the worker. */
+    readonly worker: string;
+    /** The names of this worker's actors that have a full mailbox. */
+    readonly full: readonly string[];
+  }[];
+  readonly owners: readonly (string | null)[];
+};
+
+export type WorkerOptions = Pick<OwnerHost, 'types' | 'executor' | 'maxPromises' | 'measure' | 'notify'> & {
+  /** The maximum time to wait for running promises before their partitions move to another worker. */
+  readonly stopTimeoutMs: number;
+  /**
+   * Resolves to the address at which other workers can reach this one, once its ports are bound and the schema is
+   * ready. The worker joins the cluster only then. Resolves to null if the worker stops first.
+   */
+  readonly address: Promise<string | null>;
+  readonly id: string;
+  readonly process: string;
+  readonly database: Database;
+  readonly leaseMs: number;
+  readonly log: Logger;
+};
+
+/** The events that a worker emits to other components in its process, such as the request router. */
+export type WorkerEvent =
+  | { readonly type: 'topology'; readonly topology: Topology }
+  /** This worker needs partitions or has released some, so the other workers should rebalance. */
+  | { readonly type: 'rebalance' }
+  | { readonly type: 'adopted' }
+  | { readonly type: 'progress'; readonly progress: ProgressEvent }
+  /**
+   * The worker's session has ended, and its pending requests will never complete. Requests to the actors in `inDoubt`
+   * may have been committed; all others were not.
+   */
+  | { readonly type: 'abandoned'; readonly inDoubt: ReadonlySet<string> }
+  | { readonly type: 'committed'; readonly changes: readonly ActorChange[] }
+  /** This worker has committed outbox messages addressed to `partitions`, which it does not own. */
+  | { readonly type: 'sent'; readonly partitions: ReadonlySet<number> };
+
+/**
+ * The result of the SQL function `join_cluster`: the new session's starting commit index, and flags that indicate
+ * possible data loss in the database.
+ */
+type Joined = { index: number; hasLost: boolean; isCopy: boolean; hasNewTimeline: boolean };
+
+/**
+ * The objects that live as long as one session: the session itself, its actor store, and the `Owner` that runs its
+ * actors.
+ */
+type Ownership = { readonly session: Session; readonly store: PostgresStore; readonly owner: Owner };
+
+const RENEWALS_PER_LEASE = 6;
+const LONGEST_TICK_MS = 500;
+const WORTH_A_BATCH = 16;
+const WORTH_TWO_BATCHES = 40;
+const DRAIN_POLL_MS = 2;
+const PROMISES_POLL_MS = 50;
+/** A database outage is logged as a warning only after SQL statements have been failing for this long. */
+const OUTAGE_MS = 500;
+
+/** How long a read waits for this worker to get a lease. While the database is up, rejoining takes less time. */
+const LEASE_WAIT = { totalMs: 2 * LONGEST_TICK_MS, pollMs: 10 } as const;
+
+const stepper = createStepper(ownershipMachine);
+
+/**
+ * A worker process of the PostgreSQL store. It acquires and releases partitions in the database as directed by
+ * `ownershipMachine`, and runs the actors in the partitions that it owns.
+ */
+export class Worker {
+  readonly events = new Subject<WorkerEvent>();
+  /** Emits an error message once if the worker fails permanently. The message tells the operator what to do. */
+  readonly failures = new ReplaySubject<string>(1);
+  failure: string | null = null;
+  /** The reason why this worker currently cannot use the database, or null if it can. */
+  outageReason: string | null = null;
+  /**
+   * Counters for metrics: how often this worker lost its session, and how often the database lost confirmed commits.
+   */
+  readonly counts = { lostSessions: 0, rollbacks: 0 };
+  /** Emits the duration of each commit, in milliseconds. */
+  readonly commitTimes = new Subject<number>();
+  readonly clock = new DatabaseClock();
+  readonly #code: Code;
+  readonly #options: WorkerOptions;
+  readonly #chart = new ChartActor('ownership', stepper);
+  readonly #timers = new NamedTimers();
+  readonly #stopped = new ReplaySubject<void>(1);
+  #ownership: Ownership | null = null;
+  /**
+   * The session whose lease makes client reads safe. It outlives `#ownership`, so that a worker can still serve reads
+   * during shutdown, after handing over its partitions. It is cleared when the worker tries to rejoin.
+   */
+  #reader: Session | null = null;
+  /**
+   * The index of this worker's latest confirmed commit. The worker sends it when it rejoins, so that the database can
+   * detect data loss. `session` is the id of the worker's previous session, or null if that session committed nothing.
+   */
+  #known: { readonly session: string | null; readonly index: number } = { session: null, index: 0 };
+  #announcedMs = Number.NEGATIVE_INFINITY;
+  #fullMailboxes: ReadonlySet<string> = new Set();
+  #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
+  #hasLoggedObstacle = false;
+  #isAwake = false;
+  #isLeaving = false;
+  /** The time at which this worker began waiting for running promises before a handover; null if it is not waiting. */
+  #windingDownMs: number | null = null;
+  #codes: readonly Code[] = [];
+  #skipped: Topology['skipped'] = [];
+  /** Lost commits below this index have already been reported. This prevents reporting the same data loss twice. */
+  #reportedIndex = 0;
+
+  constructor(options: WorkerOptions) {
+    this.#options = options;
+    this.#code = describeCode(options.types);
+    listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
+    this.#chart.start(undefined);
+  }
+
+  /** The `Owner` that runs this worker's actors, or null while the worker has no session. */
+  get owner(): Owner | null {
+    return this.#ownership?.owner ?? null;
+  }
+
+  get hasLease(): boolean {
+    return this.#ownership?.session.leaseHolds === true;
+  }
+
+  /** Whether this worker holds a lease, and may therefore serve client reads. */
+  get mayRead(): boolean {
+    return this.#reader?.leaseHolds === true;
+  }
+
+  /**
+   * Waits briefly for a valid lease, and returns its session. A new database server serves nothing until all old leases
+   * have expired, so the server that granted this lease still has the latest state.
+   * @throws HttpError 503 if the worker has no lease
+   */
+  async requireLease(): Promise<Session> {
+    const endMs = monotonicMs() + LEASE_WAIT.totalMs;
+    while (!this.mayRead) {
+      if (this.#outage !== null || this.isStopping || monotonicMs() > endMs)
+        throw unavailable(this.outageReason ?? 'this worker has no lease');
+      await pause(LEASE_WAIT.pollMs);
+    }
+    return this.#reader as Session;
+  }
+
+  /**
+   * Runs a linearizable SELECT for a client.
+   * @throws HttpError 503 if the worker has no lease, or DatabaseFailure if the statement fails
+   */
+  readonly read: Query = async (text, values) => {
+    const session = await this.requireLease();
+    // If the worker has rejoined in the meantime, the statement failed because of the old lease. Retry with the new.
+    return session
+      .read<never>(text, values)
+      .catch((error) => (session === this.#reader ? Promise.reject(error) : this.read(text, values)));
+  };
+
+  get partitions(): number {
+    return this.#chart.snapshot.context.held.length;
+  }
+
+  get isStopping(): boolean {
+    return this.#chart.snapshot.context.isStopping;
+  }
+
+  /** Reports whether another worker runs a different machine for this actor type, as in a rolling deploy. */
+  readonly hasOtherCode = (type: string): boolean => differsIn(type, this.#code, this.#codes);
+
+  /** Reports whether this worker currently owns the named actor and accepts requests for it. */
+  holds(name: string): boolean {
+    return this.#ownership?.store.share.holds(name) === true;
+  }
+
+  /**
+   * Checks a commit index that a client claims to have seen. If the index is in a range that the database has skipped,
+   * that commit was lost, and the data loss is logged.
+   */
+  witness(index: number | null | undefined): void {
+    if (index == null || index < this.#reportedIndex) return;
+    const [, end] = this.#skipped.find(([first, end]) => first <= index && index < end) ?? [];
+    if (end !== undefined) this.#reportLoss(end, `the index ${index}, which a client claims to have seen`);
+  }
+
+  /** Checks immediately whether this worker should acquire or release partitions. */
+  rebalance(): void {
+    this.#tell({ type: 'tick' });
+  }
+
+  fetchMessages(): void {
+    this.#ownership?.store.fetchMessages();
+  }
+
+  /** Shuts the worker down: lets running promises finish, commits pending steps, and releases all partitions. */
+  async stop(): Promise<void> {
+    this.#isLeaving = true;
+    this.#options.executor.isDraining = true;
+    while (this.failure === null && this.#awaitsPromises(() => true)) await sleep(PROMISES_POLL_MS);
+    this.#tell({ type: 'stop' });
+    return new Promise((resolve) => this.#stopped.subscribe(resolve));
+  }
+
+  /** Stops the worker permanently. `reason` tells the operator what to do. */
+  fail(reason: string): void {
+    if (this.failure !== null) return;
+    this.failure = reason;
+    this.failures.next(reason);
+    this.#tell({ type: 'stop' });
+  }
+
+  /**
+   * Starts no new promises for the actors that will move to another worker, and lets their running ones finish.
+   * @returns true while some of those promises are running and the stop timeout has not expired
+   */
+  #awaitsPromises(isLeaving: (name: string) => boolean): boolean {
+    this.#windingDownMs ??= monotonicMs();
+    const isRunning = this.#ownership?.owner.windDown(isLeaving) === true;
+    return isRunning && monotonicMs() < this.#windingDownMs + this.#options.stopTimeoutMs;
+  }
+
+  /** Prepares to release the partitions beyond this worker's fair share. Returns true while their promises run. */
+  #windDownSurplus(share: number): boolean {
+    if (this.#isLeaving) return !this.isStopping;
+    const surplus = new Set(this.#chart.snapshot.context.held.slice(share).map(([partition]) => partition));
+    if (surplus.size > 0) return this.#awaitsPromises((name) => surplus.has(partitionOf(name)));
+    this.#endWindDown();
+    return false;
+  }
+
+  #endWindDown(): void {
+    if (this.#windingDownMs === null || this.#isLeaving) return;
+    this.#windingDownMs = null;
+    this.#ownership?.owner.windDown(() => false);
+  }
+
+  get #tickMs(): number {
+    return Math.min(LONGEST_TICK_MS, this.#options.leaseMs / RENEWALS_PER_LEASE);
+  }
+
+  #tell(event: OwnershipEvent): void {
+    if (this.#chart.snapshot.status === 'active') this.#chart.inbox.next(event);
+    if (this.#chart.snapshot.status === 'active') return;
+    this.#timers.clearAll();
+    this.#stopped.next();
+  }
+
+  #carryOut(effect: OwnershipEffect): void {
+    if (effect.type === 'join') return void this.#join();
+    if (effect.type === 'wait') return this.#timers.set('tick', this.#tickMs, () => this.rebalance());
+    const ownership = this.#ownership as Ownership;
+    if (effect.type === 'abandon') this.#abandon(ownership);
+    else if (effect.type === 'drain') this.#drain(ownership, effect.claims);
+    else if (effect.type === 'renew') ownership.session.run(() => this.#renew(ownership));
+    else if (effect.type === 'acquire') ownership.session.run(() => this.#acquire(ownership, effect.share));
+    else if (effect.type === 'release') ownership.session.run(() => this.#release(ownership, effect));
+    else if (effect.claims.length > 0) {
+      ownership.store.adopt(effect.claims);
+      ownership.owner.adopt();
+      this.events.next({ type: 'adopted' });
+    }
+  }
+
+  /** Why this worker must own no partitions; otherwise null. */
+  get #obstacle(): string | null {
+    return this.#options.executor.problem ?? this.clock.problem;
+  }
+
+  /** Reads the database's clock, and reports whether this worker may join. */
+  async #checkFitness(): Promise<boolean> {
+    const { database, log } = this.#options;
+    try {
+      const topology = await this.clock.read(() => database.call<Topology | null>('topology'));
+      if (topology !== null && !this.#adoptFormat(topology)) return false;
+    } catch (error) {
+      if (!(error instanceof DatabaseFailure)) throw error;
+      this.#onStatement(error);
+      return false;
+    }
+    const obstacle = this.#obstacle;
+    if (obstacle !== null) {
+      this.outageReason = `this worker takes no partitions: ${obstacle}`;
+      if (!this.#hasLoggedObstacle) log.warn(this.outageReason);
+    }
+    this.#hasLoggedObstacle = obstacle !== null;
+    return obstacle === null;
+  }
+
+  /** Adopts the cluster format. Stops the worker and returns false if it can no longer use the store. */
+  #adoptFormat({ version, cluster }: Topology): boolean {
+    const fault = this.#options.database.adoptFormat(version, cluster);
+    if (fault !== null) this.fail(`${fault.message}; ${fault.hint}`);
+    return fault === null;
+  }
+
+  /** Gives up all partitions at once. Uncommitted steps are discarded, as they may have a wrong time. */
+  #resign({ session }: Ownership, obstacle: string): void {
+    const { database, log } = this.#options;
+    log.warn(`this worker gives up its ${counted(this.partitions, 'partition')}: ${obstacle}`);
+    this.outageReason = `this worker takes no partitions: ${obstacle}`;
+    this.#hasLoggedObstacle = true;
+    this.#tell({ type: 'lost' });
+    // If this fails, the other workers take over when the lease expires.
+    database.call('end_sessions', [session.id]).catch(() => {});
+  }
+
+  async #join(): Promise<void> {
+    const { id, process, database, leaseMs, log } = this.#options;
+    const address = await this.#options.address;
+    if (address === null) return this.#tell({ type: 'join.failed' });
+    this.#reader = null;
+    if (!(await this.#checkFitness())) return this.#tell({ type: 'join.failed' });
+    const [own, sentMs] = [randomId(), monotonicMs()];
+    const values = [
+      own,
+      process,
+      id,
+      address,
+      packageVersion(),
+      JSON.stringify(this.#code),
+      leaseMs,
+      this.#known.session,
+      this.#known.index,
+      database.format.current,
+      database.format.supported.newest,
+    ];
+    const joined = await database.call<Joined | string>('join_cluster', ...values).then(
+      (result) => {
+        this.#onStatement(null);
+        if (typeof result !== 'string') return result;
+        this.outageReason = result;
+        return null;
+      },
+      (error) => {
+        if (!(error instanceof DatabaseFailure)) throw error;
+        this.#onStatement(error);
+        return null;
+      },
+    );
+    if (joined === null) return this.#tell({ type: 'join.failed' });
+    this.#known = { session: null, index: joined.hasLost ? 0 : this.#known.index };
+    if (joined.hasLost) this.#reportLoss(joined.index, 'commits that it had confirmed to this worker');
+    else if (joined.isCopy)
+      log.warn(
+        `${database.title} has a copy of its tables, such as a restored dump. Actors have lost all steps that came ` +
+          'after the copy was made; see docs/postgres.md',
+      );
+    else if (joined.hasNewTimeline)
+      log.warn(
+        `${database.title} has a new timeline: a standby was promoted, or a backup was restored. Unless that was a ` +
+          'synchronous standby, actors may have lost their latest steps; see docs/postgres.md',
+      );
+    this.#ownership = this.#own(own, joined.index, sentMs);
+    this.#reader = this.#ownership.session;
+    startSweeping(this.#ownership.session, this.#ownership.store.ackedBelow);
+    this.#tell({ type: 'joined' });
+  }
+
+  #reportLoss(index: number, lack: string): void {
+    const { database, log } = this.#options;
+    this.#reportedIndex = index;
+    this.counts.rollbacks += 1;
+    log.error(
+      `${database.title} has gone back in time: it lacks ${lack}. Actors continue from their earlier states. A restore or ` +
+        'a failover to an asynchronous standby can cause this; see docs/postgres.md',
+    );
+  }
+
+  #own(id: string, index: number, sentMs: number): Ownership {
+    const { database, leaseMs, log } = this.#options;
+    const session = new Session(id, index, sentMs, {
+      database,
+      leaseMs,
+      onStatement: (failure) => this.#onStatement(failure),
+      onLost: (reason) => {
+        log.warn(`this worker has lost its ${counted(this.partitions, 'partition')}: ${reason}`);
+        this.counts.lostSessions += 1;
+        this.outageReason ??= `this worker has lost its session in the database: ${reason}`;
+        this.#tell({ type: 'lost' });
+      },
+    });
+    const store = new PostgresStore(session, {
+      onCommit: (changes, ms) => {
+        this.commitTimes.next(ms);
+        this.#wake();
+        this.events.next({ type: 'committed', changes });
+      },
+      onSent: (partitions) => this.events.next({ type: 'sent', partitions }),
+      isFull: (name) => this.#fullMailboxes.has(name),
+    });
+    const host = {
+      ...this.#options,
+      timers: session.timers,
+      wallMs,
+      hasOtherCode: this.hasOtherCode,
+      publishProgress: (progress: ProgressEvent) => this.events.next({ type: 'progress', progress }),
+      observer: () => null,
+      wake: () => this.#wake(),
+    };
+    return { session, store, owner: new Owner(store, host) };
+  }
+
+  #wake(): void {
+    if (this.#isAwake) return;
+    this.#isAwake = true;
+    afterThisTurn(() => {
+      this.#isAwake = false;
+      // Check the lease explicitly: after a process pause, this callback may run before the lease expiry timer fires.
+      if (!this.hasLease) return;
+      const ownership = this.#ownership as Ownership;
+      const obstacle = this.#obstacle;
+      if (obstacle !== null) return this.#resign(ownership, obstacle);
+      const { owner, store } = ownership;
+      owner.work(countTurns(owner.queued, store.isCommitting));
+    });
+  }
+
+  async #renew({ session, store, owner }: Ownership): Promise<void> {
+    const { database, leaseMs } = this.#options;
+    const topology = await session.callAndRenew(() =>
+      this.clock.read(() =>
+        database.call<Topology | null>(
+          'renew',
+          session.id,
+          leaseMs,
+          session.confirmedIndex,
+          JSON.stringify(owner.fullMailboxes),
+        ),
+      ),
+    );
+    const { version, sessions, owners } = topology;
+    // The next renewal returns the result.
+    if (this.#adoptFormat(topology) && version < database.format.supported.newest)
+      session.run(() => session.attempt(() => database.call<void>('raise_format')));
+    this.#skipped = topology.skipped;
+    this.#codes = topology.codes;
+    this.#fullMailboxes = new Set(sessions.flatMap(({ full }) => full));
+    this.events.next({ type: 'topology', topology });
+    // If this worker has no partitions, ask the other workers to rebalance. This is rate-limited: the request makes
+    // them renew their leases at once, and each renewal runs this code, so two workers without partitions would
+    // otherwise trigger each other forever.
+    if (this.partitions === 0 && monotonicMs() >= this.#announcedMs + this.#tickMs) {
+      this.#announcedMs = monotonicMs();
+      this.events.next({ type: 'rebalance' });
+    }
+    // Poll the outbox on every lease renewal, in case a notification from the sending worker was lost.
+    store.fetchMessages();
+    this.#wake();
+    const renewal = {
+      total: PARTITIONS,
+      free: owners.filter((one) => one === null).length,
+      sessions: sessions.length,
+      rank: sessions.findIndex((one) => one.session === session.id),
+      owned: owners.flatMap((one, partition) => (one === session.id ? partition : [])),
+    };
+    this.#tell({ type: 'renewed', ...renewal, awaitsPromises: this.#windDownSurplus(shareOf(renewal)) });
+  }
+
+  async #acquire({ session, store }: Ownership, share: number): Promise<void> {
+    const { database, log } = this.#options;
+    const result = await session.retry(() =>
+      database.call<{ index: number; claims: Claim[] } | null>('acquire', session.id, share),
+    );
+    if (result === null) return session.refused();
+    if (result.claims.length !== this.partitions)
+      log.info(`this worker owns ${result.claims.length} of ${PARTITIONS} partitions`);
+    store.skipTo(result.index);
+    this.#tell({ type: 'acquired', claims: result.claims });
+  }
+
+  #drain({ session, store, owner }: Ownership, claims: readonly Claim[]): void {
+    store.drain(claims);
+    owner.drain();
+    const poll = () =>
+      owner.isDrained ? this.#tell({ type: 'drained' }) : session.timers.set('drain', DRAIN_POLL_MS, poll);
+    poll();
+  }
+
+  async #release(
+    { session, store, owner }: Ownership,
+    { claims, isLast }: Extract<OwnershipEffect, { type: 'release' }>,
+  ): Promise<void> {
+    const { database, log } = this.#options;
+    owner.drop();
+    store.drop();
+    this.#endWindDown();
+    await session.retry(() =>
+      isLast
+        ? database.call('end_sessions', [session.id])
+        : database.call('release', session.id, ...splitClaims(claims)),
+    );
+    log.info(`this worker owns ${this.partitions} of ${PARTITIONS} partitions`);
+    this.events.next({ type: 'rebalance' });
+    this.#tell({ type: 'released' });
+  }
+
+  #abandon({ session, store, owner }: Ownership): void {
+    this.#ownership = null;
+    if (session.hasCommitted) this.#known = { session: session.id, index: session.confirmedIndex };
+    owner.close();
+    this.#windingDownMs = null;
+    session.close();
+    this.events.next({ type: 'abandoned', inDoubt: store.inDoubt });
+  }
+
+  #onStatement(failure: DatabaseFailure | null): void {
+    const { database, log } = this.#options;
+    if (failure === null) {
+      if (this.#outage?.isLogged) log.warn(`${database.title} responds again`);
+      [this.#outage, this.outageReason] = [null, null];
+      return;
+    }
+    this.outageReason = `the database does not respond: ${failure.message}`;
+    this.#outage ??= { sinceMs: monotonicMs(), isLogged: false };
+    if (this.#outage.isLogged || monotonicMs() < this.#outage.sinceMs + OUTAGE_MS)
+      return log.debug(this.outageReason);
+    this.#outage.isLogged = true;
+    log.warn(`cannot use ${database.title}: ${failure.message}; this worker keeps trying`);
+  }
+}
+
+/** Returns how many of the waiting actors should run now. 0 means: wait for the in-flight commit to finish. */
+function countTurns(queued: number, isCommitting: boolean): number {
+  // While a commit is in flight, wait for more steps unless enough are queued. Each batch has a fixed cost, and a new
+  // batch could not be committed yet anyway.
+  if (isCommitting) return queued === 0 || queued >= WORTH_A_BATCH ? Number.POSITIVE_INFINITY : 0;
+  // Run only half of a long queue, so that the database commits that half while the worker runs the rest. Otherwise all
+  // clients get their responses at once and send their next requests at once, so the worker and the database take turns
+  // being idle.
+  return queued > WORTH_TWO_BATCHES ? Math.ceil(queued / 2) : Number.POSITIVE_INFINITY;
+}

@@ -1,0 +1,98 @@
+import { ERROR } from '../../../../machines/operations.ts';
+import { lastIndex } from '../../../../machines/raft/log.ts';
+import { monotonicMs, pause } from '../../../host/clock.ts';
+import type { DirectorySpace } from '../../../replica/open-disk.ts';
+import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
+import { type DiskUse, spaceForDeletions } from '../../../storage/files/disk-space.ts';
+import { messageOf } from '../../../util/format.ts';
+import { operationFailed, unavailable } from '../../util/http-error.ts';
+import type { DiskWatch } from '../disk-watch.ts';
+
+/** The size of a node's files before and after `admin compact`. */
+export type Compaction = { readonly beforeBytes: number; readonly afterBytes: number };
+
+/** How long to wait for a checkpoint to start. A follower can start one only when it hears from its leader. */
+const LEADER_MS = 10_000;
+const POLL_MS = 20;
+
+/**
+ * Reclaims the disk space of deleted data. A deletion first only adds a log entry. The next checkpoint marks the old
+ * records as garbage, and their space is reusable once the storage engine has dropped them.
+ */
+export class Compactor {
+  readonly #replica: RaftReplica;
+  readonly #space: DirectorySpace;
+  readonly #watch: DiskWatch;
+  /** The space of all deletions up to this index is reusable. A checkpoint alone can leave them in the journal. */
+  #reclaimedIndex = 0;
+  #isReclaiming = false;
+  #isStopped = false;
+
+  constructor(replica: RaftReplica, space: DirectorySpace, watch: DiskWatch) {
+    this.#replica = replica;
+    this.#space = space;
+    this.#watch = watch;
+  }
+
+  /** Forces a checkpoint if writes or deletions lack space, because none arrive then to trigger one. Call it every second. */
+  tick(heapBytes: number): void {
+    const { use } = this.#watch;
+    const { appliedIndex, keys } = this.#replica.state;
+    if (appliedIndex === lastIndex(this.#context.log)) keys.deleted.releaseReservations();
+    const lacksSpace = use.isFull || keys.deleted.unsaved > limitDeletions(use, heapBytes) / 2;
+    if (!lacksSpace || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex) return;
+    this.#isReclaiming = true;
+    void this.#reclaim().finally(() => {
+      this.#isReclaiming = false;
+    });
+  }
+
+  /**
+   * Returns the space of all deleted data to the file system. The node keeps serving requests meanwhile.
+   * @throws HttpError 503 without a leader; 409 if defragmenting the database file fails, for example for lack of space
+   */
+  async compact(): Promise<Compaction> {
+    const beforeBytes = this.#space.measure().fileBytes;
+    if (!(await this.#reclaim())) throw unavailable('this node needs a leader to take a checkpoint');
+    await this.#space.shrink().catch((error) => {
+      throw operationFailed({ code: ERROR.abort, text: `nothing was compacted: ${messageOf(error)}` });
+    });
+    this.#watch.measure();
+    return { beforeBytes, afterBytes: this.#watch.use.fileBytes };
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Takes a checkpoint, and then drops the garbage records. Returns false if no checkpoint could be taken. */
+  async #reclaim(): Promise<boolean> {
+    const { commitIndex } = this.#context;
+    let endMs = monotonicMs() + LEADER_MS;
+    if (!this.#hasCheckpointAt(commitIndex)) this.#replica.requestCheckpoint();
+    while (!this.#hasCheckpointAt(commitIndex)) {
+      await pause(POLL_MS);
+      if (this.#context.snapshots.checkpointing !== null) endMs = monotonicMs() + LEADER_MS;
+      if (this.#isStopped || monotonicMs() > endMs) return false;
+    }
+    await this.#space.dropGarbage();
+    this.#reclaimedIndex = commitIndex;
+    return true;
+  }
+
+  #hasCheckpointAt(index: number): boolean {
+    return (this.#context.snapshots.checkpoint?.index ?? 0) >= index;
+  }
+
+  get #context() {
+    return this.#replica.raft.snapshot.context;
+  }
+}
+
+/**
+ * Returns how many `DeletedBytes` may wait for a checkpoint. They also bound the memory that the deletions take until
+ * then. An entry that exhausts the heap would end every node, and again at each restart.
+ */
+export function limitDeletions(disk: DiskUse, heapBytes: number): number {
+  return Math.min(spaceForDeletions(disk), heapBytes);
+}

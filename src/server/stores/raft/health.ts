@@ -1,0 +1,415 @@
+import * as v from 'valibot';
+import { parseJson } from '../../../../machines/json.ts';
+import { lastIndex } from '../../../../machines/raft/log.ts';
+import { isVoter, reachedByQuorum } from '../../../../machines/raft/membership.ts';
+import { isRecovering } from '../../../../machines/raft/recovery.ts';
+import { monotonicMs } from '../../../host/clock.ts';
+import type { Line } from '../../../host/lines.ts';
+import { packageVersion } from '../../../host/package.ts';
+import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
+import { type DiskUse, spaceForDeletions } from '../../../storage/files/disk-space.ts';
+import type { Notice } from '../../../wire/notice.ts';
+import type { PeerTransport } from '../../transport/peer-transport.ts';
+import { type DiskWatch, describeFullDisk } from '../disk-watch.ts';
+import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
+import { limitDeletions } from './compaction.ts';
+import type { MemberDisk } from './growth-gate.ts';
+import { differs, type Scrubber, type ScrubResult } from './scrubber.ts';
+
+/** The status of one member, as reported by `GET /status`. A field is null if this node has no recent value for it. */
+export type MemberHealth = {
+  readonly id: string;
+  readonly role: 'leader' | 'follower' | 'learner';
+  /** Whether this node has a recent report from the member. */
+  readonly isReachable: boolean;
+  /** The version of actorum that the member runs. */
+  readonly version: string | null;
+  readonly appliedIndex: number | null;
+  /** The number of committed entries that the member lacks, as the leader knows it. */
+  readonly lagEntries: number | null;
+  /** The member's catch-up progress, or null if it is not lagging. */
+  readonly catchUp: CatchUp | null;
+  readonly disk: DiskUse | null;
+  /** Where it serves etcd's protocol, as of its latest report; left out if it does not. */
+  readonly etcdUrl?: string | undefined;
+};
+
+/** The response of `GET /status`: the cluster's health as one node sees it. It is available even without a leader. */
+export type ClusterHealth = {
+  readonly node: string;
+  readonly leader: string | null;
+  readonly term: number;
+  readonly members: readonly MemberHealth[];
+  /** The problems that need an operator's attention, as one message each. */
+  readonly warnings: readonly string[];
+};
+
+const count = v.pipe(v.number(), v.finite());
+/** The health report that each member sends to the others. `followers` is empty except in the leader's report. */
+const REPORT = v.object({
+  version: v.string(),
+  etcdUrl: v.optional(v.string()),
+  appliedIndex: count,
+  hasLog: v.boolean(),
+  isRecovering: v.boolean(),
+  isStalled: v.boolean(),
+  lacksRoomForDeletions: v.optional(v.boolean()),
+  audit: v.optional(v.object({ index: count, hash: count })),
+  deletionLimit: v.optional(count),
+  disk: v.nullable(
+    v.object({
+      totalBytes: count,
+      freeBytes: count,
+      fileBytes: count,
+      reusableBytes: count,
+      roomBytes: count,
+      isFull: v.boolean(),
+    }),
+  ),
+  followers: v.array(
+    v.object({
+      id: v.string(),
+      lagEntries: count,
+      catchUp: v.nullable(
+        v.object({
+          logBytes: count,
+          snapshot: v.nullable(v.object({ items: count, totalItems: count, bytes: count })),
+          receivedBytesPerSecond: count,
+          writtenBytesPerSecond: count,
+          isTooSlow: v.boolean(),
+        }),
+      ),
+    }),
+  ),
+});
+type Report = v.InferOutput<typeof REPORT>;
+const MESSAGE = v.object({ report: REPORT });
+const MESSAGE_START = '{"report":';
+/** The response to a report from a node that is no member. The leader's log no longer reaches such a node. */
+const NOT_A_MEMBER = `${MESSAGE_START}"not a member"}`;
+
+/** The interval between two calls of `HealthMonitor.tick`. */
+export const REPORT_MS = 1000;
+/** A member's health report is ignored once it is this old, and the member then counts as unreachable. */
+const STALE_MS = 5000;
+/** A node is stalled when it has applied none of the entries that it lacks for this many ticks. */
+const STALL_TICKS = 5;
+/** The interval at which the progress of a lagging follower is logged. */
+const PROGRESS_MS = 5000;
+/** `DeletedBytes` assumes the worst case. Neighbouring keys share pages, and need less by this factor. */
+const DELETION_MARGIN = 8;
+/** What a node that can take no checkpoint holds at most, in multiples of its heap limit. */
+const MAX_UNSAVED = { deletions: 2, log: 1 / 32 } as const;
+
+export type HealthHost = {
+  readonly id: string;
+  readonly replica: RaftReplica;
+  readonly transport: PeerTransport;
+  /** Tracks how full the disk is. Null if the node has no data directory. */
+  readonly disk: DiskWatch | null;
+  readonly scrubber: Pick<Scrubber, 'latest'>;
+  readonly heapBytes: number;
+  notify(notice: Notice): void;
+};
+
+/**
+ * Collects the health of all members. Each member sends a report to the others once a second, over the same connections
+ * as Raft. Raft itself does not use the reports. The limits in them count by majority, like votes.
+ */
+export class HealthMonitor {
+  readonly #host: HealthHost;
+  readonly #meter = new LagMeter();
+  readonly #reports = new Map<string, { readonly report: Report; readonly heardMs: number }>();
+  /** The followers whose catch-up has been logged, with the time of the last line and whether it said "too slow". */
+  readonly #logged = new Map<string, { readonly atMs: number; readonly isTooSlow: boolean }>();
+  readonly #version = packageVersion();
+  #etcdUrl: string | undefined;
+  #followers: Report['followers'] = [];
+  /** The applied index at the latest tick, and for how many ticks in a row it should have risen. */
+  #standstill = { index: 0, ticks: 0 };
+  /** The members that were stalled or catching up at the latest tick. */
+  #lagging: readonly MemberHealth[] = [];
+  #deletionLimit: number | undefined;
+  #hasLoggedLackOfSpace = false;
+
+  constructor(host: HealthHost) {
+    this.#host = host;
+  }
+
+  /** Measures this node's health, sends the report to the other members, and logs the progress of lagging followers. */
+  tick(): void {
+    const { replica } = this.#host;
+    const { context } = replica.raft.snapshot;
+    const reachable = context.peers.filter((peer) => this.#reportOf(peer) !== null);
+    this.#followers = this.#meter.measure(context, reachable, (to) => replica.sentTo(to), monotonicMs());
+    this.#host.disk?.tick();
+    this.#deletionLimit = undefined;
+    this.#checkProgress();
+    this.#lagging = this.#members().filter(
+      ({ id, catchUp }) => catchUp !== null || this.#reportOf(id)?.isStalled,
+    );
+    this.#logLackOfSpace();
+    this.sendReport();
+    this.#logCatchUps();
+  }
+
+  /** True if the cluster commits entries and this node applies none, as when its disk hangs. */
+  get isStalled(): boolean {
+    const { index, ticks } = this.#standstill;
+    return ticks >= STALL_TICKS && index === this.#host.replica.state.appliedIndex;
+  }
+
+  #checkProgress(): void {
+    const { id, replica, notify } = this.#host;
+    const { commitIndex, peers } = replica.raft.snapshot.context;
+    const index = replica.state.appliedIndex;
+    const isBehind =
+      index < Math.max(commitIndex, ...peers.map((peer) => this.#reportOf(peer)?.appliedIndex ?? 0));
+    const standsStill = isBehind && index === this.#standstill.index && !replica.isApplying;
+    this.#standstill = { index, ticks: standsStill ? this.#standstill.ticks + 1 : 0 };
+    if (this.#standstill.ticks === STALL_TICKS) notify({ kind: 'slow follower', text: describeStall(id) });
+  }
+
+  /** True if this node has applied deletions that its disk cannot record, as when it was down while they were accepted. */
+  get lacksRoomForDeletions(): boolean {
+    const { disk, replica } = this.#host;
+    // Keys that are deleted before the first checkpoint never reach the database.
+    if (disk === null || replica.raft.snapshot.context.snapshots.checkpoint === null) return false;
+    return replica.state.keys.deleted.unsaved > DELETION_MARGIN * spaceForDeletions(disk.use);
+  }
+
+  #logLackOfSpace(): void {
+    const { id, notify } = this.#host;
+    const lacksSpace = this.lacksRoomForDeletions;
+    if (lacksSpace && !this.#hasLoggedLackOfSpace)
+      notify({ kind: 'disk full', text: describeLackOfSpace(id) });
+    this.#hasLoggedLackOfSpace = lacksSpace;
+  }
+
+  /** Returns the total of `DeletedBytes` that a majority has capacity for; undefined if no member has a disk. */
+  findDeletionLimit(): number | undefined {
+    return this.#findQuorumLimit(this.#ownDeletionLimit(), (report) => report.deletionLimit)?.limit;
+  }
+
+  /** Returns the fullest disk of the majority that has the most space; null if no member has a disk. */
+  findLimitingDisk(): MemberDisk | null {
+    const own = this.#host.disk?.use;
+    const id = this.#findQuorumLimit(own?.roomBytes, (report) => report.disk?.roomBytes)?.id;
+    if (id === undefined) return null;
+    return { id, disk: (id === this.#host.id ? own : this.#reports.get(id)?.report.disk) as DiskUse };
+  }
+
+  /**
+   * Returns the highest limit that a quorum of voters allows, and a member that has it. While too few of them
+   * report one, as just after a start, that is this node's own.
+   */
+  #findQuorumLimit(own: number | undefined, select: (report: Report) => number | undefined) {
+    const { id: self, replica } = this.#host;
+    const { membership, peers } = replica.raft.snapshot.context;
+    const limits = new Map([[self, own]]);
+    for (const peer of peers) {
+      const report = this.#reportOf(peer);
+      if (report !== null) limits.set(peer, select(report));
+    }
+    const limit = reachedByQuorum(membership, (id) => {
+      const reported = limits.get(id) ?? Number.NEGATIVE_INFINITY;
+      if (!this.#lagging.some((member) => member.id === id)) return reported;
+      // Its backlog may need all the space that it reports, so it outvotes no other member.
+      return Math.min(reported, ...[...limits.values()].filter((other) => other !== undefined));
+    });
+    for (const [id, reported] of limits) if (reported === limit) return { id, limit };
+    return own === undefined ? undefined : { id: self, limit: own };
+  }
+
+  /** It changes only with a tick, so that it never combines a new checkpoint with the free space before that. */
+  #ownDeletionLimit(): number | undefined {
+    const { disk, replica, heapBytes } = this.#host;
+    if (disk !== null)
+      this.#deletionLimit ??= replica.state.keys.deleted.saved + limitDeletions(disk.use, heapBytes);
+    return this.#deletionLimit;
+  }
+
+  announceEtcd(url: string): void {
+    this.#etcdUrl = url;
+    this.sendReport();
+  }
+
+  /** Counts the size of applied log entries. If they have filled the disk, the other members are told at once. */
+  countApplied(bytes: number): void {
+    this.#meter.countWritten(bytes);
+    this.#updateDisk((disk) => disk.countWritten(bytes));
+    this.#haltIfChangesFillHeap();
+  }
+
+  /** Only a checkpoint frees their memory. A node that waited for space instead could still be elected. */
+  #haltIfChangesFillHeap(): void {
+    const { id, replica, heapBytes } = this.#host;
+    const fits =
+      replica.state.keys.deleted.unsaved <= MAX_UNSAVED.deletions * heapBytes &&
+      replica.unsavedBytes <= MAX_UNSAVED.log * heapBytes;
+    if (fits || !this.lacksRoomForDeletions) return;
+    replica.halt(describeLackOfSpace(id, 'and its changes do not fit in its memory'));
+  }
+
+  /** Measures this node's disk now; undefined without a data directory. */
+  measureDisk(): DiskUse | undefined {
+    this.#updateDisk((disk) => disk.measure());
+    return this.#host.disk?.use;
+  }
+
+  /** Sends a report at once if the update finds that the disk has become full, or has free space again. */
+  #updateDisk(update: (disk: DiskWatch) => void): void {
+    const { disk } = this.#host;
+    if (disk === null) return;
+    const wasFull = disk.use.isFull;
+    update(disk);
+    if (disk.use.isFull !== wasFull) this.sendReport();
+  }
+
+  /** Returns the latest scrub that a member has reported. */
+  scrubOf(node: string): ScrubResult | undefined {
+    return this.#reportOf(node)?.audit;
+  }
+
+  /** Reports whether a member has any log entries. Returns null if it has sent no recent health report. */
+  hasLog(node: string): boolean | null {
+    return this.#reportOf(node)?.hasLog ?? null;
+  }
+
+  /** Extracts and stores the health reports from a peer's incoming lines, and returns the remaining lines. */
+  takeReports(lines: readonly Line[], from: string): readonly Line[] {
+    if (!lines.some(isReport)) return lines;
+    this.#takeReport(lines.findLast(isReport)?.text ?? '', from);
+    return lines.filter((line) => !isReport(line));
+  }
+
+  #takeReport(text: string, from: string): void {
+    const { replica, transport } = this.#host;
+    if (text === NOT_A_MEMBER) return replica.readGate.markRemoved();
+    const message = v.safeParse(MESSAGE, parseJson(text));
+    if (!message.success) return;
+    const { report } = message.output;
+    this.#reports.set(from, { report, heardMs: monotonicMs() });
+    const { leader, peers } = replica.raft.snapshot.context;
+    const knowsMembers = leader !== null && replica.readGate.obstacle === null;
+    if (knowsMembers && !peers.includes(from)) transport.send(from, NOT_A_MEMBER);
+  }
+
+  describe(): ClusterHealth {
+    const { id, replica } = this.#host;
+    const { leader, term } = replica.raft.snapshot.context;
+    const members = this.#members();
+    const warnings = members.flatMap((member) => this.#warningsOf(member));
+    if (leader === null)
+      warnings.unshift(`${id} has no leader; make sure that a majority of the voters is running`);
+    return { node: id, leader, term, members, warnings };
+  }
+
+  #members(): readonly MemberHealth[] {
+    const { id: self, replica } = this.#host;
+    const { leader, membership, peers } = replica.raft.snapshot.context;
+    // A slow link also delays heartbeats, so a follower may know no leader. The leader's last report still holds then.
+    const reporters = leader === null ? peers : [leader];
+    const followers = reporters.flatMap((id) => this.#reportOf(id)?.followers ?? []);
+    return [self, ...peers].toSorted().map((id) => {
+      const report = this.#reportOf(id);
+      const follower = followers.find((one) => one.id === id);
+      const role = isVoter(membership, id) ? 'follower' : 'learner';
+      return {
+        id,
+        role: id === leader ? 'leader' : role,
+        isReachable: report !== null,
+        version: report?.version ?? null,
+        appliedIndex: report?.appliedIndex ?? null,
+        lagEntries: id === leader ? 0 : (follower?.lagEntries ?? null),
+        catchUp: follower?.catchUp ?? null,
+        disk: report?.disk ?? null,
+        etcdUrl: (report ?? this.#reports.get(id)?.report)?.etcdUrl,
+      };
+    });
+  }
+
+  #warningsOf({ id, isReachable, version, lagEntries, catchUp, disk }: MemberHealth): string[] {
+    if (!isReachable) return [`${id} is not responding; start it, or remove it from the cluster`];
+    const warnings: string[] = [];
+    if (this.#reportOf(id)?.lacksRoomForDeletions) warnings.push(describeLackOfSpace(id));
+    if (disk?.isFull) warnings.push(describeFullDisk(id, disk));
+    if (catchUp !== null) warnings.push(describeCatchUp(id, lagEntries ?? 0, catchUp));
+    if (this.#reportOf(id)?.isStalled && !catchUp?.snapshot) warnings.push(describeStall(id));
+    if (this.#reportOf(id)?.isRecovering) warnings.push(`${id} does not vote until it has the whole log`);
+    if (differs(this.scrubOf(id), this.#host.scrubber.latest))
+      warnings.push(
+        `${id} and ${this.#host.id} have different data; back up both, and restart the wrong one with an empty directory`,
+      );
+    if (version !== this.#version)
+      warnings.push(`${id} runs version ${version}, and ${this.#host.id} runs ${this.#version}`);
+    return warnings;
+  }
+
+  #reportOf(node: string): Report | null {
+    if (node === this.#host.id) return this.#ownReport();
+    const heard = this.#reports.get(node);
+    return heard !== undefined && monotonicMs() - heard.heardMs < STALE_MS ? heard.report : null;
+  }
+
+  #ownReport(): Report {
+    const { raft, state } = this.#host.replica;
+    return {
+      version: this.#version,
+      etcdUrl: this.#etcdUrl,
+      appliedIndex: state.appliedIndex,
+      hasLog: lastIndex(raft.snapshot.context.log) > 0,
+      isRecovering: isRecovering(raft.snapshot.context),
+      isStalled: this.isStalled,
+      lacksRoomForDeletions: this.lacksRoomForDeletions,
+      audit: this.#host.scrubber.latest,
+      deletionLimit: this.#ownDeletionLimit(),
+      disk: this.#host.disk?.use ?? null,
+      followers: this.#followers,
+    };
+  }
+
+  /** Reports to the connected members now. After an election, clients of a new cluster soon ask for its members. */
+  sendReport(): void {
+    const { transport, replica } = this.#host;
+    const { peers } = replica.raft.snapshot.context;
+    const text = JSON.stringify({ report: this.#ownReport() });
+    for (const { id, isConnected } of transport.peers())
+      if (isConnected && peers.includes(id)) transport.send(id, text);
+  }
+
+  /** Logs the progress of lagging followers. The leader logs all of them, and a follower only itself. */
+  #logCatchUps(): void {
+    const { id: self, replica, notify } = this.#host;
+    const leads = replica.raft.snapshot.context.leader === self;
+    const nowMs = monotonicMs();
+    for (const { id, isReachable, lagEntries, catchUp } of this.#members()) {
+      if (lagEntries === null || !isReachable || !(leads || id === self)) continue;
+      const logged = this.#logged.get(id);
+      if (catchUp === null) {
+        if (this.#logged.delete(id)) notify({ kind: 'catching up', text: `${id} has caught up` });
+        continue;
+      }
+      const { isTooSlow } = catchUp;
+      if (logged?.isTooSlow === isTooSlow && nowMs - logged.atMs < PROGRESS_MS) continue;
+      this.#logged.set(id, { atMs: nowMs, isTooSlow });
+      const text = describeCatchUp(id, lagEntries, catchUp);
+      notify({ kind: isTooSlow ? 'slow follower' : 'catching up', text });
+    }
+  }
+}
+
+export function describeStall(node: string): string {
+  return `${node} applies no committed entries, so it serves no streams; unless it is receiving a snapshot, check its disk`;
+}
+
+function isReport({ text }: Line): boolean {
+  return text.startsWith(MESSAGE_START);
+}
+
+function describeLackOfSpace(id: string, consequence = 'so it takes no checkpoints'): string {
+  return (
+    `the disk of ${id} has no space to record earlier deletions, ${consequence}; ` +
+    `give ${id} more space or, if the other members form a majority, compact them and restart ${id} with an empty directory`
+  );
+}

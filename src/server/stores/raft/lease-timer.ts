@@ -1,0 +1,126 @@
+import type { LeaseOperation, RenewLeasesOperation } from '../../../../machines/operations.ts';
+import { MAX_LEAD_MS } from '../../../replica/raft/keys/lease-clock.ts';
+import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
+import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
+import type { Ports } from '../../../runtime/ports.ts';
+import type { Notice } from '../../../wire/notice.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
+
+const TICK_MS = 100;
+/** The leader logs the time of the lease clock when no other entry has carried it for so long. */
+const LOG_TIME_MS = MAX_LEAD_MS / 2;
+/** Limits the burst when many leases run out together, so that clients' requests are still accepted. */
+export const MAX_OPEN_EXPIRIES = 500;
+/** A refused expiry is proposed again after this many ticks. */
+const RETRY_TICKS = 20;
+/** Writes wait while a lease's keys are counted. After a refusal, one tick for so many keys leaves them most of the time. */
+const KEYS_PER_TICK = 500;
+
+type Propose = (op: LeaseOperation | RenewLeasesOperation, done: (response: StoreResponse) => void) => void;
+
+/** While this node leads, runs the lease clock and proposes the expiry of due leases. */
+export class LeaseTimer {
+  readonly #replica: RaftReplica;
+  readonly #ports: Pick<Ports, 'nowMs' | 'timers'>;
+  readonly #propose: Propose;
+  readonly #notify: (notice: Notice) => void;
+  #openExpiries = 0;
+  /** The leases whose expiry has failed, each with the tick at which to propose it again. */
+  readonly #failed = new Map<string, number>();
+  /** The leases whose refusal has been logged. */
+  readonly #logged = new Set<string>();
+  /** The time of the lease clock at which this leader has started to count. */
+  #startMs = 0;
+  #isLoggingTime = false;
+  #ticks = 0;
+  #isTicking = false;
+
+  constructor(
+    replica: RaftReplica,
+    ports: Pick<Ports, 'nowMs' | 'timers'>,
+    propose: Propose,
+    notify: (notice: Notice) => void,
+  ) {
+    this.#replica = replica;
+    this.#ports = ports;
+    this.#propose = propose;
+    this.#notify = notify;
+    replica.state.keys.onRefusedExpiry = (id, keys) => this.#noteRefusal(id, keys);
+  }
+
+  /** Call it after entries were applied. A leader starts counting when it has applied all entries of earlier terms. */
+  update(): void {
+    unlessCorrupt(() => {
+      const { state, raft } = this.#replica;
+      const { leases } = state.keys;
+      const { leader, term, settings } = raft.snapshot.context;
+      if (leader !== settings.id || state.appliedTerm !== term || state.isRestoring)
+        return leases.clock.stop();
+      if (leases.clock.term !== term) {
+        leases.lead(term, this.#ports.nowMs);
+        this.#startMs = leases.clock.appliedMs;
+      }
+      if (this.#isTicking || leases.count === 0) return;
+      this.#isTicking = true;
+      this.#ports.timers.set('leases', TICK_MS, () => unlessCorrupt(() => this.#tick()));
+    });
+  }
+
+  #tick(): void {
+    this.#ticks += 1;
+    this.#isTicking = false;
+    this.update();
+    if (!this.#isTicking) return;
+    this.#expireDue();
+    this.#logTime();
+  }
+
+  #expireDue(): void {
+    for (const [id, retryTick] of this.#failed) {
+      if (retryTick > this.#ticks) continue;
+      this.#failed.delete(id);
+      this.#expire(id);
+    }
+    const capacity = MAX_OPEN_EXPIRIES - this.#openExpiries - this.#failed.size;
+    for (const id of this.#replica.state.keys.leases.takeDue(capacity)) this.#expire(id);
+  }
+
+  #expire(id: string): void {
+    this.#openExpiries += 1;
+    this.#propose({ type: 'lease', action: 'expire', id }, ({ outcome }) => {
+      this.#openExpiries -= 1;
+      if (outcome.type === 'error') this.#postpone(id, RETRY_TICKS);
+      else this.#logged.delete(id);
+    });
+  }
+
+  /** The request of a refused expiry may have timed out by then, so its outcome would not tell. */
+  #noteRefusal(id: string, countedKeys: number): void {
+    if (!this.#isTicking) return;
+    this.#postpone(id, countedKeys / KEYS_PER_TICK);
+    if (!this.#logged.has(id)) this.#notify({ kind: 'overdue lease', text: describeOverdue(id) });
+    this.#logged.add(id);
+  }
+
+  #postpone(id: string, ticks: number): void {
+    this.#failed.set(id, Math.max(this.#failed.get(id) ?? 0, this.#ticks + ticks));
+  }
+
+  /** The intervals start short and then double, so that the clock also advances if leaders keep changing. */
+  #logTime(): void {
+    const { clock } = this.#replica.state.keys.leases;
+    const intervalMs = Math.min(LOG_TIME_MS, Math.max(1, clock.appliedMs - this.#startMs));
+    if (this.#isLoggingTime || clock.read() < clock.appliedMs + intervalMs) return;
+    this.#isLoggingTime = true;
+    this.#propose({ type: 'renew_leases', ids: [] }, () => {
+      this.#isLoggingTime = false;
+    });
+  }
+}
+
+function describeOverdue(id: string): string {
+  return (
+    `the lease ${id} cannot expire: the disk or the memory of a member has no space to delete all its keys at once. ` +
+    `If this lasts, delete some of them; GET /leases/${id} lists them`
+  );
+}

@@ -1,0 +1,397 @@
+import { type Observable, Subject } from 'rxjs';
+import type { ClientOperation } from '../../../../machines/operations.ts';
+import { isMember } from '../../../../machines/raft/membership.ts';
+import { hasActiveMajority } from '../../../../machines/raft/replication.ts';
+import type { RaftSettings } from '../../../../machines/raft/settings.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, pause, pollUntil, wallMs } from '../../../host/clock.ts';
+import { freshSeed, randomId } from '../../../host/entropy.ts';
+import { HEAP_BYTES } from '../../../host/heap.ts';
+import type { Line } from '../../../host/lines.ts';
+import type { DirectorySpace } from '../../../replica/open-disk.ts';
+import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
+import { type OpenedDisk, Streams } from '../../../replica/replica.ts';
+import { emit, listen } from '../../../runtime/chart-actor.ts';
+import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../../runtime/ports.ts';
+import type { DiskUse } from '../../../storage/files/disk-space.ts';
+import { diverged } from '../../../storage/storage-error.ts';
+import type { Tracer } from '../../../trace/tracer.ts';
+import { LIN_KV } from '../../../wire/codec.ts';
+import type { Notice } from '../../../wire/notice.ts';
+import type { StoreResponse } from '../../actors/actor-service.ts';
+import type { Executor } from '../../actors/executor/executor.ts';
+import type { ActorTypes } from '../../actors/model/actor-types.ts';
+import type { Measurement } from '../../actors/step/actor-monitor.ts';
+import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
+import { notSupported } from '../../util/http-error.ts';
+import { DiskWatch } from '../disk-watch.ts';
+import { PeerWire } from '../peer-wire.ts';
+import { ProgressRelay } from '../progress-relay.ts';
+import { timed } from '../timed-disk.ts';
+import { Bootstrap } from './bootstrap.ts';
+import { type Compaction, Compactor } from './compaction.ts';
+import { canGrow, GrowthGate } from './growth-gate.ts';
+import { type ClusterHealth, HealthMonitor, REPORT_MS } from './health.ts';
+import { CLIENT, ClusterNode, type ClusterPorts } from './node.ts';
+import { checkReadiness } from './readiness.ts';
+import { isOutvoted, Scrubber } from './scrubber.ts';
+import type { Invitation, ServedNode } from './served-node.ts';
+
+export type NetworkNodeOptions = {
+  readonly id: string;
+  /** The ids of the cluster's initial voters. */
+  readonly voters: readonly string[];
+  /** If true, the node starts outside any cluster and waits for a leader to add it. */
+  readonly joins: boolean;
+  /** If true, a node with an empty log bootstraps a cluster only when `init` is called. */
+  readonly isManualInit?: boolean;
+  readonly storage: OpenedDisk;
+  /** Measures and frees the disk space of the data directory. Null or omitted if the storage is in memory. */
+  readonly space?: DirectorySpace | null;
+  readonly transport: PeerTransport;
+  readonly clusterName: string;
+  readonly types: ActorTypes;
+  readonly executor: Executor;
+  readonly maxPromises?: number;
+  readonly settings: Partial<RaftSettings>;
+  /** The clocks and timers to use. Test nodes pass virtual time. Default: those of the host. */
+  readonly clock?: Clock;
+  /** The limit of the heap. Simulations pass a small one. Default: that of this process. */
+  readonly heapBytes?: number;
+  /** Seeds the election timeouts. Default: a random one. */
+  readonly seed?: number;
+};
+
+type Clock = Pick<ClusterPorts, 'nowMs' | 'wallMs' | 'defer'> & {
+  readonly timers: Timers & { clearAll(): void };
+};
+
+/**
+ * The request timeout. It is longer than an election takes, so a leader change does not normally fail client requests.
+ */
+const REQUEST_MS = 5000;
+const POLL_MS = 50;
+/** A history of keys up to this size stays even on a full disk. */
+const KEPT_HISTORY_BYTES = 256 * 1024;
+/** At shutdown, the maximum time to wait for a checkpoint that saves the next start much work. */
+const LAST_CHECKPOINT_MS = 10_000;
+/**
+ * The maximum number of times that a failure detection timer is postponed, by 10 ms each time, while messages are known
+ * to be late. After that, the timer fires anyway.
+ */
+const MAX_DELAYS = 1000;
+/** The lower limit that applies when only this node was blocked. It needs just a round trip to hear from the others. */
+const MAX_OWN_DELAYS = 20;
+
+/** The Raft node of `actorum serve`: a `ClusterNode` with real clocks and sockets, whose requests return promises. */
+export class NetworkNode extends ClusterNode implements ServedNode {
+  readonly progress: ProgressRelay;
+  readonly syncs: Observable<number>;
+  readonly measurements: Observable<Measurement>;
+  /** Emits each time log entries are applied to the state machine. */
+  readonly applied: Observable<unknown>;
+  readonly #options: NetworkNodeOptions;
+  readonly #streams: Streams;
+  readonly #wire: PeerWire;
+  readonly #timers: Clock['timers'];
+  readonly #health: HealthMonitor;
+  readonly #gate: GrowthGate;
+  readonly #scrubber: Scrubber;
+  readonly #bootstrap: Bootstrap;
+  readonly #compactor: Compactor | null;
+  /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
+  readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
+  #isFreeingHistory = false;
+
+  constructor(options: NetworkNodeOptions) {
+    const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
+    const { space = null, isManualInit = false, heapBytes = HEAP_BYTES } = options;
+    const [streams, syncs] = [new Streams(), new Subject<number>()];
+    const { clock = createHostClock((delays) => this.#expectsLateMessages(delays)) } = options;
+    const { timers } = clock;
+    const wire = new PeerWire(id, transport, LIN_KV, streams);
+    const measurements = new Subject<Measurement>();
+    const progress = new ProgressRelay(() => transport);
+    super(
+      id,
+      voters,
+      { ...storage, disk: timed(storage.disk, (ms) => syncs.next(ms)) },
+      {
+        ...clock,
+        wire,
+        executor,
+        maxPromises,
+        publishProgress: progress.publish,
+        measure: (measurement) => measurements.next(measurement),
+      },
+      {
+        workload: 'ryw-kv',
+        joins,
+        seed: options.seed ?? freshSeed(),
+        nonce: freshSeed(),
+        epochNonce: freshSeed(),
+        requests: { deadlineMs: REQUEST_MS },
+        rywWaitMs: REQUEST_MS / 5,
+        hasSpaceForCheckpoint: () => this.#hasSpaceForCheckpoint(),
+        heapBytes,
+        ...(space && { measureFreeBytes: () => this.#health.measureDisk()?.roomBytes ?? 0 }),
+        findDeletionLimit: () => this.#health.findDeletionLimit(),
+        settings,
+        types,
+        store: { mode: 'lww', incarnationId: randomId(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
+        open: () => {},
+      },
+      streams,
+    );
+    this.#options = options;
+    this.#streams = streams;
+    this.#wire = wire;
+    this.#timers = timers;
+    this.progress = progress;
+    this.syncs = syncs.asObservable();
+    this.measurements = measurements.asObservable();
+    this.applied = streams.applied.asObservable();
+    const notify = (notice: Notice) => emit(streams.notices, notice);
+    const disk = space && new DiskWatch(id, space, notify);
+    const scrubber = new Scrubber(clock);
+    const { state } = this.replica;
+    state.onScrub = (index) => scrubber.begin(index, state.items.freeze());
+    this.#scrubber = scrubber;
+    this.#health = new HealthMonitor({
+      id,
+      replica: this.replica,
+      transport,
+      disk,
+      scrubber,
+      heapBytes,
+      notify,
+    });
+    this.#gate = new GrowthGate({
+      timers,
+      findLimitingDisk: () => (this.failure === null ? this.#health.findLimitingDisk() : null),
+      snapshots: () => this.replica.raft.snapshot.context.snapshots,
+    });
+    this.#bootstrap = new Bootstrap(this.replica, this.#health, isManualInit);
+    this.#compactor = space && disk && new Compactor(this.replica, space, disk);
+    listen(streams.applied, ({ entries }) => {
+      const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
+      this.#health.countApplied(bytes);
+      this.#gate.countApplied(bytes);
+      this.#freeHistory();
+      const index = this.replica.state.revision;
+      for (const waiting of this.#waiting)
+        if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
+    });
+    listen(streams.leaderChanges, () => this.#health.sendReport());
+    this.start();
+    this.#watchHealth();
+  }
+
+  /** Whether the silence of the leader, or of this leader's followers, has a cause other than a failure. */
+  #expectsLateMessages(delays: number): boolean {
+    const { transport } = this.#options;
+    if (delays === 0 || transport.isTransferring) return true;
+    if (delays < MAX_OWN_DELAYS && transport.isBlocked(this.id)) return true;
+    const { context } = this.replica.raft.snapshot;
+    const { leader, peers } = context;
+    // The quorum check also notices a hung disk, so it waits only if it would fail.
+    if (leader === this.id)
+      return !hasActiveMajority(context) && peers.some((peer) => transport.isBlocked(peer));
+    return leader !== null && transport.isBlocked(leader);
+  }
+
+  #watchHealth(): void {
+    this.#timers.set('health', REPORT_MS, () => {
+      if (this.failure !== null) return;
+      this.#watchHealth();
+      this.#health.tick();
+      this.#compactor?.tick(this.#options.heapBytes ?? HEAP_BYTES);
+      if (this.#compactor !== null) this.#watchScrubs();
+      this.#freeHistory();
+    });
+  }
+
+  /** Starts a scrub when one is due, and stops this node for good if the majority has another result. */
+  #watchScrubs(): void {
+    const { latest, isDue } = this.#scrubber;
+    const { role, membership } = this.status();
+    if (this.isFull) this.#scrubber.end();
+    else if (isDue && role === 'leader') void this.request({ type: 'audit' }, 0);
+    if (latest === undefined || !isOutvoted(latest, membership, (node) => this.#health.scrubOf(node))) return;
+    const { disk } = this.#options.storage;
+    disk.write({ type: 'store', changes: [], counters: { divergedAt: latest.index } });
+    disk.sync(() => this.replica.halt(diverged(latest.index).message));
+  }
+
+  /** Drops the history of keys when it takes more space than the majority has left. It holds the deleted values, too. */
+  #freeHistory(): void {
+    if (this.#isFreeingHistory || this.#historyFits(this.#health.findLimitingDisk()?.disk)) return;
+    if (this.status().role !== 'leader') return;
+    this.#isFreeingHistory = true;
+    void this.#dropHistory().finally(() => {
+      this.#isFreeingHistory = false;
+    });
+  }
+
+  /**
+   * A checkpoint writes the history's copies of deleted values before it frees the originals. So it waits until the
+   * leader has dropped a history that does not fit. A node cannot drop its own, because all must have the same. If
+   * the history fits on a majority, it stays, and the checkpoint uses this node's reserve.
+   *
+   * It also waits if the disk has lost the space for deletions that the leader has accepted. The node then stays up.
+   */
+  #hasSpaceForCheckpoint(): boolean {
+    const disk = this.#health.measureDisk();
+    if (disk === undefined) return true;
+    const historyFits = this.#historyFits(disk) || this.#historyFits(this.#health.findLimitingDisk()?.disk);
+    return historyFits && !this.#health.lacksRoomForDeletions;
+  }
+
+  #historyFits(disk: DiskUse | undefined): boolean {
+    return disk === undefined || this.keys.history.bytes <= Math.max(disk.roomBytes, KEPT_HISTORY_BYTES);
+  }
+
+  #dropHistory(): Promise<StoreResponse> {
+    return this.request({ type: 'compact', revision: 'all' }, 0);
+  }
+
+  /** Tells the other members where this node serves etcd's protocol, for their lists of members. */
+  announceEtcd(url: string): void {
+    this.#health.announceEtcd(url);
+  }
+
+  health(): ClusterHealth {
+    return this.#health.describe();
+  }
+
+  get isFull(): boolean {
+    return this.#health.findLimitingDisk()?.disk.isFull === true;
+  }
+
+  protected override lacksSpace(): boolean {
+    return this.#gate.lacksSpace;
+  }
+
+  protected override reserveDeletion(bytes: number): boolean {
+    return this.keys.deleted.reserve(bytes, this.#health.findDeletionLimit());
+  }
+
+  protected override isStalled(): boolean {
+    return this.#health.isStalled;
+  }
+
+  init(): Promise<boolean> {
+    return this.#bootstrap.init();
+  }
+
+  async compact(): Promise<Compaction> {
+    if (this.#compactor === null) throw notSupported('this node has no data directory');
+    // The entry also forces a new checkpoint. Only that truncates log that was kept for a follower.
+    const { index } = await this.#dropHistory();
+    if (index !== null) await this.reaches(index, REQUEST_MS);
+    this.#scrubber.end();
+    return this.#compactor.compact();
+  }
+
+  request(op: ClientOperation, requestBytes: number): Promise<StoreResponse> {
+    const bytes = requestBytes + this.#estimateResult(op);
+    for (const tracer of this.#wire.tracers) tracer.heard(CLIENT, this.id, op);
+    return new Promise((resolve) => {
+      const done = (response: StoreResponse) => {
+        for (const tracer of this.#wire.tracers) tracer.sent(this.id, CLIENT, response.outcome);
+        resolve(response);
+      };
+      if (canGrow(op)) this.#gate.admit(op, bytes, (onResponse) => this.ask(op, bytes, onResponse), done);
+      else this.ask(op, bytes, done);
+    });
+  }
+
+  /**
+   * A short transaction can have a long result, which each node builds, and may store under an idempotency key. So the
+   * result counts as a part of the entry: for the limit of open requests, for disk space, and for the next checkpoint.
+   */
+  #estimateResult(op: ClientOperation): number {
+    if (op.type !== 'txn' || this.failure !== null) return 0;
+    return unlessCorrupt(() => this.keys.estimateResult(op)) ?? 0;
+  }
+
+  /** Delivers a batch of messages from another node to the replica. */
+  receive(lines: readonly Line[], from: string): void {
+    const messages = this.#wire.decode(this.#health.takeReports(this.progress.take(lines), from), from);
+    if (messages.length > 0 && this.failure === null) this.deliver(this.#bootstrap.admit(messages));
+  }
+
+  reaches(index: number, timeoutMs: number): Promise<boolean> {
+    if (this.replica.state.revision >= index) return Promise.resolve(true);
+    return new Promise((resolve) => {
+      const waiting = { index, resolve };
+      this.#waiting.add(waiting);
+      void pause(timeoutMs).then(() => {
+        if (this.#waiting.delete(waiting)) resolve(false);
+      });
+    });
+  }
+
+  trace(tracer: Tracer): () => void {
+    return this.#wire.trace(tracer);
+  }
+
+  peers(): readonly PeerState[] {
+    return this.#options.transport.peers().filter(({ id, isConnected }) => isConnected || this.needs(id));
+  }
+
+  /**
+   * Reports whether to stay connected to `node`. Members only stay connected to other members; a node that has not
+   * joined yet keeps all of its connections.
+   */
+  needs(node: string): boolean {
+    const { membership } = this.replica.raft.snapshot.context;
+    return isMember(membership, node) || !isMember(membership, this.id);
+  }
+
+  /** All voters and learners if this node leads; otherwise null, because a follower's list may be out of date. */
+  listLedMembers(): readonly string[] | null {
+    const { leader, peers } = this.replica.raft.snapshot.context;
+    return leader === this.id ? [this.id, ...peers] : null;
+  }
+
+  invitation(): Invitation {
+    const { transport, clusterName, voters: bootstrapVoters } = this.#options;
+    const { voters } = this.status().membership;
+    const others = this.peers().flatMap(({ id, address }) => (address === null ? [] : [[id, address]]));
+    return {
+      cluster: clusterName,
+      addresses: { ...Object.fromEntries(others), [this.id]: transport.address },
+      bootstrapVoters: bootstrapVoters.every((node) => voters.includes(node)) ? bootstrapVoters : [],
+    };
+  }
+
+  /** Resolves once this node serves requests and has caught up, or once it has failed. */
+  async ready(): Promise<void> {
+    while (this.failure === null && 'obstacle' in (await checkReadiness(this))) await pause(POLL_MS);
+  }
+
+  /** Finishes processing the messages and requests that have already arrived, then stops the node. */
+  async close(): Promise<void> {
+    if (this.#compactor !== null) await pollUntil(() => !this.replica.hasUnsavedWork, LAST_CHECKPOINT_MS);
+    // Unless the node has already failed, wait for the replica to drain. Stop waiting if the last disk sync fails.
+    if (this.failure === null) {
+      await new Promise<void>((resolve) => {
+        this.failures.subscribe(() => resolve());
+        this.replica.drain(resolve);
+      });
+    }
+    this.#compactor?.stop();
+    this.stop();
+    this.#gate.advance();
+    this.#timers.clearAll();
+    this.#streams.complete();
+  }
+}
+
+function createHostClock(expectsLateMessages: (delays: number) => boolean): Clock {
+  const timers = new NamedTimers(
+    (name, delays) => FAILURE_DETECTOR_TIMERS.has(name) && expectsLateMessages(delays),
+    MAX_DELAYS,
+  );
+  return { nowMs: monotonicMs, wallMs, timers, defer: afterThisTurn };
+}

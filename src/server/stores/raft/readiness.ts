@@ -1,0 +1,30 @@
+import { pause } from '../../../host/clock.ts';
+import { describeCatchUp } from './catch-up.ts';
+import type { ServedNode } from './served-node.ts';
+
+/** A node counts as ready only if it applies a committed entry within this time. */
+const MAX_LAG_MS = 500;
+
+/**
+ * Checks that a node serves requests, has caught up, and counts towards the quorum, so that another node can safely be
+ * stopped. Returns the log index that the node has reached, or the reason why it is not ready.
+ */
+export async function checkReadiness(
+  node: ServedNode,
+): Promise<{ readonly index: number } | { readonly obstacle: string }> {
+  // A linearizable read shows that the leader has a quorum, and returns an index that includes all completed writes.
+  const { outcome, index } = await node.request({ type: 'read', key: null }, 0);
+  if (outcome.type === 'error') return { obstacle: outcome.text };
+  if (index === null || !(await node.reaches(index, MAX_LAG_MS)))
+    return { obstacle: describeLag(node, index) };
+  // Wait briefly: a node that started with an empty disk gets its vote back one message after it has caught up.
+  if (node.status().isRecovering) await pause(MAX_LAG_MS / 2);
+  if (node.status().isRecovering) return { obstacle: `${node.id} does not vote until it has the whole log` };
+  return { index };
+}
+
+function describeLag(node: ServedNode, index: number | null): string {
+  const own = node.health().members.find(({ id }) => id === node.id);
+  if (own?.catchUp) return describeCatchUp(node.id, own.lagEntries ?? 0, own.catchUp);
+  return `${node.id} is catching up: it has applied index ${node.status().revision} of ${index}`;
+}

@@ -1,0 +1,19 @@
+import { monotonicMs } from '../../host/clock.ts';
+import type { Disk } from '../../runtime/ports.ts';
+
+/** The same disk. `took` gets the duration of each sync, in milliseconds. */
+export function timed(disk: Disk, took: (ms: number) => void): Disk {
+  return {
+    write: (write) => disk.write(write),
+    checkpoint: (checkpoint, changes, done) => disk.checkpoint(checkpoint, changes, done),
+    openSnapshot: () => disk.openSnapshot(),
+    readEntry: disk.readEntry?.bind(disk),
+    sync(done) {
+      const beganMs = monotonicMs();
+      disk.sync((failure) => {
+        took(monotonicMs() - beganMs);
+        done(failure);
+      });
+    },
+  };
+}

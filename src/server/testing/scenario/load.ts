@@ -1,0 +1,61 @@
+import { Console } from 'node:console';
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
+import { followVirtualGlobals } from '../../../host/virtual-globals.ts';
+import { inWords, UsageError } from '../../../util/usage.ts';
+import { type Exports, loadWatching, requireMachines } from '../../load-machines.ts';
+import { guessScenario } from './guess.ts';
+import { Scenario, type ScenarioOptions } from './scenario.ts';
+
+let isVirtual = false;
+
+/** Loads a module for `actorum sim` or `check`. @throws UsageError when it cannot be loaded */
+export function loadUnderTest(file: string): Promise<Exports> {
+  if (!isVirtual) {
+    followVirtualGlobals(crypto);
+    syncBuiltinESMExports();
+    // Stdout carries the result of `--json`, or the messages of a node.
+    globalThis.console = new Console(process.stderr);
+  }
+  isVirtual = true;
+  return loadWatching(file);
+}
+
+/**
+ * The scenario that a module exports; of several, the default export. Without one, it is guessed from the machines.
+ * @throws UsageError when the module has neither, or cannot be loaded
+ */
+export async function loadScenario(file: string): Promise<Scenario> {
+  return scenarioIn(await loadUnderTest(file), file);
+}
+
+/** @see loadScenario */
+export function scenarioIn(exported: Exports, file: string): Scenario {
+  const names = Object.keys(exported).filter((name) => optionsIn(exported[name])?.actors !== undefined);
+  const [name, ...others] = names.includes('default') ? ['default'] : names;
+  if (others.length > 0) {
+    throw new UsageError(
+      `${file} exports the scenarios ${inWords(names, 'and')}`,
+      'make one of them the default export',
+    );
+  }
+  if (name !== undefined) return new Scenario(optionsIn(exported[name]) as ScenarioOptions);
+  return guessScenario(requireMachines(exported, file));
+}
+
+/** What a command tells the user about a module without a scenario. */
+export function guessNote(file: string, { guess }: Scenario): string {
+  const note = `${file} exports no scenario, so its events are guessed and it has no properties: see docs/test-your-actors.md`;
+  const lines = [note, ...(guess?.failures ?? []).map((text) => `  every guess throws: ${text}`)];
+  if (guess?.alwaysThrows) {
+    lines.push(
+      "  An event creates an actor with the input { id }. If the machine needs another, give it meta: { creation: 'explicit' }.",
+    );
+  }
+  return lines.join('\n');
+}
+
+/** Looks at a field, because the module has its own copy of this package. */
+function optionsIn(value: unknown): ScenarioOptions | undefined {
+  return (value as { readonly scenario?: ScenarioOptions } | undefined)?.scenario;
+}

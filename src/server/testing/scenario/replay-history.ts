@@ -1,0 +1,169 @@
+import type { AnyEventObject } from 'xstate';
+import type { ActorRow } from '../../../../machines/durable/changes.ts';
+import { canonical, type Json } from '../../../../machines/json.ts';
+import { revive } from '../../../client/wire/rich-json.ts';
+import { withVirtualGlobals } from '../../../host/virtual-globals.ts';
+import { machinesIn } from '../../../runtime/introspection/machines.ts';
+import { endOfInvocation } from '../../actors/executor/attempts.ts';
+import { ActorTypes } from '../../actors/model/actor-types.ts';
+import {
+  buildRow,
+  encodeView,
+  eventTypeOf,
+  listInvocations,
+  nameOf,
+  parseDetails,
+  parseView,
+} from '../../actors/model/record.ts';
+import { UNCHANGED, writesOf } from '../../actors/step/result.ts';
+import { type Cause, step } from '../../actors/step/step.ts';
+
+/** The parts of an item of an actor's history (docs/http.md) that a replay needs, as plain JSON or in the richer encoding. */
+export type RecordedStep = {
+  /** In milliseconds since 1970. */
+  readonly time: number;
+  readonly cause: string;
+  readonly event: AnyEventObject;
+  /** Only for the cause `replace`: the state that the operator has set. */
+  readonly value?: unknown;
+  readonly context?: unknown;
+  readonly $types?: unknown;
+};
+
+export type ReplayOptions = {
+  /** The starting state, for a history whose first steps are no longer kept. It has no timers or children. */
+  readonly from?: Pick<RecordedStep, 'value' | 'context' | '$types'>;
+};
+
+export type HistoryReplay = {
+  /**
+   * Takes the next step.
+   * @returns the actor after it, as plain JSON
+   * @throws Error when the machine throws, or refuses the event
+   */
+  step(recorded: RecordedStep): {
+    readonly value: Json;
+    readonly context: Json;
+    readonly status: string;
+    readonly output: Json;
+  };
+};
+
+/**
+ * Replays the history of a durable actor in this process, with the function that steps it on a node. Guards, actions and
+ * child machines run. Invocations do not: their results come from the history. Timers fire when the history says so,
+ * and `Date` shows the time of each step.
+ *
+ * @param machines the exports of the modules that a node gets as `--actors`
+ * @throws Error when they have no machine of this type
+ * @example
+ * const actor = replayHistory({ order }, 'order', 'o-17');
+ * for (const item of await cluster.actor('order', 'o-17').history()) console.log(actor.step(item).value);
+ */
+export function replayHistory(
+  machines: object,
+  type: string,
+  id: string,
+  { from }: ReplayOptions = {},
+): HistoryReplay {
+  const types = new ActorTypes(machinesIn({ ...machines }, type));
+  const { version } = types.get(type) ?? {};
+  if (version === undefined)
+    throw new Error(`there is no machine "${type}"; the machines are ${types.names.join(', ') || 'missing'}`);
+  const name = nameOf(type, id);
+  let row: ActorRow | null = null;
+  if (from !== undefined) {
+    const { context = null } = revived(from);
+    const data = { value: from.value, status: 'active', context };
+    const { view, patches } = encodeView(types.codec, data, undefined, (path) => `from${path}`);
+    row = buildRow(
+      { view, value: canonical(from.value as Json), status: 'active' },
+      { patches, ...(version && { version }) },
+    );
+  }
+  let steps = 0;
+  return {
+    step(recorded) {
+      steps += 1;
+      const context = { nowMs: recorded.time, epoch: '0', token: `0-${steps}`, log() {}, sendLater() {} };
+      let result = UNCHANGED;
+      for (const cause of causesOf(types, name, row, recorded)) {
+        const { stackTraceLimit } = Error;
+        const run = () => {
+          // The stack leads to the bug.
+          Error.stackTraceLimit = stackTraceLimit;
+          return step(types, name, row, cause, context);
+        };
+        result = withVirtualGlobals(recorded.time, () => steps, run);
+        if (writesOf(result).row !== undefined || result.failure !== undefined) break;
+      }
+      const { failure } = result;
+      if (failure !== undefined)
+        throw Object.assign(new Error(failure.text), failure.stack && { stack: failure.stack });
+      if (result.kind === 'refused') throw new Error(result.error.text);
+      row = writesOf(result).row ?? row;
+      if (row === null)
+        throw new Error(`${name} does not exist after ${recorded.event.type}; give the option "from"`);
+      const { value, context: fields, status, output } = parseView(row);
+      return { value, context: fields, status, output };
+    },
+  };
+}
+
+/** The causes that a recorded step may have had. The first one that changes the actor counts. */
+function causesOf(
+  { codec }: ActorTypes,
+  name: string,
+  row: ActorRow | null,
+  { cause, event: written, ...state }: RecordedStep,
+): readonly Cause[] {
+  const [event, { value, context }] = [revived(written), revived(state)];
+  const encoded = (given: unknown) => codec.encode(given, (path) => `event${path}`);
+  const send = { type: 'send', event: encoded(event) } as const;
+  switch (cause) {
+    case 'create':
+      if (event.type === 'actorum.import') return [{ type: 'import', state: encoded(event.state) }];
+      return [{ type: 'create', ...(event.input !== undefined && { input: encoded(event.input) }) }];
+    case 'replace':
+      return [{ type: 'replace', state: encoded({ value, context }) }];
+    case 'timer':
+    case 'fire': {
+      const { timers = [] } = row === null ? {} : parseDetails(row);
+      const timer = timers.find((one) => eventTypeOf(one) === event.type);
+      return [timer === undefined ? send : { type: 'fire', timer: timer.key }];
+    }
+    case 'invocation': {
+      const [, end, id] = /^xstate\.(done|error)\.actor\.(.*)$/s.exec(event.type) ?? [];
+      const open = listInvocations(row);
+      const ended = open.find((child) => child.id === id);
+      if (ended !== undefined) {
+        const result = end === 'done' ? { output: event.output } : { error: event.error };
+        return [
+          { type: 'invocation', from: ended.key, to: [name, ended.key], event: endOfInvocation(result) },
+        ];
+      }
+      // The history does not say which callback has sent the event.
+      const parents = open
+        .filter(({ invocation }) => invocation.kind !== 'promise')
+        .map(({ parent }) => parent);
+      return [undefined, ...parents].map((parent) => ({
+        type: 'invocation',
+        from: null,
+        to: parent === undefined ? [name] : [name, parent],
+        event,
+      }));
+    }
+    case 'send':
+      return [send];
+    case 'message':
+      return [{ type: 'message', message: { id: '', from: '', to: name, sentMs: 0, event: send.event } }];
+    // A pause, a suspension and their ends change neither the state value nor the context.
+    default:
+      return [];
+  }
+}
+
+/** A copy with its dates and maps. */
+function revived<T extends object>(given: T): T {
+  return '$types' in given ? revive(structuredClone(given)) : given;
+}

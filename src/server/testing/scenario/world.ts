@@ -1,0 +1,166 @@
+import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
+import type { ActorRow, OutboxMessage } from '../../../../machines/durable/changes.ts';
+import { inWords, UsageError } from '../../../util/usage.ts';
+import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
+import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
+import { resolveNodes, snapshotOf } from '../../actors/model/xstate-internals.ts';
+import { LiveActor, type StepContext } from '../../actors/step/live-actor.ts';
+import { load } from '../../actors/step/restore.ts';
+import { step } from '../../actors/step/step.ts';
+import type { InFlight } from './scenario.ts';
+import { type Actors, type Copy, CREATE, type Past, type Roles, type Scenario } from './scenario.ts';
+
+/** The actors of a scenario as properties see them. The checker of histories and the search share this. */
+
+/** An actor, and what properties can ask about its past. */
+export type Observed = {
+  readonly row: ActorRow;
+  /** The paths of its states so far, sorted. */
+  readonly visited: readonly string[];
+  readonly emitted: { readonly [type: string]: number };
+};
+
+export type World = {
+  /** The actors that exist, by their names `type/id`. */
+  readonly actors: { readonly [name: string]: Observed };
+  /** The events between them that are in flight, oldest first for each sender and receiver. */
+  readonly outbox: readonly OutboxMessage[];
+};
+
+/** Time stands still, and all steps have the same token. So equal states are equal data. */
+export const STILL: StepContext = { nowMs: 0, epoch: '', token: '', log() {}, sendLater() {} };
+
+/** Counts stop here, so that an actor which emits for ever has a finite number of states. */
+const MAX_EMITTED = 3;
+
+export function typeOf({ types }: Scenario, name: string): ActorType {
+  return types.get(splitName(name)[0]) as ActorType;
+}
+
+/** The active states of an actor. */
+export function nodesIn(scenario: Scenario, name: string, row: ActorRow): readonly AnyStateNode[] {
+  return resolveNodes(typeOf(scenario, name).machine, parseValue(row)) ?? [];
+}
+
+/** Whether a failure is a finding. Guessed events may be nonsense, but a class instance cannot be stored with any data. */
+export function isFinding({ guess }: Scenario, failure: string | undefined): failure is string {
+  if (failure === undefined || failure.endsWith('deploy the later code')) return false;
+  return guess === null || guess.alwaysThrows || failure.includes(' cannot be stored: ');
+}
+
+/** The failure of a step, with a hint if a default of the scenario may have caused it. */
+export function failureText(failure: string, event: { readonly data?: unknown } | undefined): string {
+  return event?.data === null
+    ? `${failure}. The output was null: list real ones in "results" of the scenario`
+    : failure;
+}
+
+/** An actor after a step, with its past. @param emitted the emitted events as JSON */
+export function observe(
+  scenario: Scenario,
+  name: string,
+  before: Observed | undefined,
+  row: ActorRow,
+  emitted: string,
+): Observed {
+  const earlier = before?.visited ?? firstStateOf(scenario, name).visited;
+  const visited = new Set([...earlier, ...pathsOf(nodesIn(scenario, name, row))]);
+  const counts = { ...before?.emitted };
+  for (const { type } of JSON.parse(emitted) as AnyEventObject[])
+    counts[type] = Math.min(MAX_EMITTED, (counts[type] ?? 0) + 1);
+  return { row, visited: [...visited].sort(), emitted: counts };
+}
+
+const firstStates = new WeakMap<Scenario, Map<string, Observed>>();
+
+/** An actor that does not exist yet. @throws UsageError when it cannot start */
+export function firstStateOf(scenario: Scenario, name: string): Observed {
+  const known = firstStates.get(scenario) ?? new Map<string, Observed>();
+  if (known.has(name)) return known.get(name) as Observed;
+  const result = step(scenario.types, name, null, { type: 'create' }, STILL);
+  if (result.kind === 'stepped') {
+    const { row } = result;
+    // A simulation of many seeds meets ever new names.
+    if (known.size > 10_000) known.clear();
+    firstStates.set(
+      scenario,
+      known.set(name, { row, visited: pathsOf(nodesIn(scenario, name, row)), emitted: {} }),
+    );
+    return known.get(name) as Observed;
+  }
+  const hint = 'export a scenario that gives it an input: { machine, input } (docs/test-your-actors.md)';
+  throw new UsageError(String(result.failure?.text), hint);
+}
+
+/**
+ * The requests of clients for a copy: its events, and `CREATE` for each actor that begins by itself.
+ * @throws UsageError when an actor cannot start
+ */
+export function requestsOf(
+  scenario: Scenario,
+  { names, events }: Copy = scenario.copy(null),
+): Copy['events'] {
+  const starters = [...names.values()].filter((name) => {
+    const { row } = firstStateOf(scenario, name);
+    return row.dueMs !== null || row.needsRecovery || restingStateOf(row) === 'done' || events.length === 0;
+  });
+  return [...events, ...starters.map((to) => ({ to, event: CREATE }))];
+}
+
+const snapshots = new WeakMap<ActorRow, AnyMachineSnapshot>();
+
+/** The XState snapshot of an actor, with its children. */
+export function snapshotIn(scenario: Scenario, name: string, row: ActorRow): AnyMachineSnapshot {
+  const known = snapshots.get(row);
+  if (known !== undefined) return known;
+  const types =
+    parseDetails(row).version === (typeOf(scenario, name).version || undefined)
+      ? scenario.types
+      : scenario.latest;
+  const live = new LiveActor(types, types.get(splitName(name)[0]) as ActorType, name, STILL);
+  load(live, row);
+  live.phase = 'discarded';
+  const snapshot = { ...snapshotOf(live.root), status: row.summary.status } as AnyMachineSnapshot;
+  snapshots.set(row, snapshot);
+  return snapshot;
+}
+
+/** The arguments of a property: the actors of a copy, and the events that are in flight to them. */
+export function argumentsIn(
+  scenario: Scenario,
+  world: World,
+  { names }: Copy,
+): [Actors<Roles>, readonly InFlight[]] {
+  const actors = [...names].map(([role, name]) => {
+    const { row, visited, emitted } = world.actors[name] ?? firstStateOf(scenario, name);
+    const past: Past = {
+      was(path) {
+        if (visited.includes(path)) return true;
+        const all = pathsOf(listStates(typeOf(scenario, name).machine.root));
+        if (all.includes(path)) return false;
+        throw new UsageError(
+          `a property asks whether ${role} was "${path}"`,
+          `its states are ${inWords(all, 'and')}`,
+        );
+      },
+      timesEmitted: (event) => emitted[event] ?? 0,
+    };
+    return [role, { ...snapshotIn(scenario, name, row), ...past }];
+  });
+  const roles = new Map([...names].map(([role, name]) => [name, role]));
+  const messages = world.outbox.flatMap(({ from, to, event }) => {
+    const role = roles.get(to);
+    if (role === undefined) return [];
+    return {
+      from: roles.get(from) ?? from,
+      to: role,
+      event: scenario.types.codec.decode(event) as AnyEventObject,
+    };
+  });
+  return [Object.fromEntries(actors), messages];
+}
+
+/** The paths of states, such as `shipping.packed`. The root has none. */
+export function pathsOf(nodes: readonly AnyStateNode[]): readonly string[] {
+  return nodes.map(({ path }) => path.join('.')).filter((path) => path !== '');
+}

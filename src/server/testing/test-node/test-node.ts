@@ -1,0 +1,162 @@
+import { checkOptionNames } from '../../../client/options.ts';
+import { ExplainedSnapshot } from '../../../client/snapshots.ts';
+import type { MachineOf, Machines } from '../../../client/wire/machine-types.ts';
+import { createLogger } from '../../../host/log.ts';
+import {
+  bindCalls,
+  buildActorTypes,
+  callAsApplication,
+  type EmbeddedNode,
+  explainUsageErrors,
+} from '../../embedded-node.ts';
+import type { Authorize } from '../../http/authorization.ts';
+import { checkOptions, isModulePath, type NodeOptions } from '../../options.ts';
+import { admit, readActor } from '../../routes/actor-calls.ts';
+import { DURATIONS, durationOf } from '../../util/duration.ts';
+import { VirtualNode } from './virtual-node.ts';
+import type { VirtualTime } from './virtual-time.ts';
+
+/** The options that a test node shares with `startNode`. */
+const SHARED = ['authorize', 'onError', 'allowHost', 'allowOrigin', 'logLevel', 'maxPromises'] as const;
+
+/** @inline */
+type SharedOption = Exclude<(typeof SHARED)[number], 'authorize'>;
+
+/** The options of `startTestNode`. */
+export type TestNodeOptions<A extends Machines = Machines> = Pick<NodeOptions, SharedOption> & {
+  /** Maps each actor type to its machine, or to a list of its versions. */
+  readonly actors: A;
+  /** Allows or denies the requests made through `fetch` and `handler`. */
+  readonly authorize?: Authorize<NoInfer<A>> | undefined;
+  /** The clock's starting time: a Date, a date string, or milliseconds since 1970. Default: the current time. */
+  readonly now?: Date | string | number | undefined;
+  /**
+   * How long `advance` waits for a running promise, in real milliseconds. After that, the clock moves on while the
+   * promise runs. Default: 1,000.
+   */
+  readonly promiseWaitMs?: number | undefined;
+};
+
+export type RestartOptions = {
+  /** How long the node is down, in milliseconds or as a string such as `2 days`. Default: 0. */
+  readonly outage?: number | string | undefined;
+  /** The machines to run after the restart, to simulate a deploy. Default: the same machines. */
+  readonly actors?: Machines | undefined;
+};
+
+/** A node for tests. Each call resolves once all its immediate effects have happened, including those on other actors. */
+export type TestNode<A extends Machines = Machines> = Omit<EmbeddedNode<A>, 'url'> & {
+  /** The time of the virtual clock, in milliseconds since 1970. */
+  now(): number;
+  /** Reads an actor with its timers and invocations; undefined if it does not exist. */
+  get<T extends keyof A & string>(
+    type: T,
+    id: string,
+  ): Promise<ExplainedSnapshot<MachineOf<A, T>> | undefined>;
+  /**
+   * Advances the clock. Timers, retries and timeouts fire in order, and the machine sees each one's due time in `Date`.
+   * `advance(0)` only waits for running promises.
+   * @param duration milliseconds, or a string such as `14 days`
+   */
+  advance(duration: number | string): Promise<void>;
+  /**
+   * Simulates a failover: the node reloads its actors from storage, and running invocations restart with the same
+   * idempotency keys.
+   */
+  restart(options?: RestartOptions): Promise<void>;
+};
+
+const PROMISE_WAIT_MS = 1000;
+
+/** @see startTestNode */
+export async function openTestNode(given: TestNodeOptions, time: VirtualTime): Promise<TestNode> {
+  const { actors, now: _, promiseWaitMs = PROMISE_WAIT_MS, ...shared } = given;
+  checkOptionNames('startTestNode', given, ['actors', 'now', 'promiseWaitMs', ...SHARED]);
+  const waitMs = parseDuration(promiseWaitMs, 'promiseWaitMs');
+  const options = await explainUsageErrors(async () => checkOptions(shared));
+  const node = new VirtualNode(time, options, createLogger(options.logLevel));
+  let types = await buildTypes(actors);
+  await node.start(types);
+  const turns = new ExclusiveCalls();
+  const getServer = () => {
+    const { http } = node;
+    const request: typeof http.actors.request = async (op, bytes) => {
+      const response = http.actors.request(op, bytes);
+      // After a loop, no turn runs until a call settles the time again.
+      if (time.hasFoundLoop) await time.settle();
+      return response.finally(() => time.settle());
+    };
+    return { ...http, actors: { ...http.actors, request } };
+  };
+  return {
+    ...bindCalls(getServer),
+    id: options.id,
+    now: time.nowMs,
+    async get(type, id) {
+      await time.settle();
+      const { text } = await callAsApplication(node.http.actors, async (caller) =>
+        readActor(await admit(caller, 'read', type, id), null),
+      );
+      return text === null ? undefined : new ExplainedSnapshot(JSON.parse(text));
+    },
+    advance: (duration) =>
+      turns.run('advance', async () => {
+        const endMs = time.nowMs() + parseDuration(duration, 'the duration');
+        await node.awaitPromises(waitMs);
+        while (time.nowMs() < endMs && !turns.isClosed) {
+          await node.moveClock(endMs);
+          await node.awaitPromises(waitMs);
+        }
+      }),
+    restart: (restart = {}) =>
+      turns.run('restart', async () => {
+        checkOptionNames('restart', restart, ['outage', 'actors']);
+        const endMs = time.nowMs() + parseDuration(restart.outage ?? 0, 'outage');
+        if (restart.actors !== undefined) types = await buildTypes(restart.actors);
+        await node.kill();
+        while (time.nowMs() < endMs) time.moveTowards(endMs);
+        await node.start(types);
+      }),
+    stop: () => turns.close(() => node.kill()),
+  };
+}
+
+/** Lets only one call at a time move the clock or restart the node. */
+class ExclusiveCalls {
+  #running: { readonly name: string; readonly done: Promise<void> } | null = null;
+  #closed: Promise<void> | null = null;
+
+  get isClosed(): boolean {
+    return this.#closed !== null;
+  }
+
+  async run(name: string, call: () => Promise<void>): Promise<void> {
+    if (this.isClosed) throw new Error(`${name}() needs a running node, and this one has stopped`);
+    if (this.#running !== null)
+      throw new Error(`${name}() was called during ${this.#running.name}(); await that call first`);
+    this.#running = { name, done: call() };
+    await this.#running.done.finally(() => {
+      this.#running = null;
+    });
+  }
+
+  /** Runs a last call after the running one. */
+  close(last: () => Promise<void>): Promise<void> {
+    this.#closed ??= Promise.allSettled([this.#running?.done]).then(last);
+    return this.#closed;
+  }
+}
+
+function buildTypes(actors: Machines) {
+  if (typeof actors !== 'object' || actors === null || [actors].flat().some(isModulePath))
+    throw new TypeError(
+      `actors is ${String(actors)}; a test node takes machines by the names of their types, such as { order }`,
+    );
+  return explainUsageErrors(() => buildActorTypes(actors));
+}
+
+function parseDuration(given: unknown, name: string): number {
+  const ms = durationOf(given);
+  if (ms === null) throw new RangeError(`${name} is ${JSON.stringify(given)}; it takes ${DURATIONS}`);
+  return Math.round(ms);
+}

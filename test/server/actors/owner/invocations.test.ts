@@ -1,0 +1,360 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, setup } from 'xstate';
+import type { RunnerHost } from '../../../../src/server/actors/executor/ports.ts';
+import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
+import { listInvocations } from '../../../../src/server/actors/model/record.ts';
+import type { SourceOptions } from '../../../../src/server/actors/model/sources.ts';
+import { MORE, SOAK } from '../../../support/more.ts';
+import { MemoryOwner, tickingClock } from '../memory-owner.ts';
+
+type Call = {
+  readonly key: string;
+  readonly source: string;
+  readonly id: string;
+  readonly signal: AbortSignal;
+  readonly atMs: number;
+  isOpen: boolean;
+  end(error?: unknown): void;
+};
+
+/** An owner of actors that call the services `a`, `b` and `c`, or listen. The test completes each call. */
+function services(
+  sources: { [name: string]: SourceOptions } = {},
+  maxPromises?: number,
+  runner: Partial<RunnerHost> = {},
+) {
+  const calls: Call[] = [];
+  const listeners: string[] = [];
+  const service = (source: string) =>
+    fromPromise(
+      ({ self, signal }) =>
+        new Promise((resolve, reject) => {
+          const end = (error?: unknown) => {
+            call.isOpen = false;
+            return error === undefined ? resolve(null) : reject(error);
+          };
+          const id = self.id.split('/')[1] as string;
+          const call = { key: self.id, source, id, signal, atMs: owner.wallMs, isOpen: true, end };
+          signal.addEventListener('abort', () => end(signal.reason));
+          calls.push(call);
+        }),
+    );
+  const listen = fromCallback(({ self, receive }) => {
+    listeners.push(self.sessionId);
+    receive(({ type }) => listeners.push(type));
+  });
+  const actors = { a: service('a'), b: service('b'), c: service('c'), listen };
+  const names = Object.keys(actors);
+  const keep = assign({ error: ({ event }) => `${event.error.name}: ${event.error.message}` });
+  const calling = (src: string) => ({
+    invoke: { id: 'work', src, onDone: 'ok', onError: { target: 'failed', actions: keep } },
+    on: { STOP: 'idle', TELL: { actions: ({ self }: never) => tell(self) } },
+  });
+  const machine = setup({ actors }).createMachine({
+    id: 't',
+    meta: { sources },
+    context: {},
+    initial: 'idle',
+    states: {
+      idle: { on: Object.fromEntries(names.map((name) => [name, name])) },
+      ...Object.fromEntries(names.map((name) => [name, calling(name)])),
+      ok: {},
+      failed: {},
+    },
+  } as never) as unknown as AnyStateMachine;
+  const owner = new MemoryOwner([machine], runner, { maxPromises });
+  let count = 0;
+  return {
+    owner,
+    calls,
+    listeners,
+    open: (source?: string) => calls.filter((one) => one.isOpen && (source ?? one.source) === one.source),
+    stored: (id: number | string) => listInvocations(owner.rows.get(`t/${id}`)?.[1] ?? null)[0]?.invocation,
+    /** Lets further actors invoke a source. Their ids count up from 0. */
+    async invoke(type: string, actors = 1) {
+      for (let i = 0; i < actors; i += 1)
+        owner.begin(`t/${count++}`, { type: 'send', event: `{"type":"${type}"}` });
+      await owner.run(20);
+    },
+  };
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: the machine has no types.
+const tell = (self: any) => self.getSnapshot().children.work.send({ type: 'told' });
+
+describe('concurrency slots', () => {
+  it('are limited to 512 per source by default, so a slow source does not block another', async () => {
+    const { owner, open, invoke, stored } = services();
+    await invoke('a', 600);
+    await invoke('b');
+    expect([open('a').length, open('b').length]).toEqual([512, 1]);
+    expect([stored(0), stored(599)]).toMatchObject([{ attempts: 1 }, { attempts: 0, isWaiting: true }]);
+    open('b')[0]?.end();
+    await owner.run(20);
+    expect(owner.readActor('t/600')?.value).toBe('ok');
+  });
+
+  it('a promise that starts at once needs no commit of its own', async () => {
+    const { owner, open, invoke } = services({ a: { timeoutMs: 1000, retries: 3 } });
+    await invoke('a');
+    open()[0]?.end();
+    await owner.run(20_000);
+    expect(owner.committed).toHaveLength(2);
+  });
+
+  it('are given to waiting promises in order, but not to one whose state was exited', async () => {
+    const { owner, calls, open, invoke } = services({ a: { concurrency: 1 } });
+    await invoke('a', 4);
+    for (const id of [0, 2]) await owner.send(`t/${id}`, { type: 'STOP' });
+    open()[0]?.end();
+    await invoke('a');
+    open()[0]?.end();
+    await owner.run(20);
+    expect(calls.map(({ id }) => id)).toEqual(['0', '1', '3', '4']);
+  });
+
+  it('are given to the source that holds the fewest, when all are taken', async () => {
+    const { owner, open, invoke } = services({ a: { concurrency: 9 }, b: { concurrency: 9 } }, 4);
+    await invoke('a', 20);
+    await invoke('b', 20);
+    for (const expected of [1, 2, 2]) {
+      open('a')[0]?.end();
+      await owner.run(20);
+      expect([open().length, open('b').length]).toEqual([4, expected]);
+    }
+  });
+
+  it('are not taken by callbacks', async () => {
+    const { open, listeners, invoke } = services({}, 2);
+    await invoke('listen', 10);
+    await invoke('a');
+    expect([listeners.length, open().length]).toEqual([10, 1]);
+  });
+
+  it("of a child machine with inline logic follow that machine's own options", async () => {
+    let calls = 0;
+    const src = fromPromise(() => new Promise(() => void calls++));
+    const child = createMachine({
+      meta: { sources: { send: { concurrency: 2 } } },
+      invoke: { id: 'send', src },
+    });
+    const owner = new MemoryOwner([createMachine({ id: 't', invoke: { src: child } })]);
+    for (const id of 'abcde') await owner.create(`t/${id}`);
+    expect(calls).toBe(2);
+  });
+
+  it('never exceed their limits and never leak under random operations', async () => {
+    const place = fc.nat(30);
+    const action = fc.oneof(
+      { weight: 3, arbitrary: fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.nat(5)) },
+      {
+        weight: 4,
+        arbitrary: fc.tuple(fc.constantFrom('resolve', 'reject', 'STOP', 'remove', 'crash'), place),
+      },
+    );
+    const property = fc.asyncProperty(
+      fc.array(fc.tuple(action, fc.nat(40)), { size: 'medium' }),
+      async (steps) => {
+        const sources = {
+          a: { concurrency: 2, retries: 2, backoffMs: 20 },
+          b: { concurrency: 9, timeoutMs: 70 },
+        };
+        const { owner, calls, open, invoke } = services(sources, 5);
+        let crashes = 0;
+        for (const [[what, n], ms] of steps) {
+          if (what === 'resolve' || what === 'reject')
+            open()
+              .at(n % 5)
+              ?.end(what === 'reject' ? 'no' : undefined);
+          else if (what === 'STOP') owner.begin(`t/${n}`, { type: 'send', event: '{"type":"STOP"}' });
+          else if (what === 'remove') owner.begin(`t/${n}`, { type: 'remove' });
+          else if (what !== 'crash') await invoke(what, n);
+          else if (++crashes < 5) owner.crash();
+          await owner.run(ms % 2 === 0 ? ms : ms % 3);
+          expect(open().length).toBeLessThanOrEqual(5);
+          expect(open('a').length).toBeLessThanOrEqual(2);
+          expect(new Set(open().map(({ key }) => key)).size).toBe(open().length);
+        }
+        const unfinished = () => [...owner.rows.values()].flatMap(([, row]) => listInvocations(row));
+        await owner.run(100);
+        for (const { key, invocation } of unfinished())
+          expect(invocation.attempts).toBeGreaterThanOrEqual(calls.filter((one) => one.key === key).length);
+        for (let rounds = 0; rounds < 1000 && unfinished().length > 0; rounds += 1) {
+          for (const call of open()) call.end();
+          await owner.run(50);
+        }
+        expect(unfinished()).toEqual([]);
+        await invoke('b', 6);
+        expect(open()).toHaveLength(5);
+      },
+    );
+    await fc.assert(property, { numRuns: SOAK ? 8 * MORE : 3 });
+  });
+});
+
+describe('a new owner', () => {
+  it('starts promises and callbacks gradually, and new work at once', async () => {
+    const { owner, open, listeners, invoke } = services();
+    await invoke('a', 300);
+    await invoke('listen', 300);
+    listeners.length = 0;
+    owner.crash();
+    await owner.run(110);
+    owner.begin('t/599', { type: 'send', event: '{"type":"TELL"}' });
+    await invoke('b');
+    expect(open('b')).toHaveLength(1);
+    expect(open('a').length + listeners.length).toBeLessThanOrEqual(150);
+    expect(listeners.length).toBeGreaterThan(0);
+    await owner.run(600);
+    expect([open('a').length, listeners.length, listeners.includes('told')]).toEqual([300, 301, true]);
+  });
+
+  it('responds to a request before it has read all actors, even if reading is slow', async () => {
+    let isSlow = false;
+    const nowMs = tickingClock(() => (isSlow ? 30 : 0));
+    const { owner, invoke } = services({ a: { concurrency: 1 } }, undefined, { nowMs });
+    await invoke('a', 600);
+    // Each batch now has one step, and takes a millisecond.
+    isSlow = true;
+    owner.crash();
+    await owner.run(200);
+    const answers = owner.begin('t/new', { type: 'create' });
+    await owner.run(120);
+    expect(answers).toHaveLength(1);
+  });
+
+  it('submits no more attempts while the store commits none', async () => {
+    const { owner, open, invoke } = services();
+    await invoke('a', 100);
+    owner.isStalled = true;
+    owner.crash();
+    await owner.run(1000);
+    owner.isStalled = false;
+    while (open().length === 0) await owner.run(1);
+    expect(open()).toHaveLength(25);
+  });
+
+  it('counts no attempt, suspends no actor and writes nothing for an invocation that is waiting for a slot', async () => {
+    const { owner, invoke, stored } = services({ a: { concurrency: 1 } });
+    await invoke('a', 20);
+    const before = owner.rows.get('t/19');
+    for (let kills = 0; kills < 12; kills += 1) await owner.failover();
+    expect(owner.rows.get('t/19')).toBe(before);
+    expect(stored(19)).toMatchObject({ attempts: 0 });
+    expect(owner.notices).toEqual([]);
+  });
+});
+
+describe('retries', () => {
+  const options = { retries: 3, backoffMs: 1000, maxBackoffMs: 3000 };
+
+  it('keep the key, back off, and give the machine the last error', async () => {
+    const { owner, calls, open, invoke } = services({ a: options });
+    await invoke('a');
+    for (const longestMs of [1000, 2000, 3000]) {
+      const failedMs = owner.wallMs;
+      open()[0]?.end(new Error('busy'));
+      await owner.run(5000);
+      expect((calls.at(-1)?.atMs ?? 0) - failedMs).toSatisfy(
+        (ms) => ms >= longestMs / 2 && ms < longestMs + 20,
+      );
+    }
+    open()[0]?.end(new Error('down'));
+    await owner.run(60_000);
+    expect(owner.readActor('t/0')).toMatchObject({ value: 'failed', context: { error: 'Error: down' } });
+    expect(calls.map(({ key }) => key)).toEqual(Array(4).fill(calls[0]?.key));
+  });
+
+  it('and their back-off survive failovers, which consume no retry', async () => {
+    const { owner, calls, open, invoke, stored } = services({ a: { retries: 1, backoffMs: 10_000 } });
+    await invoke('a');
+    await owner.failover();
+    open()[0]?.end(new Error('busy'));
+    for (let kills = 0; kills < 8; kills += 1) {
+      await owner.run(500);
+      owner.crash();
+    }
+    expect(stored(0)).toMatchObject({ attempts: 2, failures: 1, error: 'busy', isWaiting: true });
+    await owner.run(6100);
+    expect([calls.length, stored(0)?.attempts]).toEqual([3, 3]);
+    open()[0]?.end(new Error('down'));
+    await owner.run(20);
+    expect(owner.readActor('t/0')?.value).toBe('failed');
+  });
+
+  it('follow a timeout, which aborts the signal, frees the slot and does not count the wait', async () => {
+    const { owner, calls, invoke } = services({ a: { concurrency: 1, timeoutMs: 100, retries: 1 } });
+    await invoke('a', 2);
+    await owner.run(150);
+    expect(calls.map(({ id, signal }) => [id, signal.aborted])).toEqual([
+      ['0', true],
+      ['1', false],
+    ]);
+    await owner.run(2000);
+    expect(calls).toHaveLength(4);
+    expect(owner.readActor('t/1')?.context).toEqual({
+      error: 'TimeoutError: t/a timed out after 100 ms',
+    });
+  });
+
+  it('ignore the late result of an attempt that has timed out, and cover a call that throws at once', async () => {
+    const ends: ((output: string) => void)[] = [];
+    const src = fromPromise(() =>
+      ends.push(() => {}) === 1 ? JSON.parse('{') : new Promise((end) => ends.push(end)),
+    );
+    const meta = { sources: { work: { timeoutMs: 1000, retries: 2, backoffMs: 10 } } };
+    const onDone = { actions: assign({ output: ({ event }) => event.output }) };
+    const owner = new MemoryOwner([
+      createMachine({ id: 't', meta, context: {}, invoke: { id: 'work', src, onDone } }),
+    ]);
+    owner.begin('t/a', { type: 'create' });
+    await owner.run(1500);
+    ends[2]?.('late');
+    await owner.run(20);
+    ends[4]?.('third');
+    await owner.run(20);
+    expect(owner.readActor('t/a')?.context).toEqual({ output: 'third' });
+  });
+
+  it.each([
+    ['refuses', () => false, 'Error: declined'],
+    ['throws', () => JSON.parse(''), 'SyntaxError: Unexpected end of JSON input'],
+  ])('end when retryIf %s', async (_, retryIf, error) => {
+    const { owner, calls, invoke } = services({ a: { ...options, retryIf } });
+    await invoke('a');
+    calls[0]?.end(new Error('declined'));
+    await owner.run(5000);
+    expect([calls.length, owner.readActor('t/0')?.context]).toEqual([1, { error }]);
+  });
+
+  it('end when the state is left', async () => {
+    const { owner, calls, invoke } = services({ a: { retries: Infinity, backoffMs: 10_000 } });
+    await invoke('a');
+    calls[0]?.end(new Error('busy'));
+    await owner.send('t/0', { type: 'STOP' });
+    await owner.run(60_000);
+    expect(calls).toHaveLength(1);
+  });
+});
+
+it.each([
+  [{ chrage: {} }, 'meta.sources of t has "chrage", which is not a promise', 'it has charge'],
+  [{ listen: {} }, '"listen", which is not a promise', 'name a fromPromise'],
+  [{ charge: { timeout: 5 } }, 'meta.sources.charge of t has the unknown option "timeout"', 'timeoutMs'],
+  [{ charge: { concurrency: 0 } }, 'meta.sources.charge.concurrency of t is 0', 'a whole number from 1'],
+  [{ charge: { timeoutMs: '5s' } }, 'timeoutMs of t is "5s"', 'milliseconds'],
+  [{ charge: { backoffMs: 2 ** 31 } }, 'backoffMs of t is 2147483648', 'to 2147483647'],
+  [{ charge: { retries: 1.5 } }, 'retries of t is 1.5', 'or Infinity'],
+  [{ charge: 3 }, 'meta.sources.charge of t is 3', 'options'],
+  [['charge'], 'meta.sources of t is a list', 'options by name'],
+])('meta.sources refuses %o', (sources, message, hint) => {
+  const actors = { charge: fromPromise(async () => {}), listen: fromCallback(() => {}) };
+  const machine = setup({ actors }).createMachine({ id: 't', meta: { sources } });
+  expect(() => new ActorTypes([{ name: 't', machine }])).toThrow(
+    expect.objectContaining({
+      message: expect.stringContaining(message),
+      hint: expect.stringContaining(hint),
+    }),
+  );
+});

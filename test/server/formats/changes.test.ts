@@ -1,0 +1,60 @@
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { decode } from '../../../src/wire/codec.ts';
+import { FORMAT, OLDEST_FORMAT } from '../../../src/wire/format.ts';
+import { keyValueProtocol } from '../../../src/wire/messages.ts';
+import { listComputedValues } from './computed-values.ts';
+import { listDeclaredFields } from './declared-types.ts';
+import { goldenPath, hashMigrations, listFormats, readManifest } from './golden.ts';
+import { listShapes, recordMessages } from './messages.ts';
+
+const ADVICE = `format ${FORMAT} has changed. If it is released, raise FORMAT (decision 0080). Then: npm run fixtures`;
+
+const readLines = (format: number, file: string) =>
+  readFileSync(goldenPath(format, file), 'utf8').trimEnd().split('\n');
+
+describe('the newest format has not changed', () => {
+  it('in the types of stored data and messages', () => {
+    expect(listDeclaredFields(), ADVICE).toEqual(readLines(FORMAT, 'fields.txt'));
+  });
+
+  it('in what nodes send and store', async () => {
+    const known = new Set(readLines(FORMAT, 'messages.jsonl').flatMap(listShapes));
+    const shapes = new Set((await recordMessages()).flatMap(listShapes));
+    expect([...shapes].join()).toMatch(/item actor.*gossip/);
+    expect(
+      [...shapes].filter((shape) => !known.has(shape)),
+      ADVICE,
+    ).toEqual([]);
+  });
+
+  it('in computed keys, hashes and encodings', () => {
+    expect(listComputedValues(), ADVICE).toEqual(readLines(FORMAT, 'computed.txt'));
+  });
+
+  it('in the SQL schema', () => {
+    expect(hashMigrations(), ADVICE).toEqual(readManifest(FORMAT).migrations);
+  });
+});
+
+it('the previous format is still supported', () => {
+  const firstReleased = 15;
+  expect(OLDEST_FORMAT).toBeLessThanOrEqual(Math.max(firstReleased, FORMAT - 1));
+});
+
+describe.each(listFormats())('format %i', (format) => {
+  it('keeps its migrations', () => {
+    const { migrations } = readManifest(format);
+    expect(hashMigrations().slice(0, migrations.length), ADVICE).toEqual(migrations);
+  });
+
+  it('has messages that a node accepts', () => {
+    for (const line of readLines(format, 'messages.jsonl')) {
+      const { src, body } = JSON.parse(line);
+      const protocol = keyValueProtocol(body.type.startsWith('gossip.') ? 'lww-kv' : 'lin-kv');
+      expect(decode(line, line.length, protocol), line).toMatchObject({
+        message: { type: body.type, from: src },
+      });
+    }
+  });
+});

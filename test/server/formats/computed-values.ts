@@ -1,0 +1,85 @@
+import { createMachine } from 'xstate';
+import type { ActorRow } from '../../../machines/durable/changes.ts';
+import { toJson } from '../../../machines/json.ts';
+import { DigestTrie } from '../../../src/replica/gossip/digest-trie.ts';
+import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
+import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
+import { hashState } from '../../../src/replica/raft/state-hash.ts';
+import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import { describeState } from '../../../src/server/actors/model/declarations.ts';
+import { Codec } from '../../../src/server/actors/model/values.ts';
+import { DerivedKeys } from '../../../src/server/actors/step/keys.ts';
+import { encodeClientId } from '../../../src/server/stores/postgres/rows.ts';
+import { runToEnd } from '../../../src/util/sliced.ts';
+
+const ODD_TEXT = 'ä\0\x01/😀\ud800';
+
+/**
+ * Lists keys, hashes and encodings that all releases of one format must compute alike. A change to them keeps every
+ * type and shape, and the fixtures are too small to show it.
+ */
+export function listComputedValues(): string[] {
+  const trie = new DigestTrie();
+  for (const id of ['a', 'b', ODD_TEXT]) trie.set(id, `value of ${id}`);
+  const { root } = createMachine({
+    id: 'm',
+    after: { 5: { actions: 'note' } },
+    invoke: { src: 'call', input: { n: 1 } },
+  });
+  const rich = [
+    undefined,
+    Number.NaN,
+    1n,
+    new Date(1),
+    new Set([1]),
+    /a/g,
+    new Uint8Array([1]),
+    new URL('a:b'),
+  ];
+  const items = createActorItems();
+  const values = {
+    'derived key': [new DerivedKeys(['t/a', 'timer', 'k']).create(['child', ODD_TEXT])],
+    'client id': [ODD_TEXT, 'k'.repeat(200), 'k'.repeat(201)].map((id) => encodeClientId(id).key),
+    digests: [trie.digests('')],
+    declaration: describeState(root),
+    value: rich.map((value) => new Codec().encode([value], String)),
+    item: [...items.scan('')],
+    'state hash': [items, createKeyItems()].map((state) => runToEnd(hashState(state.freeze()))),
+  };
+  return Object.entries(values).flatMap(([kind, list]) =>
+    list.map((one) => `${kind}: ${JSON.stringify(one)}`),
+  );
+}
+
+/** Returns the items of an actor whose history fills a block, and of deleted actors. */
+function createActorItems(): StateItems {
+  const items = new StateItems();
+  const tables = new ActorTables(items);
+  const row: ActorRow = {
+    view: toJson({ value: 'a' }),
+    details: '',
+    dueMs: 5,
+    needsRecovery: true,
+    summary: { value: '"a"', status: 'active', version: '1', stamp: '', isRetrying: false },
+    fields: {},
+  };
+  const change = { timeMs: 3, row, emitted: '[]', step: { cause: '{}', limit: 9 } } as const;
+  let revision = 100;
+  for (let step = 0; step < 11; step += 1)
+    runToEnd(tables.apply({ ...change, name: `t/${ODD_TEXT}` }, ++revision));
+  for (const name of ['t/first', 't/second', 't/third']) {
+    runToEnd(tables.apply({ ...change, name }, ++revision));
+    runToEnd(tables.apply({ name, timeMs: 4, row: null }, ++revision));
+  }
+  return items;
+}
+
+/** Returns the items of a lease, with a short and a long value. */
+function createKeyItems(): StateItems {
+  const items = new StateItems();
+  const keys = new KeyStore(items, 0);
+  runToEnd(keys.apply({ type: 'lease', action: 'grant', id: '1', ttlMs: 5000 }, 1));
+  runToEnd(keys.apply({ type: 'write', key: 'ä', value: { a: ODD_TEXT }, lease: '1' }, 2));
+  runToEnd(keys.apply({ type: 'write', key: 'long', value: 'ä'.repeat(2000) }, 3));
+  return items;
+}

@@ -1,0 +1,75 @@
+import { createHash } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type NodeOptions, startNode } from '../../../src/server/index.ts';
+import { MIGRATION_TEXTS } from '../../../src/server/stores/postgres/migrations/index.ts';
+import { FORMAT, OLDEST_FORMAT } from '../../../src/wire/format.ts';
+import { askPlainly } from '../plain-request.ts';
+
+/** What the tests of the golden fixtures share with scripts/fixtures.ts, which writes them. */
+
+export type Manifest = {
+  /** The version of actorum that wrote the fixtures. */
+  readonly release: string;
+  /** The SHA-256 of each SQL migration. */
+  readonly migrations: readonly string[];
+};
+
+export const IDEMPOTENT = { 'idempotency-key': 'first' };
+export const SCHEMA = 'golden';
+
+/** The formats that this release supports. Each has its fixtures. */
+export function listFormats(): number[] {
+  return Array.from({ length: FORMAT - OLDEST_FORMAT + 1 }, (_, index) => OLDEST_FORMAT + index);
+}
+
+export function goldenPath(format: number, file = ''): string {
+  return join('test/server/formats/golden', String(format), file);
+}
+
+export function readManifest(format: number): Manifest {
+  return JSON.parse(readFileSync(goldenPath(format, 'manifest.json'), 'utf8'));
+}
+
+const hash = (content: string | Buffer) => createHash('sha256').update(content).digest('hex');
+
+/** Comments and white space make no difference. */
+export function hashMigrations(): string[] {
+  return MIGRATION_TEXTS.map((sql) =>
+    hash(
+      sql
+        .replace(/^\s*--.*/gm, '')
+        .replace(/\s+/g, ' ')
+        .trim(),
+    ),
+  );
+}
+
+/** The SHA-256 of each file of a data directory. `lock.mdb` holds no data, only the locks of LMDB. */
+export function hashFiles(directory: string): Record<string, string> {
+  const files = readdirSync(directory).filter((file) => file !== 'lock.mdb');
+  return Object.fromEntries(files.map((file) => [file, hash(readFileSync(join(directory, file)))]));
+}
+
+export type GoldenNode = Awaited<ReturnType<typeof startGoldenNode>>;
+
+/** Starts a single node. Its `ask` returns the body of the response, and throws for an error. */
+export async function startGoldenNode(options: NodeOptions) {
+  const { url, stop } = await startNode({
+    http: '127.0.0.1:0',
+    listen: '127.0.0.1:0',
+    logLevel: 'error',
+    stopTimeoutMs: 0,
+    // A busy machine must neither interrupt a step nor end a lease.
+    ...(options.actors !== undefined && { stepTimeoutMs: 30_000 }),
+    ...(options.store !== undefined && { leaseMs: 20_000 }),
+    ...(options.actors !== undefined && options.store === undefined && { electionTimeoutMs: 8000 }),
+    ...options,
+  });
+  async function ask(method: string, path: string, body?: unknown, headers = {}) {
+    const answer = await askPlainly(url + path, method, JSON.stringify(body), headers);
+    if (answer.status >= 300) throw new Error(`${method} ${path}: ${answer.status} ${answer.body.text}`);
+    return answer.body;
+  }
+  return { url, stop, ask };
+}

@@ -1,0 +1,194 @@
+import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
+import pg from 'pg';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { inspectDataCommand } from '../../../src/cli/inspect-data.ts';
+import { directoryStorage } from '../../../src/replica/open-disk.ts';
+import { restoreCommand } from '../../../src/server/cli/backup.ts';
+import type { NodeOptions } from '../../../src/server/index.ts';
+import { BackupReader } from '../../../src/server/routes/backup-file.ts';
+import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
+import { startTestNode } from '../../../src/testing/index.ts';
+import { FORMAT } from '../../../src/wire/format.ts';
+import { runCommand } from '../../support/command.ts';
+import { hasPostgres, newSchema } from '../../support/postgres.ts';
+import { makeFolder } from '../conflict-nodes.ts';
+import {
+  type GoldenNode,
+  goldenPath,
+  hashFiles,
+  IDEMPOTENT,
+  listFormats,
+  SCHEMA,
+  startGoldenNode,
+} from './golden.ts';
+import { createJob, DELAY_MS, LONG_TEXT } from './machines.ts';
+
+const PATIENT = { timeout: 60_000 };
+const actors = { t: createJob(async () => 'done') };
+
+async function start(options: NodeOptions): Promise<GoldenNode> {
+  const node = await startGoldenNode(options);
+  onTestFinished(() => node.stop());
+  return node;
+}
+
+function unpack(format: number, name: string): string {
+  const directory = makeFolder();
+  execFileSync('tar', ['--no-same-owner', '-xzf', goldenPath(format, `${name}.tar.gz`), '-C', directory]);
+  return directory;
+}
+
+/** Loads the dump into a new database. */
+async function loadDump(format: number, sql = '') {
+  const { server, storeSchema: database } = await newSchema();
+  await server.sql(`create database ${database} owner app`);
+  const store = server.urlOf('app', database);
+  const client = new pg.Client(store);
+  await client.connect();
+  onTestFinished(() => client.end());
+  await client.query(gunzipSync(readFileSync(goldenPath(format, 'postgres.sql.gz'))) + sql);
+  return { client, options: { store, storeSchema: SCHEMA, actors } };
+}
+
+async function expectActors({ ask }: GoldenNode): Promise<void> {
+  await expect
+    .poll(() => ask('GET', '/actors/t/job'), PATIENT)
+    .toMatchObject({ value: 'working', context: { result: 'done' }, timers: [{}] });
+  expect(await ask('POST', '/actors/t/job', { type: 'ADD' }, IDEMPOTENT)).toMatchObject({
+    context: { added: 1 },
+  });
+  expect(await ask('POST', '/actors/t/job', { type: 'REPORT' })).toMatchObject({
+    context: { report: '1970 bigint 2' },
+  });
+  const items = [0, 1, 2, 2, 2].map((added) => ({ context: { added, text: LONG_TEXT } }));
+  expect(await ask('GET', '/actors/t/job/history')).toMatchObject({ items });
+  expect(await ask('GET', '/actors/t?where.added=2&state=working')).toMatchObject({ items: [{ id: 'job' }] });
+  await expect
+    .poll(() => ask('GET', '/actors/t/inbox'), PATIENT)
+    .toMatchObject({ deadLetters: [{ from: 't/job', event: { type: 'UNKNOWN' } }] });
+  await ask('POST', '/actors/t/paused/resume', {});
+  await expect.poll(() => ask('GET', '/actors/t/paused'), PATIENT).toMatchObject({ context: { added: 1 } });
+}
+
+async function expectKeys({ ask }: GoldenNode): Promise<void> {
+  await ask('PUT', '/kv/plain', 'first', IDEMPOTENT);
+  const plain = { key: 'plain', value: 'second' };
+  const lease = await ask('GET', '/kv/leased');
+  expect(await ask('GET', `/leases/${lease}`)).toMatchObject({ keys: ['leased'] });
+  await ask('DELETE', `/leases/${lease}`);
+  expect(await ask('GET', '/kv')).toMatchObject({ items: [plain] });
+}
+
+describe.each(listFormats())('data of format %i', (format) => {
+  const backup = goldenPath(format, 'backup.jsonl');
+
+  it.each(['raft-log', 'raft-checkpoint'])('works from the directory %s', async (name) => {
+    const node = await start({ dataDir: unpack(format, name), actors });
+    await expectKeys(node);
+    await expectActors(node);
+  });
+
+  it.each([
+    ['lww', 'second'],
+    ['vv', expect.objectContaining({ values: expect.arrayContaining(['first', 'second']) })],
+  ] as const)('works from a directory of the conflict store in mode %s', async (mode, value) => {
+    const { ask } = await start({ dataDir: unpack(format, mode), workload: 'lww-kv', mode });
+    expect(await ask('GET', '/kv/plain')).toEqual(value);
+    await expect(ask('GET', '/kv/deleted')).rejects.toThrow('404');
+  });
+
+  it('works from a backup', async () => {
+    const node = await start({ dataDir: makeFolder(), actors });
+    expect(await runCommand(restoreCommand, [node.url, backup])).toMatchObject({ status: 0 });
+    await expectKeys(node);
+    await expectActors(node);
+  });
+
+  it('has a timer that fires on time', async () => {
+    const { time, index } = JSON.parse(readFileSync(backup, 'utf8').split('\n')[0] as string);
+    const records = new BackupReader().take(readFileSync(backup)).map((line) => JSON.parse(line));
+    const node = await startTestNode({ actors, now: time + DELAY_MS - 3_600_000, logLevel: 'error' });
+    onTestFinished(() => node.stop());
+    for (const part of [
+      { action: 'load', part: 0, records },
+      { action: 'end', parts: 1, index },
+    ]) {
+      const body = JSON.stringify({ id: 'golden', ...part });
+      await node.fetch(new Request('http://localhost/restore', { method: 'POST', body }));
+    }
+    expect(await node.get('t', 'job')).toMatchObject({ value: 'working' });
+    await node.advance('1 hour');
+    expect(await node.get('t', 'job')).toMatchObject({ value: 'late' });
+  });
+
+  it.skipIf(!hasPostgres)('works from a PostgreSQL dump', async () => {
+    const { options } = await loadDump(
+      format,
+      `update ${SCHEMA}.requests set expires_at = now() + interval '1 day'`,
+    );
+    await expectActors(await start(options));
+  });
+});
+
+/** Makes all records except the superblocks unreadable, as a newer format may. */
+async function replaceRecords(dataDir: string): Promise<void> {
+  const engine = await LmdbEngine.open(dataDir);
+  const keys = [...engine.keys('\0', '\xff')].filter((key) => !key.startsWith('B'));
+  await new Promise((done) =>
+    engine.commit(
+      keys.map((key) => [key, Buffer.from('next')]),
+      done,
+    ),
+  );
+  await engine.close();
+}
+
+describe('data of a newer format is refused and left unchanged', () => {
+  const refusal = `written by a newer version of actorum (format ${FORMAT + 1};`;
+
+  it.each([
+    ['raft-checkpoint', 'ryw-kv', {}, true],
+    ['lww', 'lww-kv', { workload: 'lww-kv' }, false],
+  ] as const)('in the directory %s', async (name, workload, options, hasOtherRecords) => {
+    const dataDir = unpack(FORMAT, name);
+    const storage = await directoryStorage(dataDir, workload, () => {});
+    await new Promise((opened) => storage.open('n1', ['n1'], opened));
+    // The next release would call `raise`.
+    storage.format.raises.next(FORMAT + 1);
+    if (hasOtherRecords) await storage.space?.dropGarbage();
+    await storage.close();
+    if (hasOtherRecords) await replaceRecords(dataDir);
+    const before = hashFiles(dataDir);
+    await expect(start({ dataDir, logLevel: 'silent', ...options })).rejects.toThrow(refusal);
+    await expect(directoryStorage(dataDir, workload, () => {})).rejects.toThrow(refusal);
+    await runCommand(inspectDataCommand, [dataDir]);
+    expect(hashFiles(dataDir)).toEqual(before);
+  });
+
+  it('in a backup, by the command and by the node', async () => {
+    const { url, ask } = await start({ dataDir: makeFolder(), actors });
+    const file = join(makeFolder(), 'backup.jsonl');
+    const text = readFileSync(goldenPath(FORMAT, 'backup.jsonl'), 'utf8');
+    writeFileSync(file, text.replace(`"version":${FORMAT}`, `"version":${FORMAT + 1}`));
+    expect((await runCommand(restoreCommand, [url, file])).stderr).toContain(refusal);
+    const part = { id: 'next', action: 'load', version: FORMAT + 1, part: 0, records: [] };
+    await expect(ask('POST', '/restore', part)).rejects.toThrow(refusal);
+    expect(await ask('GET', '/kv')).toMatchObject({ items: [] });
+  });
+
+  it.skipIf(!hasPostgres)('in PostgreSQL', async () => {
+    const { client, options } = await loadDump(FORMAT, `update ${SCHEMA}.store set version = ${FORMAT + 1}`);
+    const readAll = async () =>
+      (
+        await client.query(
+          `select * from ${SCHEMA}.store, ${SCHEMA}.sessions, ${SCHEMA}.actor_rows order by name`,
+        )
+      ).rows;
+    const before = await readAll();
+    await expect(start(options)).rejects.toThrow(refusal);
+    expect(await readAll()).toEqual(before);
+  });
+});

@@ -1,0 +1,104 @@
+/** A leader kept the backlog of a follower in memory, ran out of it, and loaded the same log again at each start. */
+
+import { execFileSync } from 'node:child_process';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { createMachine } from 'xstate';
+import type { RaftContext } from '../../../machines/raft/context.ts';
+import { emptyLog, isEvicted } from '../../../machines/raft/log.ts';
+import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
+import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import { LagMeter } from '../../../src/server/stores/raft/catch-up.ts';
+import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
+import type { SimulatedHost } from '../../../src/testing/simulator/host.ts';
+import { SOAK } from '../../support/more.ts';
+import { askPlainly } from '../plain-request.ts';
+import { ServedCluster } from '../served-cluster.ts';
+import { RaftCluster } from '../stores/raft/raft-cluster.ts';
+
+const SMALL_HEAP = '--max-old-space-size=256 --max-semi-space-size=64';
+
+it('a backlog stays on disk, also across a restart, and is sent from there', async () => {
+  const cluster = new RaftCluster(() => createMachine({}), { checkpointEntries: 5, trailingEntries: 1 });
+  await cluster.run();
+  const { leader } = cluster;
+  const follower = cluster.hosts.find((host) => host !== leader) as SimulatedHost;
+  const countInMemory = () => leader.raft?.context.log.entries.filter((entry) => !isEvicted(entry)).length;
+  follower.drive.sticksAfter = 0;
+  for (let i = 0; i < 60; i += 1) {
+    cluster.begin({ type: 'write', key: `k${i}`, value: `→${i}` });
+    await cluster.run(20);
+  }
+  expect(countInMemory()).toBeLessThan(10);
+
+  cluster.loses = ({ type }) => type === 'snapshot.request';
+  follower.crash();
+  follower.start();
+  await cluster.run();
+  expect(follower.node?.raftReplica?.state.values()).toEqual(leader.node?.raftReplica?.state.values());
+  await cluster.restart();
+  expect(leader.restored?.entries.length).toBeGreaterThanOrEqual(60);
+  expect(countInMemory()).toBeLessThan(10);
+});
+
+it('a snapshot that pins too many replaced records is aborted', () => {
+  const state = new ReplicatedState();
+  const host = { maxPinnedBytes: 1000, onCheckpoint() {}, endTurn() {}, onFailure() {} };
+  const applied = new AppliedState(state, new VolatileDisk(), host);
+  const { membership } = state;
+  const areReadable = Array.from({ length: 20 }, (_, i) => {
+    state.apply(i + 1, [{ term: 1, op: null, origin: null, number: 0, bytes: 1 }]);
+    state.items.set('a', i);
+    applied.checkpoint({ index: i + 1, term: 1, membership });
+    return applied.chunk('n2', { index: 1, term: 1, membership }, null, 1000) !== null;
+  });
+  expect([areReadable[5], areReadable[19]]).toEqual([true, false]);
+});
+
+it('a follower whose snapshots are aborted repeatedly counts as too slow', () => {
+  const meter = new LagMeter();
+  const verdicts = [1, 1, 1, 1, 2, 2, 3, 3].map((index, second) => {
+    const context = {
+      settings: { retainedBytes: 1e9 },
+      log: emptyLog({ index, term: 1 }),
+      commitIndex: index,
+      progress: { n2: { match: 0, snapshot: { checkpoint: { index } } } },
+    } as unknown as RaftContext;
+    return meter.measure(context, ['n2'], () => null, 1000 * second)[0]?.catchUp?.isTooSlow;
+  });
+  expect(verdicts.slice(-3)).toEqual([false, true, true]);
+});
+
+it('the heap limit excludes the young generation', () => {
+  const script =
+    "import('./src/host/heap.ts').then((heap) => console.log(String(heap.HEAP_BYTES / 2 ** 20)))";
+  const options = { env: { ...process.env, NODE_OPTIONS: SMALL_HEAP }, encoding: 'utf8' } as const;
+  expect(execFileSync(process.execPath, ['--import', 'tsx', '-e', script], options)).toBe('256\n');
+});
+
+it.runIf(SOAK)(
+  'a leader with a small heap retains a log larger than that heap for a follower that is down',
+  async () => {
+    vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS ?? ''} ${SMALL_HEAP}`);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const cluster = await ServedCluster.start(['n1', 'n2', 'n3'], '--election-timeout-ms', '3000');
+    onTestFinished(() => cluster.end());
+    const succeed = (method: string, path: string, body: unknown) =>
+      expect
+        .poll(() => askPlainly(cluster.url('n1') + path, method, JSON.stringify(body), {}), {
+          timeout: 60_000,
+        })
+        .toMatchObject({ status: 200 });
+    await succeed('POST', '/leader', { to: 'n1' });
+    // Only a large state is worth a long log.
+    for (let part = 0; part < 200; part += 1) {
+      const success = Array.from({ length: 100 }, (_, i) => ({ type: 'put', key: `${part}/${i}`, value: 1 }));
+      await succeed('POST', '/txn', { success });
+    }
+    await cluster.stop('n3');
+    for (let i = 0; i < 700; i += 1) await succeed('PUT', `/kv/${i % 20}`, `→${'x'.repeat(200_000)}`);
+    cluster.run('n3', '--election-timeout-ms', '3000');
+    await cluster.ready('n3');
+    expect(cluster.hasEnded('n1')).toBe(false);
+    expect(cluster.output('n1')).not.toContain('of a snapshot');
+  },
+);
