@@ -2,12 +2,9 @@ import { writeFileSync } from 'node:fs';
 import { dirname, relative, sep } from 'node:path';
 import { Option } from 'commander';
 import { monotonicMs } from '../host/clock.ts';
-import { isPath } from '../host/load-module.ts';
+import { type Exports, isPath } from '../host/load-module.ts';
 import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
-import { isProtocol } from '../maelstrom/protocol/load.ts';
-import { guessNote, loadUnderTest, scenarioIn } from '../server/testing/scenario/load.ts';
-import { modelOf } from '../server/testing/scenario/model.ts';
-import { requestsOf } from '../server/testing/scenario/world.ts';
+import { isProtocol, loadUnderTest } from '../maelstrom/protocol/load.ts';
 import { check } from '../testing/model-check/check.ts';
 import { inParts, type TestSubject, testOf } from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
@@ -128,7 +125,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
   if (watched !== null)
     throw new UsageError('--inspect needs a file that exports a protocol', 'leave it out');
   const subjects = loaded
-    ? subjectsIn(name, loaded, bounds)
+    ? await subjectsIn(name, loaded, bounds)
     : [{ name, searches: listSearches(name, known, bounds) }];
   const print = (text: string) => given.json || process.stdout.write(text);
   const all: FinishedSearch[] = [];
@@ -292,21 +289,21 @@ async function checkProtocol(
   return EXIT_CODES[result.verdict];
 }
 
-function subjectsIn(
+/** The scenarios of a module, which are models of durable actors. */
+async function subjectsIn(
   path: string,
-  loaded: Readonly<Record<string, unknown>>,
+  loaded: Exports,
   bounds: ReadonlyMap<string, string>,
-): readonly Subject[] {
+): Promise<readonly Subject[]> {
   const [limit] = bounds.keys();
   if (limit !== undefined) {
     throw new UsageError(`--${limit} applies only to protocols`, `leave it out; ${path} sets its own limits`);
   }
+  const { guessModel, loadPolyfills } = await import('../server/cli/scenarios.ts');
+  await loadPolyfills(path);
   const exported = Object.entries(loaded).filter(([, value]) => isModel(value));
   if (exported.length === 0) {
-    const guessed = scenarioIn(loaded, path);
-    requestsOf(guessed);
-    const model = modelOf(guessed) as Model;
-    warn(guessNote(path, guessed));
+    const model = guessModel(loaded, path, warn);
     const code = () => {
       throw new UsageError(
         `--test needs a scenario, and ${path} exports none`,

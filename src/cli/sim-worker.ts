@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import { MODULE_RUNS, replyTo, type Task } from '../testing/simulator/task.ts';
-import { loadActors, registerProtocol } from './sim.ts';
+import { registerActors, registerProtocol } from './sim.ts';
 
 /** A process of `processPool` (worker-pool.ts). Its argument is the module of `--actors`, or empty. */
 
@@ -20,7 +20,7 @@ new Worker(WATCH, { eval: true, execArgv: [] }).unref();
 process.on('SIGINT', () => {});
 // The parent's stdout has the results in order. What the user's machines print must not come between them.
 process.stdout.write = () => true;
-if (process.argv[2]) await loadActors(process.argv[2]);
+if (process.argv[2]) await registerActors(process.argv[2]);
 
 export default async (task: Task) => {
   const file = task.options.protocol?.file;

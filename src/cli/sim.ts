@@ -6,10 +6,6 @@ import { freshSeed } from '../host/entropy.ts';
 import { playPageFile } from '../host/package.ts';
 import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
 import { loadProtocol } from '../maelstrom/protocol/load.ts';
-import { guessNote, loadScenario } from '../server/testing/scenario/load.ts';
-import type { Scenario } from '../server/testing/scenario/scenario.ts';
-import { requestsOf } from '../server/testing/scenario/world.ts';
-import { ActorRun } from '../server/testing/simulator/actor-run.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { Seeds } from '../testing/simulator/coverage.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from '../testing/simulator/options.ts';
@@ -49,8 +45,7 @@ export async function simCommand(args: readonly string[], openPool = processPool
   const given = readArguments(args);
   if (given === null) return 0;
   const { actors } = given.fixed;
-  const scenario = actors === undefined ? null : await loadActors(actors);
-  if (scenario?.guess) warn(guessNote(String(actors), scenario));
+  if (actors !== undefined) await registerActors(actors, warn);
   if (given.report !== null) openReport(given.report);
   const seed = given.seed ?? freshSeed();
   if (given.protocol !== undefined) {
@@ -65,11 +60,12 @@ export async function simCommand(args: readonly string[], openPool = processPool
 }
 
 /** Lets this process perform runs with the machines of a module. */
-export async function loadActors(file: string): Promise<Scenario> {
-  const scenario = await loadScenario(file);
-  requestsOf(scenario);
-  MODULE_RUNS.set(file, (...given) => new ActorRun(scenario, ...given));
-  return scenario;
+export async function registerActors(
+  file: string,
+  onGuess: (note: string) => void = () => {},
+): Promise<void> {
+  const { loadActorRuns } = await import('../server/cli/scenarios.ts');
+  MODULE_RUNS.set(file, await loadActorRuns(file, onGuess));
 }
 
 /** Lets this process perform runs with the protocol of a module. */

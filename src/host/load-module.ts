@@ -1,9 +1,14 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { dirname, extname, isAbsolute, relative, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { MODULE_MACHINES, watchMachines } from '../runtime/introspection/machines.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
 import { partOfPackage } from './package.ts';
+
+/** The exports of a module by name. */
+export type Exports = Readonly<Record<string, unknown>>;
 
 /** The file types that `loadModule` can load. */
 const ENDINGS = ['.ts', '.mts', '.cts', '.tsx', '.js', '.mjs', '.cjs', '.jsx'];
@@ -25,7 +30,7 @@ export function isPath(argument: string): boolean {
  * @returns the exports by name; the default export is `default`
  * @throws UsageError when there is no such file, or it cannot be loaded
  */
-export async function loadModule(path: string): Promise<Readonly<Record<string, unknown>>> {
+export async function loadModule(path: string): Promise<Exports> {
   const file = resolve(path);
   if (!existsSync(file)) throw new UsageError(`there is no file "${path}"`, `looked for ${file}`);
   if (!statSync(file).isFile() || !ENDINGS.includes(extname(file))) {
@@ -44,6 +49,24 @@ export async function loadModule(path: string): Promise<Readonly<Record<string, 
   } finally {
     process.off('uncaughtException', ignore);
   }
+}
+
+/**
+ * Loads a module, collects the machines created during loading in a list, and attaches that list to each machine.
+ * After a restart, a node uses the list to find the machine of a child actor that was spawned inline. Such a child
+ * has only a machine id, and no name registered in `setup`.
+ */
+export async function loadWithMachines(file: string): Promise<Exports> {
+  let watch: ReturnType<typeof watchMachines> | null = null;
+  try {
+    watch = watchMachines(createRequire(resolve(file))('xstate'));
+  } catch {
+    // The module cannot resolve XState 5. Ignore that here, because `loadModule` reports it with a better message.
+  }
+  const exported = await loadModule(file).finally(() => watch?.stop());
+  for (const machine of watch?.machines ?? [])
+    Object.defineProperty(machine, MODULE_MACHINES, { value: watch?.machines });
+  return exported;
 }
 
 /** JavaScript that Node.js can run is imported as it is, without loading a compiler. */

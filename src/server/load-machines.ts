@@ -1,14 +1,10 @@
 import { createRequire } from 'node:module';
 import { basename, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { loadModule } from '../host/load-module.ts';
+import { type Exports, loadWithMachines } from '../host/load-module.ts';
 import { type Exported, machinesIn } from '../runtime/introspection/machines.ts';
 import { UsageError } from '../util/usage.ts';
-import { MODULE_MACHINES } from './actors/model/actor-types.ts';
 import { addPolyfill, POLYFILLS } from './actors/model/temporal.ts';
-import { watchMachines } from './actors/model/xstate-internals.ts';
-
-export type Exports = Readonly<Record<string, unknown>>;
 
 const HOOKS = ['authorize', 'onError'] as const;
 type Hooks = { [name in (typeof HOOKS)[number]]?: unknown };
@@ -22,7 +18,8 @@ export async function loadMachines(files: readonly string[]): Promise<readonly (
   const hooks: Hooks = {};
   const exporters = new Map<string, string>();
   for (const file of files) {
-    const exported = await loadWatching(file);
+    const exported = await loadWithMachines(file);
+    await loadPolyfills(file);
     const found = findHooks(exported, file);
     for (const [name, hook] of found) {
       if ((hooks[name] ?? hook) !== hook)
@@ -52,25 +49,6 @@ function findHooks(exported: Exports, file: string): readonly (readonly [keyof H
       'export a function, or use another name',
     );
   });
-}
-
-/**
- * Loads a module, collects the machines created during loading in a list, and attaches that list to each machine.
- * After a restart, the node uses the list to find the machine of a child actor that was spawned inline. Such a child
- * has only a machine id, and no name registered in `setup`.
- */
-export async function loadWatching(file: string): Promise<Exports> {
-  let watch: ReturnType<typeof watchMachines> | null = null;
-  try {
-    watch = watchMachines(createRequire(resolve(file))('xstate'));
-  } catch {
-    // The module cannot resolve XState 5. Ignore that here, because `loadModule` reports it with a better message.
-  }
-  const exported = await loadModule(file).finally(() => watch?.stop());
-  for (const machine of watch?.machines ?? [])
-    Object.defineProperty(machine, MODULE_MACHINES, { value: watch?.machines });
-  await loadPolyfills(file);
-  return exported;
 }
 
 /**

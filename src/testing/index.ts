@@ -18,7 +18,7 @@
  */
 
 export * from '../maelstrom/protocol/index.ts';
-export * from '../server/testing/test-node/index.ts';
+export * from '../server/testing/index.ts';
 // Two of the folders use each of these names.
 export type { CheckResult as HistoryResult, Violation as HistoryViolation } from './histories/index.ts';
 export * from './histories/index.ts';

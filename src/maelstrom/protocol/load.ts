@@ -1,7 +1,7 @@
 import { Console } from 'node:console';
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
-import { loadModule } from '../../host/load-module.ts';
+import { type Exports, loadModule, loadWithMachines } from '../../host/load-module.ts';
 import { followVirtualGlobals } from '../../host/virtual-globals.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { ProtocolDefinition } from './definition.ts';
@@ -29,4 +29,18 @@ export async function loadProtocol(file: string, isVirtual = true): Promise<Prot
     `the default export of ${file} is not a protocol`,
     'add "export default protocol({ node, workload })", with protocol from actorum/protocol',
   );
+}
+
+let isVirtual = false;
+
+/** Loads a module that may export a protocol, a scenario or machines. @throws UsageError when it cannot be loaded */
+export function loadUnderTest(file: string): Promise<Exports> {
+  if (!isVirtual) {
+    followVirtualGlobals(crypto);
+    syncBuiltinESMExports();
+    // Stdout carries the result of `--json`, or the messages of a node.
+    globalThis.console = new Console(process.stderr);
+  }
+  isVirtual = true;
+  return loadWithMachines(file);
 }

@@ -62,6 +62,7 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/server/etcd/': 'it sets the idle timeouts of sockets',
       'src/server/routes/backup-routes.ts': 'it sets the idle timeout of a socket',
       'src/server/http/web-fetch.ts': 'it stands in for that socket',
+      'src/server/testing/test-node/test-clock.ts': 'it replaces the clocks of the code under test',
       'src/server/testing/test-node/test-node.ts': 'it takes a date as an option',
       'src/server/actors/model/capture.ts': 'it copies dates',
       'src/server/actors/model/patches.ts': 'it stores dates',
@@ -90,6 +91,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     instead: 'return the text, or take a writer: only a command writes to stdout',
     except: {
       'src/cli/': 'it has the commands',
+      'src/server/cli/': 'it has the commands of the server',
       'src/maelstrom/protocol/node-actor.ts': "it sends the output of XState's log() to stderr",
     },
   },
@@ -137,11 +139,14 @@ function unfinished({ file, text }: Source): Violation[] {
 const KINDS_OF_TESTS = [
   'end-to-end',
   'regressions',
-  'formats',
   'project',
   'machines/models',
   'machines/raft/paper',
-  'end-to-end/maintenance',
+  'server/end-to-end',
+  'server/end-to-end/maintenance',
+  'server/regressions',
+  'server/formats',
+  'server/docs',
   'server/guarantees',
   'maelstrom/golden',
 ];

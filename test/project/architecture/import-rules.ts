@@ -1,31 +1,35 @@
 import type { IForbiddenRuleType } from 'dependency-cruiser';
 
-/** The folders of src/. Each imports only earlier ones, and machines/. */
+/**
+ * The folders of src/: the Maelstrom node, its tools, and the server with its client. Each imports only earlier
+ * ones, and machines/.
+ */
 const LAYERS = [
-  'util',
-  'runtime',
-  'wire',
-  'host',
-  'client',
-  'storage',
-  'replica',
-  'actors',
-  'transport',
-  'trace',
-  'maelstrom',
-  'stores',
-  'server',
-  'testing',
-  'lab',
-  'ui',
-  'cli',
+  ...['util', 'runtime', 'wire', 'host', 'storage', 'replica', 'trace', 'maelstrom'],
+  ...['testing', 'lab', 'ui', 'cli'],
+  ...['client', 'server'],
 ];
+
+/** The only files outside of src/server/ that import it. They register its commands and its test tools. */
+const REGISTRIES = ['^src/cli/(main|check|sim)\\.ts$', '^src/testing/index\\.ts$'];
 
 /** The folders of src/server/actors/, in the same kind of order. */
 const ACTORS = ['model', 'step', 'executor', 'owner'];
 
 /** The folders of src/server/, in the same kind of order. */
-const SERVER = ['http', 'routes', 'etcd', 'executor'];
+const SERVER = [
+  'util',
+  'actors',
+  'transport',
+  'stores',
+  'http',
+  'routes',
+  'etcd',
+  'executor',
+  'testing',
+  'console',
+  'cli',
+];
 
 /** The folders of src/testing/, in the same kind of order. */
 const TESTING = [
@@ -34,21 +38,20 @@ const TESTING = [
   'faults',
   'workloads',
   'report',
-  'scenario',
   'model-check',
   'simulator',
-  'test-node',
   'processes',
 ];
 
 /** The folders of src/ui/, in the same kind of order. */
-const UI = ['charts', 'inspect', 'console', 'play'];
+const UI = ['charts', 'inspect', 'play'];
 
 /** Code that runs in browsers, in the simulator, or in both. */
 const PORTABLE = [
-  '^src/(util|runtime|wire|client|storage|replica|actors|trace|lab)/',
+  '^src/(util|runtime|wire|client|storage|replica|trace|lab)/',
   '^src/testing/(histories|paths|faults|workloads|simulator|report/(draw|page))/',
-  '^src/ui/(charts|console|play|inspect/page)/',
+  '^src/ui/(charts|play|inspect/page)/',
+  '^src/server/(util|actors|console|testing/simulator)/',
 ];
 
 /** Parts of those folders that run only in Node. */
@@ -56,21 +59,18 @@ const NODE_ONLY = [
   '^src/trace/run-trace\\.ts$',
   '^src/storage/files/',
   '^src/replica/open-disk\\.ts$',
-  '^src/actors/step/actor-monitor\\.ts$',
+  '^src/server/actors/step/actor-monitor\\.ts$',
   '^src/server/actors/executor/(child-process|code-version|sandbox|task-board|task-tracker|watchdog)\\.ts$',
 ];
 
-/** The files of src/cli/ that test or show something. All others belong to commands for production. */
-const TOOLS = '^src/cli/(check|inspect|lab|observers|play|sim|test|verify|worker-pool)[.-]';
+/** The files of commands that test or show something. All others belong to commands for production. */
+const TOOLS =
+  '^src/(server/)?cli/(check\\.|scenarios\\.|(inspect|lab|observers|play|sim|test|verify|worker-pool)[.-])';
 /** This file loads a tool only when the command line names it. */
 const LOADERS = '^src/cli/main\\.ts$';
 
 /** The client, and the files that it shares with the nodes. */
-const CLIENT = [
-  '^src/client/',
-  '^src/wire/(actor-lists|machine-types|rich-json|snapshot-deltas)\\.ts$',
-  '^src/util/hash\\.ts$',
-];
+const CLIENT = ['^src/client/', '^src/util/(abort|hash)\\.ts$'];
 
 const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
 
@@ -82,7 +82,7 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
     ...folders.slice(0, -1).map((folder, i) => ({
       name,
       comment,
-      from: { path: within([folder]) },
+      from: { path: within([folder]), pathNot: parent === 'src' ? REGISTRIES : [] },
       to: { path: within(folders.slice(i + 1)) },
     })),
     {
@@ -91,7 +91,7 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
       from: {},
       module: {
         path: `^${parent}/`,
-        pathNot: [within(folders), '^src/testing/index\\.ts$', '^src/(actors|server)/[^/]+$'],
+        pathNot: [within(folders), '^src/testing/index\\.ts$', '^src/server/(actors/)?[^/]+$'],
         numberOfDependentsLessThan: 100,
       },
     },
@@ -101,16 +101,47 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
 /** The rules for dependency-cruiser. Imports of types count, unless a rule excludes them. */
 export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   ...ordered('layers', 'src', LAYERS),
+  {
+    name: 'server-on-demand',
+    comment:
+      'the CLI loads a file of src/server/cli/ with import(), and nothing else of the server or its client',
+    from: { path: '^src/cli/(main|check|sim)\\.ts$' },
+    to: { path: '^src/(server|client)/', dependencyTypesNot: ['dynamic-import'] },
+  },
+  {
+    name: 'server-on-demand',
+    comment:
+      'the CLI loads a file of src/server/cli/ with import(), and nothing else of the server or its client',
+    from: { path: '^src/cli/(main|check|sim)\\.ts$' },
+    to: { path: '^src/(server|client)/', pathNot: '^src/server/cli/' },
+  },
+  {
+    name: 'one-testing-entry',
+    comment: 'actorum/testing adds only src/server/testing/index.ts to its own folders',
+    from: { path: '^src/testing/index\\.ts$' },
+    to: { path: '^src/(lab|ui|cli|client|server)/', pathNot: '^src/server/testing/index\\.ts$' },
+  },
   ...ordered('actors-layers', 'src/server/actors', ACTORS),
   ...ordered('server-layers', 'src/server', SERVER),
   ...ordered('testing-layers', 'src/testing', TESTING),
   ...ordered('ui-layers', 'src/ui', UI),
   {
     name: 'top-files-last',
-    comment:
-      'the files at the top of src/server/actors/ and src/server/ build on their folders, not the reverse',
-    from: { path: '^src/(actors|server)/[^/]+/', pathNot: '^src/server/executor/' },
-    to: { path: '^src/$1/[^/]+$' },
+    comment: 'the files at the top of src/server/ build on these folders, not the reverse',
+    from: { path: '^src/server/(util|actors|transport|stores|http|routes|etcd)/' },
+    to: { path: '^src/server/[^/]+$' },
+  },
+  {
+    name: 'top-files-last',
+    comment: 'the files at the top of src/server/actors/ build on its folders, not the reverse',
+    from: { path: '^src/server/actors/[^/]+/' },
+    to: { path: '^src/server/actors/[^/]+$' },
+  },
+  {
+    name: 'server-without-tools',
+    comment: 'only the commands, the console and the test tools of the server build on the tools of the core',
+    from: { path: '^src/(server|client)/', pathNot: '^src/server/(testing|console|cli)/' },
+    to: { path: '^src/(testing|lab|ui|cli|server/(testing|console|cli))/' },
   },
   {
     name: 'stores-without-maelstrom',
@@ -120,9 +151,9 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   {
     name: 'actors-without-client',
-    comment: 'move what durable actors share with the client to src/wire/',
+    comment: 'move what durable actors share with the client to src/client/wire/',
     from: { path: '^src/server/actors/' },
-    to: { path: '^src/client/' },
+    to: { path: '^src/client/', pathNot: '^src/client/wire/' },
   },
   {
     name: 'independent-stores',
@@ -133,8 +164,8 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   {
     name: 'no-testing-in-production',
     comment: 'a command for production loads nothing of src/testing/, not even through other files',
-    from: { path: '^src/cli/', pathNot: [TOOLS, LOADERS] },
-    to: { path: '^src/testing/', reachable: true },
+    from: { path: '^src/(server/)?cli/', pathNot: [TOOLS, LOADERS] },
+    to: { path: '^src/(server/)?testing/', reachable: true },
   },
   {
     name: 'testing-on-demand',
@@ -157,8 +188,8 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   {
     name: 'independent-of-raft',
     comment: 'durable actors and the PostgreSQL store know nothing of Raft: move shared code to src/wire/',
-    from: { path: '^src/(actors|stores/postgres)/' },
-    to: { path: '^src/(replica/|stores/raft/)' },
+    from: { path: '^src/server/(actors|stores/postgres)/' },
+    to: { path: '^src/(replica/|server/stores/raft/)' },
   },
   {
     name: 'pure-charts',
@@ -200,7 +231,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   ...[
     { dependencyTypes: ['core' as const] },
     {
-      path: ['^src/(host|transport)/', ...NODE_ONLY],
+      path: ['^src/(host|server/transport)/', ...NODE_ONLY],
       // It uses only globals that browsers have, too.
       pathNot: '^src/host/virtual-globals\\.ts$',
       dependencyTypesNot: ['type-only' as const],

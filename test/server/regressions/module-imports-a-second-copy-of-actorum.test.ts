@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import * as xstate from 'xstate';
 import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
-import { ActorTypes, MODULE_MACHINES } from '../../../src/server/actors/model/actor-types.ts';
-import { watchMachines } from '../../../src/server/actors/model/xstate-internals.ts';
+import { MODULE_MACHINES, watchMachines } from '../../../src/runtime/introspection/machines.ts';
+import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 
 /**
  * `actorum serve --actors` ended with "Cannot convert undefined or null to object" if the module imported a value from

@@ -1,6 +1,6 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
-import { checkXStateVersion } from '../../../runtime/introspection/machines.ts';
+import { checkXStateVersion, MODULE_MACHINES } from '../../../runtime/introspection/machines.ts';
 import { hash } from '../../../util/hash.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { RETENTION_MS } from '../../../wire/idempotency.ts';
@@ -124,11 +124,6 @@ type Named = {
 const MAX_HISTORY = 100_000;
 /** The prefix of `src` for a child whose logic was given inline, and not by a name from `setup({ actors })`. */
 const INLINE = '#';
-/**
- * The key of a property that the module loader adds to each exported machine. The property lists every machine that the
- * same module created.
- */
-export const MODULE_MACHINES = Symbol.for('actorum.machines');
 
 /** The registry of the actor types (user machines) that a node can run. */
 export class ActorTypes {

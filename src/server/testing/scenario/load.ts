@@ -1,32 +1,18 @@
-import { Console } from 'node:console';
-import crypto from 'node:crypto';
-import { syncBuiltinESMExports } from 'node:module';
-import { followVirtualGlobals } from '../../../host/virtual-globals.ts';
+import type { Exports } from '../../../host/load-module.ts';
+import { loadUnderTest } from '../../../maelstrom/protocol/load.ts';
 import { inWords, UsageError } from '../../../util/usage.ts';
-import { type Exports, loadWatching, requireMachines } from '../../load-machines.ts';
+import { loadPolyfills, requireMachines } from '../../load-machines.ts';
 import { guessScenario } from './guess.ts';
 import { Scenario, type ScenarioOptions } from './scenario.ts';
-
-let isVirtual = false;
-
-/** Loads a module for `actorum sim` or `check`. @throws UsageError when it cannot be loaded */
-export function loadUnderTest(file: string): Promise<Exports> {
-  if (!isVirtual) {
-    followVirtualGlobals(crypto);
-    syncBuiltinESMExports();
-    // Stdout carries the result of `--json`, or the messages of a node.
-    globalThis.console = new Console(process.stderr);
-  }
-  isVirtual = true;
-  return loadWatching(file);
-}
 
 /**
  * The scenario that a module exports; of several, the default export. Without one, it is guessed from the machines.
  * @throws UsageError when the module has neither, or cannot be loaded
  */
 export async function loadScenario(file: string): Promise<Scenario> {
-  return scenarioIn(await loadUnderTest(file), file);
+  const exported = await loadUnderTest(file);
+  await loadPolyfills(file);
+  return scenarioIn(exported, file);
 }
 
 /** @see loadScenario */

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, fromPromise, raise, setup, spawnChild } from 'xstate';
-import { ActorTypes, MODULE_MACHINES } from '../../../../src/server/actors/model/actor-types.ts';
+import { MODULE_MACHINES } from '../../../../src/runtime/introspection/machines.ts';
+import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { isLater } from '../../../../src/server/actors/model/migration.ts';
 import { parseDetails } from '../../../../src/server/actors/model/record.ts';
 import { show } from '../../../../src/server/actors/step/step.ts';

@@ -1,0 +1,35 @@
+import type { Exports } from '../../host/load-module.ts';
+import type { Model } from '../../testing/model-check/model.ts';
+import type { createRun } from '../../testing/simulator/task.ts';
+import { guessNote, loadScenario, scenarioIn } from '../testing/scenario/load.ts';
+import { modelOf } from '../testing/scenario/model.ts';
+import { requestsOf } from '../testing/scenario/world.ts';
+import { ActorRun } from '../testing/simulator/actor-run.ts';
+
+/** What `actorum check` and `actorum sim` load for a module of durable actors. */
+
+export { loadPolyfills } from '../load-machines.ts';
+
+/**
+ * Loads the module of `sim --actors`, and returns a function that creates its runs.
+ * @param warn gets a note if the module exports no scenario
+ * @throws UsageError if the module cannot be loaded, or its scenario is invalid
+ */
+export async function loadActorRuns(file: string, warn: (note: string) => void): Promise<typeof createRun> {
+  const scenario = await loadScenario(file);
+  requestsOf(scenario);
+  if (scenario.guess) warn(guessNote(file, scenario));
+  return (...given) => new ActorRun(scenario, ...given);
+}
+
+/**
+ * Builds the model of a module that exports machines, but no scenario.
+ * @param warn gets a note that the events are guessed
+ */
+export function guessModel(exported: Exports, file: string, warn: (note: string) => void): Model {
+  const scenario = scenarioIn(exported, file);
+  requestsOf(scenario);
+  const model = modelOf(scenario) as Model;
+  warn(guessNote(file, scenario));
+  return model;
+}
