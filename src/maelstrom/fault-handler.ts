@@ -10,15 +10,15 @@ import { type Fields, isCount, isFields } from '../wire/values.ts';
 const MAX_OFFSET_MS = 100 * 365 * 24 * 60 * 60 * 1000;
 const MAX_DELAY_MS = 60_000;
 
-function within(min: number, max: number) {
+function optionalNumberBetween(min: number, max: number) {
   const rule = `null, or a number from ${min} to ${max}`;
   return v.optional(v.nullable(v.pipe(v.number(rule), v.minValue(min, rule), v.maxValue(max, rule))));
 }
 
-/** The faults from now on. A missing field stays as it is; `null` restores the value from the node's start. */
-const INJECT = v.object({
-  clock_offset_ms: within(-MAX_OFFSET_MS, MAX_OFFSET_MS),
-  sync_delay_ms: within(0, MAX_DELAY_MS),
+/** The body of `inject`. A missing field keeps its value, and `null` restores the node's initial value. */
+const INJECT_SCHEMA = v.object({
+  clock_offset_ms: optionalNumberBetween(-MAX_OFFSET_MS, MAX_OFFSET_MS),
+  sync_delay_ms: optionalNumberBetween(0, MAX_DELAY_MS),
 });
 
 type SendReply = (src: string, dest: string, body: { readonly [name: string]: Json }) => void;
@@ -28,72 +28,75 @@ type SendReply = (src: string, dest: string, body: { readonly [name: string]: Js
  * them. They belong to no workload. The reply has no `msg_id`, because it comes from the host and not from the node.
  */
 export class FaultHandler {
-  readonly #usual: { readonly clockOffsetMs: number; readonly syncDelayMs: number };
+  readonly #initialSettings: { readonly clockOffsetMs: number; readonly syncDelayMs: number };
   readonly #sendReply: SendReply;
   clockOffsetMs: number;
   syncDelayMs: number;
 
-  /** @param usual the settings at the start; `null` in a request restores them */
-  constructor(usual: { readonly clockOffsetMs: number; readonly syncDelayMs: number }, sendReply: SendReply) {
-    this.#usual = usual;
+  /** @param initialSettings the settings at the start; `null` in a request restores them */
+  constructor(
+    initialSettings: { readonly clockOffsetMs: number; readonly syncDelayMs: number },
+    sendReply: SendReply,
+  ) {
+    this.#initialSettings = initialSettings;
     this.#sendReply = sendReply;
-    this.clockOffsetMs = usual.clockOffsetMs;
-    this.syncDelayMs = usual.syncDelayMs;
+    this.clockOffsetMs = initialSettings.clockOffsetMs;
+    this.syncDelayMs = initialSettings.syncDelayMs;
   }
 
-  /** Carries out all `inject` requests. @returns the other lines */
-  take<T extends { readonly text: string }>(lines: readonly T[]): readonly T[] {
-    return lines.filter(({ text }) => !this.#handle(text));
+  /** Executes all `inject` requests. @returns the other lines */
+  filterLines<T extends { readonly text: string }>(lines: readonly T[]): readonly T[] {
+    return lines.filter(({ text }) => !this.#handleLine(text));
   }
 
-  /** @returns false for any other line */
-  #handle(text: string): boolean {
+  /** Executes the line if it is an `inject` request. @returns whether it was one */
+  #handleLine(text: string): boolean {
     // Fast path: almost all lines are other requests, and need not be parsed here.
     const message = text.includes('"inject"') ? parseJson(text) : null;
     const { src, dest, body }: Fields = isFields(message) ? message : {};
     if (!isFields(body) || body.type !== 'inject') return false;
     if (typeof src !== 'string' || typeof dest !== 'string') return false;
-    const asked = read(INJECT, body);
-    if (asked.ok) {
-      const { clock_offset_ms: offsetMs, sync_delay_ms: delayMs } = asked.value;
-      if (offsetMs !== undefined) this.clockOffsetMs = offsetMs ?? this.#usual.clockOffsetMs;
-      if (delayMs !== undefined) this.syncDelayMs = delayMs ?? this.#usual.syncDelayMs;
+    const request = read(INJECT_SCHEMA, body);
+    if (request.ok) {
+      const { clock_offset_ms: offsetMs, sync_delay_ms: delayMs } = request.value;
+      if (offsetMs !== undefined) this.clockOffsetMs = offsetMs ?? this.#initialSettings.clockOffsetMs;
+      if (delayMs !== undefined) this.syncDelayMs = delayMs ?? this.#initialSettings.syncDelayMs;
     }
     if (!isCount(body.msg_id)) return true;
-    const reply = asked.ok
+    const reply = request.ok
       ? { type: 'inject_ok' }
-      : { type: 'error', code: ERROR.malformedRequest, text: asked.text };
+      : { type: 'error', code: ERROR.malformedRequest, text: request.text };
     this.#sendReply(dest, src, { ...reply, in_reply_to: body.msg_id });
     return true;
   }
 }
 
-type Done = Parameters<Disk['sync']>[0];
+type SyncCallback = Parameters<Disk['sync']>[0];
 
 /**
  * Delays each sync of a disk, for experiments. As on a drive, syncs run one after the other, and the next sync covers
  * all writes that were made in the meantime.
  *
  * @param delayMs called at every sync; 0 means no delay
- * @param later calls `fire` after `ms` milliseconds; one call at a time is open
+ * @param setTimer calls `fire` after `ms` milliseconds; at most one timer is pending at a time
  */
-export function slowed(
+export function withSyncDelay(
   disk: Disk,
   delayMs: () => number,
-  later: (ms: number, fire: () => void) => void,
+  setTimer: (ms: number, fire: () => void) => void,
 ): Disk {
-  let waiting: Done[] = [];
-  let isBusy = false;
+  let waitingCallbacks: SyncCallback[] = [];
+  let isSyncing = false;
 
-  function syncAll(): void {
-    const covered = waiting;
-    waiting = [];
-    isBusy = true;
+  function startSync(): void {
+    const coveredCallbacks = waitingCallbacks;
+    waitingCallbacks = [];
+    isSyncing = true;
     disk.sync((failure) => {
-      later(delayMs(), () => {
-        isBusy = false;
-        for (const done of covered) done(failure);
-        if (!isBusy && waiting.length > 0) syncAll();
+      setTimer(delayMs(), () => {
+        isSyncing = false;
+        for (const done of coveredCallbacks) done(failure);
+        if (!isSyncing && waitingCallbacks.length > 0) startSync();
       });
     });
   }
@@ -101,9 +104,9 @@ export function slowed(
   return {
     write: (write) => disk.write(write),
     sync(done) {
-      if (!isBusy && delayMs() === 0) return disk.sync(done);
-      waiting.push(done);
-      if (!isBusy) syncAll();
+      if (!isSyncing && delayMs() === 0) return disk.sync(done);
+      waitingCallbacks.push(done);
+      if (!isSyncing) startSync();
     },
     checkpoint: (...checkpoint) => disk.checkpoint(...checkpoint),
     openSnapshot: () => disk.openSnapshot(),

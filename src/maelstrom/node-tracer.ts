@@ -7,46 +7,46 @@ import type { Tracer } from '../trace/tracer.ts';
 /** Traces one real node: the steps of its actors, and the messages that it sends and receives. */
 export class NodeTracer {
   readonly #tracer: Tracer;
-  readonly #messages: boolean;
-  #name = NAMELESS;
+  readonly #tracesMessages: boolean;
+  #nodeName = NAMELESS;
 
   /** @param messages whether messages are traced, too; false if the process that carries them already does that */
   constructor(tracer: Tracer, { messages }: { readonly messages: boolean }) {
     this.#tracer = tracer;
-    this.#messages = messages;
+    this.#tracesMessages = messages;
   }
 
-  step(step: ActorStep): void {
-    this.#tracer.step(this.#name, step);
+  traceStep(step: ActorStep): void {
+    this.#tracer.step(this.#nodeName, step);
   }
 
-  sent(src: string, dest: string, body: { readonly [name: string]: Json }): void {
-    if (this.#messages) this.#tracer.sent(src, dest, body as typeof body & { readonly type: string });
+  traceSent(src: string, dest: string, body: { readonly [name: string]: Json }): void {
+    if (this.#tracesMessages) this.#tracer.sent(src, dest, body as typeof body & { readonly type: string });
   }
 
   /** Called with each incoming event before the node gets it. */
-  received(event: MaelstromEvent): void {
-    if (event.type === 'init.received') this.#takeName(event.nodeId, event.nodeIds);
-    if (!this.#messages) return;
+  traceReceived(event: MaelstromEvent): void {
+    if (event.type === 'init.received') this.#setNodeName(event.nodeId, event.nodeIds);
+    if (!this.#tracesMessages) return;
     switch (event.type) {
       case 'peers.received':
         for (const { from, ...body } of event.messages)
-          this.#tracer.heard(from, this.#name, body.type === 'raw' ? body.body : body);
+          this.#tracer.heard(from, this.#nodeName, body.type === 'raw' ? body.body : body);
         return;
       case 'requests.received':
         for (const { client, msgId, op } of event.requests) {
-          this.#tracer.heard(client, this.#name, { ...op, ...(msgId === null ? {} : { msg_id: msgId }) });
+          this.#tracer.heard(client, this.#nodeName, { ...op, ...(msgId === null ? {} : { msg_id: msgId }) });
         }
         return;
       case 'init.received':
-        return this.#tracer.heard(event.client, this.#name, { type: 'init' });
+        return this.#tracer.heard(event.client, this.#nodeName, { type: 'init' });
     }
   }
 
-  #takeName(name: string, nodes: readonly string[]): void {
-    if (this.#name !== NAMELESS) return;
-    this.#name = name;
+  #setNodeName(name: string, nodes: readonly string[]): void {
+    if (this.#nodeName !== NAMELESS) return;
+    this.#nodeName = name;
     // If another process traces the messages, it also records the names of the nodes.
-    if (this.#messages) this.#tracer.cluster(nodes);
+    if (this.#tracesMessages) this.#tracer.cluster(nodes);
   }
 }

@@ -20,8 +20,8 @@ import type { Notice } from '../wire/notice.ts';
 
 const ioStepper = createStepper(maelstromIoMachine);
 
-/** The caller supplies the core, so that the node of a protocol need not load Raft. */
-type Options = NodeOptions & { readonly createCore: NonNullable<NodeOptions['createCore']> };
+/** The caller supplies the core, so that a node that runs a user's protocol does not load Raft. */
+type NodeOptionsWithCore = NodeOptions & { readonly createCore: NonNullable<NodeOptions['createCore']> };
 
 type InitReceived = Extract<MaelstromEvent, { type: 'init.received' }>;
 
@@ -37,46 +37,46 @@ export class Node {
   // Streams for observers. They complete when the node exits, after its last message.
   /** Every step of every chart actor. */
   readonly steps: Observable<ActorStep> = this.#streams.steps.asObservable();
-  /** Each leader that this node learns of. */
+  /** Emits whenever this node learns of a new leader. */
   readonly leaderChanges: Observable<LeaderChange> = this.#streams.leaderChanges.asObservable();
   /** The entries of the log that this node has applied, in order. */
   readonly applied: Observable<Applied> = this.#streams.applied.asObservable();
-  /** Messages for the operator, for log lines. */
+  /** Messages for the operator, which the host logs. */
   readonly notices: Observable<Notice> = this.#streams.notices.asObservable();
   /** Emits once, if the disk fails. The node then refuses all requests. */
   readonly failures: Observable<DiskFailure> = this.#streams.failures.asObservable();
   readonly #ports: Omit<Ports, 'disk'>;
-  readonly #options: Options;
-  readonly #io: ChartActor<typeof maelstromIoMachine>;
+  readonly #options: NodeOptionsWithCore;
+  readonly #ioActor: ChartActor<typeof maelstromIoMachine>;
   #core: NodeCore | null = null;
   #storage: OpenedDisk | null = null;
   /** The events that have arrived while the node opens its storage; null at all other times. */
-  #waiting: MaelstromEvent[] | null = null;
+  #deferredEvents: MaelstromEvent[] | null = null;
 
-  constructor(ports: Omit<Ports, 'disk'>, options: Options) {
+  constructor(ports: Omit<Ports, 'disk'>, options: NodeOptionsWithCore) {
     this.#ports = ports;
     this.#options = options;
-    this.#io = new ChartActor('io', ioStepper, this.#streams.steps);
-    listen(this.#io.outlet, (effect) => this.#carryOut(effect));
-    this.#io.start({ workload: options.workload });
+    this.#ioActor = new ChartActor('io', ioStepper, this.#streams.steps);
+    listen(this.#ioActor.outlet, (effect) => this.#executeEffect(effect));
+    this.#ioActor.start({ workload: options.workload });
   }
 
-  /** What serves the workload, after `init`. */
+  /** The core that serves the workload. Null before `init`. */
   get core(): NodeCore | null {
     return this.#core;
   }
 
-  /** The replica of the workload, after `init`. */
+  /** The replica of the workload. Null before `init`. */
   get replica(): Replica | null {
     return this.#core?.replica ?? null;
   }
 
-  /** The replica of a workload with a log, after `init`. For checks and tools. */
+  /** The Raft replica, for checks and tools. Null before `init`, and for workloads without a log. */
   get raftReplica(): RaftReplica | null {
     return this.replica?.kind === 'raft' ? (this.replica as RaftReplica) : null;
   }
 
-  /** The replica of lww-kv, after `init`. For checks and tools. */
+  /** The conflict store's replica, for checks and tools. Null before `init`, and for workloads other than lww-kv. */
   get storeReplica(): ConflictStoreReplica | null {
     return this.replica?.kind === 'conflict store' ? (this.replica as ConflictStoreReplica) : null;
   }
@@ -91,26 +91,32 @@ export class Node {
   }
 
   receive(event: MaelstromEvent): void {
-    if (this.#waiting !== null) this.#waiting.push(event);
-    else if (event.type === 'init.received' && this.replica === null) this.#open(event);
-    else this.#io.inbox.next(event);
+    if (this.#deferredEvents !== null) this.#deferredEvents.push(event);
+    else if (event.type === 'init.received' && this.replica === null) this.#openStorage(event);
+    else this.#ioActor.inbox.next(event);
   }
 
-  /** Opens the storage of the node. The node sends nothing before, and later events wait. */
-  #open(event: InitReceived): void {
+  /** Opens the storage of the node. Until it is open, the node sends nothing and defers all events. */
+  #openStorage(event: InitReceived): void {
     const { client, msgId, nodeId, nodeIds } = event;
-    const waiting: MaelstromEvent[] = [];
-    this.#waiting = waiting;
+    const deferredEvents: MaelstromEvent[] = [];
+    this.#deferredEvents = deferredEvents;
     this.#options.open(nodeId, nodeIds, (result) => {
-      this.#waiting = null;
+      this.#deferredEvents = null;
       if ('disk' in result) {
         this.#storage = result;
-        this.#io.inbox.next(event);
+        this.#ioActor.inbox.next(event);
       } else if ('refusal' in result) {
         // The data directory belongs to another node. This one waits for an `init` with the right name.
-        this.#io.inbox.next({ type: 'init.malformed', dest: nodeId, client, msgId, text: result.refusal });
+        this.#ioActor.inbox.next({
+          type: 'init.malformed',
+          dest: nodeId,
+          client,
+          msgId,
+          text: result.refusal,
+        });
       } else this.#fail(result);
-      for (const later of waiting) this.receive(later);
+      for (const deferredEvent of deferredEvents) this.receive(deferredEvent);
       this.endTurn();
     });
   }
@@ -120,12 +126,12 @@ export class Node {
     this.#core?.endTurn();
   }
 
-  #carryOut(effect: MaelstromEffect): void {
+  #executeEffect(effect: MaelstromEffect): void {
     switch (effect.type) {
       case 'reply':
         return this.#ports.wire.send(effect.src, effect.dest, effect.body);
       case 'start':
-        return this.#start(effect.nodeId, effect.nodeIds);
+        return this.#startCore(effect.nodeId, effect.nodeIds);
       case 'submit':
         return this.#core?.submit(effect.requests);
       case 'deliver':
@@ -138,7 +144,7 @@ export class Node {
     }
   }
 
-  #start(nodeId: string, nodeIds: readonly string[]): void {
+  #startCore(nodeId: string, nodeIds: readonly string[]): void {
     invariant(this.#storage !== null, 'a node opens its storage before it starts');
     const core = this.#options.createCore(
       nodeId,
@@ -149,20 +155,20 @@ export class Node {
       this.#streams,
     );
     this.#core = core;
-    listen(core.responses, (responses) => this.#io.inbox.next({ type: 'responses.ready', responses }));
+    listen(core.responses, (responses) => this.#ioActor.inbox.next({ type: 'responses.ready', responses }));
     listen(core.replica.failures, (failure) => this.#fail(failure));
     core.start();
   }
 
   #fail(failure: DiskFailure): void {
-    // Observers first: a node that has not replied to `init` yet exits in the next line.
+    // Notify observers first, because the next line makes the node exit if it has not yet replied to `init`.
     emit(this.#streams.failures, failure);
-    this.#io.inbox.next({ type: 'node.failed', text: failure.text });
+    this.#ioActor.inbox.next({ type: 'node.failed', text: failure.text });
   }
 
   #drain(): void {
-    const completed = () => this.#io.inbox.next({ type: 'drain.completed' });
-    if (this.replica === null) completed();
-    else this.replica.drain(completed);
+    const onDrained = () => this.#ioActor.inbox.next({ type: 'drain.completed' });
+    if (this.replica === null) onDrained();
+    else this.replica.drain(onDrained);
   }
 }

@@ -13,7 +13,7 @@ export class NumberedReplies implements Wire {
     this.#wire = wire;
   }
 
-  /** Sends a reply. One without a `msg_id` precedes `init_ok`, and stays as it is. */
+  /** Numbers a reply and sends it. Replies that precede `init_ok` have no `msg_id`, and are sent unchanged. */
   send(...[src, dest, body]: Parameters<Wire['send']>): void {
     this.#wire.send(src, dest, 'msg_id' in body ? { ...body, msg_id: this.#nextMsgId++ } : body);
   }

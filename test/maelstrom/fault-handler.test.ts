@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { FaultHandler, slowed } from '../../src/maelstrom/fault-handler.ts';
+import { FaultHandler, withSyncDelay } from '../../src/maelstrom/fault-handler.ts';
 import type { Disk, DiskFailure } from '../../src/runtime/ports.ts';
 
 describe('the channel for injected faults', () => {
@@ -8,7 +8,7 @@ describe('the channel for injected faults', () => {
     const said: object[] = [];
     const handler = new FaultHandler(USUAL, (src, dest, body) => said.push({ src, dest, body }));
     const tell = (body: object, src: unknown = 'c9') =>
-      handler.take([{ text: JSON.stringify({ src, dest: 'n1', body }) }]);
+      handler.filterLines([{ text: JSON.stringify({ src, dest: 'n1', body }) }]);
     return { handler, said, tell };
   };
 
@@ -49,7 +49,7 @@ describe('the channel for injected faults', () => {
       '{"src":3,"dest":"n1","body":{"type":"inject","msg_id":2}}',
       '{"src":"n2","dest":"n1","body":{"type":"append.request"}}',
     ].map((text) => ({ text }));
-    expect(handler.take(lines)).toEqual(lines.filter((_, index) => index !== 3));
+    expect(handler.filterLines(lines)).toEqual(lines.filter((_, index) => index !== 3));
     expect(said).toHaveLength(1);
   });
 });
@@ -75,7 +75,7 @@ describe('a slow disk', () => {
       checkpoint: (_, __, done) => done(null),
       openSnapshot: () => null,
     };
-    const disk = slowed(
+    const disk = withSyncDelay(
       inner,
       () => delayMs,
       (ms, fire) => setTimeout(fire, ms),

@@ -21,7 +21,7 @@ export type Destination = string | readonly string[];
 /** @inline */
 type AnyParams = ParameterizedObject['params'] | undefined;
 
-function compute<Value>(value: unknown, args: object, params: unknown): Value {
+function resolveComputed<Value>(value: unknown, args: object, params: unknown): Value {
   return typeof value === 'function' ? value(args, params) : (value as Value);
 }
 
@@ -44,9 +44,9 @@ export function send<
 ): ActionFunction<Context, Current, Event, Params, never, never, never, never, Emitted>;
 export function send(dest: unknown, body: unknown): unknown {
   const action = enqueueActions((args, params) => {
-    const computed = compute(body, args, params);
-    for (const name of [compute<Destination>(dest, args, params)].flat())
-      args.enqueue.emit({ type: 'send', dest: name, body: computed } as SendEvent);
+    const message = resolveComputed(body, args, params);
+    for (const recipient of [resolveComputed<Destination>(dest, args, params)].flat())
+      args.enqueue.emit({ type: 'send', dest: recipient, body: message } as SendEvent);
   });
   // Diagrams take their label from these fields.
   return Object.assign(action, { type: 'actorum.send', event: body, to: dest });
@@ -84,17 +84,21 @@ export function reply<
   request: Computed<Request | null, Context, Current, Params>,
   body: Computed<ReplyTo<Request> & { type: Type }, Context, Current, Params>,
 ): ActionFunction<Context, Current, Event, Params, never, never, never, never, never>;
-export function reply(...given: unknown[]): unknown {
-  const body = given.at(-1);
+export function reply(...replyArguments: unknown[]): unknown {
+  const body = replyArguments.at(-1);
   const action = enqueueActions((args, params) => {
-    const request = compute<Sender | null>(given.length === 1 ? args.event : given[0], args, params);
+    const request = resolveComputed<Sender | null>(
+      replyArguments.length === 1 ? args.event : replyArguments[0],
+      args,
+      params,
+    );
     if (request === null) return;
     if (request?.src === undefined) {
       throw new TypeError(
         'reply() needs a message with "src"; keep the request in the context, and write reply(({ context }) => context.request, body)',
       );
     }
-    const fields = compute<object>(body, args, params);
+    const fields = resolveComputed<object>(body, args, params);
     args.enqueue.emit({
       type: 'send',
       dest: request.src,
@@ -125,11 +129,11 @@ export const rpc: ActorLogic<Snapshot<AnyEventObject> & { input: Call }, AnyEven
   getPersistedSnapshot: (snapshot) => snapshot,
   start: ({ input }, { emit }) => emit({ ...input, type: 'actorum.call' }),
   transition(snapshot, { type, body }) {
-    const ended = { input: snapshot.input, output: undefined, error: undefined };
-    if (type === 'xstate.stop') return { ...ended, status: 'stopped' };
+    const finalFields = { input: snapshot.input, output: undefined, error: undefined };
+    if (type === 'xstate.stop') return { ...finalFields, status: 'stopped' };
     if (type !== 'actorum.reply') return snapshot;
-    if (body.type === 'error') return { ...ended, status: 'error', error: body };
-    return { ...ended, status: 'done', output: body };
+    if (body.type === 'error') return { ...finalFields, status: 'error', error: body };
+    return { ...finalFields, status: 'done', output: body };
   },
 };
 

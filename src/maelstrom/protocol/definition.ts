@@ -40,7 +40,7 @@ export type ProtocolOptions<M extends AnyStateMachine> = {
   readonly workload?: keyof Requests;
   /** The context fields that survive a crash, and come back as `input.stored`. They must be JSON. Default: none. */
   readonly durable?: readonly (keyof ContextFrom<M> & string)[];
-  /** What clients send in `check`, and without a workload: each request once, in any order. */
+  /** The requests that clients send in `check`, and in runs without a workload. Each is sent once, in any order. */
   readonly requests?: readonly (readonly [node: string, body: RequestBody<EventFromLogic<M>>])[];
   readonly network?: Partial<NetworkAssumptions>;
   /** Whether a crashed node restarts, which is the default, or stays down. */
@@ -59,13 +59,13 @@ export type ProtocolDefinition = {
   readonly failures: 'crash-recovery' | 'crash-stop';
   readonly properties: readonly Claim<NodeSnapshots, ClusterStatus>[];
   /**
-   * From the XState of the user's project. The executable contains another copy.
+   * The `createActor` of the XState in the user's project. The executable contains another copy of XState.
    * @internal
    */
   readonly createActor: typeof createActor;
 };
 
-const FIELDS = ['node', 'workload', 'durable', 'requests', 'network', 'failures', 'properties'];
+const OPTION_NAMES = ['node', 'workload', 'durable', 'requests', 'network', 'failures', 'properties'];
 
 /**
  * Defines a distributed protocol. Make the result the default export of a module.
@@ -82,17 +82,20 @@ const FIELDS = ['node', 'workload', 'durable', 'requests', 'network', 'failures'
 export function protocol<M extends AnyStateMachine>(options: ProtocolOptions<M>): ProtocolDefinition {
   const { node, workload = null, durable = [], requests = [], properties = [] } = Object(options);
   checkXStateVersion(node, 'node');
-  if (node?.root === undefined) refuse('node', 'an XState machine');
-  const unknown = Object.keys(options).find((name) => !FIELDS.includes(name));
-  if (unknown !== undefined)
-    throw new UsageError(`protocol() has no field "${unknown}"`, `it takes ${inWords(FIELDS, 'and')}`);
+  if (node?.root === undefined) throwInvalidOption('node', 'an XState machine');
+  const unknownOption = Object.keys(options).find((name) => !OPTION_NAMES.includes(name));
+  if (unknownOption !== undefined)
+    throw new UsageError(
+      `protocol() has no field "${unknownOption}"`,
+      `it takes ${inWords(OPTION_NAMES, 'and')}`,
+    );
   if (workload !== null) oneOf('"workload" of protocol()', workload, WORKLOADS);
   if (!Array.isArray(durable) || !durable.every((name) => typeof name === 'string'))
-    refuse('durable', "a list of context fields, such as ['ballot']");
+    throwInvalidOption('durable', "a list of context fields, such as ['ballot']");
   if (!Array.isArray(requests) || !requests.every((pair) => typeof pair?.[1]?.type === 'string'))
-    refuse('requests', "a list of [node, body] pairs, such as [['n1', { type: 'read' }]]");
-  if (!Array.isArray(properties) || !properties.every((one) => typeof one?.holds === 'function'))
-    refuse('properties', "a list such as [always('a name', (nodes) => …)]");
+    throwInvalidOption('requests', "a list of [node, body] pairs, such as [['n1', { type: 'read' }]]");
+  if (!Array.isArray(properties) || !properties.every((property) => typeof property?.holds === 'function'))
+    throwInvalidOption('properties', "a list such as [always('a name', (nodes) => …)]");
   if (workload === null && properties.length === 0)
     throw new UsageError('protocol() has nothing to check', 'give it a workload, or requests and properties');
   const { failures = 'crash-recovery' } = options;
@@ -101,14 +104,17 @@ export function protocol<M extends AnyStateMachine>(options: ProtocolOptions<M>)
   return { kind: 'protocol', node, workload, durable, requests, network, failures, properties, createActor };
 }
 
-function readNetwork(given: Partial<NetworkAssumptions>): NetworkAssumptions {
-  const { lossy = true, duplicating = true, ordered = false, ...others } = given;
-  const areFlags = [lossy, duplicating, ordered].every((flag) => typeof flag === 'boolean');
-  if (typeof given !== 'object' || !areFlags || Object.keys(others).length > 0)
-    refuse('network', `the booleans lossy, duplicating and ordered, not ${JSON.stringify(given)}`);
+function readNetwork(network: Partial<NetworkAssumptions>): NetworkAssumptions {
+  const { lossy = true, duplicating = true, ordered = false, ...unknownFields } = network;
+  const areBooleans = [lossy, duplicating, ordered].every((flag) => typeof flag === 'boolean');
+  if (typeof network !== 'object' || !areBooleans || Object.keys(unknownFields).length > 0)
+    throwInvalidOption(
+      'network',
+      `the booleans lossy, duplicating and ordered, not ${JSON.stringify(network)}`,
+    );
   return { lossy, duplicating: duplicating && !ordered, ordered };
 }
 
-function refuse(field: string, expected: string): never {
+function throwInvalidOption(field: string, expected: string): never {
   throw new UsageError(`"${field}" of protocol() is not valid`, `it takes ${expected}`);
 }

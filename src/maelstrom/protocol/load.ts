@@ -6,7 +6,10 @@ import { followVirtualGlobals } from '../../host/virtual-globals.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { ProtocolDefinition } from './definition.ts';
 
-/** Whether `protocol()` has made this value. It looks at a field, because a module has its own copy of this package. */
+/**
+ * Whether `protocol()` has created this value. The test reads a field, because a module has its own copy of this
+ * package.
+ */
 export function isProtocol(value: unknown): value is ProtocolDefinition {
   return Object(value).kind === 'protocol';
 }
@@ -31,16 +34,16 @@ export async function loadProtocol(file: string, isVirtual = true): Promise<Prot
   );
 }
 
-let isVirtual = false;
+let hasVirtualGlobals = false;
 
 /** Loads a module that may export a protocol, a scenario or machines. @throws UsageError when it cannot be loaded */
 export function loadUnderTest(file: string): Promise<Exports> {
-  if (!isVirtual) {
+  if (!hasVirtualGlobals) {
     followVirtualGlobals(crypto);
     syncBuiltinESMExports();
     // Stdout carries the result of `--json`, or the messages of a node.
     globalThis.console = new Console(process.stderr);
   }
-  isVirtual = true;
+  hasVirtualGlobals = true;
   return loadWithMachines(file);
 }

@@ -36,7 +36,7 @@ export type RequestEvent<Type extends string, Fields = object, Reply = object> =
   '~reply'?: ({ type: `${Type}_ok` } & Reply) | ErrorReply;
 };
 
-/** The replies that fit a request. If its type does not declare them, any body does. */
+/** The replies that fit a request. If the request's type declares none, any body fits. */
 export type ReplyTo<Event> = Event extends unknown
   ? '~reply' extends keyof Event
     ? NonNullable<Event['~reply']>
@@ -59,7 +59,7 @@ export type RegisterRequest<Extra = object> =
   | RequestEvent<'write', { key: number; value: number }, Extra>
   | RequestEvent<'cas', { key: number; from: number; to: number }, Extra>;
 
-/** What the clients of each workload send, and which replies they expect. See docs/workloads.md. */
+/** The requests that the clients of each workload send, with the replies that they expect. See docs/workloads.md. */
 export type Requests = {
   echo: RequestEvent<'echo', { echo: string }, { echo: string }>;
   'unique-ids': RequestEvent<'generate', object, { id: Json }>;

@@ -11,18 +11,22 @@ export type Claim<T, Extra> = {
   readonly holds: (snapshots: T, extra: Extra) => boolean;
 };
 
-function claim<T, E>(kind: Claim<T, E>['kind'], name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
+function createClaim<T, E>(
+  kind: Claim<T, E>['kind'],
+  name: string,
+  holds: Claim<T, E>['holds'],
+): Claim<T, E> {
   return Object.assign(Object.defineProperty(holds.bind(null), 'name', { value: name }), { kind, holds });
 }
 
 /** Holds in every reachable state. */
 export function always<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
-  return claim('always', name, holds);
+  return createClaim('always', name, holds);
 }
 
 /** Holds in at least one state. Guards against a check that explores nothing. */
 export function sometimes<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
-  return claim('sometimes', name, holds);
+  return createClaim('sometimes', name, holds);
 }
 
 /**
@@ -32,10 +36,10 @@ export function sometimes<T, E>(name: string, holds: Claim<T, E>['holds']): Clai
  * In a scenario: it holds at some moment of every run in which all events arrive and all timers fire.
  */
 export function eventually<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
-  return claim('eventually', name, holds);
+  return createClaim('eventually', name, holds);
 }
 
 /** Like `eventually`, but it must also stay true, as convergence requires. Only for protocols. */
 export function eventuallyAlways<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
-  return claim('eventuallyAlways', name, holds);
+  return createClaim('eventuallyAlways', name, holds);
 }

@@ -12,44 +12,48 @@ import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-
 
 export type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
 
-type Alarm = { readonly name: string; readonly dueMs: number };
+type ChartTimer = { readonly name: string; readonly dueMs: number };
 
-/** The host's timer for the earliest of the chart's. After a stall, Node would not fire several in their order. */
-const NEXT_TIMER = 'protocol';
+/** One host timer fires for the chart's earliest timer. After a stall, Node would fire separate timers out of order. */
+const HOST_TIMER_NAME = 'protocol';
 
 export type ProtocolHost = NodeActorOptions & {
   /** Whether the chart reads the node's clock and a seeded PRNG, in place of the globals of the process. */
   readonly isVirtual: boolean;
   /** Returns 32 random bits, which differ between nodes and between restarts. */
   drawSeed(): number;
-  /** Called after each step, before its messages leave. */
+  /** Called after each step, before its messages are sent. */
   onStep?(id: string, cause: Cause, step: Step, actor: NodeActor): void;
   /** Called if the chart fails. It then gets no more events. */
   onError(error: unknown): void;
 };
 
-/** Runs a user's chart behind the I/O chart. A message leaves only when all durable fields so far are on disk. */
+/**
+ * Runs a user's chart behind the I/O chart. A message is sent only when all earlier changes to durable fields are on
+ * disk.
+ */
 export class ProtocolReplica implements Replica, NodeCore {
   readonly kind = 'protocol';
   readonly replica = this;
   readonly responses = new Subject<readonly ClientResponse[]>();
   readonly failures = new Subject<DiskFailure>();
   readonly isAlone = false;
-  readonly #id: string;
+  readonly #nodeId: string;
   readonly #actor: NodeActor;
   readonly #host: ProtocolHost;
   readonly #ports: CoreParts[3];
   readonly #steps: CoreParts[5]['steps'];
-  readonly #queue: PersistFirst<() => void>;
-  readonly #start: Cause;
-  readonly #read: Readings | undefined;
+  readonly #outputQueue: PersistFirst<() => void>;
+  readonly #startCause: Cause;
+  readonly #readSource: Readings | undefined;
   readonly #isDurable: boolean;
-  /** The running timers by their names, and by their due times. The queue also has cancelled ones. */
-  readonly #alarms = new Map<string, Alarm>();
-  readonly #dueAlarms = new DueQueue<Alarm>();
-  /** The messages of this turn. */
+  /** The running timers, by name and by due time. The queue also contains cancelled timers. */
+  readonly #timersByName = new Map<string, ChartTimer>();
+  readonly #timersByDueTime = new DueQueue<ChartTimer>();
+  /** The messages to send at the end of this turn. */
   #outbox: Step['sent'] = [];
-  #latestSync = 0;
+  /** The number of the sync that makes the latest write durable. */
+  #requiredSync = 0;
   #hasStopped = false;
 
   constructor(
@@ -57,13 +61,13 @@ export class ProtocolReplica implements Replica, NodeCore {
     host: ProtocolHost,
     [id, nodes, { disk, restored, isDurable }, ports, , streams]: CoreParts,
   ) {
-    this.#id = id;
+    this.#nodeId = id;
     this.#actor = new NodeActor(protocol, host);
     this.#host = host;
     this.#ports = ports;
     this.#steps = streams.steps;
     this.#isDurable = isDurable && protocol.durable.length > 0;
-    this.#queue = new PersistFirst(disk, {
+    this.#outputQueue = new PersistFirst(disk, {
       release: (run) => run(),
       onSync() {},
       onFailure: (failure) => {
@@ -71,24 +75,24 @@ export class ProtocolReplica implements Replica, NodeCore {
         emit(this.failures, failure);
       },
     });
-    const read = createReadings(ports, host);
-    this.#read = host.isVirtual ? read : undefined;
-    const fields = [...(restored.store?.items ?? [])]
+    const readSource = createReadings(ports, host);
+    this.#readSource = host.isVirtual ? readSource : undefined;
+    const durableFields = [...(restored.store?.items ?? [])]
       .filter(([name]) => protocol.durable.includes(name))
       .map(([name, text]) => [name, JSON.parse(text)]);
-    this.#start = {
+    this.#startCause = {
       type: 'start',
-      input: { id, nodes, stored: Object.fromEntries(fields) },
+      input: { id, nodes, stored: Object.fromEntries(durableFields) },
       // A node without a disk cannot know its earlier ids, so each start takes a random range.
-      lastCallId: Math.floor(read('crypto') * 1e12) * 1000,
+      lastCallId: Math.floor(readSource('crypto') * 1e12) * 1000,
     };
   }
 
   start(): void {
-    this.#step(this.#start);
+    this.#step(this.#startCause);
   }
 
-  /** Requests arrive through `deliver`, too, because the chart writes its own replies. */
+  /** Does nothing: requests arrive through `deliver`, because the chart writes its own replies. */
   submit(): void {}
 
   deliver(messages: readonly (NodeMessage | RawMessage)[]): void {
@@ -97,20 +101,20 @@ export class ProtocolReplica implements Replica, NodeCore {
   }
 
   endTurn(): void {
-    if (this.#isDurable) this.#attempt(() => this.#persist());
+    if (this.#isDurable) this.#runUnlessStopped(() => this.#persistDurableFields());
     const messages = this.#outbox;
     this.#outbox = [];
     const sendAll = () => {
-      for (const { dest, body } of messages) this.#ports.wire.send(this.#id, dest, body);
+      for (const { dest, body } of messages) this.#ports.wire.send(this.#nodeId, dest, body);
     };
-    if (messages.length > 0) this.#queue.put(sendAll, this.#latestSync);
-    this.#queue.endTurn();
+    if (messages.length > 0) this.#outputQueue.put(sendAll, this.#requiredSync);
+    this.#outputQueue.endTurn();
   }
 
-  drain(completed: () => void): void {
+  drain(onDrained: () => void): void {
     this.endTurn();
     this.stop();
-    this.#queue.put(completed, this.#latestSync);
+    this.#outputQueue.put(onDrained, this.#requiredSync);
   }
 
   stop(): void {
@@ -120,16 +124,16 @@ export class ProtocolReplica implements Replica, NodeCore {
   }
 
   #step(cause: Cause): void {
-    this.#attempt(() => {
-      const step = this.#actor.step(cause, this.#read);
+    this.#runUnlessStopped(() => {
+      const step = this.#actor.step(cause, this.#readSource);
       if (this.#steps.observed) for (const transition of step.transitions) emit(this.#steps, transition);
-      this.#host.onStep?.(this.#id, cause, step, this.#actor);
+      this.#host.onStep?.(this.#nodeId, cause, step, this.#actor);
       if (step.timers.size > 0) this.#updateTimers(step.timers);
       for (const message of step.sent) this.#outbox.push(message);
     });
   }
 
-  #attempt(work: () => void): void {
+  #runUnlessStopped(work: () => void): void {
     if (this.#hasStopped) return;
     try {
       work();
@@ -139,35 +143,38 @@ export class ProtocolReplica implements Replica, NodeCore {
     }
   }
 
-  #persist(): void {
+  #persistDurableFields(): void {
     const changes = this.#actor.takeDurableChanges();
-    if (changes.length > 0) this.#latestSync = this.#queue.write({ type: 'store', changes, counters: {} });
+    if (changes.length > 0)
+      this.#requiredSync = this.#outputQueue.write({ type: 'store', changes, counters: {} });
   }
 
   #updateTimers(changes: Step['timers']): void {
     const nowMs = this.#ports.nowMs();
-    const queue = this.#dueAlarms;
+    const queue = this.#timersByDueTime;
     for (const [name, delayMs] of changes) {
-      this.#alarms.delete(name);
+      this.#timersByName.delete(name);
       if (delayMs === null) continue;
-      const alarm = { name, dueMs: nowMs + delayMs };
-      this.#alarms.set(name, alarm);
-      queue.add(alarm.dueMs, alarm);
+      const timer = { name, dueMs: nowMs + delayMs };
+      this.#timersByName.set(name, timer);
+      queue.add(timer.dueMs, timer);
     }
-    // Behind a heartbeat, the cancelled timeout of each request would stay for its whole delay.
-    if (queue.size > 2 * this.#alarms.size) {
+    // Rebuild the queue if most of it is cancelled. Otherwise cancelled timeouts pile up behind a short heartbeat
+    // timer.
+    if (queue.size > 2 * this.#timersByName.size) {
       queue.clear();
-      for (const alarm of this.#alarms.values()) queue.add(alarm.dueMs, alarm);
+      for (const timer of this.#timersByName.values()) queue.add(timer.dueMs, timer);
     }
-    while (queue.first !== undefined && this.#alarms.get(queue.first.name) !== queue.first) queue.takeFirst();
+    while (queue.first !== undefined && this.#timersByName.get(queue.first.name) !== queue.first)
+      queue.takeFirst();
     const dueMs = queue.firstDueMs;
-    if (dueMs === undefined) this.#ports.timers.clear(NEXT_TIMER);
-    else this.#ports.timers.set(NEXT_TIMER, Math.max(0, dueMs - nowMs), () => this.#fireTimers(dueMs));
+    if (dueMs === undefined) this.#ports.timers.clear(HOST_TIMER_NAME);
+    else this.#ports.timers.set(HOST_TIMER_NAME, Math.max(0, dueMs - nowMs), () => this.#fireTimers(dueMs));
   }
 
-  /** Each step removes the timer that it takes. */
+  /** Fires all due timers. The loop ends because each step removes the timer that it handles. */
   #fireTimers(dueMs: number): void {
-    const queue = this.#dueAlarms;
+    const queue = this.#timersByDueTime;
     const untilMs = Math.max(dueMs, this.#ports.nowMs());
     while (!this.#hasStopped && queue.first !== undefined && Number(queue.firstDueMs) <= untilMs)
       this.#step({ type: 'timer', name: queue.first.name });
@@ -177,11 +184,11 @@ export class ProtocolReplica implements Replica, NodeCore {
 
 function createReadings(ports: CoreParts[3], host: ProtocolHost): Readings {
   // One generator has only 32 bits of state, so the random ids of a long campaign would collide.
-  const [first, second] = [new Prng(host.drawSeed()), new Prng(host.drawSeed())];
+  const [firstPrng, secondPrng] = [new Prng(host.drawSeed()), new Prng(host.drawSeed())];
   const startedMs = ports.nowMs();
   return (source) => {
     if (source === 'Date.now()') return ports.wallMs();
     if (source === 'performance.now()') return ports.nowMs() - startedMs;
-    return (first.fraction() + second.fraction() + first.fraction() / 2 ** 32) % 1;
+    return (firstPrng.fraction() + secondPrng.fraction() + firstPrng.fraction() / 2 ** 32) % 1;
   };
 }

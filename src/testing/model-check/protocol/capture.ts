@@ -11,7 +11,7 @@ export type Capture = {
   readonly pending: unknown;
 };
 
-export function capture({ actors, timers, calls }: NodeActor): Capture {
+export function capture({ actors, timers, pendingCalls: calls }: NodeActor): Capture {
   const paths = new Map(sortByName(actors).map(([path, actor]) => [actor, path]));
   const snapshots = new Map<string, AnyMachineSnapshot>();
   const fixedRefs = new Map<AnyActorRef, object>();

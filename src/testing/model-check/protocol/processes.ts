@@ -109,7 +109,7 @@ export class NodeProcess implements Process {
   observe(): Observation {
     const actor = this.#actor;
     actor.takeDurableChanges();
-    const fields = [...actor.stored].map(([name, json]) => `${JSON.stringify(name)}:${json}`);
+    const fields = [...actor.storedJson].map(([name, json]) => `${JSON.stringify(name)}:${json}`);
     const survivor = { stored: `{${fields}}`, calls: actor.lastCallId - FIRST_CALL_ID, draws: this.#draws };
     const { snapshots, pending } = capture(actor);
     const counters = [this.#index, survivor.calls, survivor.draws, actor.anonymousChildren, this.#uptimeMs];

@@ -149,7 +149,7 @@ function replay(definition: Definition, history: History) {
   const { context, historyValue } = actor.snapshot;
   const view = viewOf(actor.snapshot);
   const tick = actor.timers.get('node tick')?.event.type;
-  const pending = [[...actor.timers.keys()].sort(), tick, ...actor.calls.keys()];
+  const pending = [[...actor.timers.keys()].sort(), tick, ...actor.pendingCalls.keys()];
   const key = [view, context.index, context.budget, historyValue.history?.[0]?.id, pending].join();
   return {
     history,
