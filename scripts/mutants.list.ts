@@ -192,9 +192,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'sim by default: a journal is cleared while its batches are moved',
     file: 'src/storage/journaled-engine.ts',
     search:
-      'const flushed = () => {\n      this.#flushingBytes = 0;\n      this.#flushing = null;\n      this.#prepare(full);',
+      'const onFlushed = () => {\n      this.#flushingLayerBytes = 0;\n      this.#flushingLayer = null;\n      this.#prepareStandby(fullPath);',
     replace:
-      'this.#files.clear(full, () => {});\n const flushed = () => {\n this.#flushing = null;\n this.#standby = full;',
+      'this.#files.clear(fullPath, () => {});\n const onFlushed = () => {\n this.#flushingLayer = null;\n this.#standbyPath = fullPath;',
     test: 'test/testing/simulator/journaled-drive.test.ts',
     title: 'keeps every acknowledged write',
   },

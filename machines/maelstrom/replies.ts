@@ -1,6 +1,6 @@
 import type { VectorPairs } from '../conflict-store/operations.ts';
 import { type Json, withoutTypes } from '../json.ts';
-import type { ClientOutcome, RywOutcome } from '../operations.ts';
+import { type ClientOutcome, type RywOutcome, SCRUB_OK } from '../operations.ts';
 import type { Membership } from '../raft/types.ts';
 import type { ClientRequest, ClientResponse, MaelstromEffect, MaelstromEvent, ReplyTo } from './events.ts';
 
@@ -117,7 +117,7 @@ export function outcomeFields(outcome: ClientOutcome): Body {
     case 'read_lease_ok':
     case 'compact_ok':
     case 'expire_keys_ok':
-    case 'audit_ok':
+    case SCRUB_OK:
     case 'restore_ok':
     case 'step_attempt':
       return { type: outcome.type };

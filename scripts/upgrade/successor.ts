@@ -34,7 +34,7 @@ export function listEdits(isNext: string): readonly Edit[] {
       `line.text = line.text${unmark}; $&`,
     ],
     // All records on disk except the superblock.
-    ['src/storage/records.ts', 'const most = ', `if (key[0] !== 'B') text = ${mark('text')}; $&`],
+    ['src/storage/records.ts', 'const maxBytes = ', `if (key[0] !== 'B') text = ${mark('text')}; $&`],
     ['src/wire/packing.ts', 'decodeText(bytes, start)', `$&${unmark}`],
     // The log entries of actors.
     [

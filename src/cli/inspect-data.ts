@@ -1,12 +1,12 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { holderOf } from '../storage/files/data-directory.ts';
+import { findLockHolder } from '../storage/files/data-directory.ts';
 import { viewJournal } from '../storage/files/journal-file.ts';
 import { LmdbEngine } from '../storage/files/lmdb-engine.ts';
 import { type Inspection, inspect } from '../storage/inspection.ts';
 import { MemoryEngine } from '../storage/memory-engine.ts';
-import { CheckedRecords } from '../storage/records.ts';
-import { RESTORE, StorageError } from '../storage/storage-error.ts';
+import { ChecksumCodec } from '../storage/records.ts';
+import { RESTORE_ADVICE, StorageError } from '../storage/storage-error.ts';
 import type { Superblock } from '../storage/superblock.ts';
 import { UsageError } from '../util/usage.ts';
 import { command, parse } from './command.ts';
@@ -47,7 +47,7 @@ export async function inspectDirectory(directory: string): Promise<Inspection> {
     throw new UsageError(`${directory} does not exist`, "pass a node's --data-dir");
   }
   try {
-    const holder = holderOf(directory);
+    const holder = findLockHolder(directory);
     if (holder !== null) {
       throw new UsageError(
         `${directory} is in use by process ${holder}`,
@@ -60,11 +60,11 @@ export async function inspectDirectory(directory: string): Promise<Inspection> {
     }
     // LMDB cannot open an empty file. Until the first checkpoint, all data is in the journals.
     if ((statSync(files[0] as string, { throwIfNoEntry: false })?.size ?? 0) === 0) {
-      return inspect(viewJournal(directory, new MemoryEngine()), new CheckedRecords());
+      return inspect(viewJournal(directory, new MemoryEngine()), new ChecksumCodec());
     }
     const engine = await LmdbEngine.open(directory, { isReadOnly: true });
     try {
-      return inspect(viewJournal(directory, engine), new CheckedRecords());
+      return inspect(viewJournal(directory, engine), new ChecksumCodec());
     } finally {
       await engine.close();
     }
@@ -109,7 +109,7 @@ function textOf(directory: string, inspection: Inspection): string {
   else
     line(
       'verdict',
-      `corrupt (${corruption.length} ${corruption.length === 1 ? 'fault' : 'faults'}): a node stops as soon as it reads the corrupt data; ${RESTORE}`,
+      `corrupt (${corruption.length} ${corruption.length === 1 ? 'fault' : 'faults'}): a node stops as soon as it reads the corrupt data; ${RESTORE_ADVICE}`,
     );
   return `${lines.join('\n')}\n`;
 }

@@ -5,9 +5,9 @@ import { partOfPackage } from '../host/package.ts';
 import type { Disk, DiskFailure } from '../runtime/ports.ts';
 import { type DurableDisk, openDisk } from '../storage/durable-disk.ts';
 import { type DurableDirectory, openDirectory } from '../storage/files/durable-directory.ts';
-import { CheckedRecords } from '../storage/records.ts';
-import { type Found, recover } from '../storage/recovery.ts';
-import { diverged, StorageError } from '../storage/storage-error.ts';
+import { ChecksumCodec } from '../storage/records.ts';
+import { type RecoveredState, recover } from '../storage/recovery.ts';
+import { createDivergenceError, StorageError } from '../storage/storage-error.ts';
 import type { Superblock } from '../storage/superblock.ts';
 import { VolatileDisk } from '../storage/volatile-disk.ts';
 import { UsageError } from '../util/usage.ts';
@@ -72,15 +72,16 @@ export async function directoryStorage(
   const { engine, measure, fillBallast, flush, shrink, close } = await partOfPackage(() =>
     openDirectory(path, accept),
   );
-  const codec = new CheckedRecords();
-  let found: Found;
+  const codec = new ChecksumCodec();
+  let found: RecoveredState;
   try {
     found = recover(engine, codec);
   } catch (error) {
     await close();
     throw error;
   }
-  for (const copy of found.repaired) warn(`${path}: ${copy} was corrupt; restored from its other copy`);
+  for (const copy of found.repairableCopies)
+    warn(`${path}: ${copy} was corrupt; restored from its other copy`);
   let disk: DurableDisk<Uint8Array> | null = null;
   const format = new ClusterFormat(found.superblock?.format);
   format.raises.subscribe((raised) => disk?.raiseFormat(raised));
@@ -115,7 +116,7 @@ export async function directoryStorage(
         openDisk(engine, codec, found, { identity: { node, cluster }, nowMs: wallMs() }, (result) => {
           if (!('disk' in result)) return opened(result);
           disk = result.disk;
-          result.disk.pace(timers);
+          result.disk.enablePacing(timers);
           // Writes keep their order, so the name is durable before any data of the workload.
           if (!isKeyValue(workload)) disk.write({ type: 'store', changes: [], counters: { workload } });
           opened({ disk, restored: result.restored, isDurable: true });
@@ -155,7 +156,7 @@ export async function openStorage(
   try {
     const accept: Accept = (superblock) => {
       const { divergedAt } = superblock.counters;
-      if (typeof divergedAt === 'number') throw diverged(divergedAt);
+      if (typeof divergedAt === 'number') throw createDivergenceError(divergedAt);
       checkWorkload(superblock, workload);
       return check?.(superblock);
     };

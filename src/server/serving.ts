@@ -8,7 +8,7 @@ import { hashMembers, hasRandomPart } from '../replica/cluster-identity.ts';
 import { type NodeStorage, openStorage } from '../replica/open-disk.ts';
 import type { Transport } from '../replica/raft/membership-changes.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
-import { reserveOf } from '../storage/files/disk-space.ts';
+import { reserveBytesOf } from '../storage/files/disk-space.ts';
 import { UsageError } from '../util/usage.ts';
 import type { ClusterFormat } from '../wire/format.ts';
 import type { Notice } from '../wire/notice.ts';
@@ -311,7 +311,7 @@ function fitToDisk(settings: ServeOptions['settings'], { space }: NodeStorage): 
   if (space === null) return { ...settings, retainedBytes: Math.min(retainedBytes, 2 * checkpointBytes) };
   return {
     ...settings,
-    checkpointBytes: Math.min(checkpointBytes, reserveOf(space.measure().totalBytes) / 16),
+    checkpointBytes: Math.min(checkpointBytes, reserveBytesOf(space.measure().totalBytes) / 16),
   };
 }
 

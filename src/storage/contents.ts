@@ -2,28 +2,28 @@ import { invariant } from '../../machines/assert.ts';
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
 import type { DiskWrite, StateChange } from '../runtime/ports.ts';
-import type { Done, Draft } from './draft.ts';
+import type { DiskCallback, Draft } from './draft.ts';
 import type { Engine, Key, Put } from './engine.ts';
-import { allOf, logKey, logRange, STORE, stateTable, wholeGeneration } from './keys.ts';
+import { generationAsGarbage, kindRange, logKey, logRange, STORE_TABLE, stateTable } from './keys.ts';
 import type { Codec } from './records.ts';
-import type { Found } from './recovery.ts';
-import { EMPTY, type Superblock, superblockPuts } from './superblock.ts';
+import type { RecoveredState } from './recovery.ts';
+import { EMPTY_TALLY, type Superblock, superblockPuts } from './superblock.ts';
 import { Table } from './table.ts';
 
 type Write<T extends DiskWrite['type']> = Extract<DiskWrite, { type: T }>;
 
 /** The usual number of a checkpoint's items in one commit. Larger commits would delay the writes behind them. */
 const SLICE_ITEMS = 128;
-/** The approximate limit for the bytes of so many items. */
+/** The approximate size limit of one slice. */
 const SLICE_BYTES = 256 * 1024;
 
-/** Under load, a checkpoint is written so many times as fast as the log brings changes for the next one. */
-const PACE = 1.25;
-const MIN_SLICE = 1 / 8;
-/** Entries that change more items than this, such as large deletions, leave a surplus. */
+/** Under load, a checkpoint is written this many times as fast as the log produces changes for the next one. */
+const PACE_FACTOR = 1.25;
+const MIN_SLICES_PER_BATCH = 1 / 8;
+/** Items beyond this number per log entry, as in large deletions, count as the surplus of a checkpoint. */
 const MAX_ITEMS_PER_ENTRY = 16;
-/** A commit takes one more slice for so many items of a checkpoint's surplus, up to a limit. */
-const SURPLUS = { itemsPerSlice: 2000, maxSlices: 4 } as const;
+/** A commit gets one extra slice for every `itemsPerSlice` items of surplus, up to `maxSlices`. */
+const SURPLUS_LIMITS = { itemsPerSlice: 2000, maxSlices: 4 } as const;
 
 /** A checkpoint that is being written. Each commit contains the next slice of it. */
 type CheckpointJob<V> = {
@@ -31,28 +31,28 @@ type CheckpointJob<V> = {
   readonly generation: number;
   readonly table: Table<V>;
   readonly changes: readonly StateChange[];
-  readonly done: Done;
+  readonly done: DiskCallback;
   /** How many of the changes are written. */
-  written: number;
+  writtenCount: number;
   /** The keys of the versions that this checkpoint replaces. */
-  readonly replaced: Key[];
+  readonly replacedKeys: Key[];
 };
 
 /** Turns writes into the records of a batch, and keeps the superblock that the next batch will end with. */
-export class Contents<V> {
+export class DiskContents<V> {
   readonly #engine: Engine<V>;
   readonly #codec: Codec<V>;
-  #head: Superblock;
-  readonly #store: Table<V>;
+  #superblock: Superblock;
+  readonly #storeTable: Table<V>;
   /** The items of the snapshot that the node is receiving. */
-  #incoming: Table<V> | null = null;
+  #incomingTable: Table<V> | null = null;
   /** The copies of superblocks that were corrupt when the node started. */
   #corruptCopies: readonly Key[] = [];
   /** The checkpoint that is being written. */
-  #job: CheckpointJob<V> | null = null;
-  /** The writer of the latest complete checkpoint. */
-  #written: Table<V> | null = null;
-  /** The items of the checkpoint are so large that its latest slice had fewer than it needs to keep up. */
+  #checkpointJob: CheckpointJob<V> | null = null;
+  /** The table through which the latest complete checkpoint was written. */
+  #previousCheckpointTable: Table<V> | null = null;
+  /** Whether the latest slice reached its size limit before it had enough items to keep up with the log. */
   isLagging = false;
   /** How many items the latest checkpoint has changed for each entry of the log. */
   #itemsPerEntry = 1;
@@ -61,148 +61,166 @@ export class Contents<V> {
   constructor(engine: Engine<V>, codec: Codec<V>, superblock: Superblock) {
     this.#engine = engine;
     this.#codec = codec;
-    this.#head = superblock;
-    this.#store = new Table(engine, codec, STORE, superblock.store);
+    this.#superblock = superblock;
+    this.#storeTable = new Table(engine, codec, STORE_TABLE, superblock.store);
     const { incoming } = superblock;
     if (incoming !== null)
-      this.#incoming = new Table(engine, codec, stateTable(incoming.generation), incoming);
+      this.#incomingTable = new Table(engine, codec, stateTable(incoming.generation), incoming);
   }
 
-  get head(): Superblock {
-    return this.#head;
+  get superblock(): Superblock {
+    return this.#superblock;
   }
 
-  get job(): CheckpointJob<V> | null {
-    return this.#job;
+  get checkpointJob(): CheckpointJob<V> | null {
+    return this.#checkpointJob;
   }
 
-  beginIncarnation(incarnation: number, { nextGeneration, corruptCopies, aborted }: Found): void {
+  beginIncarnation(
+    incarnation: number,
+    { nextGeneration, corruptCopies, abortedBatches: aborted }: RecoveredState,
+  ): void {
+    invariant(incarnation > this.#superblock.incarnation, 'each start has a higher incarnation');
     this.#corruptCopies = corruptCopies;
-    this.#head = { ...this.#head, incarnation, nextGeneration };
-    if (aborted !== null) this.#head = { ...this.#head, state: { ...this.#head.state, aborted } };
+    this.#superblock = { ...this.#superblock, incarnation, nextGeneration };
+    if (aborted !== null)
+      this.#superblock = { ...this.#superblock, state: { ...this.#superblock.state, aborted } };
   }
 
   raiseFormat(format: number): void {
-    this.#head = { ...this.#head, format };
+    invariant(format >= this.#superblock.format, 'the format of a directory never decreases');
+    this.#superblock = { ...this.#superblock, format };
   }
 
-  /** Notes that the state has no records of aborted batches any more. */
+  /** Records that the scrubber has removed all records of aborted batches. */
   endScrub(): void {
-    const { aborted: _, ...state } = this.#head.state;
-    this.#head = { ...this.#head, state };
+    const { aborted: _, ...state } = this.#superblock.state;
+    this.#superblock = { ...this.#superblock, state };
   }
 
   /**
-   * How many slices of the usual size a batch needs, so that checkpoints and removals keep up with the log. Clients wait for
-   * a batch with entries, so it gets no more than that.
+   * Returns the number of slices that a batch needs for checkpoints and removals to keep up with the log. It gets no
+   * more, because clients are waiting for a batch that contains log entries.
    */
-  slicesIn({ entries }: Draft<V>): number {
-    const paced = Math.max(MIN_SLICE, (PACE * this.#itemsPerEntry * entries) / SLICE_ITEMS);
-    return (entries === 0 ? 1 : paced) + this.#surplusSlices;
+  countSlicesFor({ entryCount }: Draft<V>): number {
+    const pacedSlices = Math.max(
+      MIN_SLICES_PER_BATCH,
+      (PACE_FACTOR * this.#itemsPerEntry * entryCount) / SLICE_ITEMS,
+    );
+    return (entryCount === 0 ? 1 : pacedSlices) + this.#surplusSlices;
   }
 
   /**
    * Puts the records of a write into a batch.
    * @throws StorageError when a record that the write replaces is corrupt
    */
-  take(draft: Draft<V>, write: DiskWrite): void {
+  addWrite(draft: Draft<V>, write: DiskWrite): void {
     switch (write.type) {
       case 'persist':
-        return this.#persist(draft, write);
+        return this.#addRaftState(draft, write);
       case 'compact':
-        return this.#compact(draft, write);
+        return this.#compactLog(draft, write);
       case 'snapshot.stage':
-        return this.#stage(draft, write);
+        return this.#stageSnapshotChunk(draft, write);
       case 'snapshot.install':
-        return this.#install(draft, write);
+        return this.#installSnapshot(draft, write);
       case 'store':
-        return this.#keep(draft, write);
+        return this.#addStoreChanges(draft, write);
     }
   }
 
-  #persist(draft: Draft<V>, { hardState, log, cluster }: Write<'persist'>): void {
-    if (cluster !== undefined) this.#head = { ...this.#head, cluster };
+  #addRaftState(draft: Draft<V>, { hardState, log, cluster }: Write<'persist'>): void {
+    if (cluster !== undefined) this.#superblock = { ...this.#superblock, cluster };
     if (hardState !== null) {
       const { term, votedFor, recovering = false } = hardState;
-      this.#head = { ...this.#head, term, votedFor, recovering };
+      this.#superblock = { ...this.#superblock, term, votedFor, recovering };
     }
     if (log === null) return;
     const { from, entries } = log;
-    const { base, last } = this.#head;
+    const { base, last } = this.#superblock;
     invariant(from > base.index && from <= last + 1, 'log entries are written without a gap', () => ({
       from,
       base,
       last,
     }));
-    if (from <= last) draft.garbage.push({ range: logRange(from, last), below: draft.batch });
-    const end = from + entries.length - 1;
-    const key = logKey(from, end, draft.batch);
-    const put: Put<V> = [key, this.#codec.seal(key, entries as unknown as Json)];
-    draft.append(entries.length === 0 ? null : { first: from, last: end, put }, from);
-    this.#head = { ...this.#head, last: end };
+    if (from <= last) draft.garbage.push({ range: logRange(from, last), beforeBatch: draft.batch });
+    const lastIndex = from + entries.length - 1;
+    const key = logKey(from, lastIndex, draft.batch);
+    const put: Put<V> = [key, this.#codec.encode(key, entries as unknown as Json)];
+    draft.appendLogRecord(entries.length === 0 ? null : { first: from, last: lastIndex, put }, from);
+    this.#superblock = { ...this.#superblock, last: lastIndex };
   }
 
-  #compact(draft: Draft<V>, { through, term }: Write<'compact'>): void {
-    const { base, checkpoint } = this.#head;
+  #compactLog(draft: Draft<V>, { through, term }: Write<'compact'>): void {
+    const { base, checkpoint } = this.#superblock;
     invariant(
       through > base.index && through <= (checkpoint?.index ?? 0),
       'the log is truncated only up to a durable checkpoint',
       () => ({ through, base, checkpoint: checkpoint?.index }),
     );
-    draft.garbage.push({ range: logRange(0, through), below: Number.POSITIVE_INFINITY, through });
-    this.#head = { ...this.#head, base: { index: through, term } };
+    draft.garbage.push({
+      range: logRange(0, through),
+      beforeBatch: Number.POSITIVE_INFINITY,
+      throughIndex: through,
+    });
+    this.#superblock = { ...this.#superblock, base: { index: through, term } };
   }
 
-  #stage(draft: Draft<V>, { checkpoint, after, items, next }: Write<'snapshot.stage'>): void {
-    let { incoming, nextGeneration } = this.#head;
+  #stageSnapshotChunk(draft: Draft<V>, { checkpoint, after, items, next }: Write<'snapshot.stage'>): void {
+    let { incoming, nextGeneration } = this.#superblock;
     if (after === null) {
-      if (incoming !== null) draft.garbage.push(wholeGeneration(incoming.generation));
+      if (incoming !== null) draft.garbage.push(generationAsGarbage(incoming.generation));
       incoming = {
         checkpoint,
         after: null,
         generation: nextGeneration,
-        leaderTerm: this.#head.term,
-        ...EMPTY,
+        leaderTerm: this.#superblock.term,
+        ...EMPTY_TALLY,
       };
       nextGeneration += 1;
-      this.#incoming = new Table(this.#engine, this.#codec, stateTable(incoming.generation), EMPTY);
+      this.#incomingTable = new Table(
+        this.#engine,
+        this.#codec,
+        stateTable(incoming.generation),
+        EMPTY_TALLY,
+      );
     }
-    const table = this.#incoming;
+    const table = this.#incomingTable;
     invariant(
       incoming !== null &&
         table !== null &&
         incoming.after === after &&
-        isSame(incoming.checkpoint, checkpoint),
+        isSameCheckpoint(incoming.checkpoint, checkpoint),
       'the chunks of a snapshot arrive in order',
       () => ({ checkpoint, after, incoming }),
     );
     for (const [name, value] of items) draft.put(table.add(name, value, draft.batch));
-    const leaderTerm = this.#head.term;
+    const leaderTerm = this.#superblock.term;
     incoming = { ...incoming, after: next ?? items.at(-1)?.[0] ?? after, leaderTerm, ...table.tally };
-    this.#head = { ...this.#head, incoming, nextGeneration };
+    this.#superblock = { ...this.#superblock, incoming, nextGeneration };
   }
 
-  #install(draft: Draft<V>, { checkpoint }: Write<'snapshot.install'>): void {
-    const { incoming, state } = this.#head;
+  #installSnapshot(draft: Draft<V>, { checkpoint }: Write<'snapshot.install'>): void {
+    const { incoming, state } = this.#superblock;
     invariant(
-      incoming !== null && isSame(incoming.checkpoint, checkpoint),
+      incoming !== null && isSameCheckpoint(incoming.checkpoint, checkpoint),
       'only a received snapshot is installed',
       () => ({ checkpoint, incoming }),
     );
     draft.dropLog();
-    draft.garbage.push({ range: allOf('L'), below: draft.batch });
-    if (state.generation !== 0) draft.stateGarbage.push(wholeGeneration(state.generation));
-    if (this.#job !== null) {
+    draft.garbage.push({ range: kindRange('L'), beforeBatch: draft.batch });
+    if (state.generation !== 0) draft.stateGarbage.push(generationAsGarbage(state.generation));
+    if (this.#checkpointJob !== null) {
       // The snapshot is a later checkpoint, and durable with this batch. So the unfinished checkpoint is not needed.
-      draft.callbacks.push(this.#job.done);
-      if (this.#job.generation !== state.generation)
-        draft.garbage.push(wholeGeneration(this.#job.generation));
-      this.#job = null;
+      draft.callbacks.push(this.#checkpointJob.done);
+      if (this.#checkpointJob.generation !== state.generation)
+        draft.garbage.push(generationAsGarbage(this.#checkpointJob.generation));
+      this.#checkpointJob = null;
     }
     const { generation, count, sum } = incoming;
-    this.#incoming = null;
-    this.#head = {
-      ...this.#head,
+    this.#incomingTable = null;
+    this.#superblock = {
+      ...this.#superblock,
       checkpoint,
       state: { generation, batch: draft.batch, count, sum },
       incoming: null,
@@ -211,99 +229,122 @@ export class Contents<V> {
     };
   }
 
-  #keep(draft: Draft<V>, { changes, counters }: Write<'store'>): void {
+  #addStoreChanges(draft: Draft<V>, { changes, counters }: Write<'store'>): void {
     for (const [id, text] of changes) {
-      draft.change(this.#store.change({ name: id, value: text ?? undefined }, draft.batch), text === null);
+      draft.addChange(
+        this.#storeTable.change({ name: id, value: text ?? undefined }, draft.batch),
+        text === null,
+      );
     }
-    this.#head = {
-      ...this.#head,
-      store: this.#store.tally,
-      counters: { ...this.#head.counters, ...counters },
+    this.#superblock = {
+      ...this.#superblock,
+      store: this.#storeTable.tally,
+      counters: { ...this.#superblock.counters, ...counters },
     };
   }
 
   /** Starts a checkpoint. Each batch from now on contains a slice of it. */
-  beginCheckpoint(checkpoint: Checkpoint, changes: readonly StateChange[], done: Done): void {
-    const { state, nextGeneration, last, checkpoint: before } = this.#head;
-    invariant(this.#job === null, 'only one checkpoint is written at a time', () => checkpoint.index);
+  beginCheckpoint(checkpoint: Checkpoint, changes: readonly StateChange[], done: DiskCallback): void {
+    const { state, nextGeneration, last, checkpoint: previousCheckpoint } = this.#superblock;
     invariant(
-      checkpoint.index > (before?.index ?? 0) && checkpoint.index <= last,
-      'a checkpoint is within the log, and later than the previous one',
-      () => ({ index: checkpoint.index, before: before?.index, last }),
+      this.#checkpointJob === null,
+      'only one checkpoint is written at a time',
+      () => checkpoint.index,
     );
-    const isFirst = state.generation === 0;
-    const generation = isFirst ? nextGeneration : state.generation;
-    if (isFirst) this.#head = { ...this.#head, nextGeneration: nextGeneration + 1 };
-    const table = new Table(this.#engine, this.#codec, stateTable(generation), state, this.#written);
-    const entries = checkpoint.index - (before?.index ?? 0);
-    this.#itemsPerEntry = Math.min(MAX_ITEMS_PER_ENTRY, changes.length / entries);
-    const surplus = Math.max(0, changes.length - MAX_ITEMS_PER_ENTRY * entries);
-    this.#surplusSlices = Math.min(SURPLUS.maxSlices, Math.floor(surplus / SURPLUS.itemsPerSlice));
-    this.#job = { checkpoint, generation, table, changes, done, written: 0, replaced: [] };
+    invariant(
+      checkpoint.index > (previousCheckpoint?.index ?? 0) && checkpoint.index <= last,
+      'a checkpoint is within the log, and later than the previous one',
+      () => ({ index: checkpoint.index, before: previousCheckpoint?.index, last }),
+    );
+    const isFirstCheckpoint = state.generation === 0;
+    const generation = isFirstCheckpoint ? nextGeneration : state.generation;
+    if (isFirstCheckpoint) this.#superblock = { ...this.#superblock, nextGeneration: nextGeneration + 1 };
+    const table = new Table(
+      this.#engine,
+      this.#codec,
+      stateTable(generation),
+      state,
+      this.#previousCheckpointTable,
+    );
+    const entryCount = checkpoint.index - (previousCheckpoint?.index ?? 0);
+    this.#itemsPerEntry = Math.min(MAX_ITEMS_PER_ENTRY, changes.length / entryCount);
+    const surplusItems = Math.max(0, changes.length - MAX_ITEMS_PER_ENTRY * entryCount);
+    this.#surplusSlices = Math.min(
+      SURPLUS_LIMITS.maxSlices,
+      Math.floor(surplusItems / SURPLUS_LIMITS.itemsPerSlice),
+    );
+    this.#checkpointJob = { checkpoint, generation, table, changes, done, writtenCount: 0, replacedKeys: [] };
   }
 
   /**
    * Puts the next slice of the current checkpoint into a batch.
-   * @throws StorageError as `take` does
+   * @throws StorageError when a replaced record is corrupt
    */
-  slice(draft: Draft<V>): void {
-    const job = this.#job;
+  addCheckpointSlice(draft: Draft<V>): void {
+    const job = this.#checkpointJob;
     if (job === null) return;
-    const { checkpoint, generation, table, changes, done, replaced } = job;
-    const slices = this.slicesIn(draft);
+    const { checkpoint, generation, table, changes, done, replacedKeys } = job;
+    const slices = this.countSlicesFor(draft);
     let bytes = 0;
-    for (const change of changes.slice(job.written, job.written + slices * SLICE_ITEMS)) {
+    for (const change of changes.slice(job.writtenCount, job.writtenCount + slices * SLICE_ITEMS)) {
       this.isLagging = bytes >= Math.max(1, slices) * SLICE_BYTES;
       if (this.isLagging) break;
-      job.written += 1;
+      job.writtenCount += 1;
       const { put, garbage } = table.change(change, draft.batch);
       draft.put(put);
-      replaced.push(...garbage);
-      bytes += this.#codec.bytes(put[1] as V);
+      replacedKeys.push(...garbage);
+      bytes += this.#codec.sizeOf(put[1] as V);
     }
-    if (job.written < changes.length) return;
+    if (job.writtenCount < changes.length) return;
     // This batch completes the checkpoint.
-    this.#written = table;
-    this.#job = null;
-    draft.stateGarbage.push({ keys: replaced });
+    this.#previousCheckpointTable = table;
+    this.#checkpointJob = null;
+    draft.stateGarbage.push({ keys: replacedKeys });
     draft.callbacks.push(done);
-    const state = { ...this.#head.state, generation, batch: draft.batch, ...table.tally };
-    this.#head = { ...this.#head, checkpoint, state };
+    const state = { ...this.#superblock.state, generation, batch: draft.batch, ...table.tally };
+    this.#superblock = { ...this.#superblock, checkpoint, state };
   }
 
   /**
    * Completes a batch.
    * @param removals removals of earlier garbage
-   * @param isFirst whether it is the first batch since the node started
+   * @param isFirstBatch whether it is the first batch since the node started
    * @returns all records, the superblock last, and the superblock itself
    */
-  close(
+  finishBatch(
     draft: Draft<V>,
     removals: readonly Put<V>[],
-    isFirst: boolean,
-  ): { puts: Put<V>[]; head: Superblock } {
-    const head = { ...this.#head, batch: draft.batch };
-    this.#head = head;
-    const superblock = superblockPuts(this.#codec, head, isFirst, this.#corruptCopies);
-    return { puts: [...draft.puts(head.base.index), ...removals, ...superblock], head };
+    isFirstBatch: boolean,
+  ): { puts: Put<V>[]; superblock: Superblock } {
+    invariant(draft.batch === this.#superblock.batch + 1, 'batches are numbered consecutively');
+    const superblock = { ...this.#superblock, batch: draft.batch };
+    const { state, incoming, nextGeneration } = superblock;
+    invariant(state.generation < nextGeneration, 'the next generation is higher than all used ones');
+    invariant(incoming?.generation !== state.generation, 'an incoming snapshot has a generation of its own');
+    this.#superblock = superblock;
+    const superblockRecords = superblockPuts(this.#codec, superblock, isFirstBatch, this.#corruptCopies);
+    return {
+      puts: [...draft.listPuts(superblock.base.index), ...removals, ...superblockRecords],
+      superblock,
+    };
   }
 
-  /** Notes that the engine can now read the records of this batch. */
-  settled(batch: number): void {
-    this.#store.settled(batch);
+  /** Records that this batch is committed, so that the engine can read its records. */
+  markCommitted(batch: number): void {
+    this.#storeTable.markCommitted(batch);
   }
 
   /**
-   * Gives up the current checkpoint after a failure of the disk.
+   * Aborts the current checkpoint after a disk failure.
    * @returns its callback, if there is one
    */
-  fail(): readonly Done[] {
-    const waiting = this.#job === null ? [] : [this.#job.done];
-    this.#job = null;
-    return waiting;
+  abortCheckpoint(): readonly DiskCallback[] {
+    const callbacks = this.#checkpointJob === null ? [] : [this.#checkpointJob.done];
+    this.#checkpointJob = null;
+    return callbacks;
   }
 }
 
-function isSame(a: Checkpoint, b: Checkpoint): boolean {
+function isSameCheckpoint(a: Checkpoint, b: Checkpoint): boolean {
   return a.index === b.index && a.term === b.term;
 }

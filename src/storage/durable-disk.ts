@@ -1,3 +1,4 @@
+import { invariant } from '../../machines/assert.ts';
 import type { RestoredState } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
@@ -10,22 +11,22 @@ import type {
   StateChange,
   Timers,
 } from '../runtime/ports.ts';
-import { Contents } from './contents.ts';
-import { Callbacks, type Done, Draft } from './draft.ts';
+import { DiskContents } from './contents.ts';
+import { CallbackQueue, type DiskCallback, Draft } from './draft.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { type Garbage, GarbageQueue } from './garbage.ts';
-import { following, STORE } from './keys.ts';
+import { rangeAfter, STORE_TABLE } from './keys.ts';
 import type { Codec } from './records.ts';
-import { type Found, findLogRecord, type LogRecord } from './recovery.ts';
+import { findLogRecord, type LogRecord, type RecoveredState } from './recovery.ts';
 import { Scrubber } from './scrubber.ts';
 import { StorageError } from './storage-error.ts';
 import { emptySuperblock, type Identity, type Superblock, type Tally } from './superblock.ts';
 import { latestVersions, openState, readItemRecord, TallyCheck } from './table.ts';
 
-/** The most garbage records that one commit removes, for each slice of a checkpoint that it has capacity for. */
-const REMOVALS_MAX = 160;
-/** For so long after a write of the log, checkpoints and removals get no commits of their own. */
-const BUSY_MS = 20;
+/** The maximum number of garbage records that a commit removes for each slice that it has capacity for. */
+const MAX_REMOVALS_PER_SLICE = 160;
+/** For this long after a log write, checkpoints and removals get no commits of their own. */
+const LOG_IDLE_MS = 20;
 
 /**
  * Durable state on any storage engine. Writes collect in a draft while the previous batch is committed. Then the
@@ -35,60 +36,63 @@ const BUSY_MS = 20;
 export class DurableDisk<V> implements Disk {
   readonly #engine: Engine<V>;
   readonly #codec: Codec<V>;
-  readonly #contents: Contents<V>;
-  readonly #garbage: GarbageQueue<V>;
-  readonly #callbacks = new Callbacks();
+  readonly #contents: DiskContents<V>;
+  readonly #garbageQueue: GarbageQueue<V>;
+  readonly #callbacks = new CallbackQueue();
   /** The open readers, each with the batch whose state it sees. */
-  readonly #readers = new Map<SnapshotReader, number>();
+  readonly #batchByReader = new Map<SnapshotReader, number>();
   readonly #chunkTallies = new WeakMap<Checkpoint, Map<string, Tally>>();
   /** Replaced records of the state, which can be removed when no reader is left that was opened before `batch`. */
-  readonly #stillRead: { readonly batch: number; readonly garbage: readonly Garbage[] }[] = [];
+  readonly #garbageHeldByReaders: { readonly batch: number; readonly garbage: readonly Garbage[] }[] = [];
   /** The superblock of the latest durable batch. */
-  #durable: Superblock;
+  #durableSuperblock: Superblock;
   /** The batch that collects writes. */
   #draft: Draft<V> | null = null;
   #isSyncRequested = false;
-  /** The draft has writes that a `sync` will follow. None follows the identity of the cluster. */
+  /**
+   * Whether the draft has writes that a `sync` will follow. A write of only the cluster's identity is not followed by
+   * one.
+   */
   #expectsSync = false;
-  #committing: Draft<V> | null = null;
+  #committingDraft: Draft<V> | null = null;
   #failure: DiskFailure | null = null;
-  #pumping = false;
-  /** The next batch is the first since the node started. */
-  #isFirst = true;
-  /** Whether commits take place in the background. Then idle time is used for removing garbage. */
-  #isSlow = false;
+  #isInCommitLoop = false;
+  /** Whether the next batch is the first since the node started. */
+  #isFirstBatch = true;
+  /** Whether the engine commits in the background. If so, idle time is used to remove garbage. */
+  #hasAsyncCommits = false;
   #timers: Timers | null = null;
-  #isBusy = false;
+  #isLogBusy = false;
   /** The record that `readEntry` has read last. It usually has the next entry, too. */
-  #logRecord: LogRecord = { first: 0, entries: [] };
+  #cachedLogRecord: LogRecord = { first: 0, entries: [] };
   #scrubber: Scrubber<V> | null = null;
-  /** Tells whether the scrubber's garbage has been taken; null while it looks for more, and afterwards. */
-  #isScrubbed: (() => boolean) | null = null;
+  /** Returns whether commits have taken the scrubber's garbage. Null while the scrubber runs, and once that is done. */
+  #isScrubGarbageTaken: (() => boolean) | null = null;
 
-  /** @param superblock the one that `recover` found, or an empty one. Call `begin` next. */
+  /** @param superblock the one that `recover` found, or an empty one. Call `beginIncarnation` next. */
   constructor(engine: Engine<V>, codec: Codec<V>, superblock: Superblock) {
     this.#engine = engine;
     this.#codec = codec;
-    this.#contents = new Contents(engine, codec, superblock);
-    this.#durable = superblock;
-    this.#garbage = new GarbageQueue(engine);
+    this.#contents = new DiskContents(engine, codec, superblock);
+    this.#durableSuperblock = superblock;
+    this.#garbageQueue = new GarbageQueue(engine);
   }
 
   /**
    * Starts a new incarnation of the node: removes what a crash has left, and makes the incarnation's number durable.
    */
-  begin(found: Found, incarnation: number, done: Done): void {
-    const { torn, garbage } = found;
+  beginIncarnation(found: RecoveredState, incarnation: number, done: DiskCallback): void {
+    const { tornKeys, garbage } = found;
     this.#contents.beginIncarnation(incarnation, found);
-    this.#scrubber = new Scrubber(this.#engine, this.#codec, this.#contents.head.state);
-    const draft = this.#gather();
-    for (const key of torn) draft.put([key, null]);
+    this.#scrubber = new Scrubber(this.#engine, this.#codec, this.#contents.superblock.state);
+    const draft = this.#ensureDraft();
+    for (const key of tornKeys) draft.put([key, null]);
     draft.garbage.push(...garbage);
     this.sync(done);
   }
 
-  /** From now on, background work keeps pace with the log while that is written, and does not compete with it. */
-  pace(timers: Timers): void {
+  /** From now on, background work follows the pace of log writes instead of competing with them. */
+  enablePacing(timers: Timers): void {
     this.#timers = timers;
   }
 
@@ -96,7 +100,7 @@ export class DurableDisk<V> implements Disk {
   raiseFormat(format: number): void {
     if (this.#failure !== null) return;
     this.#contents.raiseFormat(format);
-    this.#gather();
+    this.#ensureDraft();
     // The node learns of a failure from its own next sync.
     this.sync(() => {});
   }
@@ -104,73 +108,73 @@ export class DurableDisk<V> implements Disk {
   write(write: DiskWrite): void {
     if (this.#failure !== null) return;
     this.#expectsSync ||= write.type !== 'persist' || write.hardState !== null || write.log !== null;
-    this.#failing(() => this.#contents.take(this.#gather(), write));
-    this.#callbacks.call();
+    this.#failOnCorruption(() => this.#contents.addWrite(this.#ensureDraft(), write));
+    this.#callbacks.runAll();
   }
 
-  sync(done: Done): void {
+  sync(done: DiskCallback): void {
     if (this.#failure !== null) {
       this.#callbacks.add([done], this.#failure);
     } else if (this.#draft !== null) {
       this.#draft.callbacks.push(done);
       this.#isSyncRequested = true;
-    } else if (this.#committing !== null) {
-      this.#committing.callbacks.push(done);
+    } else if (this.#committingDraft !== null) {
+      this.#committingDraft.callbacks.push(done);
     } else {
       this.#callbacks.add([done], null);
     }
-    this.#pump();
-    this.#callbacks.call();
+    this.#runCommitLoop();
+    this.#callbacks.runAll();
   }
 
-  checkpoint(checkpoint: Checkpoint, changes: readonly StateChange[], done: Done): void {
+  checkpoint(checkpoint: Checkpoint, changes: readonly StateChange[], done: DiskCallback): void {
     if (this.#failure === null) this.#contents.beginCheckpoint(checkpoint, changes, done);
     else this.#callbacks.add([done], this.#failure);
-    this.#pump();
-    this.#callbacks.call();
+    this.#runCommitLoop();
+    this.#callbacks.runAll();
   }
 
   openSnapshot(): SnapshotReader | null {
-    const { checkpoint, state } = this.#durable;
+    const { checkpoint, state } = this.#durableSuperblock;
     if (checkpoint === null) return null;
     const tallies = this.#chunkTallies.get(checkpoint) ?? new Map();
     this.#chunkTallies.set(checkpoint, tallies);
     const reader = openState(this.#engine, this.#codec, checkpoint, state, tallies, () => {
-      this.#readers.delete(reader);
-      this.#release();
+      this.#batchByReader.delete(reader);
+      this.#releaseReaderGarbage();
     });
-    this.#readers.set(reader, state.batch);
+    this.#batchByReader.set(reader, state.batch);
     return reader;
   }
 
   readEntry(index: number, term: number): Entry {
-    if (this.#logRecord.entries[index - this.#logRecord.first]?.term !== term)
-      this.#logRecord = findLogRecord(this.#engine, this.#codec, index, term);
-    return this.#logRecord.entries[index - this.#logRecord.first] as Entry;
+    if (this.#cachedLogRecord.entries[index - this.#cachedLogRecord.first]?.term !== term)
+      this.#cachedLogRecord = findLogRecord(this.#engine, this.#codec, index, term);
+    return this.#cachedLogRecord.entries[index - this.#cachedLogRecord.first] as Entry;
   }
 
   /**
    * Verifies the next records of the state that the node has started with, and removes leftovers of crashes among them.
    * A corrupt record is a failure of the disk.
-   * @returns whether there are more; or the failure
+   * @returns whether more records are left, or the failure
    */
-  scrub(records: number): boolean | DiskFailure {
+  scrub(maxRecords: number): boolean | DiskFailure {
     const scrubber = this.#scrubber;
-    if (scrubber === null || scrubber.generation !== this.#contents.head.state.generation) return false;
-    this.#failing(() => this.#garbage.add([{ keys: scrubber.next(records) }]));
+    if (scrubber === null || scrubber.generation !== this.#contents.superblock.state.generation) return false;
+    this.#failOnCorruption(() => this.#garbageQueue.add([{ keys: scrubber.scrubNext(maxRecords) }]));
     if (scrubber.isDone) {
       this.#scrubber = null;
-      this.#isScrubbed = this.#garbage.mark();
+      this.#isScrubGarbageTaken = this.#garbageQueue.mark();
     }
-    this.#pump();
-    this.#callbacks.call();
+    this.#runCommitLoop();
+    this.#callbacks.runAll();
     return this.#failure ?? !scrubber.isDone;
   }
 
   /** @returns a function that tells whether commits have taken all records that are garbage now, or the disk has failed */
   markGarbage(): () => boolean {
-    const isTaken = this.#garbage.mark();
-    this.#pump();
+    const isTaken = this.#garbageQueue.mark();
+    this.#runCommitLoop();
     return () => this.#failure !== null || isTaken();
   }
 
@@ -180,106 +184,110 @@ export class DurableDisk<V> implements Disk {
    */
   *storeItems(): Iterable<readonly [id: string, text: string]> {
     const tallyCheck = new TallyCheck();
-    const gone: Key[] = [];
-    const { batch, store } = this.#durable;
-    for (const record of latestVersions(this.#engine, following(STORE, null), { batch })) {
+    const removalKeys: Key[] = [];
+    const { batch, store } = this.#durableSuperblock;
+    for (const record of latestVersions(this.#engine, rangeAfter(STORE_TABLE, null), { batch })) {
       const item = readItemRecord(this.#codec, record);
       if (item === null) {
-        gone.push(record[0]);
+        removalKeys.push(record[0]);
         continue;
       }
-      tallyCheck.see(this.#codec.fingerprint(record[1]));
+      tallyCheck.add(this.#codec.fingerprint(record[1]));
       yield item as readonly [string, string];
     }
-    tallyCheck.expect('the conflict store', store);
-    this.#garbage.add([{ keys: gone }]);
+    tallyCheck.verify('the conflict store', store);
+    this.#garbageQueue.add([{ keys: removalKeys }]);
   }
 
-  #gather(): Draft<V> {
-    this.#draft ??= new Draft(this.#contents.head.batch + 1);
+  #ensureDraft(): Draft<V> {
+    this.#draft ??= new Draft(this.#contents.superblock.batch + 1);
     return this.#draft;
   }
 
   /** Commits batches one after the other, until there is nothing to commit or a commit runs in the background. */
-  #pump(): void {
-    if (this.#pumping) return;
-    this.#pumping = true;
-    while (this.#committing === null && this.#failure === null && this.#hasWork()) this.#commit();
-    this.#pumping = false;
+  #runCommitLoop(): void {
+    if (this.#isInCommitLoop) return;
+    this.#isInCommitLoop = true;
+    while (this.#committingDraft === null && this.#failure === null && this.#hasWork()) this.#commitDraft();
+    this.#isInCommitLoop = false;
   }
 
   #hasWork(): boolean {
     // Writes without a `sync` wait for one, because more writes may belong to them.
     if (this.#draft !== null)
-      return this.#isSyncRequested || (!this.#expectsSync && this.#contents.job !== null);
-    if (this.#isBusy && !this.#contents.isLagging) return false;
-    return this.#contents.job !== null || (this.#isSlow && !this.#garbage.isEmpty);
+      return this.#isSyncRequested || (!this.#expectsSync && this.#contents.checkpointJob !== null);
+    if (this.#isLogBusy && !this.#contents.isLagging) return false;
+    return this.#contents.checkpointJob !== null || (this.#hasAsyncCommits && !this.#garbageQueue.isEmpty);
   }
 
-  #commit(): void {
-    const draft = this.#gather();
+  #commitDraft(): void {
+    invariant(this.#committingDraft === null, 'only one batch is committed at a time');
+    const draft = this.#ensureDraft();
     this.#draft = null;
     this.#isSyncRequested = false;
     this.#expectsSync = false;
-    this.#committing = draft;
-    // The journal takes removals much faster than the database, and each scan must pass those in between.
+    this.#committingDraft = draft;
+    // The journal accepts removals much faster than the database applies them, and every scan must skip the pending
+    // ones.
     const isBehind = this.#timers !== null && this.#engine.isBehind === true;
-    if (this.#timers !== null && (draft.entries > 0 || isBehind)) {
-      this.#isBusy = true;
-      this.#timers.set('idle disk', BUSY_MS, this.#onIdle);
+    if (this.#timers !== null && (draft.entryCount > 0 || isBehind)) {
+      this.#isLogBusy = true;
+      this.#timers.set('idle disk', LOG_IDLE_MS, this.#onIdle);
     }
-    this.#failing(() => this.#contents.slice(draft));
+    this.#failOnCorruption(() => this.#contents.addCheckpointSlice(draft));
     // Earlier commits are durable, and with them the removals that they have taken.
-    if (this.#isScrubbed?.()) {
-      this.#isScrubbed = null;
+    if (this.#isScrubGarbageTaken?.()) {
+      this.#isScrubGarbageTaken = null;
       this.#contents.endScrub();
     }
-    const maxRemovals = isBehind ? 0 : REMOVALS_MAX * this.#contents.slicesIn(draft);
-    const taken = this.#failing(() => this.#garbage.take(maxRemovals));
-    if (taken === undefined || this.#failure !== null) return;
-    const removals = Array.from(taken, (key): Put<V> => [key, null]);
-    const { puts, head } = this.#contents.close(draft, removals, this.#isFirst);
-    this.#isFirst = false;
-    let isOver = false;
+    const maxRemovals = isBehind ? 0 : MAX_REMOVALS_PER_SLICE * this.#contents.countSlicesFor(draft);
+    const garbageKeys = this.#failOnCorruption(() => this.#garbageQueue.take(maxRemovals));
+    if (garbageKeys === undefined || this.#failure !== null) return;
+    const removals = Array.from(garbageKeys, (key): Put<V> => [key, null]);
+    const { puts, superblock } = this.#contents.finishBatch(draft, removals, this.#isFirstBatch);
+    this.#isFirstBatch = false;
+    let hasCalledBack = false;
     this.#engine.commit(puts, (failure) => {
-      isOver = true;
-      this.#committed(draft, head, failure);
+      hasCalledBack = true;
+      this.#onCommitted(draft, superblock, failure);
     });
-    if (!isOver) this.#isSlow = true;
+    if (!hasCalledBack) this.#hasAsyncCommits = true;
   }
 
   readonly #onIdle = () => {
-    this.#isBusy = false;
-    this.#pump();
-    this.#callbacks.call();
+    this.#isLogBusy = false;
+    this.#runCommitLoop();
+    this.#callbacks.runAll();
   };
 
-  #committed(draft: Draft<V>, head: Superblock, failure: DiskFailure | null): void {
-    // After a failure, the result of this commit is ignored. Its callbacks have had the failure already.
+  #onCommitted(draft: Draft<V>, superblock: Superblock, failure: DiskFailure | null): void {
+    // After a failure, the result of this commit is ignored. Its callbacks have already received the failure.
     if (this.#failure !== null) return;
-    if (failure === null) this.#settle(draft, head);
+    invariant(draft === this.#committingDraft, 'the engine calls back once for each commit');
+    if (failure === null) this.#markDurable(draft, superblock);
     else this.#fail(failure);
     // If a callback waits for the next batch, that commit starts at once. Otherwise it starts after the callbacks,
     // which may add writes to it.
-    if (this.#isSyncRequested) this.#pump();
-    this.#callbacks.call();
-    this.#pump();
+    if (this.#isSyncRequested) this.#runCommitLoop();
+    this.#callbacks.runAll();
+    this.#runCommitLoop();
   }
 
-  #settle(draft: Draft<V>, head: Superblock): void {
-    this.#committing = null;
-    this.#durable = head;
-    this.#contents.settled(draft.batch);
+  #markDurable(draft: Draft<V>, superblock: Superblock): void {
+    this.#committingDraft = null;
+    invariant(superblock.batch === this.#durableSuperblock.batch + 1, 'batches become durable in order');
+    this.#durableSuperblock = superblock;
+    this.#contents.markCommitted(draft.batch);
     this.#callbacks.add(draft.callbacks, null);
-    this.#failing(() => this.#garbage.add(draft.settledGarbage));
+    this.#failOnCorruption(() => this.#garbageQueue.add(draft.immediateGarbage));
     if (draft.stateGarbage.length > 0) {
-      this.#stillRead.push({ batch: draft.batch, garbage: draft.stateGarbage });
-      this.#release();
+      this.#garbageHeldByReaders.push({ batch: draft.batch, garbage: draft.stateGarbage });
+      this.#releaseReaderGarbage();
     }
   }
 
-  /** Runs a change of the contents. A corrupt record in its way is a failure of the disk. */
-  #failing<R>(change: () => R): R | undefined {
+  /** Runs a change of the contents, and fails the disk if the change finds a corrupt record. */
+  #failOnCorruption<R>(change: () => R): R | undefined {
     try {
       return change();
     } catch (error) {
@@ -288,27 +296,27 @@ export class DurableDisk<V> implements Disk {
     }
   }
 
-  /** Stops the disk for good, and passes the failure to all waiting callbacks. */
+  /** Stops the disk permanently, and passes the failure to all waiting callbacks. */
   #fail(failure: DiskFailure): void {
     this.#failure = failure;
-    this.#callbacks.add(this.#committing?.callbacks ?? [], failure);
-    this.#callbacks.add(this.#contents.fail(), failure);
+    this.#callbacks.add(this.#committingDraft?.callbacks ?? [], failure);
+    this.#callbacks.add(this.#contents.abortCheckpoint(), failure);
     this.#callbacks.add(this.#draft?.callbacks ?? [], failure);
-    this.#committing = null;
+    this.#committingDraft = null;
     this.#draft = null;
   }
 
   /** Adds the records that no open reader needs any more to the garbage. */
-  #release(): void {
-    const oldest = Math.min(...this.#readers.values());
+  #releaseReaderGarbage(): void {
+    const oldestReadBatch = Math.min(...this.#batchByReader.values());
     for (
-      let next = this.#stillRead[0];
-      next !== undefined && next.batch <= oldest;
-      next = this.#stillRead[0]
+      let held = this.#garbageHeldByReaders[0];
+      held !== undefined && held.batch <= oldestReadBatch;
+      held = this.#garbageHeldByReaders[0]
     ) {
-      const { garbage } = next;
-      this.#failing(() => this.#garbage.add(garbage));
-      this.#stillRead.shift();
+      const { garbage } = held;
+      this.#failOnCorruption(() => this.#garbageQueue.add(garbage));
+      this.#garbageHeldByReaders.shift();
     }
   }
 }
@@ -320,46 +328,47 @@ export type Opened<V> = { readonly disk: DurableDisk<V>; readonly restored: Rest
  * makes the number of the incarnation durable.
  *
  * @param nowMs the wall clock. The incarnation's number is at least this, and higher than all earlier ones
- * @param opened called with the restored state when the incarnation is durable, possibly before this returns
+ * @param onOpened called with the restored state when the incarnation is durable, possibly before this returns
  * @throws StorageError when the directory belongs to another node or cluster
  */
 export function openDisk<V>(
   engine: Engine<V>,
   codec: Codec<V>,
-  found: Found,
+  found: RecoveredState,
   { identity, nowMs }: { readonly identity: Identity; readonly nowMs: number },
-  opened: (result: Opened<V> | DiskFailure) => void,
+  onOpened: (result: Opened<V> | DiskFailure) => void,
 ): void {
   const superblock = found.superblock ?? emptySuperblock(identity);
   checkIdentity(superblock.identity, identity);
   const incarnation = Math.max(superblock.incarnation + 1, Math.floor(nowMs));
   const disk = new DurableDisk(engine, codec, superblock);
-  disk.begin(found, incarnation, (failure) => {
-    opened(failure ?? openedOf(disk, superblock, found, incarnation));
+  disk.beginIncarnation(found, incarnation, (failure) => {
+    onOpened(failure ?? restoreOrFail(disk, superblock, found, incarnation));
   });
 }
 
-function checkIdentity(stored: Identity, asked: Identity): void {
-  const wrong = (what: string, is: string, wants: string) =>
+function checkIdentity(stored: Identity, requested: Identity): void {
+  const mismatchError = (subject: string, storedName: string, requestedName: string) =>
     new StorageError(
       'identity',
-      `the directory belongs to ${what} ${is}, and this is ${what} ${wants}`,
+      `the directory belongs to ${subject} ${storedName}, and this is ${subject} ${requestedName}`,
       'give each node its own directory, or empty this one if the old cluster no longer exists',
     );
-  if (stored.node !== asked.node) throw wrong('node', stored.node, asked.node);
-  const names = ({ cluster }: Identity) => cluster.toSorted().join(', ') || 'that it joined with --join';
-  const [is, wants] = [names(stored), names(asked)];
-  if (is !== wants) throw wrong('a node of the cluster', is, wants);
+  if (stored.node !== requested.node) throw mismatchError('node', stored.node, requested.node);
+  const formatCluster = ({ cluster }: Identity) =>
+    cluster.toSorted().join(', ') || 'that it joined with --join';
+  const [storedName, requestedName] = [formatCluster(stored), formatCluster(requested)];
+  if (storedName !== requestedName) throw mismatchError('a node of the cluster', storedName, requestedName);
 }
 
-function openedOf<V>(
+function restoreOrFail<V>(
   disk: DurableDisk<V>,
   superblock: Superblock,
-  found: Found,
+  found: RecoveredState,
   incarnation: number,
 ): Opened<V> | DiskFailure {
   try {
-    return { disk, restored: restoredOf(disk, superblock, found, incarnation) };
+    return { disk, restored: readRestoredState(disk, superblock, found, incarnation) };
   } catch (error) {
     if (error instanceof StorageError) return { kind: 'corrupt', text: error.message };
     throw error;
@@ -367,10 +376,10 @@ function openedOf<V>(
 }
 
 /** @throws StorageError when the record of a deletion is corrupt */
-function restoredOf<V>(
+function readRestoredState<V>(
   disk: DurableDisk<V>,
   superblock: Superblock,
-  { entries }: Found,
+  { entries }: RecoveredState,
   incarnation: number,
 ): Restored {
   const { term, votedFor, recovering = false, cluster, base, last } = superblock;

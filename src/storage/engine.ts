@@ -20,9 +20,9 @@ export type Put<V> = readonly [key: Key, value: V | null];
 
 /** A read of a range throws `StorageError` rather than return a corrupt key, or miss a record because of one. */
 export type Engine<V> = {
-  /** True while committed records pile up in memory. Work that can wait should add none. */
+  /** True while committed records pile up in memory. Background work should then add no records. */
   readonly isBehind?: boolean;
-  /** The defragmentation for which commits wait, however fast the disk is. They continue if it is aborted. */
+  /** The running defragmentation, which blocks all commits until it ends or is aborted. */
   readonly defragmentation?: { abort(): void } | null;
   get(key: Key): V | null;
   /** The record with the greatest key in [from, to); null if there is none. It may read all keys of the range. */

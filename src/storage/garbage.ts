@@ -1,13 +1,13 @@
 import type { Engine, Key } from './engine.ts';
-import { batchOf, type KeyRange, lastOf } from './keys.ts';
+import { batchOf, type KeyRange, lastIndexOf } from './keys.ts';
 
 /** Records that are no longer needed: a list of keys, or the records of a range that were written before a batch. */
 export type Garbage = { readonly keys: readonly Key[] } | GarbageRange;
 export type GarbageRange = {
   readonly range: KeyRange;
-  readonly below: number;
+  readonly beforeBatch: number;
   /** For the log: only records whose last entry has this index or a lower one. */
-  readonly through?: number;
+  readonly throughIndex?: number;
 };
 
 /**
@@ -17,9 +17,9 @@ export type GarbageRange = {
 export class GarbageQueue<V> {
   readonly #engine: Engine<V>;
   readonly #queue: Garbage[] = [];
-  /** How many keys of the first element were taken; or the key at which its range continues. */
-  #taken = 0;
-  #resume: Key | null = null;
+  /** The progress in the first element of the queue: a count for a list of keys, and the next key for a range. */
+  #takenKeyCount = 0;
+  #resumeKey: Key | null = null;
 
   constructor(engine: Engine<V>) {
     this.#engine = engine;
@@ -36,40 +36,41 @@ export class GarbageQueue<V> {
     return () => !this.#queue.includes(marker);
   }
 
-  /** Adds garbage, except for ranges without any. */
+  /** Adds garbage to the queue, and skips empty lists and ranges. */
   add(garbage: readonly Garbage[]): void {
-    for (const one of garbage) {
-      const isThere = 'keys' in one ? one.keys.length > 0 : this.#next(one, one.range.from) !== null;
-      if (isThere) this.#queue.push(one);
+    for (const item of garbage) {
+      const hasRecords =
+        'keys' in item ? item.keys.length > 0 : this.#findFirstKey(item, item.range.from) !== null;
+      if (hasRecords) this.#queue.push(item);
     }
   }
 
-  /** Takes up to `max` keys for the next commit. Each key is returned once, even if ranges overlap. */
-  take(max: number): ReadonlySet<Key> {
+  /** Takes up to `maxKeys` keys for the next commit. Each key is returned once, even if ranges overlap. */
+  take(maxKeys: number): ReadonlySet<Key> {
     const keys = new Set<Key>();
-    for (let first = this.#queue[0]; first !== undefined && keys.size < max; first = this.#queue[0]) {
+    for (let first = this.#queue[0]; first !== undefined && keys.size < maxKeys; first = this.#queue[0]) {
       const isDone =
-        'keys' in first ? this.#takeKeys(first.keys, keys, max) : this.#takeRange(first, keys, max);
+        'keys' in first ? this.#takeKeys(first.keys, keys, maxKeys) : this.#takeRange(first, keys, maxKeys);
       if (!isDone) break;
       this.#queue.shift();
-      this.#taken = 0;
-      this.#resume = null;
+      this.#takenKeyCount = 0;
+      this.#resumeKey = null;
     }
     return keys;
   }
 
-  #takeKeys(from: readonly Key[], keys: Set<Key>, max: number): boolean {
-    while (this.#taken < from.length && keys.size < max) {
-      keys.add(from[this.#taken] as Key);
-      this.#taken += 1;
+  #takeKeys(listedKeys: readonly Key[], keys: Set<Key>, maxKeys: number): boolean {
+    while (this.#takenKeyCount < listedKeys.length && keys.size < maxKeys) {
+      keys.add(listedKeys[this.#takenKeyCount] as Key);
+      this.#takenKeyCount += 1;
     }
-    return this.#taken === from.length;
+    return this.#takenKeyCount === listedKeys.length;
   }
 
-  #takeRange(garbage: GarbageRange, keys: Set<Key>, max: number): boolean {
-    for (const key of this.#garbageIn(garbage, this.#resume ?? garbage.range.from)) {
-      if (keys.size >= max) {
-        this.#resume = key;
+  #takeRange(garbage: GarbageRange, keys: Set<Key>, maxKeys: number): boolean {
+    for (const key of this.#scanGarbageKeys(garbage, this.#resumeKey ?? garbage.range.from)) {
+      if (keys.size >= maxKeys) {
+        this.#resumeKey = key;
         return false;
       }
       keys.add(key);
@@ -77,14 +78,15 @@ export class GarbageQueue<V> {
     return true;
   }
 
-  #next(garbage: GarbageRange, from: Key): Key | null {
-    for (const key of this.#garbageIn(garbage, from)) return key;
+  #findFirstKey(garbage: GarbageRange, from: Key): Key | null {
+    for (const key of this.#scanGarbageKeys(garbage, from)) return key;
     return null;
   }
 
-  *#garbageIn({ range, below, through }: GarbageRange, from: Key): Iterable<Key> {
+  *#scanGarbageKeys({ range, beforeBatch, throughIndex }: GarbageRange, from: Key): Iterable<Key> {
     for (const key of this.#engine.keys(from, range.to)) {
-      if (batchOf(key) < below && (through === undefined || lastOf(key) <= through)) yield key;
+      if (batchOf(key) < beforeBatch && (throughIndex === undefined || lastIndexOf(key) <= throughIndex))
+        yield key;
     }
   }
 }

@@ -1,7 +1,7 @@
 import { merged, sortedMap } from '../util/sorted-map.ts';
 import type { Engine, Key, Put } from './engine.ts';
 
-/** Ordered records in memory. A commit is complete at once, and nothing survives the process. */
+/** Ordered records in memory. A commit completes synchronously, and nothing survives the process. */
 export class MemoryEngine<V> implements Engine<V> {
   readonly #records = sortedMap<V>();
 
@@ -43,9 +43,9 @@ export class MemoryEngine<V> implements Engine<V> {
 
 type Bytes = Uint8Array;
 /** Marks a removed key in a layer. */
-const REMOVED: Bytes = new Uint8Array(0);
+const REMOVAL_MARKER: Bytes = new Uint8Array(0);
 
-type Reads = Pick<Engine<Bytes>, 'get' | 'last' | 'range' | 'keys'>;
+type EngineReader = Pick<Engine<Bytes>, 'get' | 'last' | 'range' | 'keys'>;
 
 /** Changes in memory on top of an engine. They hide earlier changes and the records of the engine. */
 export class Layer {
@@ -56,79 +56,79 @@ export class Layer {
   }
 
   put(batch: readonly Put<Bytes>[]): void {
-    for (const [key, value] of batch) this.#records.set(key, value ?? REMOVED);
+    for (const [key, value] of batch) this.#records.set(key, value ?? REMOVAL_MARKER);
   }
 
   /** The puts that bring the engine below up to date with this layer: at most `limit`, from a key on. */
-  puts(from: Key, limit: number): Put<Bytes>[] {
+  listPuts(from: Key, limit: number): Put<Bytes>[] {
     const puts: Put<Bytes>[] = [];
     for (const [key, value] of this.#records.range(from, '\uffff'))
-      if (puts.push([key, value === REMOVED ? null : value]) === limit) break;
+      if (puts.push([key, value === REMOVAL_MARKER ? null : value]) === limit) break;
     return puts;
   }
 
-  get records(): Reads {
+  get records(): EngineReader {
     return this.#records;
   }
 }
 
-/** Reads several layers and the engine below them as one. For each key the topmost record counts. */
-export class Layered implements Reads {
-  readonly #layers: () => readonly Reads[];
+/** Reads several layers and the engine below them as one. For each key, the topmost record wins. */
+export class LayeredReader implements EngineReader {
+  readonly #getLayers: () => readonly EngineReader[];
 
-  /** @param layers returns the layers, the topmost first and the engine last; called for every read */
-  constructor(layers: () => readonly Reads[]) {
-    this.#layers = layers;
+  /** @param getLayers returns the layers, the topmost first and the engine last; called for every read */
+  constructor(getLayers: () => readonly EngineReader[]) {
+    this.#getLayers = getLayers;
   }
 
   get(key: Key): Bytes | null {
-    for (const layer of this.#layers()) {
+    for (const layer of this.#getLayers()) {
       const value = layer.get(key);
-      if (value !== null) return value === REMOVED ? null : value;
+      if (value !== null) return value === REMOVAL_MARKER ? null : value;
     }
     return null;
   }
 
   last(from: Key, to: Key): readonly [key: Key, value: Bytes] | null {
-    for (let below = to; ; ) {
-      let found: readonly [Key, Bytes] | null = null;
-      for (const layer of this.#layers()) {
-        const one = layer.last(from, below);
-        if (one !== null && (found === null || one[0] > found[0])) found = one;
+    for (let upperBound = to; ; ) {
+      let greatest: readonly [Key, Bytes] | null = null;
+      for (const layer of this.#getLayers()) {
+        const candidate = layer.last(from, upperBound);
+        if (candidate !== null && (greatest === null || candidate[0] > greatest[0])) greatest = candidate;
       }
-      if (found === null || found[1] !== REMOVED) return found;
-      below = found[0];
+      if (greatest === null || greatest[1] !== REMOVAL_MARKER) return greatest;
+      upperBound = greatest[0];
     }
   }
 
   range(from: Key, to: Key): Iterable<readonly [key: Key, value: Bytes]> {
-    const layers = this.#within(from, to);
-    const [only, ...others] = layers;
+    const layers = this.#layersInRange(from, to);
+    const [firstLayer, ...lowerLayers] = layers;
     // Fast path: most ranges are only in the engine.
-    if (only !== undefined && others.length === 0) return only.range(from, to);
-    return present(merged(layers.map((layer) => layer.range(from, to))));
+    if (firstLayer !== undefined && lowerLayers.length === 0) return firstLayer.range(from, to);
+    return withoutRemovals(merged(layers.map((layer) => layer.range(from, to))));
   }
 
   *keys(from: Key, to: Key): Iterable<Key> {
-    const layers = this.#within(from, to);
-    // Only the engine has no removals, and only there reading a value is expensive.
+    const layers = this.#layersInRange(from, to);
+    // The engine has no removal markers, and reading its values is expensive, so only its keys are read.
     const sources = layers.map((layer, i) =>
-      i < layers.length - 1 ? layer.range(from, to) : valueless(layer.keys(from, to)),
+      i < layers.length - 1 ? layer.range(from, to) : withNullValues(layer.keys(from, to)),
     );
-    for (const [key, value] of merged(sources)) if (value !== REMOVED) yield key;
+    for (const [key, value] of merged(sources)) if (value !== REMOVAL_MARKER) yield key;
   }
 
   /** The layers with records in a range, and the engine. */
-  #within(from: Key, to: Key): readonly Reads[] {
-    const layers = this.#layers();
+  #layersInRange(from: Key, to: Key): readonly EngineReader[] {
+    const layers = this.#getLayers();
     return layers.filter((layer, i) => i === layers.length - 1 || layer.last(from, to) !== null);
   }
 }
 
-function* present(records: Iterable<readonly [Key, Bytes]>): Iterable<readonly [Key, Bytes]> {
-  for (const record of records) if (record[1] !== REMOVED) yield record;
+function* withoutRemovals(records: Iterable<readonly [Key, Bytes]>): Iterable<readonly [Key, Bytes]> {
+  for (const record of records) if (record[1] !== REMOVAL_MARKER) yield record;
 }
 
-function* valueless(keys: Iterable<Key>): Iterable<readonly [Key, Bytes | null]> {
+function* withNullValues(keys: Iterable<Key>): Iterable<readonly [Key, Bytes | null]> {
   for (const key of keys) yield [key, null];
 }

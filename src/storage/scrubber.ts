@@ -1,26 +1,27 @@
+import { invariant } from '../../machines/assert.ts';
 import type { Engine, Key } from './engine.ts';
-import { batchOf, describeKey, following, isKey, placeOf, stateTable } from './keys.ts';
+import { batchOf, describeKey, isWellFormedKey, rangeAfter, stateTable, withoutBatch } from './keys.ts';
 import type { Codec } from './records.ts';
-import { corrupt } from './storage-error.ts';
-import { isValid, type Superblock } from './superblock.ts';
+import { createCorruptionError } from './storage-error.ts';
+import { isValidBatch, type Superblock } from './superblock.ts';
 import { readItemRecord } from './table.ts';
 
 /**
- * Reads the state that a node has started with once, in the background, so that the start need not. It verifies the
- * checksums, and finds the records that a crash has left: parts of aborted checkpoints, and replaced versions.
+ * Reads the state that a node has started with once, in the background, so that startup does not have to. It verifies
+ * the checksums, and finds the records that a crash has left: parts of aborted checkpoints, and replaced versions.
  */
 export class Scrubber<V> {
   readonly #engine: Engine<V>;
   readonly #codec: Codec<V>;
   readonly #state: Superblock['state'];
-  /** The key at which it continues; null at the end. */
-  #from: Key | null;
+  /** The key at which the next call continues; null when the scrub is complete. */
+  #nextKey: Key | null;
 
   constructor(engine: Engine<V>, codec: Codec<V>, state: Superblock['state']) {
     this.#engine = engine;
     this.#codec = codec;
     this.#state = state;
-    this.#from = stateTable(state.generation);
+    this.#nextKey = stateTable(state.generation);
   }
 
   get generation(): number {
@@ -28,40 +29,42 @@ export class Scrubber<V> {
   }
 
   get isDone(): boolean {
-    return this.#from === null;
+    return this.#nextKey === null;
   }
 
   /**
-   * Reads about so many records.
+   * Verifies about `maxRecords` records.
    * @returns the keys of those that no reader needs, in the order in which they must be removed
    * @throws StorageError when a record is corrupt
    */
-  next(records: number): readonly Key[] {
+  scrubNext(maxRecords: number): readonly Key[] {
+    invariant(this.#nextKey !== null, 'a complete scrub is not continued');
     const state = this.#state;
-    const lastOld = Math.max(state.batch, state.aborted?.at(-1)?.[1] ?? 0);
-    const range = this.#engine.range(this.#from ?? '', following(stateTable(state.generation), null).to);
+    const lastBatchBeforeStart = Math.max(state.batch, state.aborted?.at(-1)?.[1] ?? 0);
+    const range = this.#engine.range(this.#nextKey, rangeAfter(stateTable(state.generation), null).to);
     const garbage: Key[] = [];
-    let [place, count] = ['', 0];
-    /** The latest version so far of the item at `place`. */
-    let latest: Key | null = null;
-    this.#from = null;
+    let [itemPrefix, recordCount] = ['', 0];
+    /** The latest version so far of the item with `itemPrefix`. */
+    let latestVersion: Key | null = null;
+    this.#nextKey = null;
     for (const record of range) {
       const [key] = record;
-      if (!isKey(key)) throw corrupt(`${describeKey(key)} has an unknown record type`);
-      if (placeOf(key) !== place) {
-        if (count >= records) {
-          this.#from = key;
+      if (!isWellFormedKey(key))
+        throw createCorruptionError(`${describeKey(key)} has an unknown record type`);
+      if (withoutBatch(key) !== itemPrefix) {
+        if (recordCount >= maxRecords) {
+          this.#nextKey = key;
           break;
         }
-        [place, latest] = [placeOf(key), null];
+        [itemPrefix, latestVersion] = [withoutBatch(key), null];
       }
-      count += 1;
-      if (batchOf(key) > lastOld) continue;
-      if (!isValid(batchOf(key), state)) garbage.push(key);
+      recordCount += 1;
+      if (batchOf(key) > lastBatchBeforeStart) continue;
+      if (!isValidBatch(batchOf(key), state)) garbage.push(key);
       else {
-        if (latest !== null) garbage.push(latest);
-        latest = readItemRecord(this.#codec, record) === null ? null : key;
-        if (latest === null) garbage.push(key);
+        if (latestVersion !== null) garbage.push(latestVersion);
+        latestVersion = readItemRecord(this.#codec, record) === null ? null : key;
+        if (latestVersion === null) garbage.push(key);
       }
     }
     return garbage;

@@ -29,23 +29,23 @@ export class StorageError extends Error {
 }
 
 /** What to do when acknowledged data is lost. */
-export const RESTORE =
+export const RESTORE_ADVICE =
   'if the rest of the cluster is running, empty the directory and start the node again to copy the data from its peers';
 
 /** @param fault names the record and the corruption, such as "log record 17 is corrupt" */
-export function corrupt(fault: string): StorageError {
+export function createCorruptionError(fault: string): StorageError {
   return new StorageError(
     'corrupt',
     fault,
-    `acknowledged data is lost on this node ("npx actorum inspect-data" lists all corruption); ${RESTORE}`,
+    `acknowledged data is lost on this node ("npx actorum inspect-data" lists all corruption); ${RESTORE_ADVICE}`,
   );
 }
 
-/** The error of a node whose scrub at this log index has given another hash than that of the majority. */
-export function diverged(index: number): StorageError {
+/** Creates the error for a node whose scrub at this log index has produced a different hash from the majority's. */
+export function createDivergenceError(index: number): StorageError {
   return new StorageError(
     'corrupt',
     `the data of this node differs from that of the majority at index ${index}`,
-    RESTORE,
+    RESTORE_ADVICE,
   );
 }

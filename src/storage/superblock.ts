@@ -4,7 +4,7 @@ import { describeWriter, isSupported, OLDEST_FORMAT } from '../wire/format.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { type Slot, superblockKey } from './keys.ts';
 import type { Codec } from './records.ts';
-import { corrupt, StorageError } from './storage-error.ts';
+import { createCorruptionError, StorageError } from './storage-error.ts';
 
 /** The owner of a directory: a node, and the cluster in which it first started. */
 export type Identity = { readonly node: string; readonly cluster: readonly string[] };
@@ -12,7 +12,7 @@ export type Identity = { readonly node: string; readonly cluster: readonly strin
 /** The number of items in a table, and the sum of their fingerprints. They show whether an item is missing. */
 export type Tally = { readonly count: number; readonly sum: number };
 
-/** Which versions of a table's items count: those up to `batch`, except those of aborted batches. */
+/** Says which versions of a table's items are valid: those up to `batch`, except those of aborted batches. */
 export type Validity = {
   readonly batch: number;
   /**
@@ -22,15 +22,15 @@ export type Validity = {
   readonly aborted?: readonly (readonly [first: number, last: number])[];
 };
 
-/** Whether the versions of this batch count. */
-export function isValid(batch: number, { batch: last, aborted }: Validity): boolean {
-  return batch <= last && !aborted?.some(([from, to]) => batch >= from && batch <= to);
+/** Whether the versions that this batch has written are valid. */
+export function isValidBatch(batch: number, { batch: lastBatch, aborted }: Validity): boolean {
+  return batch <= lastBatch && !aborted?.some(([from, to]) => batch >= from && batch <= to);
 }
 
 /**
- * Describes the acknowledged state. It is the last record of every batch, so a batch without its superblock does not
- * count. Superblocks alternate between two slots, and each slot has two copies. A crash during a write leaves the
- * previous superblock, and corruption of one copy leaves the other.
+ * Describes the acknowledged state. It is the last record of every batch, so a batch without its superblock is ignored.
+ * Superblocks alternate between two slots, and each slot has two copies. A crash during a write leaves the previous
+ * superblock, and corruption of one copy leaves the other.
  */
 export type Superblock = {
   /** The cluster format. No record of the directory has a newer one. */
@@ -42,7 +42,7 @@ export type Superblock = {
   readonly incarnation: number;
   readonly term: number;
   readonly votedFor: string | null;
-  /** The node had lost log entries, and does not have all of them again. */
+  /** Whether the node has lost log entries, and has not received all of them again. */
   readonly recovering?: boolean;
   /** The identity of the cluster, once the node has learnt it: see `src/replica/cluster-identity.ts`. */
   readonly cluster?: string;
@@ -72,7 +72,7 @@ export type Superblock = {
   readonly counters: { readonly [name: string]: Json };
 };
 
-export const EMPTY: Tally = { count: 0, sum: 0 };
+export const EMPTY_TALLY: Tally = { count: 0, sum: 0 };
 
 /** The superblock of an empty directory. */
 export function emptySuperblock(identity: Identity): Superblock {
@@ -86,10 +86,10 @@ export function emptySuperblock(identity: Identity): Superblock {
     base: { index: 0, term: 0 },
     last: 0,
     checkpoint: null,
-    state: { generation: 0, batch: 0, ...EMPTY },
+    state: { generation: 0, batch: 0, ...EMPTY_TALLY },
     incoming: null,
     nextGeneration: 1,
-    store: EMPTY,
+    store: EMPTY_TALLY,
     counters: {},
   };
 }
@@ -97,55 +97,55 @@ export function emptySuperblock(identity: Identity): Superblock {
 /**
  * The records that end a batch.
  *
- * @param both also writes the other slot, after the batch's own. The first batch of each start does this, so that all
+ * @param writesBothSlots also writes the other slot, after the batch's own. The first batch of each start does this, so that all
  * four copies are intact
- * @param corrupt copies that a crash has corrupted. They are written before the other copy of their slot: a crash may
+ * @param corruptCopies copies that a crash has corrupted. They are written before the other copy of their slot: a crash may
  * leave the first write incomplete, and that must never destroy the only intact copy
  */
 export function superblockPuts<V>(
   codec: Codec<V>,
   superblock: Superblock,
-  both: boolean,
-  corrupt: readonly Key[],
+  writesBothSlots: boolean,
+  corruptCopies: readonly Key[],
 ): Put<V>[] {
-  const own: Slot = superblock.batch % 2 === 0 ? 0 : 1;
+  const ownSlot: Slot = superblock.batch % 2 === 0 ? 0 : 1;
   const content = superblock as unknown as Json;
-  if (!both && corrupt.length === 0) {
-    const [first, second] = KEYS[own];
+  if (!writesBothSlots && corruptCopies.length === 0) {
+    const [first, second] = KEYS_BY_SLOT[ownSlot];
     return [
-      [first, codec.seal(first, content)],
-      [second, codec.seal(second, content)],
+      [first, codec.encode(first, content)],
+      [second, codec.encode(second, content)],
     ];
   }
-  const slots: readonly Slot[] = both ? [own, own === 0 ? 1 : 0] : [own];
+  const slots: readonly Slot[] = writesBothSlots ? [ownSlot, ownSlot === 0 ? 1 : 0] : [ownSlot];
   return slots.flatMap((slot) => {
     const isSecondFirst =
-      corrupt.includes(superblockKey(slot, 1)) && !corrupt.includes(superblockKey(slot, 0));
+      corruptCopies.includes(superblockKey(slot, 1)) && !corruptCopies.includes(superblockKey(slot, 0));
     const keys = (isSecondFirst ? ([1, 0] as const) : COPIES).map((copy) => superblockKey(slot, copy));
-    return keys.map((key): Put<V> => [key, codec.seal(key, content)]);
+    return keys.map((key): Put<V> => [key, codec.encode(key, content)]);
   });
 }
 
 const COPIES: readonly Slot[] = [0, 1];
 /** The keys of both copies, for each slot. */
-const KEYS = [
+const KEYS_BY_SLOT = [
   [superblockKey(0, 0), superblockKey(0, 1)],
   [superblockKey(1, 0), superblockKey(1, 1)],
 ] as const;
 
 /** The state of one of the four copies of the superblock. */
-type Copy = { readonly slot: Slot; readonly copy: Slot } & (
-  | { readonly is: 'absent' | 'corrupt' }
-  | { readonly is: 'intact'; readonly superblock: Superblock }
+type SuperblockCopy = { readonly slot: Slot; readonly copy: Slot } & (
+  | { readonly status: 'absent' | 'corrupt' }
+  | { readonly status: 'intact'; readonly superblock: Superblock }
 );
 
 export type Superblocks = {
   /** The newest superblock; null if nothing was ever acknowledged. */
   readonly newest: Superblock | null;
   /** Corrupt copies whose other copy is intact. */
-  readonly repaired: readonly string[];
+  readonly repairableCopies: readonly string[];
   /** All corrupt copies, including those that a crash explains. */
-  readonly corrupt: readonly Key[];
+  readonly corruptCopies: readonly Key[];
 };
 
 /**
@@ -160,42 +160,48 @@ export type Superblocks = {
 export function readSuperblocks<V>(
   engine: Engine<V>,
   codec: Codec<V>,
-  isOtherwiseEmpty: () => boolean,
+  hasOnlySuperblocks: () => boolean,
 ): Superblocks {
   const copies = ([0, 1] as const).flatMap((slot) =>
     COPIES.map((copy) => readCopy(engine, codec, slot, copy)),
   );
-  const intact = copies.flatMap((copy) => (copy.is === 'intact' ? [copy.superblock] : []));
+  const intactSuperblocks = copies.flatMap((copy) => (copy.status === 'intact' ? [copy.superblock] : []));
   // After the format has risen, the other slot keeps the previous one until the next batch.
-  const format = Math.max(...intact.map((one) => one.format));
-  if (intact.length > 0 && !isSupported(format)) throw unknownFormat(format);
-  const newest = intact.reduce<Superblock | null>(
-    (best, one) => (best === null || one.batch > best.batch ? one : best),
+  const format = Math.max(...intactSuperblocks.map((superblock) => superblock.format));
+  if (intactSuperblocks.length > 0 && !isSupported(format)) throw createUnknownFormatError(format);
+  const newest = intactSuperblocks.reduce<Superblock | null>(
+    (best, superblock) => (best === null || superblock.batch > best.batch ? superblock : best),
     null,
   );
   // The directory's first batch may be incomplete. Nothing was acknowledged then.
-  const isTornFirstBatch = (newest?.batch ?? 1) === 1 && isOtherwiseEmpty();
+  const isTornFirstBatch = (newest?.batch ?? 1) === 1 && hasOnlySuperblocks();
   for (const slot of [0, 1] as const) {
-    const own = copies.filter((copy) => copy.slot === slot);
-    if (own.some(({ is }) => is === 'intact')) continue;
-    if (isTornFirstBatch && own.filter(({ is }) => is === 'corrupt').length <= 1) continue;
-    throw corrupt(
-      `superblock ${slot} (both copies) is ${own.every(({ is }) => is === 'absent') ? 'missing' : 'corrupt'}`,
+    const slotCopies = copies.filter((copy) => copy.slot === slot);
+    if (slotCopies.some(({ status }) => status === 'intact')) continue;
+    if (isTornFirstBatch && slotCopies.filter(({ status }) => status === 'corrupt').length <= 1) continue;
+    throw createCorruptionError(
+      `superblock ${slot} (both copies) is ${slotCopies.every(({ status }) => status === 'absent') ? 'missing' : 'corrupt'}`,
     );
   }
-  const repaired = copies.flatMap(({ is, slot, copy }) => {
+  const repairableCopies = copies.flatMap(({ status, slot, copy }) => {
     // If a crash has interrupted the write of this slot, the newest superblock is in the other slot, and nothing is
     // corrupt.
-    const isTrue = copies.some(
-      (other) => other.slot === slot && other.is === 'intact' && other.superblock.batch === newest?.batch,
+    const isSlotNewest = copies.some(
+      (other) => other.slot === slot && other.status === 'intact' && other.superblock.batch === newest?.batch,
     );
-    return is === 'intact' || isTornFirstBatch || !isTrue ? [] : [`superblock ${slot}, copy ${copy}`];
+    return status === 'intact' || isTornFirstBatch || !isSlotNewest
+      ? []
+      : [`superblock ${slot}, copy ${copy}`];
   });
-  const spoiled = copies.filter(({ is }) => is === 'corrupt');
-  return { newest, repaired, corrupt: spoiled.map(({ slot, copy }) => superblockKey(slot, copy)) };
+  const corruptCopies = copies.filter(({ status }) => status === 'corrupt');
+  return {
+    newest,
+    repairableCopies,
+    corruptCopies: corruptCopies.map(({ slot, copy }) => superblockKey(slot, copy)),
+  };
 }
 
-function unknownFormat(format: number): StorageError {
+function createUnknownFormatError(format: number): StorageError {
   return new StorageError(
     'format',
     `the directory was written by ${describeWriter(format)}`,
@@ -203,12 +209,12 @@ function unknownFormat(format: number): StorageError {
   );
 }
 
-function readCopy<V>(engine: Engine<V>, codec: Codec<V>, slot: Slot, copy: Slot): Copy {
+function readCopy<V>(engine: Engine<V>, codec: Codec<V>, slot: Slot, copy: Slot): SuperblockCopy {
   const key = superblockKey(slot, copy);
   const value = engine.get(key);
-  if (value === null) return { slot, copy, is: 'absent' };
-  const content = codec.open(key, value);
-  const isOne = typeof content === 'object' && content !== null && 'format' in content;
-  if (!isOne) return { slot, copy, is: 'corrupt' };
-  return { slot, copy, is: 'intact', superblock: content as unknown as Superblock };
+  if (value === null) return { slot, copy, status: 'absent' };
+  const content = codec.decode(key, value);
+  const isSuperblock = typeof content === 'object' && content !== null && 'format' in content;
+  if (!isSuperblock) return { slot, copy, status: 'corrupt' };
+  return { slot, copy, status: 'intact', superblock: content as unknown as Superblock };
 }

@@ -10,7 +10,7 @@ import {
 } from '../runtime/ports.ts';
 import { type SortedMap, sortedMap } from '../util/sorted-map.ts';
 
-type Done = (failure: null) => void;
+type SuccessCallback = (failure: null) => void;
 
 /**
  * The disk of a node without a data directory. Its log, vote and store are never read again, so they are not stored,
@@ -21,24 +21,24 @@ export class VolatileDisk implements Disk {
   #checkpoint: Checkpoint | null = null;
   #state = sortedMap<Json>();
   /** The snapshot that the node is receiving. */
-  #incoming = sortedMap<Json>();
+  #incomingState = sortedMap<Json>();
 
   write(write: DiskWrite): void {
     if (write.type === 'snapshot.stage') {
-      if (write.after === null) this.#incoming = sortedMap();
-      for (const [key, value] of write.items) this.#incoming.set(key, value);
+      if (write.after === null) this.#incomingState = sortedMap();
+      for (const [key, value] of write.items) this.#incomingState.set(key, value);
     } else if (write.type === 'snapshot.install') {
       this.#checkpoint = write.checkpoint;
-      this.#state = this.#incoming;
-      this.#incoming = sortedMap();
+      this.#state = this.#incomingState;
+      this.#incomingState = sortedMap();
     }
   }
 
-  sync(done: Done): void {
+  sync(done: SuccessCallback): void {
     done(null);
   }
 
-  checkpoint(checkpoint: Checkpoint, changes: readonly StateChange[], done: Done): void {
+  checkpoint(checkpoint: Checkpoint, changes: readonly StateChange[], done: SuccessCallback): void {
     invariant(checkpoint.index > (this.#checkpoint?.index ?? 0), 'checkpoints follow each other', () => ({
       checkpoint,
       before: this.#checkpoint,
@@ -85,9 +85,9 @@ function readChunk(
   let bytes = 0;
   for (const item of state.entries(after ?? '')) {
     if (item[0] === after) continue;
-    const size = item[0].length + lengthOf(item[1]);
-    if (items.length > 0 && bytes + size > maxBytes) return { items, next: items.at(-1)?.[0] ?? null };
-    bytes += size;
+    const itemBytes = item[0].length + lengthOf(item[1]);
+    if (items.length > 0 && bytes + itemBytes > maxBytes) return { items, next: items.at(-1)?.[0] ?? null };
+    bytes += itemBytes;
     items.push(item);
   }
   return { items, next: null };

@@ -1,6 +1,6 @@
 import { isRequestType, REQUESTS } from '../../machines/durable/requests.ts';
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
-import { hasLog } from '../../machines/operations.ts';
+import { hasLog, SCRUB, SCRUB_OK } from '../../machines/operations.ts';
 import type { PeerMessage } from '../../machines/raft/events.ts';
 import { isTextDelta } from './delta.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
@@ -197,7 +197,7 @@ function isSet(value: unknown): value is readonly string[] {
 function isLoggedOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
   if (value.type === 'restore') return isRestoreOperation(value);
-  if (value.type === 'audit') return true;
+  if (value.type === SCRUB) return true;
   if (value.type === 'expire_keys') return isOptionalCount(value.minute);
   return hasValidConditions(value) && isKeyOperation(value);
 }
@@ -313,7 +313,7 @@ function isOutcome(value: unknown): boolean {
     case 'cas_ok':
     case 'delete_ok':
     case 'expire_keys_ok':
-    case 'audit_ok':
+    case SCRUB_OK:
     case 'restore_ok':
     case 'transfer_leadership_ok':
       return true;

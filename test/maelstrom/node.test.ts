@@ -9,7 +9,7 @@ import type { DiskFailure } from '../../src/runtime/ports.ts';
 import { openDisk } from '../../src/storage/durable-disk.ts';
 import type { Engine } from '../../src/storage/engine.ts';
 import { MemoryEngine } from '../../src/storage/memory-engine.ts';
-import { CheckedRecords } from '../../src/storage/records.ts';
+import { ChecksumCodec } from '../../src/storage/records.ts';
 import { recover } from '../../src/storage/recovery.ts';
 import { StorageError } from '../../src/storage/storage-error.ts';
 import { createReceiver } from '../../src/wire/receiver.ts';
@@ -57,7 +57,7 @@ class Machine {
   exits = 0;
   readonly node: Node;
   readonly #receiver;
-  readonly #codec = new CheckedRecords();
+  readonly #codec = new ChecksumCodec();
 
   constructor(drive: Drive, workload: Workload = 'ryw-kv', nowMs = 1) {
     this.drive = drive;

@@ -3,7 +3,7 @@ import { membershipOf } from '../../machines/raft/membership.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { createMember } from '../../src/replica/member.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
-import { corrupt } from '../../src/storage/storage-error.ts';
+import { createCorruptionError } from '../../src/storage/storage-error.ts';
 import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
 import { createReceiver } from '../../src/wire/receiver.ts';
 
@@ -21,7 +21,7 @@ it('a node that cannot read its checkpoint replies with error 11 and the reason'
     sync: (done) => done(null),
     checkpoint: () => {},
     openSnapshot: () => {
-      throw corrupt('state item "key/1"');
+      throw createCorruptionError('state item "key/1"');
     },
   };
   const base = { index: 7, term: 2 };

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { holdDirectory, ownMark } from '../../src/storage/files/data-directory.ts';
+import { identifyOwnProcess, lockDirectory } from '../../src/storage/files/data-directory.ts';
 
 /**
  * Two processes could lock one data directory if a third released it at the same moment. A process locks a
@@ -39,7 +39,7 @@ afterEach(() => rmSync(directory, { recursive: true }));
 /** Tries to lock the directory, and returns whether that succeeded. */
 function takes(): boolean {
   try {
-    holdDirectory(directory);
+    lockDirectory(directory);
     return true;
   } catch (error) {
     expect(String(error)).toContain('is in use by process');
@@ -48,24 +48,24 @@ function takes(): boolean {
 }
 
 it('only one of two processes locks a directory that is released while both try', () => {
-  between.reads.push(holdDirectory(directory));
+  between.reads.push(lockDirectory(directory));
   between.links.push(() => {
     // The other process finds no file, and creates the first one.
     expect(readdirSync(directory).filter((name) => !name.endsWith('.new'))).toEqual([]);
-    writeFileSync(join(directory, 'holder.1'), JSON.stringify(ownMark()));
+    writeFileSync(join(directory, 'holder.1'), JSON.stringify(identifyOwnProcess()));
   });
   expect(takes()).toBe(false);
 });
 
 it('a process with an outdated listing does not lock a directory that another has locked since', () => {
-  const dead = JSON.stringify({ ...ownMark(), began: '0' });
+  const dead = JSON.stringify({ ...identifyOwnProcess(), began: '0' });
   writeFileSync(join(directory, 'holder.1'), dead);
   between.links.push(() => {
     rmSync(join(directory, 'holder.1'));
     writeFileSync(join(directory, 'holder.3'), dead);
-    writeFileSync(join(directory, 'holder.4'), JSON.stringify(ownMark()));
+    writeFileSync(join(directory, 'holder.4'), JSON.stringify(identifyOwnProcess()));
   });
   expect(takes()).toBe(false);
   expect(readdirSync(directory).sort()).toEqual(['holder.3', 'holder.4']);
-  expect(readFileSync(join(directory, 'holder.4'), 'utf8')).toBe(JSON.stringify(ownMark()));
+  expect(readFileSync(join(directory, 'holder.4'), 'utf8')).toBe(JSON.stringify(identifyOwnProcess()));
 });

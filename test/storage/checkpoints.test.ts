@@ -6,7 +6,7 @@ import { STRING_KEYS, walkKeys } from '../../src/replica/raft/keys/key-items.ts'
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../src/runtime/ports.ts';
 import type { DurableDisk } from '../../src/storage/durable-disk.ts';
-import { CheckedRecords } from '../../src/storage/records.ts';
+import { ChecksumCodec } from '../../src/storage/records.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import { start, toChanges } from '../support/disk-model.ts';
 
@@ -243,7 +243,7 @@ it.each([
   state.reset(disk.openSnapshot() as SnapshotReader);
   state.set(STRING_KEYS + keys.at(-1), 1);
   state.set(STRING_KEYS + keys.shift(), undefined);
-  const open = vi.spyOn(CheckedRecords.prototype, 'open');
+  const open = vi.spyOn(ChecksumCodec.prototype, 'decode');
   onTestFinished(() => open.mockRestore());
   let longestStep = 0;
   const list = (start: string) =>

@@ -3,7 +3,7 @@ import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
 import type { DiskWrite } from '../../src/runtime/ports.ts';
 import type { Opened } from '../../src/storage/durable-disk.ts';
-import { CheckedRecords } from '../../src/storage/records.ts';
+import { ChecksumCodec } from '../../src/storage/records.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import {
   applyCheckpoint,
@@ -115,7 +115,7 @@ class Play {
     this.opened = result.opened;
     engine.onCommit = (batch) => {
       const [key, value] = batch.at(-1) as [string, Uint8Array];
-      const { checkpoint } = new CheckedRecords().open(key, value) as unknown as {
+      const { checkpoint } = new ChecksumCodec().decode(key, value) as unknown as {
         checkpoint: Checkpoint | null;
       };
       if (this.#waiting === null || checkpoint?.index !== this.#waiting.at.index) return;

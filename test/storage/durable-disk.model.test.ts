@@ -6,8 +6,8 @@ import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
 import type { DiskWrite, SnapshotReader } from '../../src/runtime/ports.ts';
 import type { Opened } from '../../src/storage/durable-disk.ts';
 import type { Put } from '../../src/storage/engine.ts';
-import { lastOf as endOf, firstOf } from '../../src/storage/keys.ts';
-import { CheckedRecords } from '../../src/storage/records.ts';
+import { lastIndexOf as endOf, firstIndexOf } from '../../src/storage/keys.ts';
+import { ChecksumCodec } from '../../src/storage/records.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import {
   applyCheckpoint,
@@ -50,7 +50,7 @@ const happening = fc.record({
 
 const LONG = 'x'.repeat(2000);
 const NAMES = ['', 'a', 'b', 'ab', '\0', 'é', '𝒳', '￿', '!', `${LONG}1`, `${LONG}2`, LONG];
-const codec = new CheckedRecords();
+const codec = new ChecksumCodec();
 
 /** A node's disk and its model. A crash restarts both. */
 class Incarnations {
@@ -153,7 +153,9 @@ class Incarnations {
     const { base, checkpoint, incoming, items } = this.#model;
     const staged = incoming?.items.size ?? 0;
     expect(others).toBe(4 + (checkpoint?.items.size ?? 0) + staged + items.size);
-    expect(log.filter((key) => endOf(key) <= base.index || firstOf(key) > lastOf(this.#model))).toEqual([]);
+    expect(log.filter((key) => endOf(key) <= base.index || firstIndexOf(key) > lastOf(this.#model))).toEqual(
+      [],
+    );
   }
 
   #completeAll(): void {
@@ -240,7 +242,7 @@ class Incarnations {
   #begun(batch: readonly Put<Uint8Array>[]): void {
     if (this.#flying !== null) this.#durable = this.#flying;
     const [key, value] = batch.at(-1) as Put<Uint8Array>;
-    const superblock = codec.open(key, value as Uint8Array) as unknown as { checkpoint: Checkpoint | null };
+    const superblock = codec.decode(key, value as Uint8Array) as unknown as { checkpoint: Checkpoint | null };
     // This batch contains the last part of a checkpoint.
     if (this.#pending !== null && superblock.checkpoint?.index === this.#pending.at.index) {
       applyCheckpoint(this.#model, this.#pending.at, this.#pending.changes);

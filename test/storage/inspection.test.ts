@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { inspect } from '../../src/storage/inspection.ts';
-import { CheckedRecords } from '../../src/storage/records.ts';
+import { ChecksumCodec } from '../../src/storage/records.ts';
 import { FORMAT } from '../../src/wire/format.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import { start, toChanges } from '../support/disk-model.ts';
@@ -48,7 +48,7 @@ function finish<T>(engine: CrashEngine, result: T): T {
 describe('an inspection', () => {
   it('lists the content of a directory', () => {
     const engine = filled();
-    const inspection = inspect(engine, new CheckedRecords());
+    const inspection = inspect(engine, new ChecksumCodec());
     expect(inspection).toMatchObject({
       superblock: {
         format: FORMAT,
@@ -78,7 +78,7 @@ describe('an inspection', () => {
   it('changes nothing', () => {
     const engine = filled();
     const before = [...engine.range('\x01', '\xff\xff')];
-    inspect(engine, new CheckedRecords());
+    inspect(engine, new ChecksumCodec());
     expect([...engine.range('\x01', '\xff\xff')]).toEqual(before);
     expect(engine.inFlight).toBe(null);
   });
@@ -86,7 +86,7 @@ describe('an inspection', () => {
   it('names every corrupt record, not only the first', () => {
     const engine = filled();
     for (const [key, value] of [...engine.range('I', 'T')]) engine.records.set(key, value.slice(0, -1));
-    const { corruption } = inspect(engine, new CheckedRecords());
+    const { corruption } = inspect(engine, new ChecksumCodec());
     expect(corruption).toEqual(
       expect.arrayContaining([
         expect.stringMatching(/^log record 1 to 3 \(batch \d+\) is corrupt$/),
@@ -101,7 +101,7 @@ describe('an inspection', () => {
   it('reports missing records', () => {
     const engine = filled();
     for (const key of [...engine.keys('S', 'T')]) engine.records.set(key, null);
-    const { corruption } = inspect(engine, new CheckedRecords());
+    const { corruption } = inspect(engine, new ChecksumCodec());
     expect(corruption).toEqual([
       'the state should have 2 items and has 0',
       'the snapshot that is being received should have 1 item and has 0',
@@ -112,11 +112,11 @@ describe('an inspection', () => {
     const engine = filled();
     const newest = [...engine.range('B', 'C')].findLast(([key]) => key.endsWith('1'));
     for (const copy of ['B01', 'B11']) engine.records.set(copy, newest?.[1].slice(1) ?? null);
-    const { corruption, repairable } = inspect(engine, new CheckedRecords());
+    const { corruption, repairable } = inspect(engine, new ChecksumCodec());
     expect(corruption).toEqual([]);
     expect(repairable).toHaveLength(1);
     for (const copy of ['B00', 'B10']) engine.records.set(copy, newest?.[1].slice(1) ?? null);
-    const worse = inspect(engine, new CheckedRecords());
+    const worse = inspect(engine, new ChecksumCodec());
     expect(worse.corruption).toContain('superblock 0 (both copies) is corrupt');
     expect(worse.superblock).toBe(null);
   });
@@ -130,12 +130,12 @@ describe('an inspection', () => {
       log: { from: 4, entries: [{ term: 2, op: null, origin: null, number: 0, bytes: 1 }] },
     });
     opened?.disk.sync(() => {});
-    const inspection = inspect(engine.crashed(0, 2), new CheckedRecords());
+    const inspection = inspect(engine.crashed(0, 2), new ChecksumCodec());
     expect(inspection).toMatchObject({ torn: 1, corruption: [] });
   });
 
   it('reports that a directory is empty', () => {
-    expect(inspect(new CrashEngine(), new CheckedRecords())).toMatchObject({
+    expect(inspect(new CrashEngine(), new ChecksumCodec())).toMatchObject({
       superblock: null,
       corruption: [],
     });
@@ -146,10 +146,10 @@ describe('an inspection', () => {
     [1, 'an earlier'],
   ])('names an unknown format: %i', (format, which) => {
     const engine = filled();
-    const codec = new CheckedRecords();
+    const codec = new ChecksumCodec();
     for (const [key, value] of [...engine.range('B', 'C')]) {
-      const content = codec.open(key, value) as { readonly [name: string]: never };
-      engine.records.set(key, codec.seal(key, { ...content, format }));
+      const content = codec.decode(key, value) as { readonly [name: string]: never };
+      engine.records.set(key, codec.encode(key, { ...content, format }));
     }
     expect(inspect(engine, codec).corruption).toEqual([
       `the directory was written by ${which} version of actorum (format ${format}; this version reads format ${FORMAT})`,

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import type { Done } from '../../src/storage/draft.ts';
+import type { DiskCallback } from '../../src/storage/draft.ts';
 import { type Frame, PAGE_BYTES, readFrames, serializeFrame } from '../../src/storage/journal.ts';
 import { JournaledEngine, type JournalFiles } from '../../src/storage/journaled-engine.ts';
 import { MemoryEngine } from '../../src/storage/memory-engine.ts';
@@ -198,8 +198,8 @@ describe('a journal in front of a slow database', () => {
     const opened = vi.fn();
     JournaledEngine.open(files, database, opened);
     const engine: JournaledEngine = opened.mock.lastCall?.[0];
-    const waiting: Done[] = [];
-    database.commit = (_batch, done) => void waiting.push(done as Done);
+    const waiting: DiskCallback[] = [];
+    database.commit = (_batch, done) => void waiting.push(done as DiskCallback);
     const results: unknown[] = [];
     for (let begun = 0; begun === results.length && begun < 100; begun += 1)
       engine.commit([[`key ${begun}`, text('value')]], (failure) => results.push(failure));

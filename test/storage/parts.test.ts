@@ -4,34 +4,34 @@ import { MAX_KEY_BYTES } from '../../src/storage/engine.ts';
 import {
   batchOf,
   describeKey,
-  isKey,
+  encodeNumber,
+  isWellFormedKey,
   itemKey,
   logKey,
-  numberField,
-  placeOf,
-  STORE,
+  STORE_TABLE,
   stateTable,
   superblockKey,
-  versionsOf,
+  versionRange,
+  withoutBatch,
 } from '../../src/storage/keys.ts';
 import { MemoryEngine } from '../../src/storage/memory-engine.ts';
-import { CheckedRecords } from '../../src/storage/records.ts';
+import { ChecksumCodec } from '../../src/storage/records.ts';
 import { codePoint } from '../support/code-point.ts';
 import { MORE } from '../support/more.ts';
 
 describe('a record', () => {
   it('is unchanged after it was written and read, for any JSON value', () => {
-    const codec = new CheckedRecords();
+    const codec = new ChecksumCodec();
     fc.assert(
       fc.property(fc.jsonValue(), fc.string({ unit: codePoint }), (json, text) => {
         const content = [JSON.parse(JSON.stringify(json)), text];
-        expect(codec.open('L1', codec.seal('L1', content))).toEqual(JSON.parse(JSON.stringify(content)));
+        expect(codec.decode('L1', codec.encode('L1', content))).toEqual(JSON.parse(JSON.stringify(content)));
       }),
     );
   });
 
   it('keeps long strings wherever they are, and needs one byte for each byte of them', () => {
-    const codec = new CheckedRecords();
+    const codec = new ChecksumCodec();
     const binary = Buffer.from(Array.from({ length: 2000 }, (_, i) => i)).toString('latin1');
     const texts = fc.constantFrom(
       binary,
@@ -54,21 +54,21 @@ describe('a record', () => {
     fc.assert(
       fc.property(value, (given) => {
         const text = JSON.stringify(given);
-        return JSON.stringify(codec.open('L1', codec.seal('L1', JSON.parse(text)))) === text;
+        return JSON.stringify(codec.decode('L1', codec.encode('L1', JSON.parse(text)))) === text;
       }),
     );
-    expect(codec.seal('L1', [{ binary }]).length).toBeLessThan(binary.length + 40);
+    expect(codec.encode('L1', [{ binary }]).length).toBeLessThan(binary.length + 40);
   });
 
   it('is not overwritten by later records', () => {
-    const codec = new CheckedRecords();
-    const sealed = Array.from({ length: 3000 }, (_, i) => codec.seal(`L${i}`, 'x'.repeat(i)));
-    for (const [i, value] of sealed.entries()) expect(codec.open(`L${i}`, value)).toBe('x'.repeat(i));
+    const codec = new ChecksumCodec();
+    const sealed = Array.from({ length: 3000 }, (_, i) => codec.encode(`L${i}`, 'x'.repeat(i)));
+    for (const [i, value] of sealed.entries()) expect(codec.decode(`L${i}`, value)).toBe('x'.repeat(i));
   });
 
   it('cannot be read under another key', () => {
-    const codec = new CheckedRecords();
-    expect(codec.open('L2', codec.seal('L1', 'a'))).toBe(undefined);
+    const codec = new ChecksumCodec();
+    expect(codec.decode('L2', codec.encode('L1', 'a'))).toBe(undefined);
   });
 });
 
@@ -86,22 +86,25 @@ describe('a key', () => {
     );
     fc.assert(
       fc.property(number, number, (a, b) => {
-        expect(numberField(a) < numberField(b)).toBe(a < b);
+        expect(encodeNumber(a) < encodeNumber(b)).toBe(a < b);
         expect(batchOf(logKey(1, 1, a))).toBe(a);
       }),
     );
-    expect(() => numberField(2 ** 49)).toThrow(RangeError);
-    expect(() => numberField(-1)).toThrow(RangeError);
+    expect(() => encodeNumber(2 ** 49)).toThrow(RangeError);
+    expect(() => encodeNumber(-1)).toThrow(RangeError);
   });
 
   it('has the same order as the code units of its name, and differs for each name', () => {
     fc.assert(
       fc.property(name, name, fc.nat(1e9), (a, b, batch) => {
-        const [keyA, keyB] = [a, b].map((one) => itemKey(versionsOf(STORE, one), batch)) as [string, string];
+        const [keyA, keyB] = [a, b].map((one) => itemKey(versionRange(STORE_TABLE, one), batch)) as [
+          string,
+          string,
+        ];
         expect(keyA === keyB).toBe(a === b);
         expect(keyA.length).toBeLessThanOrEqual(MAX_KEY_BYTES);
-        expect(isKey(keyA)).toBe(true);
-        expect(placeOf(keyA) === placeOf(keyB)).toBe(a === b);
+        expect(isWellFormedKey(keyA)).toBe(true);
+        expect(withoutBatch(keyA) === withoutBatch(keyB)).toBe(a === b);
         // Long names are shortened in keys, so only their beginning is in order.
         if (a.slice(0, 100) !== b.slice(0, 100)) expect(keyA < keyB).toBe(a < b);
       }),
@@ -111,7 +114,7 @@ describe('a key', () => {
   it('contains only characters that the engine accepts', () => {
     fc.assert(
       fc.property(name, fc.nat(1e9), (one, batch) => {
-        expect(itemKey(versionsOf(stateTable(batch), one), batch)).toMatch(/^[^\0\u0100-\uffff]+$/);
+        expect(itemKey(versionRange(stateTable(batch), one), batch)).toMatch(/^[^\0\u0100-\uffff]+$/);
       }),
     );
   });
@@ -121,10 +124,10 @@ describe('a key', () => {
     expect(describeKey(superblockKey(1, 0))).toBe('superblock 1, copy 0');
     expect(describeKey(logKey(17, 17, 4))).toBe('log record 17 (batch 4)');
     expect(describeKey(logKey(17, 20, 4))).toBe('log record 17 to 20 (batch 4)');
-    expect(describeKey(itemKey(versionsOf(stateTable(2), 'key/"ä"\x01'), 5))).toBe(
+    expect(describeKey(itemKey(versionRange(stateTable(2), 'key/"ä"\x01'), 5))).toBe(
       'state item "key/\\"ä\\"\\u0001" (generation 2, batch 5)',
     );
-    expect(describeKey(itemKey(versionsOf(STORE, long), 5))).toMatch(
+    expect(describeKey(itemKey(versionRange(STORE_TABLE, long), 5))).toMatch(
       /^store item "x{320}"… \(SHA-256 [0-9a-f]{16}…\) \(batch 5\)$/,
     );
     expect(describeKey('Q')).toBe('a record under the unknown key "Q"');

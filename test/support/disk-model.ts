@@ -5,7 +5,7 @@ import { loadEntries } from '../../src/replica/raft/applied-state.ts';
 import type { DiskWrite, StateChange } from '../../src/runtime/ports.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../src/storage/durable-disk.ts';
 import type { Engine } from '../../src/storage/engine.ts';
-import { CheckedRecords } from '../../src/storage/records.ts';
+import { ChecksumCodec } from '../../src/storage/records.ts';
 import { recover } from '../../src/storage/recovery.ts';
 
 /** The expected content of a disk. Every write is applied at once to values in memory. */
@@ -107,7 +107,7 @@ const IDENTITY = { node: 'a', cluster: ['a', 'b', 'c'] };
 
 /** Opens a disk on an engine. The caller has to complete its commits. */
 export function start(engine: Engine<Uint8Array>, nowMs = 0): { opened: Opened<Uint8Array> | null } {
-  const codec = new CheckedRecords();
+  const codec = new ChecksumCodec();
   const result: { opened: Opened<Uint8Array> | null } = { opened: null };
   openDisk(engine, codec, recover(engine, codec), { identity: IDENTITY, nowMs }, (opened) => {
     if ('disk' in opened) result.opened = opened;

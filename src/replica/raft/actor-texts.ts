@@ -1,6 +1,6 @@
 import type { ActorChange, ActorRow, TextDelta } from '../../../machines/durable/changes.ts';
 import { type JsonText, OMITTED } from '../../../machines/json.ts';
-import { corrupt } from '../../storage/storage-error.ts';
+import { createCorruptionError } from '../../storage/storage-error.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { applyDelta, composeDeltas, measureDelta, SHORT_TEXT } from '../../wire/delta.ts';
 import type { StateItems } from './state-items.ts';
@@ -154,14 +154,16 @@ function rebuild(items: BaseReader, base: string, delta: TextDelta | null): stri
 function readBase(items: BaseReader, base: string): string {
   const item = items.get<BaseItem>(base);
   if (item === undefined)
-    throw items.reportCorruption(corrupt(`the item ${JSON.stringify(base)} is missing`));
+    throw items.reportCorruption(createCorruptionError(`the item ${JSON.stringify(base)} is missing`));
   return item[1];
 }
 
 function patch(items: BaseReader, name: string, before: string, delta: TextDelta): string {
   const text = applyDelta(before, delta);
   if (text !== null) return text;
-  throw items.reportCorruption(corrupt(`the text rebuilt from ${JSON.stringify(name)} has a wrong checksum`));
+  throw items.reportCorruption(
+    createCorruptionError(`the text rebuilt from ${JSON.stringify(name)} has a wrong checksum`),
+  );
 }
 
 function baseName(name: string, base: number): string {

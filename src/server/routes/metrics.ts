@@ -9,6 +9,7 @@ import { splitName } from '../actors/model/record.ts';
 import type { Backlog } from '../actors/owner/ports.ts';
 import type { AuditLog } from '../http/audit-log.ts';
 import { listExpiries, type NodeCredentials } from '../http/credential-files.ts';
+import { decodeDiskUse } from '../stores/raft/health.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import type { PeerState } from '../transport/peer-transport.ts';
 import type { Live } from '../util/live.ts';
@@ -184,7 +185,10 @@ function addHealthMetrics(registry: Registry, node: ServedNode): void {
       return snapshot ? snapshot.items / Math.max(1, snapshot.totalItems) : 0;
     },
   );
-  addDiskMetrics(registry, () => own()?.disk);
+  addDiskMetrics(registry, () => {
+    const disk = own()?.disk;
+    return disk && decodeDiskUse(disk);
+  });
 }
 
 export function addDiskMetrics(registry: Registry, disk: () => DiskUse | null | undefined): void {
@@ -196,7 +200,7 @@ export function addDiskMetrics(registry: Registry, disk: () => DiskUse | null | 
   gauge(
     'disk_room_bytes',
     'How much the data can grow before writes are refused',
-    () => disk()?.roomBytes ?? 0,
+    () => disk()?.headroomBytes ?? 0,
   );
   gauge('disk_full', '1 if only the reserve of this disk is left', () => (disk()?.isFull ? 1 : 0));
 }

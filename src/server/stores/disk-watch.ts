@@ -51,14 +51,14 @@ export class DiskWatch {
       // The directory is gone, or its device has failed. Ignore that here: the next write reports the error.
       return;
     }
-    const { isFull, roomBytes } = this.#use;
+    const { isFull, headroomBytes } = this.#use;
     if (isFull === this.#isLoggedAsFull) return;
     this.#isLoggedAsFull = isFull;
     if (isFull) this.#notify({ kind: 'disk full', text: describeFullDisk(this.#id, this.#use) });
     else
       this.#notify({
         kind: 'disk free',
-        text: `the disk of ${this.#id} has space for ${formatBytes(roomBytes)} again`,
+        text: `the disk of ${this.#id} has space for ${formatBytes(headroomBytes)} again`,
       });
   }
 
@@ -67,7 +67,10 @@ export class DiskWatch {
   }
 }
 
-export function describeFullDisk(node: string, { freeBytes, totalBytes }: DiskUse): string {
+export function describeFullDisk(
+  node: string,
+  { freeBytes, totalBytes }: Pick<DiskUse, 'freeBytes' | 'totalBytes'>,
+): string {
   return (
     `the disk of ${node} is almost full (${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free), so writes ` +
     'are refused if they need this node. Reads and deletions still work: delete data, or free other space on that disk'

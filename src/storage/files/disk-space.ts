@@ -11,8 +11,8 @@ export type DiskUse = {
   /** The unused part of the database. New data fills it, and a defragmentation returns it to the file system. */
   readonly reusableBytes: number;
   /** How much the data can grow before the disk counts as full. */
-  readonly roomBytes: number;
-  /** Only the reserve is left, which is for deletions, checkpoints and restarts. */
+  readonly headroomBytes: number;
+  /** Whether only the reserve is left, which is kept for deletions, checkpoints and restarts. */
   readonly isFull: boolean;
 };
 
@@ -38,7 +38,7 @@ export class DiskSpace {
   readonly #directory: string;
   #isFull = false;
   /** The largest argument of `ensureSpace` since the last call of `fillBallast`. */
-  #askedBytes = 0;
+  #requestedBytes = 0;
 
   constructor(directory: string) {
     this.#directory = directory;
@@ -46,13 +46,13 @@ export class DiskSpace {
 
   /**
    * @param usedBytes the size of the pages of the database that hold data
-   * @param journaledBytes the size of the records that the database has yet to take from the journals
+   * @param journaledBytes the size of the records in the journals that have not been flushed to the database
    */
   measure(usedBytes: number, journaledBytes = 0): DiskUse {
-    const { totalBytes, availableBytes } = this.#fileSystem();
-    const freeBytes = availableBytes + this.#sizeOf(BALLAST_FILE);
-    const reserveBytes = reserveOf(totalBytes);
-    const databaseBytes = this.#sizeOf('data.mdb');
+    const { totalBytes, availableBytes } = this.#statFileSystem();
+    const freeBytes = availableBytes + this.#fileSize(BALLAST_FILE);
+    const reserveBytes = reserveBytesOf(totalBytes);
+    const databaseBytes = this.#fileSize('data.mdb');
     const reusableBytes = Math.max(0, databaseBytes - usedBytes);
     // Unused pages may be too scattered for large values. So they count only while some real space is left.
     const spareBytes =
@@ -62,21 +62,21 @@ export class DiskSpace {
     return {
       totalBytes,
       freeBytes,
-      fileBytes: databaseBytes + this.#sizeOf('journal.0') + this.#sizeOf('journal.1'),
+      fileBytes: databaseBytes + this.#fileSize('journal.0') + this.#fileSize('journal.1'),
       reusableBytes,
-      roomBytes: this.#isFull ? 0 : spareBytes,
+      headroomBytes: this.#isFull ? 0 : spareBytes,
       isFull: this.#isFull,
     };
   }
 
-  /** Brings the ballast towards its full size. It leaves the space that recent writes have asked for. */
+  /** Grows the ballast towards its full size, but leaves the space that recent writes have requested. */
   fillBallast(): void {
-    const leftBytes = Math.max(SMALL_FILES_BYTES, this.#askedBytes);
-    this.#askedBytes = 0;
+    const keptFreeBytes = Math.max(SMALL_FILES_BYTES, this.#requestedBytes);
+    this.#requestedBytes = 0;
     try {
-      const { totalBytes, availableBytes } = this.#fileSystem();
-      const fullBytes = Math.min(MAX_BALLAST_BYTES, Math.floor(reserveOf(totalBytes) / 2));
-      const addedBytes = Math.min(fullBytes - this.#sizeOf(BALLAST_FILE), availableBytes - leftBytes);
+      const { totalBytes, availableBytes } = this.#statFileSystem();
+      const targetBytes = Math.min(MAX_BALLAST_BYTES, Math.floor(reserveBytesOf(totalBytes) / 2));
+      const addedBytes = Math.min(targetBytes - this.#fileSize(BALLAST_FILE), availableBytes - keptFreeBytes);
       if (addedBytes > 0)
         appendFileSync(join(this.#directory, BALLAST_FILE), Buffer.alloc(addedBytes), { mode: 0o600 });
     } catch {
@@ -85,14 +85,14 @@ export class DiskSpace {
   }
 
   /**
-   * Gives up as much ballast as a write of this size needs.
+   * Shrinks the ballast by as much as a write of this size needs.
    * @returns whether the file system now has that space
    */
   ensureSpace(bytes: number): boolean {
-    this.#askedBytes = Math.max(this.#askedBytes, bytes);
+    this.#requestedBytes = Math.max(this.#requestedBytes, bytes);
     try {
-      const missingBytes = bytes - this.#fileSystem().availableBytes;
-      const ballastBytes = missingBytes > 0 ? this.#sizeOf(BALLAST_FILE) : 0;
+      const missingBytes = bytes - this.#statFileSystem().availableBytes;
+      const ballastBytes = missingBytes > 0 ? this.#fileSize(BALLAST_FILE) : 0;
       if (ballastBytes > 0)
         truncateSync(join(this.#directory, BALLAST_FILE), Math.max(0, ballastBytes - missingBytes));
       return missingBytes <= ballastBytes;
@@ -102,22 +102,22 @@ export class DiskSpace {
     }
   }
 
-  #fileSystem(): { readonly totalBytes: number; readonly availableBytes: number } {
+  #statFileSystem(): { readonly totalBytes: number; readonly availableBytes: number } {
     const { blocks, bavail, bsize } = statfsSync(this.#directory);
     return { totalBytes: blocks * bsize, availableBytes: bavail * bsize };
   }
 
-  #sizeOf(name: string): number {
+  #fileSize(name: string): number {
     return statSync(join(this.#directory, name), { throwIfNoEntry: false })?.size ?? 0;
   }
 }
 
 /** The space that a node leaves free on a file system of this size. */
-export function reserveOf(totalBytes: number): number {
+export function reserveBytesOf(totalBytes: number): number {
   return Math.min(RESERVE_BYTES.max, Math.max(RESERVE_BYTES.min, Math.floor(totalBytes / 4)));
 }
 
 /** The space that deletions may take until a checkpoint has freed their data: all available space, and half of the reserve. */
-export function spaceForDeletions({ freeBytes, reusableBytes, roomBytes }: DiskUse): number {
-  return Math.max(MIN_DELETION_BYTES, Math.floor((freeBytes + reusableBytes + roomBytes) / 2));
+export function spaceForDeletions({ freeBytes, reusableBytes, headroomBytes }: DiskUse): number {
+  return Math.max(MIN_DELETION_BYTES, Math.floor((freeBytes + reusableBytes + headroomBytes) / 2));
 }

@@ -2,9 +2,9 @@ import { rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { formatBytes } from '../../util/format.ts';
 import type { Engine } from '../engine.ts';
-import { CheckedRecords } from '../records.ts';
+import { ChecksumCodec } from '../records.ts';
 import { readSuperblocks, type Superblock } from '../superblock.ts';
-import { holdDirectory, holderOf, keepPrivate } from './data-directory.ts';
+import { findLockHolder, lockDirectory, restrictPermissions } from './data-directory.ts';
 import { DiskSpace, type DiskUse, SMALL_FILES_BYTES } from './disk-space.ts';
 import { openJournal, syncDirectory, trimJournals, viewJournal } from './journal-file.ts';
 import { COPY_FOLDER, LmdbEngine } from './lmdb-engine.ts';
@@ -29,64 +29,66 @@ export type DurableDirectory = {
 /**
  * Locks a directory for this process, and opens its storage engine. The LMDB library is loaded only now.
  *
- * @param accept sees the superblock before anything is written, and may throw
+ * @param validate is called with the superblock before anything is written, and may throw
  * @throws StorageError when the directory is in use, corrupt, or not a node's directory
  */
 export async function openDirectory(
   directory: string,
-  accept?: (superblock: Superblock) => void | Promise<void>,
+  validate?: (superblock: Superblock) => void | Promise<void>,
 ): Promise<DurableDirectory> {
   const space = new DiskSpace(directory);
-  const giveBack = holdDirectory(directory, () => {
-    if (!space.ensureSpace(SMALL_FILES_BYTES) && holderOf(directory) === null) trimJournals(directory);
+  const releaseLock = lockDirectory(directory, () => {
+    if (!space.ensureSpace(SMALL_FILES_BYTES) && findLockHolder(directory) === null) trimJournals(directory);
   });
   let database: LmdbEngine | undefined;
   try {
     rmSync(join(directory, COPY_FOLDER), { recursive: true, force: true });
     // LMDB creates files that other users can read. So the directory is protected before, and the files afterwards.
-    keepPrivate(directory);
+    restrictPermissions(directory);
     database = await LmdbEngine.open(directory);
     database.beforeCommit = (bytes) => space.ensureSpace(bytes);
-    if (accept !== undefined) {
-      const { newest } = readSuperblocks(viewJournal(directory, database), new CheckedRecords(), () => true);
-      if (newest !== null) await accept(newest);
+    if (validate !== undefined) {
+      const { newest } = readSuperblocks(viewJournal(directory, database), new ChecksumCodec(), () => true);
+      if (newest !== null) await validate(newest);
     }
     const engine = await openJournal(directory, database, (bytes) => space.ensureSpace(bytes));
-    keepPrivate(directory);
+    restrictPermissions(directory);
     // The names of the files are synced where they are created. This syncs the name of the directory itself.
     await syncDirectory(dirname(resolve(directory)));
-    const opened = database;
-    let copies = 0;
+    const openDatabase = database;
+    let runningShrinks = 0;
     return {
       engine,
-      measure: () => space.measure(opened.usedBytes, engine.journaledBytes),
+      measure: () => space.measure(openDatabase.usedBytes, engine.journaledBytes),
       fillBallast() {
         // A copy of the database may need the space of the ballast for a long time.
-        if (copies === 0) space.fillBallast();
+        if (runningShrinks === 0) space.fillBallast();
       },
-      flush: () => new Promise((flushed) => engine.flush(() => flushed())),
+      flush: () => new Promise((resolveFlush) => engine.flush(() => resolveFlush())),
       async shrink() {
-        copies += 1;
-        await shrink(opened, space).finally(() => {
-          copies -= 1;
+        runningShrinks += 1;
+        await shrinkDatabase(openDatabase, space).finally(() => {
+          runningShrinks -= 1;
         });
       },
       async close() {
         await engine.close();
-        giveBack();
+        releaseLock();
       },
     };
   } catch (error) {
     await database?.close();
-    giveBack();
+    releaseLock();
     throw error;
   }
 }
 
-/** A copy of the database needs this much beside the used pages, and the journals need it meanwhile. */
+/**
+ * The space that a copy of the database needs beyond its used pages, including that for the journals during the copy.
+ */
 const COPY_MARGIN_BYTES = 2 * 1024 * 1024;
 
-async function shrink(database: LmdbEngine, space: DiskSpace): Promise<void> {
+async function shrinkDatabase(database: LmdbEngine, space: DiskSpace): Promise<void> {
   const neededBytes = database.usedBytes + COPY_MARGIN_BYTES;
   const { freeBytes } = space.measure(database.usedBytes);
   if (freeBytes < neededBytes) {

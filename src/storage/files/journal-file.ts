@@ -12,12 +12,13 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { invariant } from '../../../machines/assert.ts';
 import { HEAP_BYTES } from '../../host/heap.ts';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';
 import { JournaledEngine, type JournalFiles } from '../journaled-engine.ts';
-import { CheckedRecords } from '../records.ts';
+import { ChecksumCodec } from '../records.ts';
 import { checkFormat } from '../recovery.ts';
 import { StorageError } from '../storage-error.ts';
 
@@ -25,7 +26,7 @@ import { StorageError } from '../storage-error.ts';
  * The size of a new journal, which is filled with zeros. Overwriting existing bytes makes a sync faster than
  * extending the file.
  */
-const PREPARED_BYTES = 4 * 1024 * 1024;
+const PREALLOCATED_BYTES = 4 * 1024 * 1024;
 /** A restart reads each journal at once, and `readFileSync` refuses files above 2 GiB. */
 const MAX_JOURNAL_BYTES = 1.5 * 1024 ** 3;
 const ZEROS = new Uint8Array(512 * 1024);
@@ -35,12 +36,12 @@ const ZEROS = new Uint8Array(512 * 1024);
  * second call to the thread pool. On other systems fdatasync gives a stronger guarantee than this flag.
  */
 const IS_SYNCED_BY_WRITE = process.platform === 'linux';
-const APPENDING = IS_SYNCED_BY_WRITE ? constants.O_RDWR | constants.O_DSYNC : 'r+';
+const APPEND_FLAGS = IS_SYNCED_BY_WRITE ? constants.O_RDWR | constants.O_DSYNC : 'r+';
 /**
  * The kind of failure that a failed write reports. A write that also syncs may have failed to sync, and its data may
  * be lost.
  */
-const WRITE_FAILS = IS_SYNCED_BY_WRITE ? 'sync' : 'io';
+const WRITE_FAILURE_KIND = IS_SYNCED_BY_WRITE ? 'sync' : 'io';
 
 type Done = (failure: DiskFailure | null) => void;
 type EnsureSpace = (bytes: number) => void;
@@ -49,7 +50,7 @@ type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
 
 /**
  * Puts the journal of a directory in front of its database. Closing the result closes both.
- * @param ensureSpace called before a journal grows by so many bytes
+ * @param ensureSpace called before a journal grows, with the number of bytes
  * @throws StorageError when a batch is corrupt or missing, or a write fails
  */
 export async function openJournal(
@@ -58,23 +59,23 @@ export async function openJournal(
   ensureSpace?: EnsureSpace,
 ): Promise<JournaledEngine & OpenEngine> {
   const files = new DirectoryJournal(directory, ensureSpace);
-  const opened = await new Promise<JournaledEngine | DiskFailure>((resolve) =>
-    JournaledEngine.open(files, inner, resolve, (view) => checkFormat(view, new CheckedRecords())),
+  const result = await new Promise<JournaledEngine | DiskFailure>((resolve) =>
+    JournaledEngine.open(files, inner, resolve, (view) => checkFormat(view, new ChecksumCodec())),
   );
-  if ('kind' in opened) {
-    const [fault, advice] = opened.text.split('; ') as [string, string];
+  if ('kind' in result) {
+    const [fault, advice] = result.text.split('; ') as [string, string];
     throw new StorageError('unusable', fault, advice);
   }
-  return Object.assign(opened, {
+  return Object.assign(result, {
     async close() {
-      await new Promise<void>((resolve) => opened.stop(resolve));
+      await new Promise<void>((resolve) => result.stop(resolve));
       for (const path of files.paths) await files.close(path);
       await inner.close();
     },
   });
 }
 
-/** The same data for reading only. @throws StorageError when a batch is corrupt or missing */
+/** Opens the journal and its database for reading only. @throws StorageError when a batch is corrupt or missing */
 export function viewJournal(directory: string, inner: Engine<Uint8Array>): Engine<Uint8Array> {
   return JournaledEngine.view(new DirectoryJournal(directory), inner);
 }
@@ -85,20 +86,23 @@ export function trimJournals(directory: string): void {
   for (const path of files.paths) {
     const bytes = files.read(path);
     if (bytes === null) continue;
-    const pages = Math.ceil((bytes.findLastIndex((byte) => byte !== 0) + 1) / PAGE_BYTES);
-    if (pages * PAGE_BYTES < bytes.length) truncateSync(path, pages * PAGE_BYTES);
+    const usedPages = Math.ceil((bytes.findLastIndex((byte) => byte !== 0) + 1) / PAGE_BYTES);
+    if (usedPages * PAGE_BYTES < bytes.length) truncateSync(path, usedPages * PAGE_BYTES);
   }
 }
 
 /** The journal files in a data directory. */
 class DirectoryJournal implements JournalFiles {
   readonly paths: readonly [string, string];
-  readonly flushBytes = (PREPARED_BYTES * 3) / 4;
+  readonly flushBytes = (PREALLOCATED_BYTES * 3) / 4;
   readonly maxMemoryBytes = Math.min(MAX_JOURNAL_BYTES, HEAP_BYTES / 4);
   readonly #directory: string;
   readonly #ensureSpace: EnsureSpace;
-  /** The files that take frames, each with the length of its used part and of its zeros, in bytes. */
-  readonly #open = new Map<string, { readonly fd: number; readonly preparedBytes: number; end: number }>();
+  /** The files that are open for appending, each with its preallocated size and the end of its last frame. */
+  readonly #openFiles = new Map<
+    string,
+    { readonly fd: number; readonly preallocatedBytes: number; endOffset: number }
+  >();
 
   constructor(directory: string, ensureSpace: EnsureSpace = () => {}) {
     this.#ensureSpace = ensureSpace;
@@ -116,49 +120,64 @@ class DirectoryJournal implements JournalFiles {
   }
 
   create(done: Done): void {
-    this.#change(done, async () => {
+    this.#changeFiles(done, async () => {
       for (const path of this.paths) closeSync(openSync(path, 'a'));
     });
   }
 
   clear(path: string, done: Done): void {
-    this.#change(done, async () => {
+    this.#changeFiles(done, async () => {
       await this.close(path);
-      const preparedBytes = await prepare(path, this.#ensureSpace);
-      this.#open.set(path, { fd: await promisify(open)(path, APPENDING), preparedBytes, end: 0 });
+      const preallocatedBytes = await preallocate(path, this.#ensureSpace);
+      this.#openFiles.set(path, {
+        fd: await promisify(open)(path, APPEND_FLAGS),
+        preallocatedBytes,
+        endOffset: 0,
+      });
     });
   }
 
   append(path: string, frame: Uint8Array, done: Done): void {
-    const file = this.#open.get(path);
-    if (file === undefined) throw new Error(`${path} got a frame before it was cleared`);
-    const { fd, end: start } = file;
-    file.end += frame.length;
-    if (file.end > file.preparedBytes) this.#ensureSpace(frame.length);
-    const put = (from: number): void => {
-      write(fd, frame, from, frame.length - from, start + from, (error, written) => {
-        if (error !== null) return done(failureOf(path, error, isFull(error) ? 'full' : WRITE_FAILS));
-        if (from + written < frame.length) return put(from + written);
-        if (IS_SYNCED_BY_WRITE) return done(null);
-        fdatasync(fd, (failed) => done(failed === null ? null : failureOf(path, failed, 'sync')));
-      });
+    const file = this.#openFiles.get(path);
+    invariant(file !== undefined, 'a journal is cleared before its first frame', () => path);
+    invariant(file.endOffset % PAGE_BYTES === 0, 'no two frames share a page');
+    const { fd, endOffset: start } = file;
+    file.endOffset += frame.length;
+    if (file.endOffset > file.preallocatedBytes) this.#ensureSpace(frame.length);
+    const writeFrom = (frameOffset: number): void => {
+      write(
+        fd,
+        frame,
+        frameOffset,
+        frame.length - frameOffset,
+        start + frameOffset,
+        (error, writtenBytes) => {
+          if (error !== null)
+            return done(toDiskFailure(path, error, isNoSpaceError(error) ? 'full' : WRITE_FAILURE_KIND));
+          if (frameOffset + writtenBytes < frame.length) return writeFrom(frameOffset + writtenBytes);
+          if (IS_SYNCED_BY_WRITE) return done(null);
+          fdatasync(fd, (syncError) =>
+            done(syncError === null ? null : toDiskFailure(path, syncError, 'sync')),
+          );
+        },
+      );
     };
-    put(0);
+    writeFrom(0);
   }
 
   async close(path: string): Promise<void> {
-    const file = this.#open.get(path);
-    this.#open.delete(path);
+    const file = this.#openFiles.get(path);
+    this.#openFiles.delete(path);
     if (file !== undefined) await promisify(close)(file.fd);
   }
 
   /** Changes files, and then syncs their names. */
-  #change(done: Done, change: () => Promise<void>): void {
+  #changeFiles(done: Done, change: () => Promise<void>): void {
     change()
       .then(() => syncDirectory(this.#directory))
       .then(
         () => done(null),
-        (error) => done(failureOf(this.#directory, error, isFull(error) ? 'full' : 'io')),
+        (error) => done(toDiskFailure(this.#directory, error, isNoSpaceError(error) ? 'full' : 'io')),
       );
   }
 }
@@ -168,18 +187,18 @@ class DirectoryJournal implements JournalFiles {
  * space is left.
  * @returns the size of the file
  */
-async function prepare(path: string, ensureSpace: EnsureSpace): Promise<number> {
+async function preallocate(path: string, ensureSpace: EnsureSpace): Promise<number> {
   const fd = await promisify(open)(path, 'w');
-  ensureSpace(PREPARED_BYTES);
+  ensureSpace(PREALLOCATED_BYTES);
   let position = 0;
   try {
-    while (position < PREPARED_BYTES) {
+    while (position < PREALLOCATED_BYTES) {
       const { bytesWritten } = await promisify(write)(fd, ZEROS, 0, ZEROS.length, position);
       position += bytesWritten;
       if (bytesWritten < ZEROS.length) break;
     }
   } catch (error) {
-    if (!isFull(error as NodeJS.ErrnoException)) throw error;
+    if (!isNoSpaceError(error as NodeJS.ErrnoException)) throw error;
   }
   await promisify(fdatasync)(fd);
   await promisify(close)(fd);
@@ -194,30 +213,33 @@ export async function syncDirectory(path: string): Promise<void> {
   await promisify(close)(fd);
 }
 
-const FULL: readonly (string | undefined)[] = ['ENOSPC', 'EDQUOT', 'EFBIG'];
+const NO_SPACE_CODES: readonly (string | undefined)[] = ['ENOSPC', 'EDQUOT', 'EFBIG'];
 
-function isFull({ code }: NodeJS.ErrnoException): boolean {
-  return FULL.includes(code);
+function isNoSpaceError({ code }: NodeJS.ErrnoException): boolean {
+  return NO_SPACE_CODES.includes(code);
 }
 
-const WORDS: { readonly [code: string]: string } = {
+const MESSAGES_BY_CODE: { readonly [code: string]: string } = {
   ENOSPC: 'No space left on device',
   EDQUOT: 'Disk quota exceeded',
   EFBIG: 'File too large',
   EIO: 'Input/output error',
 };
 /** What to do after each kind of failure. */
-export const ADVICE = {
+export const ADVICE_BY_KIND = {
   full: 'free some space and start the node again; no acknowledged write is lost. If the other members form a majority, you can also start this one with an empty directory',
   io: 'check the device and start the node again; it then verifies every acknowledged write',
   // After a failed sync, Linux no longer knows which pages were not written. A second sync would report success.
   sync: 'the sync is not retried, because a second one cannot show what the first one lost; check the device and start the node again; it then verifies every acknowledged write',
 } as const;
 
-function failureOf(
+function toDiskFailure(
   path: string,
   { code, message }: NodeJS.ErrnoException,
-  kind: keyof typeof ADVICE,
+  kind: keyof typeof ADVICE_BY_KIND,
 ): DiskFailure {
-  return { kind, text: `a commit to ${path} failed: ${WORDS[code ?? ''] ?? message}; ${ADVICE[kind]}` };
+  return {
+    kind,
+    text: `a commit to ${path} failed: ${MESSAGES_BY_CODE[code ?? ''] ?? message}; ${ADVICE_BY_KIND[kind]}`,
+  };
 }

@@ -3,11 +3,12 @@ import { renameSync, statfsSync } from 'node:fs';
 import { mkdir, open as openFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
+import { invariant } from '../../../machines/assert.ts';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine, Key, Put } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';
 import { StorageError } from '../storage-error.ts';
-import { ADVICE, syncDirectory } from './journal-file.ts';
+import { ADVICE_BY_KIND, syncDirectory } from './journal-file.ts';
 import { checkLmdbFile } from './lmdb-file.ts';
 import { encodeKey } from './lmdb-page.ts';
 import { LmdbReader } from './lmdb-reader.ts';
@@ -16,7 +17,7 @@ import { LmdbReader } from './lmdb-reader.ts';
 export const COPY_FOLDER = 'compacting';
 
 type Bytes = Uint8Array;
-type Store = RootDatabase<Buffer, Buffer>;
+type Database = RootDatabase<Buffer, Buffer>;
 
 /**
  * A defragmented copy has no list of unused pages, and lmdb-js 3.5 creates that list reliably only in a small commit. This
@@ -33,21 +34,24 @@ const FIRST_BATCH: readonly Put<Bytes>[] = [
  * earlier. LMDB only writes: reads go through `LmdbReader`, which verifies each page.
  */
 export class LmdbEngine implements Engine<Bytes> {
-  #db: Store;
+  #db: Database;
   #reader: LmdbReader;
-  readonly #file: string;
+  readonly #path: string;
   /** Settles when the latest commit or defragmentation has ended. Each waits for the one before it. */
-  #latest: Promise<unknown> = Promise.resolve();
-  /** Settles when the latest defragmentation has removed its folder, which an aborted one does after its turn. */
+  #latestOperation: Promise<unknown> = Promise.resolve();
+  /**
+   * Settles when the latest defragmentation has removed its folder, which an aborted one does after commits have
+   * resumed.
+   */
   #latestShrink: Promise<unknown> = Promise.resolve();
   defragmentation: AbortController | null = null;
-  /** Called before each commit, with about the space that it may need. */
+  /** Called before each commit, with an estimate of the space that it needs. */
   beforeCommit: (bytes: number) => void = () => {};
 
-  private constructor(db: Store, file: string) {
+  private constructor(db: Database, file: string) {
     this.#db = db;
     this.#reader = new LmdbReader(file);
-    this.#file = file;
+    this.#path = file;
   }
 
   /**
@@ -59,14 +63,14 @@ export class LmdbEngine implements Engine<Bytes> {
     const file = join(directory, 'data.mdb');
     checkLmdbFile(file, isReadOnly ? Number.POSITIVE_INFINITY : undefined);
     const { open } = await import('lmdb');
-    let db: Store | undefined;
+    let db: Database | undefined;
     try {
-      db = open<Buffer, Buffer>({ ...OPTIONS, path: directory, readOnly: isReadOnly });
+      db = open<Buffer, Buffer>({ ...LMDB_OPTIONS, path: directory, readOnly: isReadOnly });
       return new LmdbEngine(db, file);
     } catch (error) {
       await db?.close();
       if (error instanceof StorageError) throw error;
-      const { kind, text } = failureOf(error as NativeError);
+      const { kind, text } = toDiskFailure(error as NativeError);
       const [fault, advice] = text.split('; ') as [string, string];
       throw new StorageError(
         kind === 'full' ? 'unusable' : 'corrupt',
@@ -78,7 +82,8 @@ export class LmdbEngine implements Engine<Bytes> {
 
   /** The size of the pages that hold records. The rest of the file is reused before the file grows. */
   get usedBytes(): number {
-    const { pageSize, treeBranchPageCount, treeLeafPageCount, overflowPages } = this.#db.getStats() as Stats;
+    const { pageSize, treeBranchPageCount, treeLeafPageCount, overflowPages } =
+      this.#db.getStats() as DatabaseStats;
     return pageSize * (treeBranchPageCount + treeLeafPageCount + overflowPages);
   }
 
@@ -99,14 +104,14 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 
   commit(batch: readonly Put<Bytes>[], done: (failure: DiskFailure | null) => void): void {
-    this.#inTurn(() => this.#writeWithRetry(batch)).then(
+    this.#enqueue(() => this.#writeWithRetry(batch)).then(
       () => done(null),
       (error: CommitError) => {
         if (error instanceof StorageError) return done({ kind: 'corrupt', text: error.message });
         // lmdb-js passes the reason in a second promise, which is always rejected.
         (error.commitError ?? Promise.reject(error)).catch((reason: NativeError) => {
-          const { kind, text } = failureOf(wasCutShort(reason, this.#file) ? NO_SPACE : reason);
-          done({ kind, text: `a commit to ${this.#file} failed: ${text}` });
+          const { kind, text } = toDiskFailure(isShortWrite(reason, this.#path) ? NO_SPACE_ERROR : reason);
+          done({ kind, text: `a commit to ${this.#path} failed: ${text}` });
         });
       },
     );
@@ -126,12 +131,12 @@ export class LmdbEngine implements Engine<Bytes> {
   /** Waits for running commits, and closes the database. */
   async close(): Promise<void> {
     await this.#latestShrink;
-    await this.#inTurn(() => this.#db.close().finally(() => this.#reader.close()));
+    await this.#enqueue(() => this.#db.close().finally(() => this.#reader.close()));
   }
 
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const result = this.#latest.then(work);
-    this.#latest = result.catch(() => {});
+  #enqueue(operation: () => Promise<void>): Promise<void> {
+    const result = this.#latestOperation.then(operation);
+    this.#latestOperation = result.catch(() => {});
     return result;
   }
 
@@ -141,15 +146,15 @@ export class LmdbEngine implements Engine<Bytes> {
    */
   async #writeWithRetry(batch: readonly Put<Bytes>[]): Promise<void> {
     try {
-      await this.#write(batch);
+      await this.#writeBatch(batch);
     } catch (error) {
       const code = await (error as CommitError).commitError?.catch((reason: NativeError) => reason.code);
       if (code !== MDB_BAD_TXN) throw error;
-      await this.#write(batch);
+      await this.#writeBatch(batch);
     }
   }
 
-  async #write(batch: readonly Put<Bytes>[]): Promise<void> {
+  async #writeBatch(batch: readonly Put<Bytes>[]): Promise<void> {
     const db = this.#db;
     // In the worst case, each record changes a page of its own.
     this.beforeCommit(
@@ -166,25 +171,26 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 
   async #defragment(): Promise<void> {
-    const folder = join(dirname(this.#file), COPY_FOLDER);
+    const folder = join(dirname(this.#path), COPY_FOLDER);
+    invariant(this.defragmentation === null, 'only one defragmentation runs at a time');
     this.defragmentation = new AbortController();
     const { signal } = this.defragmentation;
     const aborted = once(signal, 'abort');
-    let copied = Promise.resolve();
+    let copyWritten = Promise.resolve();
     try {
-      await this.#inTurn(async () => {
-        copied = this.#writeCopy(folder);
-        await Promise.race([copied, aborted]);
+      await this.#enqueue(async () => {
+        copyWritten = this.#writeCopy(folder);
+        await Promise.race([copyWritten, aborted]);
         if (signal.aborted)
           throw new Error('the writes during the copy did not fit in memory; try again when there are fewer');
         // The last close of the replaced file frees its blocks, which takes seconds. This one runs in the thread pool.
-        const replaced = await openFile(this.#file);
-        await this.#replaceByCopy(folder).finally(() => replaced.close());
+        const replacedFile = await openFile(this.#path);
+        await this.#replaceByCopy(folder).finally(() => replacedFile.close());
       });
     } finally {
       this.defragmentation = null;
       // LMDB cannot cancel a copy, but it can commit during one.
-      await copied.catch(() => {});
+      await copyWritten.catch(() => {});
       await rm(folder, { recursive: true, force: true });
     }
   }
@@ -197,15 +203,15 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 
   async #replaceByCopy(folder: string): Promise<void> {
-    const old = this.#db;
+    const oldDatabase = this.#db;
     // The copy has new pointers, even where the original has a corrupt one.
-    checkLmdbFile(this.#file, 0);
-    // The copy is opened before it gets its name, because reads cannot wait. It keeps the lock file of its folder.
+    checkLmdbFile(this.#path, 0);
+    // The copy is opened before it is renamed, because reads cannot wait. It keeps the lock file of its folder.
     const copy = await LmdbEngine.open(folder);
     try {
       const failure = await new Promise<DiskFailure | null>((done) => copy.commit(FIRST_BATCH, done));
       if (failure !== null) throw new Error(failure.text);
-      renameSync(copy.#file, this.#file);
+      renameSync(copy.#path, this.#path);
     } catch (error) {
       await copy.close();
       throw error;
@@ -213,18 +219,21 @@ export class LmdbEngine implements Engine<Bytes> {
     this.#db = copy.#db;
     this.#reader.close();
     this.#reader = copy.#reader;
-    await syncDirectory(dirname(this.#file));
-    await old.close();
+    await syncDirectory(dirname(this.#path));
+    await oldDatabase.close();
   }
 }
 
-type Stats = Record<'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>;
+type DatabaseStats = Record<
+  'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages',
+  number
+>;
 type CommitError = Error & { commitError?: Promise<never> };
 type NativeError = Error & { code?: number };
 
 type UndeclaredOptions = Record<'maxFreeSpaceToLoad' | 'maxFreeSpaceToRetain', number>;
 
-const OPTIONS: RootDatabaseOptions & UndeclaredOptions = {
+const LMDB_OPTIONS: RootDatabaseOptions & UndeclaredOptions = {
   // Completes both syncs before it reports a commit.
   overlappingSync: false,
   noSubdir: false,
@@ -243,17 +252,17 @@ const OPTIONS: RootDatabaseOptions & UndeclaredOptions = {
 };
 
 /** Error codes for a lack of space: of the device, the quota, the file size limit, and LMDB's map. */
-const FULL: ReadonlySet<number | undefined> = new Set([28, 122, 27, -30792]);
+const NO_SPACE_CODES: ReadonlySet<number | undefined> = new Set([28, 122, 27, -30792]);
 
 const MDB_BAD_TXN = -30782;
 
-const NO_SPACE: NativeError = Object.assign(new Error('No space left on device'), { code: 28 });
+const NO_SPACE_ERROR: NativeError = Object.assign(new Error('No space left on device'), { code: 28 });
 
 /**
  * Whether a write failed because the device was full. LMDB reports an input/output error if only a part of the data
  * was written.
  */
-function wasCutShort({ code }: NativeError, file: string): boolean {
+function isShortWrite({ code }: NativeError, file: string): boolean {
   if (code !== 5) return false;
   try {
     const { bavail, bsize } = statfsSync(file);
@@ -263,7 +272,7 @@ function wasCutShort({ code }: NativeError, file: string): boolean {
   }
 }
 
-function failureOf({ code, message }: NativeError): DiskFailure {
-  const kind = FULL.has(code) ? 'full' : 'io';
-  return { kind, text: `${message}; ${ADVICE[kind]}` };
+function toDiskFailure({ code, message }: NativeError): DiskFailure {
+  const kind = NO_SPACE_CODES.has(code) ? 'full' : 'io';
+  return { kind, text: `${message}; ${ADVICE_BY_KIND[kind]}` };
 }

@@ -7,7 +7,7 @@ import type { Page } from './lmdb-page.ts';
 
 /** Enough for the leaves of about 100,000 large values, which a list of their keys reads in any order. */
 const CACHED_PAGES = 4096;
-const EMPTY: Tree = { root: 0, height: 0, count: 0 };
+const EMPTY_TREE: Tree = { root: 0, height: 0, count: 0 };
 
 type StoredRecord = readonly [key: Key, value: Buffer];
 
@@ -17,7 +17,7 @@ type StoredRecord = readonly [key: Key, value: Buffer];
  */
 export class LmdbReader {
   readonly #file: LmdbFile;
-  readonly #cache = new LRUCache<number, Page>({ max: CACHED_PAGES });
+  readonly #pageCache = new LRUCache<number, Page>({ max: CACHED_PAGES });
   /** The CRC-32 of each page that has been verified, which includes all branches. LMDB never changes a page in use. */
   readonly #checksums = new Map<number, number>();
   #commit: Commit;
@@ -29,36 +29,37 @@ export class LmdbReader {
       const { previous, latest } = this.#file.readCommits();
       this.#commit = latest;
       // The process may have ended before `followCommit`, or because of it.
-      this.#verifyChange(previous.main, latest.main);
-      this.#verifyChange(EMPTY, latest.main);
+      this.#verifyChange(previous.mainTree, latest.mainTree);
+      this.#verifyChange(EMPTY_TREE, latest.mainTree);
     } catch (error) {
       this.close();
       throw error;
     }
   }
 
-  /** Moves on to the commit that LMDB has just made. Call it after each one, and make no further one if it throws. */
+  /** Switches to the commit that LMDB has just made. Call it after each commit, and stop committing if it throws. */
   followCommit(): void {
     const { previous, latest } = this.#file.readCommits();
-    // A removal may have missed its record in a corrupt page. An intact copy of that page would go on showing it.
-    this.#cache.clear();
+    // A removal may have missed its record in a corrupt page. An intact copy in the cache would still contain the
+    // record.
+    this.#pageCache.clear();
     if (isDeepStrictEqual(latest, this.#commit)) return;
     if (!isDeepStrictEqual(previous, this.#commit))
-      throw this.#file.corrupt('is corrupt: its header has changed');
-    this.#verifyChange(previous.main, latest.main);
+      throw this.#file.createCorruptionError('is corrupt: its header has changed');
+    this.#verifyChange(previous.mainTree, latest.mainTree);
     this.#commit = latest;
   }
 
   last(from: Key, to: Key): StoredRecord | null {
-    for (let below: Key | null = to; below !== null && below > from; ) {
-      const found = this.#findLeaf(below);
+    for (let upperBound: Key | null = to; upperBound !== null && upperBound > from; ) {
+      const found = this.#findLeaf(upperBound);
       if (found === null) return null;
-      const index = found.leaf.countBelow(below) - 1;
+      const index = found.leaf.countKeysBelow(upperBound) - 1;
       if (index >= 0) {
         const key = found.leaf.keyAt(index);
         return key < from ? null : [key, this.#file.readValue(found.leaf, index)];
       }
-      below = found.start?.branch.keyAt(found.start.index) ?? null;
+      upperBound = found.start?.branch.keyAt(found.start.index) ?? null;
     }
     return null;
   }
@@ -76,49 +77,49 @@ export class LmdbReader {
   }
 
   *#scan<T>(from: Key, to: Key, read: (leaf: Page, index: number) => T): Iterable<T> {
-    for (let next: Key | null = from; next !== null && next < to; ) {
-      const found = this.#findLeaf(`${next}\0`);
+    for (let nextKey: Key | null = from; nextKey !== null && nextKey < to; ) {
+      const found = this.#findLeaf(`${nextKey}\0`);
       if (found === null) return;
       const { leaf, end } = found;
-      const count = leaf.countBelow(to);
-      for (let index = leaf.countBelow(next); index < count; index += 1) yield read(leaf, index);
-      next = end?.branch.keyAt(end.index) ?? null;
+      const count = leaf.countKeysBelow(to);
+      for (let index = leaf.countKeysBelow(nextKey); index < count; index += 1) yield read(leaf, index);
+      nextKey = end?.branch.keyAt(end.index) ?? null;
     }
   }
 
-  /** Finds the leaf for the keys just below this one; null in an empty database. */
-  #findLeaf(below: Key): FoundLeaf | null {
-    let { root: number, height } = this.#commit.main;
+  /** Finds the leaf for the keys just below `upperBound`; null in an empty database. */
+  #findLeaf(upperBound: Key): FoundLeaf | null {
+    let { root: pageNumber, height } = this.#commit.mainTree;
     if (height === 0) return null;
     let start: Separator | null = null;
     let end: Separator | null = null;
     for (; height > 1; height -= 1) {
-      const branch = this.#getPage(number, height);
-      const index = branch.countBelow(below) - 1;
+      const branch = this.#getPage(pageNumber, height);
+      const index = branch.countKeysBelow(upperBound) - 1;
       if (index > 0) start = { branch, index };
-      if (index + 1 < branch.count) end = { branch, index: index + 1 };
-      number = branch.childAt(index);
+      if (index + 1 < branch.nodeCount) end = { branch, index: index + 1 };
+      pageNumber = branch.childAt(index);
     }
-    return { leaf: this.#getPage(number, 1), start, end };
+    return { leaf: this.#getPage(pageNumber, 1), start, end };
   }
 
-  #getPage(number: number, height: number): Page {
-    const cached = this.#cache.get(number);
+  #getPage(pageNumber: number, height: number): Page {
+    const cached = this.#pageCache.get(pageNumber);
     if (cached !== undefined) return cached;
-    const page = this.#readPage(number, height);
-    this.#cache.set(number, page);
+    const page = this.#readPage(pageNumber, height);
+    this.#pageCache.set(pageNumber, page);
     return page;
   }
 
-  #readPage(number: number, height: number, into?: Buffer): Page {
-    const page = this.#file.readPage(number, height, into);
+  #readPage(pageNumber: number, height: number, buffer?: Buffer): Page {
+    const page = this.#file.readPage(pageNumber, height, buffer);
     const checksum = crc32(page.bytes) | 0;
-    const known = this.#checksums.get(number);
-    if (known === checksum) return page;
-    if (!page.isComplete) throw this.#file.badPage(number);
+    const knownChecksum = this.#checksums.get(pageNumber);
+    if (knownChecksum === checksum) return page;
+    if (!page.isComplete) throw this.#file.createPageError(pageNumber);
     page.verifyKeys();
-    if (known !== undefined) throw this.#file.badPage(number);
-    this.#checksums.set(number, checksum);
+    if (knownChecksum !== undefined) throw this.#file.createPageError(pageNumber);
+    this.#checksums.set(pageNumber, checksum);
     return page;
   }
 
@@ -126,22 +127,24 @@ export class LmdbReader {
    * Verifies the pages that a commit has replaced, and its new branches. When LMDB splits or merges a corrupt page, the
    * results are well-formed and lack the hidden records. Only the original shows the loss.
    */
-  #verifyChange(before: Tree, after: Tree): void {
+  #verifyChange(oldTree: Tree, newTree: Tree): void {
     const scratch = Buffer.allocUnsafe(this.#file.pageBytes);
-    let replaced = new Set<number>();
-    let current: number[] = [];
-    for (let height = Math.max(before.height, after.height); height > 0; height -= 1) {
-      if (height === before.height) replaced.add(before.root);
-      if (height === after.height) current.push(after.root);
-      const added = current.filter((number) => !replaced.delete(number));
+    let replacedPages = new Set<number>();
+    let currentPages: number[] = [];
+    for (let height = Math.max(oldTree.height, newTree.height); height > 0; height -= 1) {
+      if (height === oldTree.height) replacedPages.add(oldTree.root);
+      if (height === newTree.height) currentPages.push(newTree.root);
+      const addedPages = currentPages.filter((pageNumber) => !replacedPages.delete(pageNumber));
       const children = new Set<number>();
-      for (const number of replaced) {
-        for (const child of this.#readPage(number, height, scratch).listChildren()) children.add(child);
-        this.#checksums.delete(number);
+      for (const pageNumber of replacedPages) {
+        for (const child of this.#readPage(pageNumber, height, scratch).listChildren()) children.add(child);
+        this.#checksums.delete(pageNumber);
       }
-      replaced = children;
+      replacedPages = children;
       if (height > 1)
-        current = added.flatMap((number) => this.#readPage(number, height, scratch).listChildren());
+        currentPages = addedPages.flatMap((pageNumber) =>
+          this.#readPage(pageNumber, height, scratch).listChildren(),
+        );
     }
   }
 }

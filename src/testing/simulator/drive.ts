@@ -2,7 +2,7 @@ import type { Disk, DiskFailure, Restored } from '../../runtime/ports.ts';
 import { openDisk } from '../../storage/durable-disk.ts';
 import type { Engine, Key, Put } from '../../storage/engine.ts';
 import { MemoryEngine } from '../../storage/memory-engine.ts';
-import { CheckedRecords, type Codec, PlainRecords } from '../../storage/records.ts';
+import { ChecksumCodec, type Codec, PlainCodec } from '../../storage/records.ts';
 import { recover } from '../../storage/recovery.ts';
 import { StorageError } from '../../storage/storage-error.ts';
 import type { Identity } from '../../storage/superblock.ts';
@@ -27,7 +27,7 @@ export type Records<V> = {
  * Records with checksums, as on a real disk. Values are never changed in place, because they may be shared.
  */
 export const CHECKED: Records<Uint8Array> = {
-  codec: new CheckedRecords(),
+  codec: new ChecksumCodec(),
   torn(value, prng) {
     const kept = prng.below(value.length);
     if (prng.chance(0.5)) return value.slice(0, kept);
@@ -44,7 +44,7 @@ export const CHECKED: Records<Uint8Array> = {
 
 /** Plain values in memory, which cannot be corrupt. They are faster. */
 export const PLAIN: Records<never> = {
-  codec: new PlainRecords() as Codec<never>,
+  codec: new PlainCodec() as Codec<never>,
   torn() {
     throw new Error('a record in memory cannot be torn: give the node checked records');
   },

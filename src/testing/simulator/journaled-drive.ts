@@ -1,6 +1,6 @@
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine, Key, Put } from '../../storage/engine.ts';
-import { FILLING, PAGE_BYTES, SECTOR_BYTES } from '../../storage/journal.ts';
+import { PADDING_BYTE, PAGE_BYTES, SECTOR_BYTES } from '../../storage/journal.ts';
 import { JournaledEngine, type JournalFiles } from '../../storage/journaled-engine.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { DiskCopy, WriteOutcome } from '../faults/fault.ts';
@@ -93,7 +93,7 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
     const position = this.prng.below(frames.length);
     const frame = (frames[position] as Bytes).slice();
     // Most of a frame is padding, which is never read.
-    const usedBytes = frame.findLastIndex((byte) => byte !== FILLING) + 1;
+    const usedBytes = frame.findLastIndex((byte) => byte !== PADDING_BYTE) + 1;
     frame.set(CHECKED.flipped(frame.subarray(0, usedBytes), this.prng));
     this.#files.set(path, frames.with(position, frame));
     return path;

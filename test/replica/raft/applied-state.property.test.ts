@@ -9,7 +9,7 @@ import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import type { Disk, DiskFailure, SnapshotReader, StateChange } from '../../../src/runtime/ports.ts';
 import { DurableDisk } from '../../../src/storage/durable-disk.ts';
 import { MemoryEngine } from '../../../src/storage/memory-engine.ts';
-import { PlainRecords } from '../../../src/storage/records.ts';
+import { PlainCodec } from '../../../src/storage/records.ts';
 import { emptySuperblock } from '../../../src/storage/superblock.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 
@@ -202,7 +202,7 @@ describe('the applied state', () => {
 
   it('sends a large state in few round trips, although clients write more than one message holds during each', () => {
     const superblock = emptySuperblock({ node: 'n1', cluster: membership.voters });
-    const disk = new DurableDisk(new MemoryEngine<Json>(), new PlainRecords(), superblock);
+    const disk = new DurableDisk(new MemoryEngine<Json>(), new PlainCodec(), superblock);
     const { state } = stateOn(disk);
     const value = 'x'.repeat(2000);
     function writeAndCheckpoint(count: number): void {

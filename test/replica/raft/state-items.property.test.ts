@@ -6,8 +6,8 @@ import { StateItems, walk } from '../../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../../src/storage/durable-disk.ts';
 import { inspect } from '../../../src/storage/inspection.ts';
-import { allOf } from '../../../src/storage/keys.ts';
-import { CheckedRecords } from '../../../src/storage/records.ts';
+import { kindRange } from '../../../src/storage/keys.ts';
+import { ChecksumCodec } from '../../../src/storage/records.ts';
 import { recover } from '../../../src/storage/recovery.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { CrashEngine } from '../../support/crash-engine.ts';
@@ -18,7 +18,7 @@ import { MORE, SOAK } from '../../support/more.ts';
  * millions of items. So reads, checkpoints and the scrubber all meet the leftovers of earlier crashes.
  */
 
-const codec = new CheckedRecords();
+const codec = new ChecksumCodec();
 /** Names above 1,900 bytes are stored by their hashes. */
 const PREFIXES = [
   'a/',
@@ -132,7 +132,7 @@ it.each(Array.from({ length: MORE }, (_, seed) => seed))('behave like a sorted m
   while (node.engine.complete());
   const { corruption, superblock } = inspect(node.engine, codec);
   expect([corruption, superblock?.state.aborted]).toEqual([[], undefined]);
-  expect([...node.engine.keys(allOf('S').from, allOf('S').to)]).toHaveLength(node.model.size);
+  expect([...node.engine.keys(kindRange('S').from, kindRange('S').to)]).toHaveLength(node.model.size);
 });
 
 it('a corrupt record is reported by a read and by the scrubber', () => {
@@ -141,7 +141,7 @@ it('a corrupt record is reported by a read and by the scrubber', () => {
   node.items.set('a', 1);
   node.checkpoint();
   while (node.engine.complete());
-  const [[key, value] = []] = node.engine.range(allOf('S').from, allOf('S').to);
+  const [[key, value] = []] = node.engine.range(kindRange('S').from, kindRange('S').to);
   node.engine.records.set(key as string, (value as Uint8Array).with(6, 0));
   node.start();
   const reported: unknown[] = [];
@@ -155,7 +155,7 @@ it('garbage collection of state items waits while the engine is behind, and resu
   node.start();
   const engine = Object.assign(node.engine, { isBehind: true });
   let fire = () => {};
-  node.disk.pace({
+  node.disk.enablePacing({
     set(_name, _ms, callback) {
       fire = callback;
     },
@@ -168,7 +168,7 @@ it('garbage collection of state items waits while the engine is behind, and resu
       fire = () => {};
       due();
     }
-    return [...engine.keys(allOf('S').from, allOf('S').to)].length;
+    return [...engine.keys(kindRange('S').from, kindRange('S').to)].length;
   };
   for (const version of [1, 2]) {
     node.items.set('a', version);

@@ -19,7 +19,7 @@ const PATIENCE = { timeout: 60_000, interval: 250 };
 it('a node that applies nothing ends its streams on both ports, until its disk responds again', async () => {
   const cluster = await EmbeddedCluster.plan(['n1', 'n2', 'n3']);
   const etcd = `127.0.0.1:${await freePorts(1)}`;
-  const begin = vi.spyOn(DurableDisk.prototype, 'begin');
+  const begin = vi.spyOn(DurableDisk.prototype, 'beginIncarnation');
   await cluster.run('n1', '--etcd', etcd);
   const disk = begin.mock.contexts.at(-1) as DurableDisk<unknown>;
   begin.mockRestore();

@@ -195,7 +195,7 @@ it('a disk without any free space allows the deletion of the longest key', () =>
   const keys = new KeyStore(new StateItems(), 0);
   const key = 'k'.repeat(KEY_LIMIT_BYTES);
   runToEnd(keys.apply({ type: 'write', key, value: 1 }, 1));
-  const deletionLimit = spaceForDeletions({ freeBytes: 0, reusableBytes: 0, roomBytes: 0 } as DiskUse);
+  const deletionLimit = spaceForDeletions({ freeBytes: 0, reusableBytes: 0, headroomBytes: 0 } as DiskUse);
   expect(runToEnd(keys.apply({ type: 'delete', key, deletionLimit }, 2)).type).toBe('delete_ok');
 });
 

@@ -2,7 +2,7 @@
 
 import { expect, it, onTestFinished } from 'vitest';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
-import { CheckedRecords } from '../../../src/storage/records.ts';
+import { ChecksumCodec } from '../../../src/storage/records.ts';
 import { SLICE_COST } from '../../../src/util/sliced.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -14,19 +14,19 @@ ignoreStalls();
 
 /** Counts the records that each turn of the event loop reads from the disk, until the test ends. */
 function countReads(): number[] {
-  const { open } = CheckedRecords.prototype;
+  const { decode } = ChecksumCodec.prototype;
   const turns: number[] = [];
   let count = 0;
-  CheckedRecords.prototype.open = function (key, value) {
+  ChecksumCodec.prototype.decode = function (key, value) {
     count += 1;
     if (count === 1)
       void yieldToEventLoop().then(() => {
         turns.push(count);
         count = 0;
       });
-    return open.call(this, key, value);
+    return decode.call(this, key, value);
   };
-  onTestFinished(() => void Object.assign(CheckedRecords.prototype, { open }));
+  onTestFinished(() => void Object.assign(ChecksumCodec.prototype, { decode }));
   return turns;
 }
 

@@ -10,7 +10,7 @@ import { openDirectory } from '../../../src/storage/files/durable-directory.ts';
 import { viewJournal } from '../../../src/storage/files/journal-file.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { inspect } from '../../../src/storage/inspection.ts';
-import { CheckedRecords } from '../../../src/storage/records.ts';
+import { ChecksumCodec } from '../../../src/storage/records.ts';
 import { recover } from '../../../src/storage/recovery.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { toChanges } from '../../support/disk-model.ts';
@@ -35,7 +35,7 @@ async function live(
   use: (disk: Opened<Uint8Array>['disk']) => Promise<void>,
 ): Promise<void> {
   const { engine, close } = await openDirectory(directory);
-  const codec = new CheckedRecords();
+  const codec = new ChecksumCodec();
   const opened = await new Promise<Opened<Uint8Array>>((resolve, reject) =>
     openDisk(
       engine,
@@ -89,7 +89,7 @@ async function readAll(directory: string, afterOpening = () => {}) {
   const inner = await LmdbEngine.open(directory);
   try {
     afterOpening();
-    const [engine, codec] = [viewJournal(directory, inner), new CheckedRecords()];
+    const [engine, codec] = [viewJournal(directory, inner), new ChecksumCodec()];
     const { superblock, entries } = recover(engine, codec, 0);
     assert(superblock !== null);
     const reader = new DurableDisk(engine, codec, superblock).openSnapshot() as SnapshotReader;

@@ -161,7 +161,7 @@ it('keeps the old file if the copy is truncated', () =>
 it('refuses a file that points to an outdated page, which would look intact in the copy', async () => {
   const findPointerToFirstLeaf = () => {
     const pages = new LmdbFile(file);
-    const pointers = pages.readCommits().latest.main.root * pages.pageBytes + HEADER_BYTES;
+    const pointers = pages.readCommits().latest.mainTree.root * pages.pageBytes + HEADER_BYTES;
     pages.close();
     return pointers + fs.readFileSync(file).readUInt16LE(pointers);
   };

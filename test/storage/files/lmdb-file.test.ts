@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Put } from '../../../src/storage/engine.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { checkLmdbFile, LmdbFile } from '../../../src/storage/files/lmdb-file.ts';
-import { HEADER, HEADER_BYTES, KIND, kindOf } from '../../../src/storage/files/lmdb-page.ts';
+import { HEADER_BYTES, HEADER_OFFSETS, PAGE_KIND, pageKindOf } from '../../../src/storage/files/lmdb-page.ts';
 import { StorageError } from '../../../src/storage/storage-error.ts';
 import { Prng } from '../../../src/util/prng.ts';
 
@@ -57,7 +57,7 @@ function fault(bytes: Uint8Array, wholeBytes?: number): string | null {
 
 function findPointerToFirstLeaf(whole: Buffer): number {
   const pages = new LmdbFile(file);
-  let { root: number, height } = pages.readCommits().latest.main;
+  let { root: number, height } = pages.readCommits().latest.mainTree;
   for (; height > 2; height -= 1) number = pages.readPage(number, height).childAt(0);
   pages.close();
   const pointers = 4096 * number + HEADER_BYTES;
@@ -66,7 +66,7 @@ function findPointerToFirstLeaf(whole: Buffer): number {
 
 it('a commit that splits a page with a hidden record fails, and so does the next start', async () => {
   const whole = await fill();
-  const lower = 4096 * whole.readUInt32LE(findPointerToFirstLeaf(whole)) + HEADER.lower;
+  const lower = 4096 * whole.readUInt32LE(findPointerToFirstLeaf(whole)) + HEADER_OFFSETS.lower;
   whole.writeUInt16LE(whole.readUInt16LE(lower) - 2, lower);
   truncateSync(file, 65 * 1024 * 1024);
   const engine = await LmdbEngine.open(root);
@@ -119,7 +119,7 @@ describe('the check of a database file', () => {
     const pointer = findPointerToFirstLeaf(whole);
     const right = whole.readUInt32LE(pointer);
     for (let page = 2; page < whole.length / 4096; page += 1) {
-      if (page === right || kindOf(whole.subarray(4096 * page)) !== KIND.leaf) continue;
+      if (page === right || pageKindOf(whole.subarray(4096 * page)) !== PAGE_KIND.leaf) continue;
       whole.writeUInt32LE(page, pointer);
       expect(fault(whole, 0), `page ${page}`).toContain('is invalid');
     }

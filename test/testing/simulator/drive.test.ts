@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import type { DiskFailure } from '../../../src/runtime/ports.ts';
 import type { Put } from '../../../src/storage/engine.ts';
-import { PlainRecords } from '../../../src/storage/records.ts';
+import { PlainCodec } from '../../../src/storage/records.ts';
 import { CHECKED, type Records, SimulatedDrive } from '../../../src/testing/simulator/drive.ts';
 import { Prng } from '../../../src/util/prng.ts';
 
 const RECORDS: Records<string> = {
-  codec: new PlainRecords() as never,
+  codec: new PlainCodec() as never,
   torn: (value) => `${value} torn`,
   flipped: (value) => `${value} flipped`,
 };

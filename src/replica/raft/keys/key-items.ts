@@ -9,7 +9,7 @@ import {
   type KeyValue,
 } from '../../../../machines/keys/values.ts';
 import { STILL_SORTING } from '../../../runtime/ports.ts';
-import { corrupt } from '../../../storage/storage-error.ts';
+import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { estimateSize, type ItemReader, walk } from '../state-items.ts';
 
 /** How keys and their values are stored in the replicated state. */
@@ -75,7 +75,7 @@ export function loadValue(items: ItemReader, item: KeyItem): Json {
   // Bytes need no parsing, so they would gain little from the cache, and would push the keys out of it.
   const content = items[item[5] === null ? 'get' : 'peek']<ContentItem>(CONTENTS + id);
   if (content === undefined)
-    throw items.reportCorruption(corrupt(`state item "${CONTENTS}${id}" is missing`));
+    throw items.reportCorruption(createCorruptionError(`state item "${CONTENTS}${id}" is missing`));
   return content[1];
 }
 

@@ -75,7 +75,7 @@ export class GrowthGate {
     const disk = this.#host.findLimitingDisk()?.disk;
     if (disk === undefined) return false;
     const isCheckpointing = this.#host.snapshots().checkpointing !== null;
-    return disk.isFull || (isCheckpointing && AMPLIFICATION * this.#unwrittenBytes > disk.roomBytes);
+    return disk.isFull || (isCheckpointing && AMPLIFICATION * this.#unwrittenBytes > disk.headroomBytes);
   }
 
   countApplied(bytes: number): void {
@@ -100,7 +100,7 @@ export class GrowthGate {
         });
         continue;
       }
-      if (limiting !== null && this.#mustWait(bytes, limiting.disk.roomBytes))
+      if (limiting !== null && this.#mustWait(bytes, limiting.disk.headroomBytes))
         return this.#host.timers.set('growth', POLL_MS, () => this.advance());
       this.#waiting.shift();
       this.#openBytes += bytes;
@@ -111,9 +111,9 @@ export class GrowthGate {
     }
   }
 
-  #mustWait(bytes: number, roomBytes: number): boolean {
+  #mustWait(bytes: number, headroomBytes: number): boolean {
     if (this.#openBytes === 0 && this.#host.snapshots().checkpointing === null) return false;
-    return AMPLIFICATION * (bytes + this.#openBytes + this.#unwrittenBytes) > roomBytes;
+    return AMPLIFICATION * (bytes + this.#openBytes + this.#unwrittenBytes) > headroomBytes;
   }
 
   /** The size of the applied log entries that no durable checkpoint covers yet. */

@@ -16,6 +16,17 @@ import { limitDeletions } from './compaction.ts';
 import type { MemberDisk } from './growth-gate.ts';
 import { differs, type Scrubber, type ScrubResult } from './scrubber.ts';
 
+/** `DiskUse` as health reports and `GET /status` encode it. */
+type DiskReport = Omit<DiskUse, 'headroomBytes'> & { readonly roomBytes: number };
+
+function encodeDiskUse({ headroomBytes, isFull, ...sizes }: DiskUse): DiskReport {
+  return { ...sizes, roomBytes: headroomBytes, isFull };
+}
+
+export function decodeDiskUse({ roomBytes, ...fields }: DiskReport): DiskUse {
+  return { ...fields, headroomBytes: roomBytes };
+}
+
 /** The status of one member, as reported by `GET /status`. A field is null if this node has no recent value for it. */
 export type MemberHealth = {
   readonly id: string;
@@ -29,7 +40,7 @@ export type MemberHealth = {
   readonly lagEntries: number | null;
   /** The member's catch-up progress, or null if it is not lagging. */
   readonly catchUp: CatchUp | null;
-  readonly disk: DiskUse | null;
+  readonly disk: DiskReport | null;
   /** Where it serves etcd's protocol, as of its latest report; left out if it does not. */
   readonly etcdUrl?: string | undefined;
 };
@@ -54,6 +65,7 @@ const REPORT = v.object({
   isRecovering: v.boolean(),
   isStalled: v.boolean(),
   lacksRoomForDeletions: v.optional(v.boolean()),
+  /** The result of the member's latest scrub. */
   audit: v.optional(v.object({ index: count, hash: count })),
   deletionLimit: v.optional(count),
   disk: v.nullable(
@@ -171,7 +183,7 @@ export class HealthMonitor {
   }
 
   /** True if this node has applied deletions that its disk cannot record, as when it was down while they were accepted. */
-  get lacksRoomForDeletions(): boolean {
+  get lacksSpaceForDeletions(): boolean {
     const { disk, replica } = this.#host;
     // Keys that are deleted before the first checkpoint never reach the database.
     if (disk === null || replica.raft.snapshot.context.snapshots.checkpoint === null) return false;
@@ -180,7 +192,7 @@ export class HealthMonitor {
 
   #logLackOfSpace(): void {
     const { id, notify } = this.#host;
-    const lacksSpace = this.lacksRoomForDeletions;
+    const lacksSpace = this.lacksSpaceForDeletions;
     if (lacksSpace && !this.#hasLoggedLackOfSpace)
       notify({ kind: 'disk full', text: describeLackOfSpace(id) });
     this.#hasLoggedLackOfSpace = lacksSpace;
@@ -194,9 +206,10 @@ export class HealthMonitor {
   /** Returns the fullest disk of the majority that has the most space; null if no member has a disk. */
   findLimitingDisk(): MemberDisk | null {
     const own = this.#host.disk?.use;
-    const id = this.#findQuorumLimit(own?.roomBytes, (report) => report.disk?.roomBytes)?.id;
+    const id = this.#findQuorumLimit(own?.headroomBytes, (report) => report.disk?.roomBytes)?.id;
     if (id === undefined) return null;
-    return { id, disk: (id === this.#host.id ? own : this.#reports.get(id)?.report.disk) as DiskUse };
+    if (id === this.#host.id) return { id, disk: own as DiskUse };
+    return { id, disk: decodeDiskUse(this.#reports.get(id)?.report.disk as DiskReport) };
   }
 
   /**
@@ -247,7 +260,7 @@ export class HealthMonitor {
     const fits =
       replica.state.keys.deleted.unsaved <= MAX_UNSAVED.deletions * heapBytes &&
       replica.unsavedBytes <= MAX_UNSAVED.log * heapBytes;
-    if (fits || !this.lacksRoomForDeletions) return;
+    if (fits || !this.lacksSpaceForDeletions) return;
     replica.halt(describeLackOfSpace(id, 'and its changes do not fit in its memory'));
   }
 
@@ -361,10 +374,10 @@ export class HealthMonitor {
       hasLog: lastIndex(raft.snapshot.context.log) > 0,
       isRecovering: isRecovering(raft.snapshot.context),
       isStalled: this.isStalled,
-      lacksRoomForDeletions: this.lacksRoomForDeletions,
+      lacksRoomForDeletions: this.lacksSpaceForDeletions,
       audit: this.#host.scrubber.latest,
       deletionLimit: this.#ownDeletionLimit(),
-      disk: this.#host.disk?.use ?? null,
+      disk: this.#host.disk && encodeDiskUse(this.#host.disk.use),
       followers: this.#followers,
     };
   }

@@ -1,5 +1,5 @@
 import { type Observable, Subject } from 'rxjs';
-import type { ClientOperation } from '../../../../machines/operations.ts';
+import { type ClientOperation, SCRUB } from '../../../../machines/operations.ts';
 import { isMember } from '../../../../machines/raft/membership.ts';
 import { hasActiveMajority } from '../../../../machines/raft/replication.ts';
 import type { RaftSettings } from '../../../../machines/raft/settings.ts';
@@ -13,7 +13,7 @@ import { type OpenedDisk, Streams } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../../runtime/ports.ts';
 import type { DiskUse } from '../../../storage/files/disk-space.ts';
-import { diverged } from '../../../storage/storage-error.ts';
+import { createDivergenceError } from '../../../storage/storage-error.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
 import { LIN_KV } from '../../../wire/codec.ts';
 import type { Notice } from '../../../wire/notice.ts';
@@ -133,7 +133,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         rywWaitMs: REQUEST_MS / 5,
         hasSpaceForCheckpoint: () => this.#hasSpaceForCheckpoint(),
         heapBytes,
-        ...(space && { measureFreeBytes: () => this.#health.measureDisk()?.roomBytes ?? 0 }),
+        ...(space && { measureFreeBytes: () => this.#health.measureDisk()?.headroomBytes ?? 0 }),
         findDeletionLimit: () => this.#health.findDeletionLimit(),
         settings,
         types,
@@ -215,11 +215,11 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { latest, isDue } = this.#scrubber;
     const { role, membership } = this.status();
     if (this.isFull) this.#scrubber.end();
-    else if (isDue && role === 'leader') void this.request({ type: 'audit' }, 0);
+    else if (isDue && role === 'leader') void this.request({ type: SCRUB }, 0);
     if (latest === undefined || !isOutvoted(latest, membership, (node) => this.#health.scrubOf(node))) return;
     const { disk } = this.#options.storage;
     disk.write({ type: 'store', changes: [], counters: { divergedAt: latest.index } });
-    disk.sync(() => this.replica.halt(diverged(latest.index).message));
+    disk.sync(() => this.replica.halt(createDivergenceError(latest.index).message));
   }
 
   /** Drops the history of keys when it takes more space than the majority has left. It holds the deleted values, too. */
@@ -243,11 +243,11 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const disk = this.#health.measureDisk();
     if (disk === undefined) return true;
     const historyFits = this.#historyFits(disk) || this.#historyFits(this.#health.findLimitingDisk()?.disk);
-    return historyFits && !this.#health.lacksRoomForDeletions;
+    return historyFits && !this.#health.lacksSpaceForDeletions;
   }
 
   #historyFits(disk: DiskUse | undefined): boolean {
-    return disk === undefined || this.keys.history.bytes <= Math.max(disk.roomBytes, KEPT_HISTORY_BYTES);
+    return disk === undefined || this.keys.history.bytes <= Math.max(disk.headroomBytes, KEPT_HISTORY_BYTES);
   }
 
   #dropHistory(): Promise<StoreResponse> {

@@ -4,7 +4,7 @@ import { hashState } from '../../../replica/raft/state-hash.ts';
 import { type FrozenItems, unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import type { Ports } from '../../../runtime/ports.ts';
 
-/** The hash of a node's state at the log index of an `audit` entry. */
+/** The hash of a node's state at the log index of a scrub entry. */
 export type ScrubResult = { readonly index: number; readonly hash: number };
 
 /** The time between two scrubs. After a long one it is `REST_FACTOR` times its duration. */
@@ -14,7 +14,7 @@ const REST_FACTOR = 10;
 const PAUSE_MS = 10;
 
 /**
- * Reads the whole state in the background, as it was at an `audit` entry. That finds corruption in data that no client
+ * Reads the whole state in the background, as it was at a scrub entry. That finds corruption in data that no client
  * reads, and gives a hash for the members to compare.
  */
 export class Scrubber {
@@ -29,7 +29,7 @@ export class Scrubber {
     this.#dueMs = ports.nowMs() + SCRUB_INTERVAL_MS;
   }
 
-  /** Whether a leader should append an `audit` entry. */
+  /** Whether a leader should append a scrub entry. */
   get isDue(): boolean {
     return this.#items === null && this.#ports.nowMs() >= this.#dueMs;
   }

@@ -101,7 +101,7 @@ class Host {
   #measure() {
     const { freeBytes } = this.condition;
     const sizes = { totalBytes: HEALTHY.freeBytes, fileBytes: 0, reusableBytes: 0 };
-    return { ...sizes, freeBytes, roomBytes: freeBytes, isFull: freeBytes === 0 };
+    return { ...sizes, freeBytes, headroomBytes: freeBytes, isFull: freeBytes === 0 };
   }
 
   #send(to: Host, message: Message): void {
