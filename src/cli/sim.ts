@@ -29,6 +29,7 @@ import { diagnose } from '../ui/play/diagnose.ts';
 import { explain } from '../ui/play/explain.ts';
 import { explanationLines } from '../ui/play/explanation-text.ts';
 import { counted, formatNumber } from '../util/format.ts';
+import { UsageError } from '../util/usage.ts';
 import { type Observers, openObservers } from './observers.ts';
 import { readArguments, type SimArguments } from './sim-options.ts';
 import { Progress, print, showStatus, warnAs } from './terminal.ts';
@@ -50,6 +51,11 @@ export async function simCommand(args: readonly string[], openPool = processPool
   const seed = given.seed ?? freshSeed();
   if (given.protocol !== undefined) {
     const protocol = await registerProtocol(given.protocol);
+    if (given.fixed.mode !== undefined && protocol.workload !== 'lww-kv')
+      throw new UsageError(
+        `--mode has no effect on ${given.protocol}, whose workload is not lww-kv`,
+        'leave it out',
+      );
     given.fixed.protocol = { file: given.protocol, ...summarizeProtocol(protocol) };
     given.fixed.settings = given.settings;
     if (protocol.workload === null) checkReceivers(protocol, simulatedNodes(optionsFor(given, seed)));

@@ -10,4 +10,4 @@ const node = setup({ types: nodeTypes<'echo'>() }).createMachine({
   },
 });
 
-export default protocol({ node, workload: 'echo' });
+export default protocol({ node, workload: 'echo', requests: [['n1', { type: 'echo', echo: 'hi' }]] });

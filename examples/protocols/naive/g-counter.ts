@@ -25,4 +25,11 @@ const node = setup({ types: nodeTypes<'g-counter', Context, Message>() }).create
   },
 });
 
-export default protocol({ node, workload: 'g-counter' });
+export default protocol({
+  node,
+  workload: 'g-counter',
+  requests: [
+    ['n1', { type: 'add', delta: 2 }],
+    ['n2', { type: 'add', delta: 3 }],
+  ],
+});

@@ -25,4 +25,11 @@ const node = setup({ types: nodeTypes<'g-set', Context, Message>() }).createMach
   },
 });
 
-export default protocol({ node, workload: 'g-set' });
+export default protocol({
+  node,
+  workload: 'g-set',
+  requests: [
+    ['n1', { type: 'add', element: 1 }],
+    ['n2', { type: 'add', element: 2 }],
+  ],
+});

@@ -37,4 +37,11 @@ const node = setup({ types: nodeTypes<'kafka', Context>() }).createMachine({
   },
 });
 
-export default protocol({ node, workload: 'kafka' });
+export default protocol({
+  node,
+  workload: 'kafka',
+  requests: [
+    ['n1', { type: 'send', key: 'a', msg: 1 }],
+    ['n2', { type: 'send', key: 'a', msg: 2 }],
+  ],
+});

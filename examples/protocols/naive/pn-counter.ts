@@ -3,4 +3,9 @@ import gCounter from '../g-counter.ts';
 
 /** Wrong on purpose: the grow-only counter gets negative deltas. See docs/learn/pn-counter.md. */
 
-export default protocol({ node: gCounter.node, workload: 'pn-counter', durable: ['counts'] });
+export default protocol({
+  node: gCounter.node,
+  workload: 'pn-counter',
+  durable: ['counts'],
+  requests: [['n1', { type: 'add', delta: -3 }]],
+});

@@ -32,4 +32,11 @@ const node = setup({ types: nodeTypes<'txn-list-append', Context, Message>() }).
   },
 });
 
-export default protocol({ node, workload: 'txn-list-append' });
+export default protocol({
+  node,
+  workload: 'txn-list-append',
+  requests: [
+    ['n1', { type: 'txn', txn: [['append', 0, 1]] }],
+    ['n2', { type: 'txn', txn: [['r', 0, null]] }],
+  ],
+});

@@ -31,4 +31,20 @@ const node = setup({ types: nodeTypes<'txn-read-committed', Context, Message>() 
   },
 });
 
-export default protocol({ node, workload: 'txn-read-committed' });
+export default protocol({
+  node,
+  workload: 'txn-read-committed',
+  requests: [
+    [
+      'n1',
+      {
+        type: 'txn',
+        txn: [
+          ['w', 0, 1],
+          ['w', 0, 2],
+        ],
+      },
+    ],
+    ['n2', { type: 'txn', txn: [['r', 0, null]] }],
+  ],
+});

@@ -18,4 +18,11 @@ const node = setup({ types: nodeTypes<'unique-ids', Context>() }).createMachine(
   },
 });
 
-export default protocol({ node, workload: 'unique-ids' });
+export default protocol({
+  node,
+  workload: 'unique-ids',
+  requests: [
+    ['n1', { type: 'generate' }],
+    ['n2', { type: 'generate' }],
+  ],
+});

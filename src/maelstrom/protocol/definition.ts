@@ -1,4 +1,5 @@
 import {
+  type AnyEventObject,
   type AnyMachineSnapshot,
   type AnyStateMachine,
   type ContextFrom,
@@ -6,7 +7,6 @@ import {
   type EventFromLogic,
   type SnapshotFrom,
 } from 'xstate';
-import type { JsonEvent } from '../../../machines/operations.ts';
 import { WORKLOADS } from '../../../machines/workloads.ts';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import { inWords, oneOf, UsageError } from '../../util/usage.ts';
@@ -23,14 +23,38 @@ export type NetworkAssumptions = {
   readonly ordered: boolean;
 };
 
-/** The second argument of a property. A node that is down keeps its last snapshot. */
-export type ClusterStatus = { readonly down: readonly string[] };
+/** A request of a client, and its reply. The bodies lack `msg_id` and `in_reply_to`. */
+export type ClientCall = {
+  readonly client: string;
+  readonly node: string;
+  readonly request: AnyEventObject;
+  /** Null until the node has replied. */
+  readonly reply: AnyEventObject | null;
+  /** Logical times: `a.end < b.start` means that `a` had its reply before `b` was sent. */
+  readonly start: number;
+  /** `Infinity` until the node has replied. */
+  readonly end: number;
+};
+
+/** The second argument of a property. */
+export type ClusterStatus = {
+  /** The nodes that are down. Each keeps its last snapshot. */
+  readonly down: readonly string[];
+  /** The requests that have arrived so far, ordered by `start`. */
+  readonly history: readonly ClientCall[];
+};
 
 /** The first argument of a property: the snapshots of all nodes, by their names. */
 export type NodeSnapshots<Snapshot = AnyMachineSnapshot> = { readonly [node: string]: Snapshot };
 
 /** An event without the fields that a client adds. */
 export type RequestBody<Event> = Event extends unknown ? Omit<Event, 'src' | 'msg_id' | '~reply'> : never;
+
+/** A request for a node. A function computes the body from the replies that its client has got so far. */
+export type ScriptedRequest<Body = AnyEventObject> = readonly [
+  node: string,
+  body: Body | ((...replies: AnyEventObject[]) => Body),
+];
 
 /** The options of `protocol`. */
 export type ProtocolOptions<M extends AnyStateMachine> = {
@@ -40,8 +64,14 @@ export type ProtocolOptions<M extends AnyStateMachine> = {
   readonly workload?: keyof Requests;
   /** The context fields that survive a crash, and come back as `input.stored`. They must be JSON. Default: none. */
   readonly durable?: readonly (keyof ContextFrom<M> & string)[];
-  /** The requests that clients send in `check`, and in runs without a workload. Each is sent once, in any order. */
-  readonly requests?: readonly (readonly [node: string, body: RequestBody<EventFromLogic<M>>])[];
+  /**
+   * What clients send in `check`, and without a workload. Each item is one client: a request, or a list of requests
+   * that it sends in sequence. Clients run concurrently. A client stops after an error other than 20 and 22.
+   */
+  readonly requests?: readonly (
+    | ScriptedRequest<RequestBody<EventFromLogic<M>>>
+    | readonly ScriptedRequest<RequestBody<EventFromLogic<M>>>[]
+  )[];
   readonly network?: Partial<NetworkAssumptions>;
   /** Whether a crashed node restarts, which is the default, or stays down. */
   readonly failures?: 'crash-recovery' | 'crash-stop';
@@ -54,7 +84,7 @@ export type ProtocolDefinition = {
   readonly node: AnyStateMachine;
   readonly workload: keyof Requests | null;
   readonly durable: readonly string[];
-  readonly requests: readonly (readonly [node: string, body: JsonEvent])[];
+  readonly requests: readonly (ScriptedRequest | readonly ScriptedRequest[])[];
   readonly network: NetworkAssumptions;
   readonly failures: 'crash-recovery' | 'crash-stop';
   readonly properties: readonly Claim<NodeSnapshots, ClusterStatus>[];
@@ -92,8 +122,11 @@ export function protocol<M extends AnyStateMachine>(options: ProtocolOptions<M>)
   if (workload !== null) oneOf('"workload" of protocol()', workload, WORKLOADS);
   if (!Array.isArray(durable) || !durable.every((name) => typeof name === 'string'))
     throwInvalidOption('durable', "a list of context fields, such as ['ballot']");
-  if (!Array.isArray(requests) || !requests.every((pair) => typeof pair?.[1]?.type === 'string'))
-    throwInvalidOption('requests', "a list of [node, body] pairs, such as [['n1', { type: 'read' }]]");
+  if (!Array.isArray(requests) || !listClients({ requests }).flat().every(isScriptedRequest))
+    throwInvalidOption(
+      'requests',
+      "a list of [node, body] pairs, such as [['n1', { type: 'read' }]], or of lists of such pairs",
+    );
   if (!Array.isArray(properties) || !properties.every((property) => typeof property?.holds === 'function'))
     throwInvalidOption('properties', "a list such as [always('a name', (nodes) => …)]");
   if (workload === null && properties.length === 0)
@@ -102,6 +135,18 @@ export function protocol<M extends AnyStateMachine>(options: ProtocolOptions<M>)
   oneOf('"failures" of protocol()', failures, ['crash-recovery', 'crash-stop']);
   const network = readNetwork(options.network ?? {});
   return { kind: 'protocol', node, workload, durable, requests, network, failures, properties, createActor };
+}
+
+/** The requests of the clients c1, c2 and so on. */
+export function listClients({
+  requests,
+}: Pick<ProtocolDefinition, 'requests'>): (readonly ScriptedRequest[])[] {
+  return requests.map((item) => (Array.isArray(item?.[0]) ? item : [item]) as readonly ScriptedRequest[]);
+}
+
+function isScriptedRequest(pair: ScriptedRequest | undefined): boolean {
+  const body = pair?.[1];
+  return typeof pair?.[0] === 'string' && (typeof body === 'function' || typeof body?.type === 'string');
 }
 
 function readNetwork(network: Partial<NetworkAssumptions>): NetworkAssumptions {

@@ -20,6 +20,7 @@ export {
   send,
 } from './actions.ts';
 export {
+  type ClientCall,
   type ClusterStatus,
   type NetworkAssumptions,
   type NodeSnapshots,
@@ -27,6 +28,7 @@ export {
   type ProtocolOptions,
   protocol,
   type RequestBody,
+  type ScriptedRequest,
 } from './definition.ts';
 export * from './messages.ts';
 export { always, type Claim, eventually, eventuallyAlways, sometimes } from './properties.ts';

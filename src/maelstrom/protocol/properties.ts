@@ -1,7 +1,7 @@
 /**
  * A property of a protocol or a scenario, made by `always`, `sometimes`, `eventually` or `eventuallyAlways`.
  * @typeParam T the snapshots of the nodes or actors, by their names
- * @typeParam Extra `{ down }` in a protocol, and the events in flight in a scenario
+ * @typeParam Extra `{ down, history }` in a protocol, and the events in flight in a scenario
  */
 export type Claim<T, Extra> = {
   /** An alias of `holds`, which lets TypeScript infer the types from the place where the property is used. */

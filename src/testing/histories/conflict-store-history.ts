@@ -110,6 +110,8 @@ function valuesOf({ value }: HistoryEvent): string[] {
 
 /** Describes a write for people: its value, its key, its node and its time. */
 export function describeWrite({ id, key, f, invocation }: StoreWrite): string {
-  const at = `at ${invocation.node ?? 'some node'} (${invocation.timeMs.toFixed(1)} ms)`;
+  // The histories of the model checker have no times.
+  const time = invocation.timeMs === 0 ? '' : ` (${invocation.timeMs.toFixed(1)} ms)`;
+  const at = `at ${invocation.node ?? 'some node'}${time}`;
   return f === 'write' ? `the write of ${id} to key ${key} ${at}` : `the delete ${id} of key ${key} ${at}`;
 }

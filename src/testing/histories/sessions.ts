@@ -45,6 +45,8 @@ export type SessionsResult = {
 export type SessionsOptions = {
   /** How many violations are explained; 100 by default. */
   readonly maxViolations?: number;
+  /** The guarantees to check; all four by default. */
+  readonly guarantees?: readonly Guarantee[];
 };
 
 /** An earlier operation of a session, and its log index. Later operations must not return an older state. */
@@ -94,7 +96,7 @@ export function checkSessions(
   options: SessionsOptions = {},
 ): SessionsResult {
   const all = operations(events);
-  const checker = new SessionsChecker(new ObservedVersions(all), options.maxViolations ?? 100);
+  const checker = new SessionsChecker(new ObservedVersions(all), options);
   const begins = new Map(all.map((operation) => [operation.invocation, operation]));
   const ends = new Map(all.map((operation) => [operation.completion, operation]));
   for (const event of events) {
@@ -109,15 +111,20 @@ export function checkSessions(
 class SessionsChecker {
   readonly #observedVersions: ObservedVersions;
   readonly #maxViolations: number;
+  readonly #guarantees: readonly Guarantee[];
   readonly #sessions = new Map<string, Session>();
   readonly #predecessors = new Map<Operation, Predecessors>();
   readonly #violations: SessionViolation[] = [];
   readonly #checked = each(() => 0);
   readonly #broken = each(() => 0);
 
-  constructor(observedVersions: ObservedVersions, maxViolations: number) {
+  constructor(
+    observedVersions: ObservedVersions,
+    { maxViolations = 100, guarantees = GUARANTEES }: SessionsOptions,
+  ) {
     this.#observedVersions = observedVersions;
     this.#maxViolations = maxViolations;
+    this.#guarantees = guarantees;
   }
 
   began(operation: Operation): void {
@@ -176,6 +183,7 @@ class SessionsChecker {
     shown: Predecessor | undefined,
     held: Predecessor | undefined,
   ): void {
+    if (!this.#guarantees.includes(guarantee)) return;
     const claim = claimOf(read);
     const checkedByClaim = shown !== undefined && claim !== undefined;
     const checkedByValue = held !== undefined && observed !== undefined;
@@ -199,6 +207,7 @@ class SessionsChecker {
     index: number,
     predecessors: readonly (Predecessor | undefined)[],
   ): void {
+    if (!this.#guarantees.includes(guarantee)) return;
     const known = predecessors.filter((predecessor) => predecessor !== undefined);
     if (known.length > 0) this.#checked[guarantee] += 1;
     const broken = known.find((predecessor) => index <= predecessor.index);

@@ -157,6 +157,16 @@ export class ClientRunner {
     await Promise.all(Array.from({ length: count }, (_, client) => work(client)));
   }
 
+  /** Lets each client make its call, and then go on as long as it continues. */
+  async runScript(script: readonly Call[]): Promise<void> {
+    const work = async (first: Call, client: number): Promise<void> => {
+      const perform = this.performer(client);
+      await perform(first);
+      while (this.#clients.continues?.(client)) await perform(this.#clients.next(client));
+    };
+    await Promise.all(script.map(work));
+  }
+
   /**
    * Opens a client that performs one operation after the other.
    * @param client its number in the workload; -1 for a client that only reads at the end

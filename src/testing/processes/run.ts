@@ -223,9 +223,7 @@ export class Run {
     const pace = new Pace(rate, this.#prng.fork(), this.#host.nowMs);
     const fromMs = this.sinceStartMs();
     this.#startFaults();
-    const working = workload.script
-      ? Promise.all(workload.script.map((call) => runner.performer(-1)(call)))
-      : runner.run(concurrency, pace);
+    const working = workload.script ? runner.runScript(workload.script) : runner.run(concurrency, pace);
     await sleepActive(timeMs, this.#abandoned);
     const toMs = this.sinceStartMs();
     pace.end();

@@ -112,13 +112,15 @@ export class Clients {
   #runScript(script: readonly Call[], untilMs: number): void {
     const fromMs = this.#prng.between(0, untilMs / 4);
     const spanMs = this.#prng.pick([5, 100, untilMs / 2]);
-    for (const [client, call] of script.entries()) {
-      const send = () => {
+    for (const [client, first] of script.entries()) {
+      const send = (call: Call) => {
         if (this.#network.isUp(call.node))
-          this.#perform(`c${client + 1}`, client, this.#processes++, call, () => {});
-        else if (this.#schedule.nowMs <= untilMs) this.#schedule.after(RECONNECT_MS, send);
+          this.#perform(`c${client + 1}`, client, this.#processes++, call, () => {
+            if (this.#drawn.continues?.(client)) send(this.#drawn.next(client));
+          });
+        else if (this.#schedule.nowMs <= untilMs) this.#schedule.after(RECONNECT_MS, () => send(call));
       };
-      this.#schedule.after(fromMs + this.#prng.between(0, spanMs), send);
+      this.#schedule.after(fromMs + this.#prng.between(0, spanMs), () => send(first));
     }
   }
 

@@ -76,6 +76,8 @@ export type SimulatedProtocol = Assumptions & {
   /** Absent for our solution of the workload. */
   readonly file?: string;
   readonly workload: Workload | null;
+  /** For `lww-kv`: the default of `--mode`. */
+  readonly mode?: Mode;
   readonly nodes: number;
 };
 
@@ -301,7 +303,7 @@ export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): 
     opsPerSecond: prng.pick([10, 20, 40]),
     concurrency: prng.pick([3, 6]),
     valueBytes: 0,
-    mode: 'lww',
+    mode: protocol.mode ?? 'lww',
     journalBytes: 0,
     nemesis: readNemesis(faults.join() || 'none').filter(
       (one) => findBrokenAssumption(protocol, one) === null,

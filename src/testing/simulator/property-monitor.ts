@@ -1,6 +1,10 @@
 import type { AnyStateNode } from 'xstate';
 import { withoutConsole } from '../../host/virtual-globals.ts';
-import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import {
+  type ClientCall,
+  listClients,
+  type ProtocolDefinition,
+} from '../../maelstrom/protocol/definition.ts';
 import { type Cause, isClient, NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, formatSeconds, messageOf } from '../../util/format.ts';
@@ -11,10 +15,12 @@ import { findTransientGoals } from '../model-check/protocol/calm-run.ts';
 import {
   describeAssumptions,
   evaluate,
+  excuseStopped,
   isLiveness,
   listUnreached,
   type livenessHorizon,
   type ProtocolProperty,
+  withoutIds,
 } from '../workloads/user-protocol.ts';
 import type { Verdict, Workload } from '../workloads/workload.ts';
 
@@ -22,7 +28,6 @@ import type { Verdict, Workload } from '../workloads/workload.ts';
 const POLL_MS = 100;
 /** A long timer extends the horizon only for so many steps, because a fast heartbeat may run beside it. */
 const MAX_STEPS = { deadlineMs: 500_000, stableMs: 20_000 };
-const FIRST_UNUSED_PROCESS = 1_000_000;
 
 /** Checks the properties of a protocol after every step of one run. A node that is down keeps its last snapshot. */
 export class PropertyMonitor {
@@ -36,6 +41,9 @@ export class PropertyMonitor {
   readonly #nodes = new Map<string, NodeActor>();
   /** The receivers of the protocol's own requests that have not arrived yet. */
   readonly #awaited: string[];
+  readonly #history: ClientCall[] = [];
+  /** The positions of the calls without a reply, by client and `msg_id`. */
+  readonly #openCalls = new Map<string, number>();
   /** When each property was last true, and last false, as a value of `#checks`. */
   readonly #lastTrue = new Map<ProtocolProperty, number>();
   readonly #lastFalse = new Map<ProtocolProperty, number>();
@@ -50,7 +58,12 @@ export class PropertyMonitor {
   constructor(protocol: ProtocolDefinition, names: readonly string[]) {
     this.protocol = protocol;
     this.#names = names;
-    this.#awaited = protocol.workload === null ? protocol.requests.map(([node]) => node) : [];
+    this.#awaited =
+      protocol.workload === null
+        ? listClients(protocol)
+            .flat()
+            .map(([node]) => node)
+        : [];
   }
 
   /**
@@ -68,7 +81,7 @@ export class PropertyMonitor {
     });
   }
 
-  observe(node: string, cause: Cause, { timers }: Step, actor: NodeActor): void {
+  observe(node: string, cause: Cause, { timers, sent }: Step, actor: NodeActor): void {
     this.#nodes.set(node, actor);
     for (const delayMs of timers.values())
       if (Number.isFinite(delayMs)) this.#longestDelayMs = Math.max(this.#longestDelayMs, Number(delayMs));
@@ -77,7 +90,33 @@ export class PropertyMonitor {
       if (this.#awaited.includes(node)) this.#awaited.splice(this.#awaited.indexOf(node), 1);
       this.#calmSince = this.#checks + 1;
     }
+    if (this.protocol.properties.length > 0) this.#recordCalls(node, cause, sent);
     this.#check();
+  }
+
+  #recordCalls(node: string, cause: Cause, sent: Step['sent']): void {
+    const history = this.#history;
+    const now = () => 2 * history.length - this.#openCalls.size + 1;
+    // As in `check`, the workload's setup is not a part of the history.
+    if (cause.type === 'message' && isClient(cause.src) && cause.body.type !== 'topology') {
+      const { src: client, body } = cause;
+      const call = {
+        client,
+        node,
+        request: withoutIds(body),
+        reply: null,
+        start: now(),
+        end: Number.POSITIVE_INFINITY,
+      };
+      if (!this.#openCalls.has(`${client} ${body.msg_id}`))
+        this.#openCalls.set(`${client} ${body.msg_id}`, history.push(call) - 1);
+    }
+    for (const { dest, body } of sent) {
+      const position = this.#openCalls.get(`${dest} ${body.in_reply_to}`);
+      if (position === undefined) continue;
+      history[position] = { ...(history[position] as ClientCall), reply: withoutIds(body), end: now() };
+      this.#openCalls.delete(`${dest} ${body.in_reply_to}`);
+    }
   }
 
   observeCrash(node: string): void {
@@ -118,25 +157,11 @@ export class PropertyMonitor {
     }
   }
 
-  /**
-   * In an eventually consistent store, a node that stays down takes along what only it knew. This makes the outcomes of
-   * its operations unknown.
-   */
+  /** The history for the workload's checker, which must not blame a node for staying down. */
   excuseStopped(workload: Workload, history: readonly HistoryEvent[]): readonly HistoryEvent[] {
-    const isEventual = workload.needs === 'one' && (workload.settles || workload.nodesMustAgree);
-    if (!isEventual || this.protocol.failures !== 'crash-stop') return history;
-    // An unknown outcome ends its process, so each of these operations gets an unused number.
-    const processes = new Map<HistoryEvent['process'], number>();
-    return history.map((event) => {
-      const { ts: _, type, ...fields } = event;
-      if (!this.down.has(event.node ?? '')) return event;
-      if (type === 'invoke') processes.set(event.process, FIRST_UNUSED_PROCESS + event.index);
-      return {
-        ...fields,
-        type: type === 'ok' ? 'info' : type,
-        process: Number(processes.get(event.process)),
-      };
-    });
+    return this.protocol.failures === 'crash-stop'
+      ? excuseStopped(workload, history, [...this.down])
+      : history;
   }
 
   /** Adds the properties, the assumptions and what the run has not exercised to the verdict of the workload. */
@@ -183,7 +208,7 @@ export class PropertyMonitor {
     );
     const down = this.#names.filter((id) => this.down.has(id));
     for (const property of this.protocol.properties) {
-      const holds = evaluate(property, snapshots, { down });
+      const holds = evaluate(property, snapshots, { down, history: this.#history });
       (holds ? this.#lastTrue : this.#lastFalse).set(property, this.#checks);
       if (!holds && property.kind === 'always')
         this.violation ??= `"${property.name}" does not hold. ${this.#describeNodes()}`;

@@ -11,7 +11,7 @@ import { describeNoSuccess, mergeSuccesses, type Successes, successesIn } from '
 import { type ReplyBody, replyProblem } from '../workloads/replies.ts';
 import { createServices } from '../workloads/services.ts';
 import { findOversized, livenessHorizon, workloadOf } from '../workloads/user-protocol.ts';
-import type { Verdict } from '../workloads/workload.ts';
+import { hasFinalReads, type Verdict } from '../workloads/workload.ts';
 import type { EndedCall } from './clients.ts';
 import { DeterminismChecker } from './determinism.ts';
 import type { SimulatedHost } from './host.ts';
@@ -49,7 +49,7 @@ export class ProtocolRun extends SimulatedRun<object> {
     records: TraceSink | null = null,
   ) {
     const monitor = new PropertyMonitor(protocol, simulatedNodes(options));
-    const workload = workloadOf(protocol);
+    const workload = workloadOf(protocol, options.mode);
     const host: ProtocolHost = {
       isStrict: true,
       isVirtual: true,
@@ -155,7 +155,7 @@ export class ProtocolRun extends SimulatedRun<object> {
     for (const waitMs of this.#monitor.watchGoals(hadFaults, livenessHorizon))
       yield until(schedule.nowMs + waitMs);
     this.#failOnViolation();
-    const converges = Boolean(workload.settles || workload.nodesMustAgree);
+    const converges = hasFinalReads(workload);
     yield until(healedMs + clients.timeoutMs);
     if (converges || workload.script) yield until(calmMs + SETTLE_MS);
     if (this.#awaitedSetups.size > 0 && !options.nemesis.some(({ fault }) => fault === 'client-loss'))

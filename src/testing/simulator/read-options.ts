@@ -4,7 +4,7 @@ import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts'
 import { SOLUTIONS } from '../../maelstrom/solutions.ts';
 import { concurrencyOption, inWords, numberOption, oneOf, UsageError } from '../../util/usage.ts';
 import { formatNemesis, readNemesis, readTimedFaults } from '../faults/grammar.ts';
-import { countNodes } from '../workloads/user-protocol.ts';
+import { countNodes, defaultModeOf } from '../workloads/user-protocol.ts';
 import { readMoves } from './moves.ts';
 import {
   drawOptions,
@@ -71,7 +71,8 @@ export function readFixed(given: Given): Fixed {
   }
   const mode = textOf('mode');
   if (mode !== undefined) {
-    refuseOthers('mode', ['lww-kv'], fixed.workload);
+    // The workload of a protocol is known only after its file is loaded.
+    if (!given.protocol) refuseOthers('mode', ['lww-kv'], fixed.workload);
     fixed.mode = oneOf('--mode', mode, MODES);
   }
   const nemesis = textOf('nemesis');
@@ -103,7 +104,7 @@ export function readFixed(given: Given): Fixed {
 /** The parts of a protocol from which a seed draws its options. */
 export function summarizeProtocol(protocol: ProtocolDefinition): SimulatedProtocol {
   const { workload, network, failures } = protocol;
-  return { workload, network, failures, nodes: countNodes(protocol) };
+  return { workload, network, failures, mode: defaultModeOf(protocol), nodes: countNodes(protocol) };
 }
 
 function refuseOthers(name: string, only: readonly string[], workload: string | undefined): void {

@@ -1,9 +1,9 @@
 import { setWorkload } from './g-set.ts';
 import { topologyOf } from './topologies.ts';
-import type { Workload } from './workload.ts';
+import type { ProtocolWorkload } from './workload.ts';
 
 /** Maelstrom's `broadcast`: a set of messages, and a suggestion of neighbours for each node. */
-export const broadcast: Workload = {
+export const broadcast: ProtocolWorkload = {
   ...setWorkload('broadcast', 'message', 'messages'),
   name: 'broadcast',
   help: 'every message must reach every node; shows latency and messages per operation',

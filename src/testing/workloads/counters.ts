@@ -1,7 +1,13 @@
 import { checkCounter } from '../histories/index.ts';
-import { MAELSTROM_RULES, messagesPerOperation, updatingClients, verdictOf } from './maelstrom.ts';
+import {
+  MAELSTROM_RULES,
+  messagesPerOperation,
+  toUpdateOperations,
+  updatingClients,
+  verdictOf,
+} from './maelstrom.ts';
 import { integer } from './replies.ts';
-import type { Mix, Workload } from './workload.ts';
+import type { Mix, ProtocolWorkload } from './workload.ts';
 
 const MAX_DELTA = 4;
 
@@ -10,11 +16,12 @@ export const gCounter = counter('g-counter', 'a grow-only counter', 0, { add: 1,
 /** Maelstrom's `pn-counter`. */
 export const pnCounter = counter('pn-counter', 'a counter that grows and shrinks', -5, { add: 1, read: 1 });
 
-function counter(name: string, about: string, leastDelta: number, mix: Mix): Workload {
+function counter(name: string, about: string, leastDelta: number, mix: Mix): ProtocolWorkload {
   return {
     ...MAELSTROM_RULES,
     name,
     help: `${about}; every node must end with the sum`,
+    rule: 'every node ends with the sum',
     replies: {
       add: [{ type: 'add_ok', fields: {} }],
       read: [{ type: 'read_ok', fields: { value: integer } }],
@@ -27,6 +34,7 @@ function counter(name: string, about: string, leastDelta: number, mix: Mix): Wor
         const delta = leastDelta + options.prng.below(MAX_DELTA - leastDelta + 1);
         return { operation: { f: 'add', value: delta }, request: { type: 'add', delta } };
       }),
+    toOperations: ({ request }) => toUpdateOperations(request, 'add', 'delta'),
     check(history, context) {
       const result = checkCounter(history);
       const ends = [...new Set(result.finalReads)].join(', ');

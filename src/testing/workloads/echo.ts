@@ -1,15 +1,16 @@
 import { counted } from '../../util/format.ts';
 import { type HistoryEvent, operations } from '../histories/index.ts';
-import { show } from '../histories/json.ts';
+import { identity, show } from '../histories/json.ts';
 import { contradiction, Problems } from '../histories/problems.ts';
 import { MAELSTROM_RULES, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
-import type { Verdict, Workload } from './workload.ts';
+import type { ProtocolWorkload, Verdict } from './workload.ts';
 
 /** Maelstrom's `echo`. */
-export const echo: Workload = {
+export const echo: ProtocolWorkload = {
   ...MAELSTROM_RULES,
   name: 'echo',
   help: 'a node sends back what it gets',
+  rule: 'each echo equals its request',
   replies: {},
   needs: 'one',
   mix: { echo: 1 },
@@ -25,6 +26,7 @@ export const echo: Workload = {
     ended: (_client, _call, reply) => outcomeBy(reply, true, (body) => body.echo),
     finalCalls: () => [],
   }),
+  toOperations: ({ request }) => (request.type === 'echo' ? [{ f: 'echo', value: request.echo }] : []),
   check,
 };
 
@@ -46,7 +48,7 @@ function check(history: readonly HistoryEvent[]): Verdict {
       );
     if (outcome !== 'ok') {
       if (!isExcused && completion !== undefined) report('missing-echo', completion.error ?? 'no reply');
-    } else if (completion?.value === invocation.value) echoes += 1;
+    } else if (identity(completion?.value ?? null) === identity(invocation.value ?? null)) echoes += 1;
     else report('wrong-echo', show(completion?.value));
   }
   return verdictOf(problems.result(echoes > 0), {

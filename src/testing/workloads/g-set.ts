@@ -1,12 +1,18 @@
 import { counted, formatMs, formatNumber } from '../../util/format.ts';
 import { percentilesOf } from '../../util/percentiles.ts';
 import { checkSet } from '../histories/index.ts';
-import { MAELSTROM_RULES, messagesPerOperation, updatingClients, verdictOf } from './maelstrom.ts';
+import {
+  MAELSTROM_RULES,
+  messagesPerOperation,
+  toUpdateOperations,
+  updatingClients,
+  verdictOf,
+} from './maelstrom.ts';
 import { list } from './replies.ts';
-import type { Workload } from './workload.ts';
+import type { ProtocolWorkload } from './workload.ts';
 
 /** Maelstrom's `g-set`. */
-export const gSet: Workload = {
+export const gSet: ProtocolWorkload = {
   ...setWorkload('add', 'element', 'value'),
   name: 'g-set',
   help: 'a grow-only set; every element must reach every node',
@@ -18,10 +24,15 @@ export const gSet: Workload = {
  * @param noun its field with the element
  * @param field the field of `read_ok` with the elements
  */
-export function setWorkload(add: string, noun: string, field: string): Omit<Workload, 'name' | 'help'> {
+export function setWorkload(
+  add: string,
+  noun: string,
+  field: string,
+): Omit<ProtocolWorkload, 'name' | 'help'> {
   const mix = { [add]: 50, read: 50 };
   return {
     ...MAELSTROM_RULES,
+    rule: `every ${noun} reaches every node`,
     replies: {
       [add]: [{ type: `${add}_ok`, fields: {} }],
       read: [{ type: 'read_ok', fields: { [field]: list } }],
@@ -36,6 +47,7 @@ export function setWorkload(add: string, noun: string, field: string): Omit<Work
         return { operation: { f: add, value }, request: { type: add, [noun]: value } };
       });
     },
+    toOperations: ({ request }) => toUpdateOperations(request, add, noun),
     check(history, context) {
       const { stableLatenciesMs, ...counts } = checkSet(history, noun);
       const result = { ...counts, stableLatencyMs: percentilesOf(stableLatenciesMs) };

@@ -8,10 +8,10 @@ import { lwwKv } from './lww-kv.ts';
 import { rywKv } from './ryw-kv.ts';
 import { txnListAppend, txnReadCommitted, txnRwRegister } from './transactions.ts';
 import { uniqueIds } from './unique-ids.ts';
-import type { Workload } from './workload.ts';
+import type { ProtocolWorkload } from './workload.ts';
 
 /** All workloads. One with several modes has an entry for each. */
-export const WORKLOADS: readonly Workload[] = [
+export const WORKLOADS: readonly ProtocolWorkload[] = [
   echo,
   uniqueIds,
   broadcast,

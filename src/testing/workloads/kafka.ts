@@ -2,7 +2,14 @@ import { counted } from '../../util/format.ts';
 import { isFields } from '../../wire/values.ts';
 import { checkKafka, type Offsets, type Polled } from '../histories/index.ts';
 import { KeyPool } from './key-pool.ts';
-import { MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
+import {
+  MAELSTROM_RULES,
+  messagesPerOperation,
+  nodeOf,
+  outcomeBy,
+  requireUniqueWrites,
+  verdictOf,
+} from './maelstrom.ts';
 import { type FieldRule, integer } from './replies.ts';
 import {
   type Call,
@@ -10,8 +17,8 @@ import {
   type ClientsOptions,
   draw,
   type Outcome,
+  type ProtocolWorkload,
   type Reply,
-  type Workload,
 } from './workload.ts';
 
 const isEntry = (entry: unknown): boolean =>
@@ -27,10 +34,11 @@ const offsets: FieldRule = (value) =>
     : 'an object of keys, each with an integer';
 
 /** Maelstrom's `kafka`. */
-export const kafka: Workload = {
+export const kafka: ProtocolWorkload = {
   ...MAELSTROM_RULES,
   name: 'kafka',
   help: 'logs with offsets; no message may be lost, skipped, reordered or duplicated',
+  rule: 'the logs are consistent',
   replies: {
     send: [{ type: 'send_ok', fields: { offset: integer } }],
     poll: [{ type: 'poll_ok', fields: { msgs } }],
@@ -43,6 +51,14 @@ export const kafka: Workload = {
   // Maelstrom assigns keys in 1 of 64 operations. Then most polls of a short run ask for nothing.
   mix: { send: 47, poll: 47, assign: 6 },
   clients: (options) => new KafkaClients(options),
+  toOperations({ request: { type: f, key, msg, keys, offsets } }, history) {
+    if (f === 'poll' || f === 'commit_offsets') return [{ f, value: offsets }];
+    if (f === 'list_committed_offsets') return [{ f, value: keys }];
+    if (f !== 'send') return [];
+    const sends = history.map(({ request }) => request).filter(({ type }) => type === 'send');
+    requireUniqueWrites(sends.map((send) => [send.key, send.msg]));
+    return [{ f, key, value: msg }];
+  },
   check(history, context) {
     const result = checkKafka(history);
     // In Maelstrom, a commit is a part of its poll.

@@ -22,10 +22,10 @@ import {
   type Mix,
   type Operation,
   type Outcome,
+  type ProtocolWorkload,
   type Reply,
   VALIDITY,
   type Verdict,
-  type Workload,
 } from './workload.ts';
 
 const REPLIES: ReplyShapes = {
@@ -35,14 +35,29 @@ const REPLIES: ReplyShapes = {
 };
 
 /** Maelstrom's `lin-kv`: registers that must be linearizable. */
-export const linKv: Workload = {
+export const linKv: ProtocolWorkload = {
   name: 'lin-kv',
   help: 'registers with read, write and compare-and-set; must be linearizable',
+  rule: 'the replies are linearizable',
   replies: REPLIES,
   needs: 'majority',
   isMaelstroms: true,
   mix: { read: 50, write: 20, cas: 30 },
   clients: (options) => new RegisterClients(options, linKv.mix),
+  toOperations({ request }) {
+    const { type: f, key = null, value = null, from = null, to = null } = request;
+    if (f === 'read') return [{ f, key }];
+    if (f === 'write') return [{ f, key, value }];
+    if (f !== 'cas') return [];
+    return [
+      {
+        f,
+        key,
+        value: [from, to],
+        ...(request.create_if_not_exists === true && { createIfNotExists: true }),
+      },
+    ];
+  },
   check: checkRegisters,
 };
 

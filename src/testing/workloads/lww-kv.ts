@@ -1,11 +1,13 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import type { Json } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
+import type { ClientCall } from '../../maelstrom/protocol/definition.ts';
 import { formatNumber, formatShare } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
 import { isFields } from '../../wire/values.ts';
 import { checkSurvival, type HistoryEvent, lossesIn, type SurvivalResult } from '../histories/index.ts';
-import { errorOutcome } from './maelstrom.ts';
+import { canonicalJson } from '../histories/json.ts';
+import { errorOutcome, requireUniqueWrites } from './maelstrom.ts';
 import { anything, type FieldRule, index, type ReplyBody, type ReplyShapes, type Shape } from './replies.ts';
 import {
   type Call,
@@ -16,11 +18,12 @@ import {
   type Figure,
   type Headline,
   type Mix,
+  type Operation,
   type Outcome,
+  type ProtocolWorkload,
   type Reply,
   VALIDITY,
   type Verdict,
-  type Workload,
 } from './workload.ts';
 
 const timestamp: FieldRule = (value) =>
@@ -28,14 +31,17 @@ const timestamp: FieldRule = (value) =>
 const flag: FieldRule = (value) => (typeof value === 'boolean' ? undefined : 'true or false');
 const vector: FieldRule = (value) =>
   isFields(value) &&
-  Object.values(value).every((count) => Number.isSafeInteger(count) && (count as number) >= 1)
+  Object.values(value).every((count) => Number.isSafeInteger(count) && (count as number) >= 0)
     ? undefined
-    : 'an object of actors, each with a positive integer';
+    : 'an object of actors, each with a non-negative integer';
 const siblings: FieldRule = (value) =>
   Array.isArray(value) &&
   value.every((one) => isFields(one) && Object.keys(one).sort().join() === 'value,vc' && !vector(one.vc))
     ? undefined
     : 'a list of values, each with its vc';
+
+const FLAGS_SIBLINGS: Shape['rule'] = ({ values, conflict }) =>
+  conflict || (values as unknown[]).length < 2 ? undefined : 'with several values, yet without a conflict';
 
 /** The two forms of a reply to a plain request: the one of mode lww and the one of mode vv. */
 function either(type: string, lww: Shape['fields'], vv: Shape['fields']): readonly Shape[] {
@@ -56,33 +62,40 @@ const REPLIES: ReplyShapes = {
   kv_merge: [{ type: 'kv_merge_ok', fields: { updated: index } }],
   set_mode: [{ type: 'set_mode_ok', fields: {} }],
   vv_write: [{ type: 'vv_write_ok', fields: { vc: vector } }],
-  vv_read: [{ type: 'vv_read_ok', fields: { values: siblings, conflict: flag } }],
+  vv_read: [{ type: 'vv_read_ok', fields: { values: siblings, conflict: flag }, rule: FLAGS_SIBLINGS }],
   vv_delete: [{ type: 'vv_delete_ok', fields: { vc: vector } }],
 };
 
-/** A store that accepts writes at every node, in one of its two modes. */
-export function lwwKv(mode: Mode): Workload {
+/**
+ * A store that accepts writes at every node, in one of its two modes. A user's store needs only `write` and `kv_read`,
+ * or `vv_write` and `vv_read`.
+ */
+export function lwwKv(mode: Mode): ProtocolWorkload {
   return {
     name: 'lww-kv',
     mode,
     help: 'every node accepts every write; shows which acknowledged writes are lost',
+    rule: mode === 'vv' ? 'no write is lost, and all nodes converge' : 'all nodes end with the latest write',
     replies: REPLIES,
     needs: 'one',
     nodesMustAgree: true,
     mix: MIX,
     clients: (options) => new StoreClients(options, mode),
+    toOperations: (call, history) => toOperations(call, history, mode),
     check: (history, context) => survivalVerdict(history, mode, context),
+    basic: { mix: BASIC_MIX, clients: (options) => new BasicClients(options, mode) },
   };
 }
 
 const MIX: Mix = { read: 35, write: 53, delete: 12 };
+const BASIC_MIX: Mix = { read: 40, write: 60, delete: 0 };
 const KEYS = 10;
 
 /**
- * What a client knows about a key at one moment: the numbers of the writes that it has seen, and the vector that covers
+ * What a client knows about a key at one moment: the values of the writes that it has seen, and the vector that covers
  * them.
  */
-type Observation = { readonly ids: readonly number[]; readonly context: ReadonlyMap<string, number> };
+type Observation = { readonly ids: readonly Json[]; readonly context: ReadonlyMap<string, number> };
 
 const NOTHING: Observation = { ids: [], context: new Map() };
 /** How many observations of a key a client keeps. Older ones lead to older contexts. */
@@ -92,8 +105,8 @@ const KEPT = 4;
 type StoreClient = { readonly prng: Prng; readonly observations: Map<Json, readonly Observation[]> };
 
 /**
- * Clients that use a random node for each operation. Writes and deletes have a number, which is also the written value.
- * They replace what their client has seen.
+ * Clients of our own store, which use a random node for each operation. Writes and deletes have a number, which is also
+ * the written value. They replace what their client has seen.
  */
 class StoreClients implements Clients {
   readonly #options: ClientsOptions;
@@ -119,22 +132,14 @@ class StoreClients implements Clients {
     return this.#call(f, key, prng.pick(nodes()), prng.chance(0.5), saw);
   }
 
-  /** A read without a result is `fail`, because it changes nothing. */
   ended(client: number, { operation }: Call, reply: Reply): Outcome {
-    const { key = null, value, saw } = operation;
-    const unknown = saw === undefined ? 'fail' : 'info';
-    if (typeof reply === 'string') return { type: unknown, error: reply };
-    // A key without a value is a normal result.
-    if (reply.type === 'error' && reply.code !== ERROR.keyDoesNotExist) {
-      return errorOutcome(reply, unknown);
-    }
-    const observation =
-      saw === undefined ? observationOf(reply) : { ids: [value as number], context: vectorOf(reply.vc) };
+    const { outcome, observation } = observe(operation, reply);
+    const { key = null } = operation;
     // The client of the last reads remembers nothing.
     const observations = this.#clients[client]?.observations;
-    observations?.set(key, [observation, ...(observations.get(key) ?? [])].slice(0, KEPT));
-    if (saw === undefined) return { type: 'ok', value: observation.ids };
-    return { type: 'ok', ...(typeof reply.ts === 'number' ? { ts: reply.ts } : {}) };
+    if (observation !== null)
+      observations?.set(key, [observation, ...(observations.get(key) ?? [])].slice(0, KEPT));
+    return outcome;
   }
 
   single(kind: string, node: string): Call {
@@ -145,22 +150,164 @@ class StoreClients implements Clients {
     return Array.from({ length: this.#keys }, (_, key) => this.#call('final_read', key, node, true, null));
   }
 
-  /**
-   * Only requests of mode vv have a context.
-   * @param isPlain in mode vv: use the plain type, which then means the same as the type with `vv_`
-   * @param saw what the client had seen; null for a read
-   */
+  /** @param isPlain in mode vv: use the plain type, which then means the same as the type with `vv_` */
   #call(f: string, key: number, node: string, isPlain: boolean, saw: Observation | null): Call {
-    const verb = f === 'final_read' ? 'read' : f;
-    const isPrefixed = this.#mode === 'vv' && !isPlain;
-    const type = isPrefixed ? `vv_${verb}` : verb === 'write' ? 'write' : `kv_${verb}`;
+    const type = typeOf(f, this.#mode === 'vv' && !isPlain);
     if (saw === null) return { node, operation: { f, key }, request: { type, key } };
     this.#writes += 1;
-    const value = this.#writes;
-    const context = this.#mode === 'vv' ? { context: Object.fromEntries(saw.context) } : {};
-    const request = { type, key, ...(f === 'write' ? { value } : {}), ...context };
-    return { node, operation: { f, key, value, saw: saw.ids }, request };
+    return { node, ...createWrite(this.#mode, type, { f, key, value: this.#writes }, saw) };
   }
+}
+
+/**
+ * Clients of a user's store. Vectors may count the writes of each client, so a client's context covers all that it has
+ * written and read. For the same reason, a write of unknown outcome ends the use of its key. Keys are strings, because
+ * `kv_merge` has them as the names of fields.
+ */
+class BasicClients implements Clients {
+  readonly #options: ClientsOptions;
+  readonly #mode: Mode;
+  readonly #activeKeys: Json[];
+  /** All keys that were ever used, by their JSON. */
+  readonly #keys = new Map<string, Json>();
+  /** By client and key. */
+  readonly #observations = new Map<string, Observation>();
+  #writes = 0;
+
+  constructor(options: ClientsOptions, mode: Mode) {
+    this.#options = options;
+    this.#mode = mode;
+    this.#activeKeys = Array.from({ length: options.keys ?? KEYS }, () => this.#createKey());
+  }
+
+  next(client: number): Call {
+    const { prng, nodes, mix = BASIC_MIX } = this.#options;
+    return this.#call(client, draw(mix, prng), prng.pick(this.#activeKeys), prng.pick(nodes()));
+  }
+
+  ended(client: number, { operation }: Call, reply: Reply): Outcome {
+    const { outcome, observation } = observe(operation, reply);
+    const { key = null } = operation;
+    this.#keys.set(canonicalJson(key), key);
+    if (observation !== null) {
+      const known = operation.f === 'read' ? this.#recall(client, key) : NOTHING;
+      this.#observations.set(canonicalJson([client, key]), joined([known, observation]));
+    }
+    const slot = this.#activeKeys.indexOf(key);
+    if (outcome.type === 'info' && this.#mode === 'vv' && slot >= 0)
+      this.#activeKeys[slot] = this.#createKey();
+    return outcome;
+  }
+
+  finalCalls(node: string): Call[] {
+    return [...this.#keys.values()].map((key) => this.#call(-1, 'final_read', key, node));
+  }
+
+  #call(client: number, f: string, key: Json, node: string): Call {
+    const type = typeOf(f, this.#mode === 'vv');
+    if (f.endsWith('read')) return { node, operation: { f, key }, request: { type, key } };
+    this.#writes += 1;
+    return {
+      node,
+      ...createWrite(this.#mode, type, { f, key, value: this.#writes }, this.#recall(client, key)),
+    };
+  }
+
+  #recall(client: number, key: Json): Observation {
+    return this.#observations.get(canonicalJson([client, key])) ?? NOTHING;
+  }
+
+  #createKey(): string {
+    const key = `k${this.#keys.size}`;
+    this.#keys.set(canonicalJson(key), key);
+    return key;
+  }
+}
+
+function typeOf(f: string, isPrefixed: boolean): string {
+  const verb = f === 'final_read' ? 'read' : f;
+  if (isPrefixed) return `vv_${verb}`;
+  return verb === 'write' ? 'write' : `kv_${verb}`;
+}
+
+/** A write or a delete. Only requests of mode vv have a context. */
+function createWrite(
+  mode: Mode,
+  type: string,
+  { f, key, value }: { f: string; key: Json; value: number },
+  saw: Observation,
+): Omit<Call, 'node'> {
+  const context = mode === 'vv' ? { context: Object.fromEntries(saw.context) } : {};
+  const request = { type, key, ...(f === 'write' ? { value } : {}), ...context };
+  return { operation: { f, key, value, saw: saw.ids }, request };
+}
+
+/** The outcome of an operation, and what its client has learned. A read without a result is `fail`. */
+function observe(
+  { value = null, saw }: Operation,
+  reply: Reply,
+): { outcome: Outcome; observation: Observation | null } {
+  const isRead = saw === undefined;
+  const unknown = isRead ? 'fail' : 'info';
+  if (typeof reply === 'string') return { outcome: { type: unknown, error: reply }, observation: null };
+  // A key without a value is a normal result.
+  if (reply.type === 'error' && reply.code !== ERROR.keyDoesNotExist)
+    return { outcome: errorOutcome(reply, unknown), observation: null };
+  if (isRead) {
+    const observation = joined(listVersions(reply));
+    return { outcome: { type: 'ok', value: observation.ids }, observation };
+  }
+  return {
+    outcome: { type: 'ok', ...(typeof reply.ts === 'number' && { ts: reply.ts }) },
+    observation: { ids: [value], context: vectorOf(reply.vc) },
+  };
+}
+
+function toOperations(call: ClientCall, history: readonly ClientCall[], mode: Mode): Operation[] {
+  const { type, key = null } = call.request;
+  if (type === 'kv_read' || type === 'vv_read') return [{ f: 'read', key }];
+  requireUniqueWrites(history.flatMap(listWrites).map(({ value }) => [null, value ?? null]));
+  const saw = mode === 'vv' ? listReplaced(call, history) : [];
+  return listWrites(call).map((write) => ({ ...write, saw }));
+}
+
+/** Each entry of a `kv_merge` counts as a write with its own timestamp. */
+function listWrites({ client, start, request }: ClientCall): Operation[] {
+  const { type, key = null, value = null } = request;
+  if (type === 'write' || type === 'vv_write') return [{ f: 'write', key, value }];
+  if (type === 'kv_delete' || type === 'vv_delete')
+    return [{ f: 'delete', key, value: `${client}.${start}` }];
+  if (type !== 'kv_merge') return [];
+  const entries = Object.entries<{ value: Json; ts: number }>(request.entries ?? {});
+  return entries.map(([name, entry]) => ({ f: 'write', key: name, value: entry.value, ts: entry.ts }));
+}
+
+/**
+ * The values that the context of a write covers, among those that its client has seen. A context with other entries was
+ * written by hand, and may cover any value.
+ */
+function listReplaced(write: ClientCall, history: readonly ClientCall[]): readonly Json[] {
+  const context = vectorOf(write.request.context);
+  const key = canonicalJson(write.request.key ?? null);
+  const others = history.filter((one) => one !== write && canonicalJson(one.request.key ?? null) === key);
+  const own = others
+    .filter(({ client, end }) => client === write.client && end < write.start)
+    .flatMap(listShown);
+  const versions = covers(joined(own).context, context) ? own : others.flatMap(listShown);
+  const covered = versions.filter((version) => version.context.size > 0 && covers(context, version.context));
+  return joined(covered).ids;
+}
+
+/** The versions that the reply to a call has shown. */
+function listShown(call: ClientCall): Observation[] {
+  const { request, reply } = call;
+  if (reply === null) return [];
+  if (request.type.endsWith('read')) return listVersions(reply);
+  return listWrites(call).map(({ value = null }) => ({ ids: [value], context: vectorOf(reply.vc) }));
+}
+
+function covers(context: Observation['context'], vector: Observation['context']): boolean {
+  return [...vector].every(([actor, count]) => count <= (context.get(actor) ?? 0));
 }
 
 /** What a client uses of its observations: mostly the latest; sometimes nothing, an older one, or two combined. */
@@ -174,11 +321,11 @@ function recall(observations: readonly Observation[], prng: Prng): Observation {
 }
 
 /** The current values in the reply to a read. */
-function observationOf(reply: ReplyBody): Observation {
-  if (reply.type === 'error') return NOTHING;
-  if (!Array.isArray(reply.values)) return { ids: [reply.value as number], context: new Map() };
-  const values = reply.values as readonly { readonly value: number; readonly vc: unknown }[];
-  return joined(values.map(({ value, vc }) => ({ ids: [value], context: vectorOf(vc) })));
+function listVersions(reply: ReplyBody): Observation[] {
+  if (reply.type === 'error') return [];
+  if (!Array.isArray(reply.values)) return [{ ids: [reply.value as Json], context: new Map() }];
+  const values = reply.values as readonly { readonly value: Json; readonly vc: unknown }[];
+  return values.map(({ value, vc }) => ({ ids: [value], context: vectorOf(vc) }));
 }
 
 /** Combines several observations into one. */

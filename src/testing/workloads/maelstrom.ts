@@ -1,7 +1,8 @@
 import { isDefinite } from '../../../machines/operations.ts';
 import { formatNumber } from '../../util/format.ts';
-import { inWords } from '../../util/usage.ts';
+import { inWords, UsageError } from '../../util/usage.ts';
 import { type CheckResult, type HistoryEvent, isServed, type Json } from '../histories/index.ts';
+import { canonicalJson } from '../histories/json.ts';
 import type { ReplyBody } from './replies.ts';
 import type {
   Call,
@@ -9,8 +10,10 @@ import type {
   Clients,
   ClientsOptions,
   Headline,
+  Operation,
   Outcome,
   Reply,
+  Request,
   Verdict,
   Workload,
 } from './workload.ts';
@@ -105,6 +108,27 @@ export function updatingClients(
     ended: (_, { request }, reply) => outcomeBy(reply, request.type === 'read', (body) => body[field]),
     finalCalls: (node) => [{ node, ...read('final_read') }],
   };
+}
+
+/** The operation for a request of such clients. `field` has the argument of an update of the type `update`. */
+export function toUpdateOperations(request: Request, update: string, field: string): Operation[] {
+  if (request.type === 'read') return [{ f: 'read' }];
+  return request.type === update ? [{ f: update, value: request[field] as Json }] : [];
+}
+
+/**
+ * Checkers identify a write by its value.
+ * @param writes the keys and values of all writes in the requests of a protocol
+ * @throws UsageError if two are equal
+ */
+export function requireUniqueWrites(writes: readonly (readonly [key: Json, value: Json])[]): void {
+  const texts = writes.map(canonicalJson);
+  const repeated = writes.find((_, index) => texts.indexOf(texts[index] as string) < index);
+  if (repeated === undefined) return;
+  throw new UsageError(
+    `"requests" writes the value ${JSON.stringify(repeated[1])} twice`,
+    'use another value for each write, so that the checker can tell them apart',
+  );
 }
 
 /** Maelstrom's `msgs-per-op` of servers: all messages of the run, divided by all operations that clients began. */

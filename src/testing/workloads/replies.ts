@@ -2,7 +2,7 @@ import { truncated } from '../../util/format.ts';
 
 export type ReplyBody = { readonly type: string; readonly [field: string]: unknown };
 
-/** The allowed forms of a reply, by the type of its request. An empty list allows any reply. */
+/** The allowed forms of a reply, by the type of its request, or `*` for all other types. An empty list allows any reply. */
 export type ReplyShapes = { readonly [request: string]: readonly Shape[] };
 
 export type Shape = {
@@ -59,7 +59,7 @@ export function replyProblem(
   node: string,
 ): string | undefined {
   if (reply.type === 'error') return undefined;
-  const allowed = Object.hasOwn(shapes, request) ? shapes[request] : COMMON[request];
+  const allowed = Object.hasOwn(shapes, request) ? shapes[request] : (shapes['*'] ?? COMMON[request]);
   if (allowed?.length === 0) return undefined;
   const [first] = allowed ?? [];
   if (allowed === undefined || first === undefined) throw new Error(`no reply is known for ${request}`);

@@ -1,3 +1,4 @@
+import type { ClientCall } from '../../maelstrom/protocol/definition.ts';
 import { formatMs, formatNumber, formatShare } from '../../util/format.ts';
 import { percentilesOf } from '../../util/percentiles.ts';
 import type { Prng } from '../../util/prng.ts';
@@ -6,6 +7,7 @@ import {
   checkSessions,
   contradictionsIn,
   GUARANTEES,
+  type Guarantee,
   type HistoryEvent,
   type IndicesResult,
   type SessionsResult,
@@ -20,11 +22,12 @@ import {
   type Figure,
   type Headline,
   type Mix,
+  type Operation,
   type Outcome,
+  type ProtocolWorkload,
   type Reply,
   VALIDITY,
   type Verdict,
-  type Workload,
   worstOf,
 } from './workload.ts';
 
@@ -42,44 +45,116 @@ const SERVED_HERE: Shape['rule'] = ({ served_by }, node) =>
 const SERVED_ELSEWHERE: Shape['rule'] = ({ served_by }, node) =>
   served_by !== node ? undefined : 'with a redirected value, yet served by itself';
 
+const FROM_FOLLOWER = {
+  value: anything,
+  served_by: nodeName,
+  follower_applied_index: index,
+  waited_ms: milliseconds,
+};
+const FROM_LEADER = { value: anything, served_by: nodeName, reason };
+
 const REPLIES: ReplyShapes = {
   read: [{ type: 'read_ok', fields: { value: anything, commit_index: index } }],
   write: [{ type: 'write_ok', fields: { commit_index: index } }],
   cas: [{ type: 'cas_ok', fields: { commit_index: index } }],
   ryw_read: [
-    {
-      type: 'ryw_read_ok',
-      fields: {
-        value: anything,
-        served_by: nodeName,
-        follower_applied_index: index,
-        waited_ms: milliseconds,
-      },
-      rule: SERVED_HERE,
-    },
-    {
-      type: 'ryw_read_ok',
-      fields: { value: anything, served_by: nodeName, reason, commit_index: index },
-      rule: SERVED_ELSEWHERE,
-    },
+    { type: 'ryw_read_ok', fields: FROM_FOLLOWER, rule: SERVED_HERE },
+    { type: 'ryw_read_ok', fields: { ...FROM_LEADER, commit_index: index }, rule: SERVED_ELSEWHERE },
   ],
 };
 
-/** The registers of `lin-kv`, whose replies show log indices, and reads that followers may serve. */
-export const rywKv: Workload = {
+const BASIC_MIX: Mix = { read: 0, write: 40, cas: 0, ryw_read: 60 };
+
+/**
+ * Registers whose replies show log indices, and reads that followers may serve. A user's store needs only `write` and
+ * `ryw_read`, and must keep read-your-writes for clients that always send the index of their last write.
+ */
+export const rywKv: ProtocolWorkload = {
   ...linKv,
   name: 'ryw-kv',
-  help: 'the same, and clients also read from followers; the four session guarantees must hold, too',
+  help: 'clients read from followers, with the index of their last write; they must see that write',
+  rule: 'clients read their own writes',
   replies: REPLIES,
   mix: { read: 15, write: 20, cas: 15, ryw_read: 50 },
   clients: (options) => new SessionClients(options, rywKv.mix),
-  check: sessionsVerdict,
+  toOperations,
+  check: (history, context) => sessionsVerdict(history, context, GUARANTEES),
+  basic: {
+    replies: {
+      ...REPLIES,
+      ryw_read: [FROM_FOLLOWER, FROM_LEADER, { ...FROM_LEADER, commit_index: index }].map((fields) => ({
+        type: 'ryw_read_ok',
+        fields,
+      })),
+    },
+    mix: BASIC_MIX,
+    clients: (options) => new TokenClients(options, BASIC_MIX),
+    check: (history, context) => sessionsVerdict(history, context, ['read-your-writes']),
+  },
 };
+
+/** A token binds a node only if an earlier reply has shown that index. A read with too low a token has no session. */
+function toOperations(call: ClientCall, history: readonly ClientCall[]): Operation[] {
+  const { client: session, request, start } = call;
+  if (request.type !== 'ryw_read')
+    return linKv.toOperations(call, history).map((operation) => ({ ...operation, session }));
+  const { key = null, last_write_index: token = 0 } = request;
+  const earlier = history.filter(({ end }) => end < start);
+  const ownWrites = earlier.filter((one) => one.client === session && !one.request.type.endsWith('read'));
+  const isIssued = earlier.some(({ reply }) => reply?.commit_index >= token);
+  const isTooLow = ownWrites.some(({ reply }) => reply?.commit_index > token);
+  return [{ f: 'ryw_read', key, ...(isIssued && { token }), ...(!isTooLow && { session }) }];
+}
+
+/** Clients that use any node, and send the index of their last acknowledged write with each read. */
+class TokenClients extends RegisterClients {
+  readonly #mix: Mix;
+  readonly #tokens = new Map<number, number>();
+
+  constructor(options: ClientsOptions, mix: Mix) {
+    super(options, mix);
+    this.#mix = options.mix ?? mix;
+  }
+
+  override next(client: number): Call {
+    const kind = draw(this.#mix, this.prng);
+    const key = this.keyOf(client);
+    const { operation, request } =
+      kind === 'ryw_read' ? readByToken(key, this.#tokens.get(client) ?? 0, true) : this.register(kind, key);
+    const node = this.prng.pick(this.options.nodes());
+    return { node, request, operation: { ...operation, session: `s${client + 1}` } };
+  }
+
+  override ended(client: number, call: Call, reply: Reply): Outcome {
+    const outcome = super.ended(client, call, reply);
+    if (outcome.shownIndex !== undefined && !call.operation.f.endsWith('read'))
+      this.#tokens.set(client, outcome.shownIndex);
+    return outcome;
+  }
+
+  override single(kind: string, node: string): Call {
+    return kind === 'read' ? this.#readLatest(0, node) : super.single(kind, node);
+  }
+
+  override finalCalls(node: string): Call[] {
+    return super.finalCalls(node).map(({ operation }) => this.#readLatest(operation.key as number, node));
+  }
+
+  #readLatest(key: number, node: string): Call {
+    return { node, ...readByToken(key, Math.max(0, ...this.#tokens.values()), true) };
+  }
+}
+
+function readByToken(key: number, token: number | undefined, prefersFollower: boolean): Omit<Call, 'node'> {
+  const request = { type: 'ryw_read', key, prefer_follower: prefersFollower };
+  if (token === undefined) return { operation: { f: 'ryw_read', key }, request };
+  return { operation: { f: 'ryw_read', key, token }, request: { ...request, last_write_index: token } };
+}
 
 const SESSION_END_SHARE = 0.03;
 const FOLLOWER_SHARE = 0.8;
 
-/** Clients with one session each, which may use several nodes. */
+/** Clients of our own store, with one session each. They also leave tokens out, and send tokens beyond the log. */
 class SessionClients extends RegisterClients {
   readonly #mix: Mix;
   readonly #sessions = new Map<number, Session>();
@@ -115,10 +190,7 @@ class SessionClients extends RegisterClients {
 
   #readByToken(session: Session, key: number): Omit<Call, 'node'> {
     const token = session.token();
-    const prefersFollower = this.prng.chance(FOLLOWER_SHARE) && session.mayFollow(token);
-    const request = { type: 'ryw_read', key, prefer_follower: prefersFollower };
-    if (token === undefined) return { operation: { f: 'ryw_read', key }, request };
-    return { operation: { f: 'ryw_read', key, token }, request: { ...request, last_write_index: token } };
+    return readByToken(key, token, this.prng.chance(FOLLOWER_SHARE) && session.mayFollow(token));
   }
 }
 
@@ -194,9 +266,13 @@ class Session {
 }
 
 /** Checks the registers like `lin-kv`, the session guarantees, and that all indices belong to one log. */
-function sessionsVerdict(history: readonly HistoryEvent[], context: CheckContext): Verdict {
+function sessionsVerdict(
+  history: readonly HistoryEvent[],
+  context: CheckContext,
+  guarantees: readonly Guarantee[],
+): Verdict {
   const registers = checkRegisters(history, context);
-  const sessions = checkSessions(history);
+  const sessions = checkSessions(history, { guarantees });
   const indices = checkIndices(history);
   const { violations: broken, ...kept } = sessions;
   const { violations: misplaced, ...places } = indices;
@@ -209,7 +285,11 @@ function sessionsVerdict(history: readonly HistoryEvent[], context: CheckContext
       ...misplaced.map(({ text }) => ({ type: 'wrong-index', text })),
     ],
     contradictions: [...registers.contradictions, ...contradictionsIn(null, sessions, indices)],
-    figures: [...guaranteeFigures(sessions), ['indices', indices.reason], ...readFigures(history)],
+    figures: [
+      ...guaranteeFigures(sessions, guarantees),
+      ['indices', indices.reason],
+      ...readFigures(history),
+    ],
     details: { ...registers.details, sessions: kept, indices: places },
   };
 }
@@ -228,8 +308,8 @@ function headlineOf(sessions: SessionsResult, indices: IndicesResult): Headline 
   };
 }
 
-function guaranteeFigures({ guarantees }: SessionsResult): Figure[] {
-  return GUARANTEES.map((name) => {
+function guaranteeFigures({ guarantees }: SessionsResult, names: readonly Guarantee[]): Figure[] {
+  return names.map((name) => {
     const { checked, violations } = guarantees[name];
     const wrong = violations === 0 ? '' : `, ${formatNumber(violations)} violations`;
     return [name, checked === 0 ? 'nothing to check' : `${formatNumber(checked)} operations checked${wrong}`];

@@ -7,9 +7,16 @@ import {
 } from '../histories/index.ts';
 import { isMicroOperation } from '../histories/transactions/transaction.ts';
 import { KeyPool } from './key-pool.ts';
-import { MAELSTROM_RULES, messagesPerOperation, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
+import {
+  MAELSTROM_RULES,
+  messagesPerOperation,
+  nodeOf,
+  outcomeBy,
+  requireUniqueWrites,
+  verdictOf,
+} from './maelstrom.ts';
 import { anything, type FieldRule, list } from './replies.ts';
-import { draw, type Settings, type Verdict, type Workload } from './workload.ts';
+import { draw, type ProtocolWorkload, type Settings, type Verdict } from './workload.ts';
 
 /** Maelstrom's `txn-list-append`. */
 export const txnListAppend = transactions('txn-list-append', 'read lists and append to them', 'append', list);
@@ -17,7 +24,7 @@ export const txnListAppend = transactions('txn-list-append', 'read lists and app
 export const txnRwRegister = transactions('txn-rw-register', 'read and write registers', 'w', anything);
 
 /** The same requests for nodes that stay available in a partition, and so cannot be serializable. */
-export const txnReadCommitted: Workload = {
+export const txnReadCommitted: ProtocolWorkload = {
   ...transactions(
     'txn-read-committed',
     'every node commits locally; like txn-rw-register, but read committed',
@@ -38,7 +45,7 @@ function transactions(
   write: 'append' | 'w',
   readRule: FieldRule,
   model: ConsistencyModel = 'strict-serializable',
-): Workload {
+): ProtocolWorkload {
   const mix = { r: 50, [write]: 50 };
   const isStep = (step: unknown): boolean =>
     isMicroOperation(step) && (step[0] === write || (step[0] === 'r' && readRule(step[2]) === undefined));
@@ -52,6 +59,7 @@ function transactions(
     ...MAELSTROM_RULES,
     name,
     help: `transactions that ${about}`,
+    rule: `the transactions are ${model}`,
     replies: { txn: [{ type: 'txn_ok', fields: { txn } }] },
     needs: 'majority',
     settings: ['consistencyModels', 'maxTxnLength', 'maxWritesPerKey'],
@@ -73,6 +81,12 @@ function transactions(
         ended: (_client, _call, reply) => outcomeBy(reply, false, (body) => body.txn),
         finalCalls: () => [],
       };
+    },
+    toOperations({ request }, history) {
+      if (request.type !== 'txn') return [];
+      const steps: MicroOperation[] = history.flatMap((call) => call.request.txn ?? []);
+      requireUniqueWrites(steps.filter(([f]) => f !== 'r').map(([, key, value]) => [key, value]));
+      return [{ f: 'txn', value: request.txn }];
     },
     check: (history, context) => ({
       ...checkStream(history, context.settings),

@@ -2,13 +2,14 @@ import { counted } from '../../util/format.ts';
 import { checkUniqueIds } from '../histories/index.ts';
 import { MAELSTROM_RULES, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
 import { anything } from './replies.ts';
-import type { Workload } from './workload.ts';
+import type { ProtocolWorkload } from './workload.ts';
 
 /** Maelstrom's `unique-ids`. */
-export const uniqueIds: Workload = {
+export const uniqueIds: ProtocolWorkload = {
   ...MAELSTROM_RULES,
   name: 'unique-ids',
   help: 'nodes generate ids; no id may occur twice',
+  rule: 'the ids are unique',
   replies: { generate: [{ type: 'generate_ok', fields: { id: anything } }] },
   needs: 'one',
   mix: { generate: 1 },
@@ -21,6 +22,7 @@ export const uniqueIds: Workload = {
     ended: (_client, _call, reply) => outcomeBy(reply, false, ({ id }) => id),
     finalCalls: () => [],
   }),
+  toOperations: ({ request }) => (request.type === 'generate' ? [{ f: 'generate' }] : []),
   check(history) {
     const result = checkUniqueIds(history);
     return verdictOf(result, {

@@ -1,17 +1,29 @@
 import { greatest } from 'd3-array';
-import type { AnyStateMachine, AnyStateNode } from 'xstate';
-import type {
-  ClusterStatus,
-  NodeSnapshots,
-  ProtocolDefinition,
+import type { AnyEventObject, AnyStateMachine, AnyStateNode } from 'xstate';
+import type { Mode } from '../../../machines/conflict-store/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
+import {
+  type ClusterStatus,
+  listClients,
+  type NodeSnapshots,
+  type ProtocolDefinition,
+  type ScriptedRequest,
 } from '../../maelstrom/protocol/definition.ts';
 import type { Step } from '../../maelstrom/protocol/node-actor.ts';
-import { deepFreeze } from '../../maelstrom/protocol/values.ts';
+import { deepFreeze, toJsonText } from '../../maelstrom/protocol/values.ts';
 import { counted, messageOf } from '../../util/format.ts';
 import { UsageError } from '../../util/usage.ts';
-import { WORKLOADS } from '../workloads/index.ts';
-import { outcomeBy } from '../workloads/maelstrom.ts';
-import type { Call, Workload } from '../workloads/workload.ts';
+import type { HistoryEvent } from '../histories/history.ts';
+import { WORKLOADS } from './index.ts';
+import { outcomeBy } from './maelstrom.ts';
+import {
+  type Call,
+  type Clients,
+  hasFinalReads,
+  type ProtocolWorkload,
+  toBasic,
+  type Workload,
+} from './workload.ts';
 
 /** What `check`, `sim` and `test` have in common when they judge a user's protocol. */
 
@@ -90,19 +102,29 @@ export function findOversized(
 }
 
 /** The default size of a cluster in `sim` and `check`: three nodes, or as many as the requests name. */
-export function countNodes({ requests }: ProtocolDefinition): number {
-  return Math.max(3, ...requests.map(([node]) => Number(/^n(\d)$/.exec(node)?.[1] ?? 0)));
+export function countNodes(protocol: ProtocolDefinition): number {
+  return Math.max(
+    3,
+    ...listClients(protocol)
+      .flat()
+      .map(([node]) => Number(/^n(\d)$/.exec(node)?.[1] ?? 0)),
+  );
 }
 
 /** @throws UsageError if a request is for a node that does not exist */
-export function checkReceivers({ requests }: ProtocolDefinition, nodes: readonly string[]): void {
-  const stray = requests.find(([node]) => !nodes.includes(node));
+export function checkReceivers(protocol: ProtocolDefinition, nodes: readonly string[]): void {
+  const stray = listClients(protocol)
+    .flat()
+    .find(([node]) => !nodes.includes(node));
   if (stray === undefined) return;
   throw new UsageError(
     `"requests" names the node "${stray[0]}", and this run has ${nodes.join(', ')}`,
     'name one of these, or change --nodes',
   );
 }
+
+/** A property has read the history in a search that does not keep all of it. */
+export class HistoryNeeded extends Error {}
 
 /** @throws UsageError if the property throws, or returns a promise */
 export function evaluate(
@@ -114,6 +136,7 @@ export function evaluate(
   try {
     result = holds(nodes, status);
   } catch (error) {
+    if (error instanceof HistoryNeeded) throw error;
     throw new UsageError(
       `the property "${name}" throws: ${messageOf(error)}`,
       `it gets an object with the snapshots of ${Object.keys(nodes).join(', ')}`,
@@ -124,23 +147,88 @@ export function evaluate(
   return Boolean(result);
 }
 
+/**
+ * The request that a client sends after these replies, and its receiver; null if the client is done.
+ * @throws UsageError if the user's function throws, or returns no body
+ */
+export function nextRequest(
+  requests: readonly ScriptedRequest[],
+  replies: readonly AnyEventObject[],
+): { readonly node: string; readonly request: AnyEventObject } | null {
+  const next = requests[replies.length];
+  if (next === undefined || !replies.every(isResult)) return null;
+  const [node, body] = next;
+  try {
+    const request = typeof body === 'function' ? body(...replies) : body;
+    if (typeof request?.type !== 'string') throw new Error(`it is ${JSON.stringify(request)}`);
+    return { node, request: JSON.parse(toJsonText(request, 'it')) };
+  } catch (error) {
+    throw new UsageError(
+      `"requests" has no valid body for ${node} after the replies ${JSON.stringify(replies)}: ${messageOf(error)}`,
+      'a body is JSON with a "type", or a function that gets the earlier replies as its arguments and returns that',
+    );
+  }
+}
+
+function isResult({ type, code }: AnyEventObject): boolean {
+  return type !== 'error' || code === ERROR.keyDoesNotExist || code === ERROR.preconditionFailed;
+}
+
+/** The types of those requests whose bodies are not computed. */
+export function listRequestTypes(protocol: ProtocolDefinition): string[] {
+  return listClients(protocol)
+    .flat()
+    .flatMap(([, body]) => (typeof body === 'function' ? [] : [body.type]));
+}
+
+/** A conflict store is tested with version vectors if it has their requests, unless its own clients send `write`. */
+export function defaultModeOf(protocol: ProtocolDefinition): Mode {
+  const sent = listRequestTypes(protocol);
+  const types = sent.includes('write') ? sent : [...sent, ...protocol.node.events];
+  return types.some((type) => type.startsWith('vv_')) ? 'vv' : 'lww';
+}
+
+const FIRST_UNUSED_PROCESS = 1_000_000;
+
+/**
+ * In an eventually consistent store, a node that stays down takes along what only it knew. This makes the outcomes of
+ * its operations unknown.
+ */
+export function excuseStopped(
+  workload: Workload,
+  history: readonly HistoryEvent[],
+  stopped: readonly string[],
+): readonly HistoryEvent[] {
+  if (workload.needs !== 'one' || !hasFinalReads(workload)) return history;
+  // An unknown outcome ends its process, so each of these operations gets an unused number.
+  const processes = new Map<HistoryEvent['process'], number>();
+  return history.map((event) => {
+    const { ts: _, type, ...fields } = event;
+    if (!stopped.includes(event.node ?? '')) return event;
+    if (type === 'invoke') processes.set(event.process, FIRST_UNUSED_PROCESS + event.index);
+    return { ...fields, type: type === 'ok' ? 'info' : type, process: Number(processes.get(event.process)) };
+  });
+}
+
 /** The protocol's workload. Without one, clients send its requests, and only its properties judge a run. */
-export function workloadOf({ workload, requests }: ProtocolDefinition): Workload {
-  const named = WORKLOADS.find(({ name }) => name === workload);
-  if (named !== undefined) return named;
-  const script = requests.map(([node, request]): Call => ({ node, request, operation: { f: request.type } }));
+export function workloadOf(
+  protocol: ProtocolDefinition,
+  mode: string = defaultModeOf(protocol),
+): ProtocolWorkload {
+  const named = WORKLOADS.find((one) => one.name === protocol.workload && (one.mode ?? mode) === mode);
+  if (named !== undefined) return toBasic(named);
+  const first = createScriptedClients(protocol);
   return {
     name: 'requests',
     help: 'the requests of a protocol',
-    replies: Object.fromEntries(requests.map(([, { type }]) => [type, []])),
+    rule: 'any reply is allowed',
+    // The types of computed requests are not known yet.
+    replies: { '*': [] },
     needs: 'one',
     mix: {},
-    script,
-    clients: () => ({
-      next: (client) => script[client] as Call,
-      ended: (_client, _call, reply) => outcomeBy(reply, false, ({ type }) => type),
-      finalCalls: () => [],
-    }),
+    script: protocol.requests.map((_, client) => first.next(client)),
+    clients: () => createScriptedClients(protocol),
+    toOperations: () => [],
     check: () => ({
       valid: true,
       headlines: [],
@@ -150,4 +238,28 @@ export function workloadOf({ workload, requests }: ProtocolDefinition): Workload
       details: {},
     }),
   };
+}
+
+function createScriptedClients(protocol: ProtocolDefinition): Clients {
+  const clients = listClients(protocol);
+  const replies = clients.map((): AnyEventObject[] => []);
+  const findNext = (client: number) => nextRequest(clients[client] ?? [], replies[client] ?? []);
+  return {
+    next(client) {
+      const { node, request } = findNext(client) as NonNullable<ReturnType<typeof findNext>>;
+      return { node, request, operation: { f: request.type } } satisfies Call;
+    },
+    continues: (client) => findNext(client) !== null,
+    ended(client, _call, reply) {
+      const timeout = { type: 'error', code: ERROR.timeout };
+      replies[client]?.push(typeof reply === 'string' ? timeout : withoutIds(reply));
+      return outcomeBy(reply, false, ({ type }) => type);
+    },
+    finalCalls: () => [],
+  };
+}
+
+/** A body as properties and computed requests see it. */
+export function withoutIds({ msg_id: _own, in_reply_to: _request, ...body }: AnyEventObject): AnyEventObject {
+  return body;
 }

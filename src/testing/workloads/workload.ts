@@ -1,3 +1,4 @@
+import type { ClientCall } from '../../maelstrom/protocol/definition.ts';
 import type { Style } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
 import type {
@@ -40,7 +41,7 @@ export type Workload = {
   setup?(nodes: readonly string[], settings?: Settings): Request;
   /** The kinds of operations and how often clients choose each, as weights. */
   readonly mix: Mix;
-  /** If present, clients make each of these calls once, in place of a steady load. */
+  /** If present, it has the first call of each client, in place of a steady load. Clients go on while they continue. */
   readonly script?: readonly Call[];
   /** The clients of one run. */
   clients(options: ClientsOptions): Clients;
@@ -48,7 +49,31 @@ export type Workload = {
   check(history: readonly HistoryEvent[], context: CheckContext): Verdict;
   /** The same for a history that is read once, if the checker need not keep it. */
   checkStream?(history: Iterable<HistoryEvent>, settings: Settings | undefined): Verdict;
+  /** What differs for users' charts and programs, if Actorum's own store offers more than the problem asks for. */
+  readonly basic?: Partial<Pick<Workload, 'replies' | 'mix' | 'clients' | 'check'>>;
 };
+
+/** A workload that a protocol can name. The model checker applies it to the protocol's own requests. */
+export type ProtocolWorkload = Workload & {
+  /** What the checker requires, as the name of a property. */
+  readonly rule: string;
+  /**
+   * The operations for a request that a user has written; none if the checker does not know its type.
+   * @param history all calls so far, including this one
+   * @throws UsageError if the checker could not tell this request from another one
+   */
+  toOperations(call: ClientCall, history: readonly ClientCall[]): readonly Operation[];
+};
+
+/** The workload for users' charts and programs. */
+export function toBasic<W extends Workload>(workload: W): W {
+  return { ...workload, ...workload.basic };
+}
+
+/** Whether the checker needs the final reads of all nodes. */
+export function hasFinalReads({ settles, nodesMustAgree }: Workload): boolean {
+  return Boolean(settles || nodesMustAgree);
+}
 
 /** Maelstrom's options for single workloads. An absent one has Maelstrom's default. */
 export type Settings = {
@@ -61,7 +86,7 @@ export type Settings = {
 /** A requested operation, with the fields of the invocation in the history. */
 export type Operation = Pick<
   HistoryEvent,
-  'f' | 'key' | 'value' | 'createIfNotExists' | 'session' | 'token' | 'saw'
+  'f' | 'key' | 'value' | 'createIfNotExists' | 'session' | 'token' | 'saw' | 'ts'
 >;
 
 /** The outcome of an operation, with the fields of the completion in the history. */

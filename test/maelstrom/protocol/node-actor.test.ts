@@ -1,6 +1,10 @@
 import { expect, expectTypeOf, it } from 'vitest';
 import { assign, createMachine, emit, fromPromise, raise, setup } from 'xstate';
-import { type ProtocolOptions, protocol } from '../../../src/maelstrom/protocol/index.ts';
+import {
+  type ProtocolOptions,
+  protocol,
+  type ScriptedRequest,
+} from '../../../src/maelstrom/protocol/index.ts';
 import { NodeActor } from '../../../src/maelstrom/protocol/node-actor.ts';
 
 /** Starts a node, and lets the message `go` take it to a state with this config. */
@@ -80,5 +84,6 @@ it('takes the types of durable fields and requests from the machine', () => {
   }).createMachine({ context: { sum: 0 } });
   type Options = Required<ProtocolOptions<typeof node>>;
   expectTypeOf<Options['durable'][number]>().toEqualTypeOf<'sum'>();
-  expectTypeOf<Options['requests'][number][1]>().toEqualTypeOf<{ type: 'add'; delta: number }>();
+  type Request = ScriptedRequest<{ type: 'add'; delta: number }>;
+  expectTypeOf<Options['requests'][number]>().toEqualTypeOf<Request | readonly Request[]>();
 });

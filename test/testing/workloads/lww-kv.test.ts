@@ -22,7 +22,7 @@ test.each([
   ['write', {}, 'without the field "ts"'],
   ['write', { ts: 1, vc: {} }, 'which write_ok does not have'],
   ['write', { ts: '1' }, 'a field "ts" that is not a number from 0 to 8.64e12'],
-  ['write', { vc: { n1: 0 } }, 'a field "vc" that is not an object of actors'],
+  ['write', { vc: { n1: -1 } }, 'a field "vc" that is not an object of actors'],
   ['vv_write', { vc: [1] }, 'a field "vc" that is not an object of actors'],
   ['kv_read', { value: 1, ts: 1 }, 'without the field "key"'],
   [

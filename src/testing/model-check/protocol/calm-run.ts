@@ -1,9 +1,15 @@
 import { min } from 'd3-array';
+import type { JsonEvent } from '../../../../machines/operations.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
-import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
+import {
+  type ClusterStatus,
+  listClients,
+  type ProtocolDefinition,
+} from '../../../maelstrom/protocol/definition.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { Prng } from '../../../util/prng.ts';
 import { evaluate, livenessHorizon, type ProtocolProperty } from '../../workloads/user-protocol.ts';
+import { type History, isAwaited, listCalls } from './clients.ts';
 import { type Beginning, type Local, ProtocolModel } from './model.ts';
 import { type Choose, type Input, type Message, READINGS, rootOf } from './processes.ts';
 import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
@@ -35,10 +41,16 @@ const MAX_IN_FLIGHT = 10_000;
 const RANDOM_VALUES = 32;
 
 export class CalmRun {
+  readonly down: readonly string[];
+  history: History;
+  /** Whether `play` has ended in a situation that another run has passed. */
+  hasJoinedPassed = false;
   readonly #model: ProtocolModel;
   readonly #goal: ProtocolProperty;
   readonly #states: ProcessState[];
-  readonly #down: readonly string[];
+  readonly #status: ClusterStatus;
+  /** Whether the history still grows, and tells situations apart. */
+  #keepsHistory: boolean;
   /** For each process, when its timers are due. */
   readonly #timers: Map<string, number>[];
   readonly #messages: Message[];
@@ -54,11 +66,22 @@ export class CalmRun {
   #lastChoice = -1;
   #lastClockReading = -1;
 
-  constructor(model: ProtocolModel, goal: ProtocolProperty, locals: readonly Local[]) {
+  /** @param history null if the verdict does not depend on it */
+  constructor(
+    model: ProtocolModel,
+    goal: ProtocolProperty,
+    locals: readonly Local[],
+    history: History | null,
+  ) {
+    this.history = history ?? model.histories.empty;
+    this.#keepsHistory = history !== null;
     this.#model = model;
     this.#goal = goal;
     this.#states = locals.map(({ state }) => state);
-    this.#down = model.reactions.cluster.nodes.filter((_, i) => locals[i]?.isDown);
+    this.down = model.reactions.cluster.nodes.filter((_, i) => locals[i]?.isDown);
+    this.#status = Object.defineProperty({ down: this.down, history: [] }, 'history', {
+      get: () => model.histories.show(this.history),
+    });
     this.#timers = locals.map(
       ({ zone }) => new Map(zone.map(({ name, remainingMs }) => [name, remainingMs])),
     );
@@ -69,6 +92,48 @@ export class CalmRun {
   /** Whether the goal holds now. */
   get holds(): boolean {
     return this.#holdsSince !== null;
+  }
+
+  get nowMs(): number {
+    return this.#nowMs;
+  }
+
+  /** Why a chart has failed in this run. */
+  get error(): string | null {
+    return this.#steps.at(-1)?.error ?? null;
+  }
+
+  /** The steps so far. */
+  summarize(): Miss {
+    return { ...this.#miss(null), steps: [...this.#steps] };
+  }
+
+  /** Sends a request that is not a part of the history, and runs until its reply. Null after the timeout. */
+  call(request: Message, timeoutMs: number): JsonEvent | null {
+    const firstStep = this.#steps.length;
+    const findReply = () =>
+      this.#steps
+        .slice(firstStep)
+        .flatMap(({ sent }) => sent)
+        .find(({ dest, body }) => dest === request.src && body.in_reply_to === request.body.msg_id);
+    this.#keepsHistory = false;
+    this.#messages.push(request);
+    this.wait(timeoutMs, () => findReply() !== undefined);
+    return findReply()?.body ?? null;
+  }
+
+  /** Runs for this time, or until `isDone` says so. */
+  wait(durationMs: number, isDone = () => false): void {
+    const untilMs = this.#nowMs + durationMs;
+    for (this.#deliverMessages(); !isDone(); this.#deliverMessages()) {
+      const isDue = this.#timers.some((own) => [...own.values()].some((dueMs) => dueMs <= untilMs));
+      const isBusy = this.#messages.length > 0 && this.#nowMs < untilMs;
+      if (this.error !== null || !(isDue || isBusy)) {
+        this.#nowMs = Math.max(this.#nowMs, untilMs);
+        return;
+      }
+      this.#fireTimers();
+    }
   }
 
   /** Adds messages that arrive although they might have been lost. */
@@ -88,7 +153,8 @@ export class CalmRun {
       this.#deliverMessages();
       if (this.#steps.at(-1)?.error) return this.#miss(null);
       const situation = this.#describeSituation();
-      if (passed.has(situation) || this.#isSatisfied()) break;
+      this.hasJoinedPassed = passed.has(situation);
+      if (this.hasJoinedPassed || this.#isSatisfied()) break;
       // A situation that returns starts a loop, unless a choice can lead elsewhere the next time.
       const loopStart = visited.get(situation) ?? -1;
       if (
@@ -128,7 +194,8 @@ export class CalmRun {
       this.#states.map(({ id }) => id),
       timers,
       this.#messages.map(({ id }) => id),
-      this.#down,
+      this.down,
+      this.history.id,
     ]);
   }
 
@@ -138,7 +205,7 @@ export class CalmRun {
       if (message === undefined) return;
       if (this.#messages.length > MAX_IN_FLIGHT)
         throw new CutOff(`the message "${message.body.type}" keeps multiplying in a run without faults`);
-      if (!this.#down.includes(message.dest)) this.#step(this.#model.indexOf(message.dest), message);
+      if (!this.down.includes(message.dest)) this.#step(this.#model.indexOf(message.dest), message);
     }
   }
 
@@ -159,12 +226,17 @@ export class CalmRun {
     const reaction = this.#model.reactions.react(this.#states[process] as ProcessState, input, this.#choose);
     this.#steps.push(reaction);
     this.#states[process] = reaction.after;
-    this.#messages.push(...reaction.sent.filter(({ dest }) => !isClient(dest)));
+    const { history } = this;
+    if (this.#keepsHistory)
+      this.history = this.#model.histories.record(history, listCalls(input, reaction.sent));
+    this.#messages.push(
+      ...reaction.sent.filter((one) => isAwaited(this.#model.reactions.cluster.protocol, one)),
+    );
     for (const [name, delayMs] of reaction.timers) {
       this.#timers[process]?.delete(name);
       if (delayMs !== null) this.#timers[process]?.set(name, this.#nowMs + Math.ceil(delayMs));
     }
-    if (reaction.after !== reaction.before) this.#evaluate();
+    if (reaction.after !== reaction.before || this.history !== history) this.#evaluate();
   }
 
   /** The clocks agree, and go on from the latest value that the search may have chosen. */
@@ -181,7 +253,7 @@ export class CalmRun {
     const snapshots = Object.fromEntries(
       nodes.map((name, i) => [name, rootOf(this.#states[i] as ProcessState)]),
     );
-    if (evaluate(this.#goal, snapshots, { down: this.#down })) {
+    if (evaluate(this.#goal, snapshots, this.#status)) {
       this.lastHeld = this.#steps.length;
       this.#holdsSince ??= { step: this.#steps.length, ms: this.#nowMs };
     } else this.#holdsSince = null;
@@ -194,7 +266,7 @@ export function classifyForCalmRun(
   { state, zone, isDown, queue }: Local,
 ): string | null {
   if (isDown && model.reactions.cluster.protocol.failures === 'crash-recovery') return null;
-  if (queue.some(({ src }) => isClient(src))) return null;
+  if (queue.some(({ src, dest }) => isClient(src) || isClient(dest))) return null;
   const messages = queue.filter((message) => !model.mayLose(message)).map(({ id }) => id);
   return fingerprint([state.id, isDown, messages, zone.map(({ name, remainingMs }) => [name, remainingMs])]);
 }
@@ -207,12 +279,17 @@ export function findTransientGoals(
   protocol: ProtocolDefinition,
   nodes: readonly string[],
 ): ProtocolProperty[] {
-  const requests = protocol.requests.filter(([node]) => nodes.includes(node));
+  const requests = listClients(protocol).filter((own) => own.every(([node]) => nodes.includes(node)));
   const reactions = new Reactions(
     { protocol: { ...protocol, requests }, nodes, reached: new Set() },
     () => {},
   );
-  const model = new ProtocolModel(reactions, { crashes: 0, timeouts: 0, showsDowntime: false });
+  const model = new ProtocolModel(reactions, {
+    crashes: 0,
+    timeouts: 0,
+    showsDowntime: false,
+    showsHistory: true,
+  });
   try {
     return withoutConsole(() => protocol.properties.filter((goal) => isTransient(model, goal)));
   } catch (error) {
@@ -230,6 +307,7 @@ export function isTransient(model: ProtocolModel, goal: ProtocolProperty): boole
     model,
     { ...goal, name: goal.name, kind: 'eventuallyAlways' } as ProtocolProperty,
     world.locals,
+    world.shared.history,
   );
   if (run.holds) return false;
   const sent = starts.flatMap(({ reaction }) => reaction?.sent ?? []);

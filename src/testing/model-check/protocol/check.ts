@@ -5,19 +5,20 @@ import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.
 import {
   checkReceivers,
   countNodes,
+  HistoryNeeded,
   isLiveness,
   type ProtocolProperty,
 } from '../../workloads/user-protocol.ts';
 import type { Progress, SearchOptions } from '../result.ts';
-import { CalmRun, classifyForCalmRun, isTransient } from './calm-run.ts';
-import { hasRegisters, isLinearizable, LINEARIZABLE } from './clients.ts';
+import { CalmRun, classifyForCalmRun, isTransient, type Miss } from './calm-run.ts';
+import type { History } from './clients.ts';
 import { Combinations } from './combinations.ts';
 import { type Counterexample, followSteps, type ProtocolStep, type Run, shrink } from './counterexample.ts';
-import { type Local, ProtocolModel, type Shared } from './model.ts';
+import { type Local, ProtocolModel, type World } from './model.ts';
 import { CutOff, Nondeterminism, Reactions } from './reactions.ts';
 import { SafetyChecker } from './safety.ts';
 import { ClosureTooLarge, errorOf, type Path, ProtocolSearch, type SearchState } from './search.ts';
-import { memoize } from './tables.ts';
+import { type Violation, WorkloadChecker } from './workload-checker.ts';
 
 /** The bounds of a search through a user's protocol. */
 export type ProtocolBounds = {
@@ -46,7 +47,7 @@ export type Conclusion =
   | { readonly type: 'never' | 'nondeterminism'; readonly property: string }
   | { readonly type: 'cut off'; readonly reason: string };
 
-/** A liveness property, with what is known to reach it. */
+/** A liveness property or the final reads, with what is known to reach it. */
 type Goal = {
   readonly property: ProtocolProperty;
   readonly combinations: Combinations;
@@ -64,13 +65,14 @@ export class ProtocolCheck {
   readonly options: ProtocolCheckOptions;
   readonly reactions: Reactions;
   model: ProtocolModel;
-  /** The verdict on each history of the clients. */
-  readonly histories = new Map<Shared, boolean>();
+  readonly workloadChecker: WorkloadChecker;
   /** The liveness properties that were false in some state. */
   readonly exercised = new Set<ProtocolProperty>();
-  readonly #safety: SafetyChecker;
+  #safety: SafetyChecker;
   #goals: readonly Goal[];
-  readonly #transientGoals: Goal[] = [];
+  /** Whether a property has read the history of the clients. */
+  #showsHistory = false;
+  #transientGoals: Goal[] = [];
   #search: ProtocolSearch | null = null;
   #work = 0;
   #polledMs = monotonicMs();
@@ -86,8 +88,9 @@ export class ProtocolCheck {
     this.options = options;
     this.reactions = new Reactions(cluster, (isNew) => this.#poll(isNew ? POLL.newStep : 1));
     this.model = this.#createModel(false);
-    this.#safety = new SafetyChecker(cluster, () => this.#poll(1));
-    this.#goals = protocol.properties.filter(isLiveness).map((property) => this.#createGoal(property));
+    this.workloadChecker = new WorkloadChecker(cluster);
+    this.#safety = this.#createSafetyChecker();
+    this.#goals = this.#createGoals();
   }
 
   get progress(): Progress {
@@ -106,6 +109,7 @@ export class ProtocolCheck {
     try {
       return withoutConsole(() => this.#conclude());
     } catch (error) {
+      if (error instanceof HistoryNeeded) return this.#showHistory().run();
       if (error instanceof Nondeterminism) return { type: 'nondeterminism', property: error.message };
       if (error instanceof CutOff) return { type: 'cut off', reason: error.message };
       throw error;
@@ -114,8 +118,19 @@ export class ProtocolCheck {
 
   /** Takes the steps of a trace, and returns what they violate. Null also if the protocol cannot take them. */
   replay(steps: readonly ProtocolStep[]): string | null {
+    this.#showHistory();
     const run = followSteps(this.#createModel(true), steps);
-    return run && this.#findSafetyFailure(run);
+    return (run && this.#findSafetyFailure(run))?.property ?? null;
+  }
+
+  /** Forgets all that was found without the full history. */
+  #showHistory(): this {
+    this.#showsHistory = true;
+    this.model = this.#createModel(false);
+    this.#safety = this.#createSafetyChecker();
+    this.#goals = this.#createGoals();
+    this.#transientGoals = [];
+    return this;
   }
 
   #conclude(): Conclusion {
@@ -174,10 +189,10 @@ export class ProtocolCheck {
     const firstNew = search.states.length;
     for (const end = search.work + (this.options.batch ?? BATCH); search.work < end && !search.isComplete; ) {
       for (const state of this.#advance(search)) {
-        const known = this.#safety.evaluations + this.histories.size;
+        const known = this.#countVerdicts();
         const found = this.#checkSafety(search, state);
         if (found !== null) return found;
-        if (firstNew > 0 && this.#safety.evaluations + this.histories.size > known) search.prefer(state);
+        if (firstNew > 0 && this.#countVerdicts() > known) search.prefer(state);
       }
     }
     for (const state of search.states.slice(firstNew)) {
@@ -192,12 +207,16 @@ export class ProtocolCheck {
     return null;
   }
 
+  #countVerdicts(): number {
+    return this.#safety.evaluations + this.workloadChecker.verdicts.size;
+  }
+
   /** Explores the histories in which a transient goal has not held yet. */
   #exploreUntil(goal: Goal): Counterexample | null {
     const search = new ProtocolSearch(this.model, false);
     while (!search.isComplete) {
       for (const state of this.#advance(search)) {
-        state.isOpen &&= !new CalmRun(this.model, goal.property, anyCombination(state)).holds;
+        state.isOpen &&= !this.#holds(goal, anyCombination(state), state.shared.history);
         const path = this.#findMiss(search, state, goal);
         if (path !== null) return this.#explainMiss(path, goal);
       }
@@ -218,10 +237,14 @@ export class ProtocolCheck {
   }
 
   #checkSafety(search: ProtocolSearch, state: SearchState): Counterexample | null {
-    const isFailure = errorOf(state) !== null || !this.#isLinearizable(state.shared);
+    const { history } = state.shared;
+    const isFailure = errorOf(state) !== null || this.workloadChecker.findViolation(history) !== null;
     const combination = isFailure
       ? anyCombination(state)
-      : this.#safety.findViolation(state.leaves.map(({ locals }) => locals));
+      : this.#safety.findViolation(
+          state.leaves.map(({ locals }) => locals),
+          history,
+        );
     if (combination === null) return null;
     this.#isSearching = false;
     const run = shrink(
@@ -229,53 +252,77 @@ export class ProtocolCheck {
       search.findPath(state, combination),
       (one) => this.#findSafetyFailure(one) !== null,
     );
-    return { property: this.#findSafetyFailure(run) as string, run, miss: null };
+    return { ...(this.#findSafetyFailure(run) as Violation), run, miss: null };
   }
 
-  #findSafetyFailure({ beginning, transitions, worlds }: Run): string | null {
+  #findSafetyFailure({ beginning, transitions, worlds }: Run): Violation | null {
     const error = [...beginning.starts, ...transitions].find(({ effect }) => effect?.error)?.effect?.error;
-    if (error) return error;
+    if (error) return { property: error };
     for (const { locals, shared } of worlds) {
-      const broken = this.#isLinearizable(shared) ? this.#safety.findBroken(locals)?.name : LINEARIZABLE;
-      if (broken !== undefined) return broken;
+      const violation = this.workloadChecker.findViolation(shared.history);
+      if (violation !== null) return violation;
+      const broken = this.#safety.findBroken(locals, shared.history);
+      if (broken !== undefined) return { property: broken.name };
     }
     return null;
   }
 
-  #isLinearizable(shared: Shared): boolean {
-    const { protocol } = this.reactions.cluster;
-    return (
-      !hasRegisters(protocol) || memoize(this.histories, shared, () => isLinearizable(protocol, shared.calls))
-    );
-  }
-
   #findMiss(search: ProtocolSearch, state: SearchState, goal: Goal): Path | null {
     const sets = state.leaves.map(({ locals }) => locals);
-    const combination = goal.combinations.find(sets, (locals) => this.#play(goal, locals) !== null);
+    const { history } = state.shared;
+    const combination = goal.combinations.find(
+      sets,
+      this.#needsHistory(goal) ? history : this.model.histories.empty,
+      (locals) => this.#play(goal, locals, history) !== null,
+    );
     return combination && search.findPath(state, combination);
   }
 
-  #play({ property, passed }: Goal, locals: readonly Local[]) {
+  #needsHistory({ property }: Goal): boolean {
+    return this.#showsHistory || property === this.workloadChecker.settling;
+  }
+
+  #holds({ property }: Goal, locals: readonly Local[], history: History): boolean {
+    return new CalmRun(this.model, property, locals, history).holds;
+  }
+
+  #play(
+    goal: Goal,
+    locals: readonly Local[],
+    history: History,
+  ): (Violation & { readonly miss: Miss }) | null {
+    const { property, passed } = goal;
     this.#poll(4);
-    const run = new CalmRun(this.model, property, locals);
+    if (property === this.workloadChecker.settling)
+      return this.workloadChecker.readFinally(this.model, locals, history, passed);
+    const run = new CalmRun(this.model, property, locals, this.#needsHistory(goal) ? history : null);
     if (!run.holds) this.exercised.add(property);
-    return run.play(passed);
+    const miss = run.play(passed);
+    return miss && { property: run.error ?? property.name, miss };
   }
 
   #explainMiss(path: Path, goal: Goal): Counterexample {
     this.#isSearching = false;
     const findMiss = ({ worlds }: Run) => {
-      const { locals = [] } = worlds.at(-1) ?? {};
-      const hasHeld = () =>
-        worlds.some((world) => new CalmRun(this.model, goal.property, world.locals).holds);
+      const { locals, shared } = worlds.at(-1) as World;
+      const hasHeld = () => worlds.some((world) => this.#holds(goal, world.locals, world.shared.history));
       if (locals.some((local) => classifyForCalmRun(this.model, local) === null)) return null;
       return this.#transientGoals.includes(goal) && hasHeld()
         ? null
-        : this.#play({ ...goal, passed: new Set() }, locals);
+        : this.#play({ ...goal, passed: new Set() }, locals, shared.history);
     };
     const run = shrink(this.model, path, (one) => findMiss(one) !== null);
-    const miss = findMiss(run);
-    return { property: miss?.steps.at(-1)?.error ?? goal.property.name, run, miss };
+    return { ...(findMiss(run) as Violation & { readonly miss: Miss }), run };
+  }
+
+  #createSafetyChecker(): SafetyChecker {
+    return new SafetyChecker(this.reactions.cluster, this.model.histories, () => this.#poll(1));
+  }
+
+  #createGoals(): Goal[] {
+    const { settling } = this.workloadChecker;
+    const properties = this.reactions.cluster.protocol.properties.filter(isLiveness);
+    return [...properties, ...(settling === null ? [] : [settling])].map((one) => this.#createGoal(one));
   }
 
   #createGoal(property: ProtocolProperty): Goal {
@@ -285,7 +332,12 @@ export class ProtocolCheck {
 
   #createModel(showsDowntime: boolean): ProtocolModel {
     const { crashes = 0, timeouts = Number.POSITIVE_INFINITY } = this.options;
-    return new ProtocolModel(this.reactions, { crashes, timeouts, showsDowntime });
+    return new ProtocolModel(this.reactions, {
+      crashes,
+      timeouts,
+      showsDowntime,
+      showsHistory: this.#showsHistory,
+    });
   }
 
   /** @throws CutOff */

@@ -1,79 +1,104 @@
-import type { JsonEvent } from '../../../../machines/operations.ts';
-import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
+import {
+  type ClientCall,
+  listClients,
+  type ProtocolDefinition,
+} from '../../../maelstrom/protocol/definition.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
-import { ChartError } from '../../../maelstrom/protocol/values.ts';
-import { checkLinearizability, type HistoryEvent, linearizableEvents } from '../../histories/index.ts';
-import { outcomeOf } from '../../workloads/lin-kv.ts';
-import { replyProblem } from '../../workloads/replies.ts';
-import { workloadOf } from '../../workloads/user-protocol.ts';
-import type { Operation } from '../../workloads/workload.ts';
-import type { Message } from './processes.ts';
+import { HistoryNeeded, withoutIds, workloadOf } from '../../workloads/user-protocol.ts';
+import { type Input, indexOfClient, type Message } from './processes.ts';
+import { type Interned, memoize } from './tables.ts';
 
-/**
- * The progress of each request of a user's protocol; null before it is sent. Client c1 sends the first one, c2 the
- * second, and so on. Time is counted in replies, as in operations.ts.
- */
-export type Calls = readonly (Call | null)[];
-type Call = { readonly since: number; readonly until?: number; readonly reply?: JsonEvent };
+/** The calls of the clients so far. Client c1 sends the first item of the protocol's requests, c2 the second, and so on. */
+export type History = Interned & {
+  readonly calls: readonly ClientCall[];
+  /** The histories after one more message. */
+  readonly next: Map<Message, History>;
+};
 
-export const LINEARIZABLE = 'the replies are linearizable';
+/** The histories of one search. Each detail multiplies its states, so they have only what a verdict can depend on. */
+export class Histories {
+  /** Whether there is any use for a history. */
+  readonly isKept: boolean;
+  /** Whether properties may read it. */
+  readonly isShown: boolean;
+  readonly empty: History;
+  /** Whether it has the order among the calls of different clients. */
+  readonly #isOrdered: boolean;
+  readonly #known = new Map<string, History>();
 
-/** Whether the workload's reads, writes and compare-and-sets must be linearizable. */
-export function hasRegisters({ workload }: ProtocolDefinition): boolean {
-  return workload === 'lin-kv' || workload === 'ryw-kv';
-}
-
-/** The index of the request to which a message replies; -1 if no client accepts it. */
-export function requestIndexOf({ dest, body }: Message): number {
-  return isClient(dest) && body.in_reply_to === 1 ? Number(dest.slice(1)) - 1 : -1;
-}
-
-/** Adds requests and replies to the history. As in Maelstrom, a client takes only the first reply. */
-export function recordCalls(before: Calls, messages: readonly Message[]): Calls {
-  const calls = [...before];
-  for (const message of messages) {
-    const now = calls.filter((call) => call?.reply !== undefined).length;
-    if (isClient(message.src)) calls[Number(message.src.slice(1)) - 1] = { since: now };
-    const call = calls[requestIndexOf(message)];
-    const { in_reply_to: _request, msg_id: _own, ...reply } = message.body;
-    if (call && call.reply === undefined) calls[requestIndexOf(message)] = { ...call, until: now + 1, reply };
+  constructor(protocol: ProtocolDefinition, isShown: boolean) {
+    this.isKept = isShown || protocol.workload !== null;
+    this.isShown = isShown;
+    // Nodes that serve without a majority cannot respect real time, so such a workload does not require that.
+    this.#isOrdered = isShown || workloadOf(protocol).needs === 'majority';
+    this.empty = this.#intern([]);
   }
-  return calls;
+
+  /** Adds the requests that arrive and the replies that leave. */
+  record(history: History, messages: readonly Message[]): History {
+    let extended = history;
+    for (const message of messages) {
+      const { calls, next } = extended;
+      extended = memoize(next, message, () => this.#intern(recordMessage(calls, message, this.#isOrdered)));
+    }
+    return extended;
+  }
+
+  /**
+   * The calls for a property.
+   * @throws HistoryNeeded if the search has to start again, and keep all details
+   */
+  show({ calls }: History): readonly ClientCall[] {
+    if (!this.isShown) throw new HistoryNeeded();
+    return calls;
+  }
+
+  #intern(calls: readonly ClientCall[]): History {
+    return memoize(this.#known, JSON.stringify(calls), () => ({
+      id: this.#known.size,
+      calls,
+      next: new Map(),
+    }));
+  }
 }
 
-/** @throws ChartError if the workload does not allow this form of reply */
-export function checkReply(protocol: ProtocolDefinition, message: Message): void {
-  const { replies } = workloadOf(protocol);
-  const type = protocol.requests[requestIndexOf(message)]?.[1].type;
-  if (type === undefined || !Object.hasOwn(replies, type)) return;
-  const problem = replyProblem(replies, type, message.body, message.src);
-  if (problem !== undefined) throw new ChartError(`${message.src} ${problem}`);
+/** Time is counted in replies, as in operations.ts. As in Maelstrom, a client takes only the first reply. */
+function recordMessage(
+  calls: readonly ClientCall[],
+  { src, dest, body }: Message,
+  isOrdered: boolean,
+): readonly ClientCall[] {
+  const client = isClient(src) ? src : dest;
+  const own = calls.filter((call) => call.client === client);
+  const replies = (isOrdered ? calls : own).filter(({ reply }) => reply !== null).length;
+  if (client === src) {
+    const start = 2 * replies + 1;
+    const call = {
+      client,
+      node: dest,
+      request: withoutIds(body),
+      reply: null,
+      start,
+      end: Number.POSITIVE_INFINITY,
+    };
+    return [...calls, call].sort(
+      (a, b) => a.start - b.start || indexOfClient(a.client) - indexOfClient(b.client),
+    );
+  }
+  const open = own.at(-1);
+  if (open?.reply !== null || body.in_reply_to !== own.length) return calls;
+  return calls.with(calls.indexOf(open), { ...open, reply: withoutIds(body), end: 2 * replies + 2 });
 }
 
-export function isLinearizable({ requests }: ProtocolDefinition, calls: Calls): boolean {
-  const history = linearizableEvents(toHistory(requests, calls));
-  return checkLinearizability(history, { ignoresCasCodes: true }).verdict !== 'illegal';
+/** The request that arrives in a step, and the replies that leave. */
+export function listCalls(input: Input, sent: readonly Message[]): Message[] {
+  const request = input.type === 'message' && isClient(input.src) ? [input] : [];
+  return [...request, ...sent.filter(({ dest }) => isClient(dest))];
 }
 
-function toHistory(requests: ProtocolDefinition['requests'], calls: Calls): HistoryEvent[] {
-  const events = requests.flatMap(([node, body], process): Omit<HistoryEvent, 'index'>[] => {
-    const call = calls[process];
-    if (!call || !['read', 'write', 'cas'].includes(body.type)) return [];
-    const operation = toOperation(body);
-    const invocation = { ...operation, process, node, type: 'invoke', timeMs: 2 * call.since + 1 } as const;
-    if (call.reply === undefined || call.until === undefined) return [invocation];
-    return [invocation, { ...invocation, ...outcomeOf(operation, call.reply), timeMs: 2 * call.until }];
-  });
-  return events.sort((a, b) => a.timeMs - b.timeMs).map((event, index) => ({ ...event, index }));
-}
-
-function toOperation(body: JsonEvent): Operation {
-  const { type: f, key = null, value = null, from = null, to = null } = body;
-  if (f !== 'cas') return { f, key, value };
-  return {
-    f,
-    key,
-    value: [from, to],
-    ...(body.create_if_not_exists === true && { createIfNotExists: true }),
-  };
+/** Whether the receiver acts on a message. A client does so only for a reply after which it has another request. */
+export function isAwaited(protocol: ProtocolDefinition, { dest, body }: Message): boolean {
+  return (
+    !isClient(dest) || Number(body.in_reply_to) < (listClients(protocol)[indexOfClient(dest)]?.length ?? 0)
+  );
 }

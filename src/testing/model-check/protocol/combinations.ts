@@ -26,8 +26,15 @@ export class Combinations {
     this.#classify = classify;
   }
 
-  /** Returns a new combination that passes the test, or null. */
-  find(sets: readonly IdSet<Local>[], test: (combination: readonly Local[]) => boolean): Local[] | null {
+  /**
+   * Returns a new combination that passes the test, or null.
+   * @param context what else the test depends on
+   */
+  find(
+    sets: readonly IdSet<Local>[],
+    context: Interned,
+    test: (combination: readonly Local[]) => boolean,
+  ): Local[] | null {
     const partitions = sets.map((set) => memoize(this.#partitions, set, () => this.#partition(set)));
     const combination: Local[] = [];
     /** Chooses for the processes from `process` on. The hash is that of the remaining product. */
@@ -43,8 +50,9 @@ export class Combinations {
         );
       });
     };
-    const high = partitions.reduce((sum, { classes }) => (sum + classes.high) | 0, 0);
-    const low = partitions.reduce((sum, { classes }) => (sum + classes.low) | 0, 0);
+    const salt = hashOf(~context.id);
+    const high = partitions.reduce((sum, { classes }) => (sum + classes.high) | 0, salt.high);
+    const low = partitions.reduce((sum, { classes }) => (sum + classes.low) | 0, salt.low);
     return this.#isNew(high, low) && complete(0, high, low) ? combination : null;
   }
 

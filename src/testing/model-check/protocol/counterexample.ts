@@ -5,16 +5,18 @@ import { CHECK_STEP_MS, type TraceSink } from '../../../trace/format.ts';
 import { Tracer } from '../../../trace/tracer.ts';
 import { isSame } from '../digest.ts';
 import type { Miss } from './calm-run.ts';
+import { isAwaited } from './clients.ts';
 import type { Beginning, Local, ProtocolModel, Transition, World } from './model.ts';
 import { type Message, type Process, READINGS } from './processes.ts';
 import { Nondeterminism, type ProcessState, type Reaction, repeatChoices } from './reactions.ts';
 import type { Path } from './search.ts';
+import type { Violation } from './workload-checker.ts';
 
 /** A path with the first state, and the state after each transition. */
 export type Run = Path & { readonly worlds: readonly World[] };
 
-/** `miss` is the run without faults that follows, if the property is about liveness. */
-export type Counterexample = { readonly property: string; readonly run: Run; readonly miss: Miss | null };
+/** `miss` is the run without faults that follows, for a liveness property and for final reads. */
+export type Counterexample = Violation & { readonly run: Run; readonly miss: Miss | null };
 
 /** A step of a counterexample, as JSON. */
 export type ProtocolStep = {
@@ -140,7 +142,10 @@ export function tallyMessages({ beginning, transitions }: Run) {
       undelivered.splice(undelivered.indexOf(cause.message), 1);
     undelivered.push(...(reaction?.sent ?? []));
   }
-  return { duplicates, undelivered: undelivered.filter(({ dest }) => !isClient(dest)) };
+  return {
+    duplicates,
+    undelivered: undelivered.filter(({ src, dest }) => !isClient(src) && !isClient(dest)),
+  };
 }
 
 /** Plays a counterexample on new actors, and records it for the inspector. Its steps are numbered as in the terminal. */
@@ -174,6 +179,7 @@ export function recordTrace(
     else if (miss.loopStart !== null) recorder.announce('Nothing more can happen.');
     else if (calm.length < miss.steps.length) recorder.announce(`And so on, for ${miss.steps.length} steps.`);
   }
+  if (found.explanation !== undefined) recorder.announce(found.explanation);
   const t = recorder.nowMs;
   const diagnosis = { summary: [verdict], nodes: [], index: null, t, steps: [] };
   sink({ kind: 'verdict', t, verdict: 'illegal', text: verdict, diagnosis });
@@ -251,8 +257,8 @@ class Recorder {
     for (const transition of step?.transitions ?? []) this.#tracer.step(node, transition);
     for (const message of sent) {
       const id = this.#tracer.sent(message.src, message.dest, message.body);
-      if (isClient(message.dest)) this.#tracer.received(id);
-      else this.#inFlight.set(id, message);
+      if (isAwaited(this.#model.reactions.cluster.protocol, message)) this.#inFlight.set(id, message);
+      else this.#tracer.received(id);
     }
   }
 }

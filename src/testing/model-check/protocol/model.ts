@@ -1,6 +1,8 @@
+import { listClients } from '../../../maelstrom/protocol/definition.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
-import { isLiveness } from '../../workloads/user-protocol.ts';
-import { type Calls, hasRegisters, recordCalls } from './clients.ts';
+import { isLiveness, nextRequest, workloadOf } from '../../workloads/user-protocol.ts';
+import { hasFinalReads } from '../../workloads/workload.ts';
+import { Histories, type History, isAwaited, listCalls } from './clients.ts';
 import type { Input, Message } from './processes.ts';
 import { type ProcessState, type Reaction, type Reactions, START } from './reactions.ts';
 import { type Interned, memoize } from './tables.ts';
@@ -27,14 +29,14 @@ type LocalFields = {
   readonly zone: Zone;
   readonly timeoutsLeft: number;
   readonly isDown: boolean;
-  /** At the start, it has the requests that clients will send. */
+  /** At the start, it has the first request of each client. */
   readonly queue: readonly Message[];
   /** The part of the queue whose senders have crashed since. */
   readonly orphans: readonly Message[];
 };
 
 export type Shared = Interned & {
-  readonly calls: Calls;
+  readonly history: History;
   readonly crashesLeft: number;
   readonly next: Map<Effect, Shared>;
 };
@@ -80,12 +82,15 @@ export type Limits = {
   readonly timeouts: number;
   /** Whether a crashed node may stay down although it could recover. Only a property that reads `down` can tell. */
   readonly showsDowntime: boolean;
+  /** Whether properties may read the history of the clients. */
+  readonly showsHistory: boolean;
 };
 
 const NONE: readonly never[] = [];
 
 export class ProtocolModel {
   readonly reactions: Reactions;
+  readonly histories: Histories;
   /** A queue takes no further copy of a message that it has so often. Otherwise each retry would make a new state. */
   readonly maxCopies: number;
   hasReachedMaxCopies = false;
@@ -101,10 +106,11 @@ export class ProtocolModel {
   constructor(reactions: Reactions, limits: Limits) {
     const { network, failures, properties } = reactions.cluster.protocol;
     this.reactions = reactions;
+    this.histories = new Histories(this.#protocol, limits.showsHistory);
     this.maxCopies = Number.isFinite(limits.timeouts) ? Math.max(3, limits.timeouts + 1) : 3;
     this.#nodes = reactions.cluster.nodes;
     this.#limits = limits;
-    this.#hasLiveness = properties.some(isLiveness);
+    this.#hasLiveness = properties.some(isLiveness) || hasFinalReads(workloadOf(this.#protocol));
     // Without an order, only a liveness property can tell a lost message from a late one.
     this.#isLossy = network.lossy || !(network.ordered || this.#hasLiveness);
     const recoveries = failures === 'crash-stop' ? [false] : [true, ...(limits.showsDowntime ? [false] : [])];
@@ -128,9 +134,12 @@ export class ProtocolModel {
 
   *listBeginnings(): Generator<Beginning> {
     // As in Maelstrom, each client counts its requests from 1.
-    const requests = this.#protocol.requests.map(([node, body], index) =>
-      this.reactions.message(`c${index + 1}`, node, { ...body, msg_id: 1 }),
-    );
+    const requests = listClients(this.#protocol).flatMap((own, index) => {
+      const first = nextRequest(own, []);
+      return first
+        ? this.reactions.message(`c${index + 1}`, first.node, { ...first.request, msg_id: 1 })
+        : [];
+    });
     const options: Transition[][] = [];
     for (let process = 0; process <= this.#nodes.length; process += 1) {
       const stopped = this.#intern({
@@ -143,10 +152,7 @@ export class ProtocolModel {
       });
       options.push(this.#react(stopped, START, stopped));
     }
-    const shared = this.#internShared(
-      requests.map(() => null),
-      this.#limits.crashes,
-    );
+    const shared = this.#internShared(this.histories.empty, this.#limits.crashes);
     for (const starts of product(options)) {
       const locals = starts.map(({ to }) =>
         starts.reduce((local, { effect }) => this.receive(local, effect) as Local, to),
@@ -182,7 +188,10 @@ export class ProtocolModel {
     if (effect === null) return shared;
     if (effect.crashes > shared.crashesLeft) return null;
     return memoize(shared.next, effect, () =>
-      this.#internShared(recordCalls(shared.calls, effect.calls), shared.crashesLeft - effect.crashes),
+      this.#internShared(
+        this.histories.record(shared.history, effect.calls),
+        shared.crashesLeft - effect.crashes,
+      ),
     );
   }
 
@@ -236,7 +245,7 @@ export class ProtocolModel {
     const isOptional =
       position < 0 ||
       (!isOrdered && this.mayLose(message)) ||
-      (isClient(message.src) && !this.#hasLiveness && !hasRegisters(this.#protocol));
+      (isClient(message.src) && !this.#hasLiveness && !this.histories.isKept);
     if (isOptional && this.reactions.listAll(local.state, message).every(isIgnored)) return NONE;
     const queue = local.queue.filter((one, index) => index !== position && !isOvertaken(one, index));
     const orphan = local.orphans.indexOf(message);
@@ -300,11 +309,10 @@ export class ProtocolModel {
   ): Transition {
     const { sent = NONE, choices = NONE, error = null } = reaction ?? {};
     const duplicable = sent.filter((message) => this.#isDuplicable(message));
-    const queued = sent.filter((one) => !isClient(one.dest) && !(this.#isLossy && duplicable.includes(one)));
-    const request = cause.type === 'message' && isClient(cause.src) ? [cause] : NONE;
-    const calls = hasRegisters(this.#protocol)
-      ? [...request, ...sent.filter(({ dest }) => isClient(dest))]
-      : NONE;
+    const queued = sent.filter(
+      (one) => isAwaited(this.#protocol, one) && !(this.#isLossy && duplicable.includes(one)),
+    );
+    const calls = this.histories.isKept && reaction !== null ? listCalls(reaction.input, sent) : NONE;
     const crashes = cause.type === 'crash' ? 1 : 0;
     if (queued.length + calls.length + crashes === 0 && error === null)
       return { from, cause, reaction, choices, to, duplicable, effect: null };
@@ -341,9 +349,9 @@ export class ProtocolModel {
     }));
   }
 
-  #internShared(calls: Calls, crashesLeft: number): Shared {
-    const create = () => ({ id: this.#shared.size, calls, crashesLeft, next: new Map() });
-    return memoize(this.#shared, JSON.stringify([calls, crashesLeft]), create);
+  #internShared(history: History, crashesLeft: number): Shared {
+    const create = () => ({ id: this.#shared.size, history, crashesLeft, next: new Map() });
+    return memoize(this.#shared, `${history.id} ${crashesLeft}`, create);
   }
 }
 

@@ -1,15 +1,15 @@
-import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
+import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import type { Readings } from '../../../host/virtual-globals.ts';
-import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
-import { type Cause, NodeActor, ROOT, type Step } from '../../../maelstrom/protocol/node-actor.ts';
+import { listClients, type ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
+import { type Cause, isClient, NodeActor, ROOT, type Step } from '../../../maelstrom/protocol/node-actor.ts';
 import { fmix32 } from '../../../util/hash.ts';
 import { createServices, type Service } from '../../workloads/services.ts';
-import { workloadOf } from '../../workloads/user-protocol.ts';
+import { nextRequest, withoutIds, workloadOf } from '../../workloads/user-protocol.ts';
 import { type Capture, capture, identify } from './capture.ts';
 import { fingerprint, type Interned } from './tables.ts';
 
-/** The running processes of a check: one for each node, and one for all services. The search makes their choices. */
+/** The running processes of a check: one for each node, and one for all services and clients. The search makes their choices. */
 
 export type Message = Interned & {
   readonly type: 'message';
@@ -59,6 +59,11 @@ export const READINGS = {
 export const MAX_RANDOM_CHOICES = 4;
 /** Far above the ids that a chart counts by hand. */
 const FIRST_CALL_ID = 1_000_000;
+
+/** The position of the client c1, c2 or so on in the requests of a protocol. */
+export function indexOfClient(name: string): number {
+  return Number(name.slice(1)) - 1;
+}
 
 export function rootOf({ snapshots }: Observation): AnyMachineSnapshot {
   return snapshots.get(ROOT) as AnyMachineSnapshot;
@@ -170,18 +175,27 @@ function scatter(integer: number): number {
   return (fmix32(integer) >>> 0) / 2 ** 32;
 }
 
-/** The services of `sim` and `test`, with a choice in place of each random decision. */
+/** The services of `sim` and `test`, with a choice in place of each random decision, and the clients. */
 export class ServicesProcess implements Process {
   #choose: (options: number) => number = () => 0;
   readonly #services = createServices({
     below: (options) => this.#choose(options),
     chance: () => this.#choose(2) === 1,
   });
+  readonly #clients: ReturnType<typeof listClients>;
+  /** What each client has received. */
+  readonly #replies: AnyEventObject[][];
+
+  constructor(protocol: ProtocolDefinition) {
+    this.#clients = listClients(protocol);
+    this.#replies = this.#clients.map(() => []);
+  }
 
   step(input: Input, choose: Choose) {
     const step = { sent: [] as Step['sent'], timers: new Map(), transitions: [], isIdle: false };
     if (input.type !== 'message') return step;
     const { src, dest, body } = input;
+    if (isClient(dest)) return { ...step, sent: this.#continueClient(indexOfClient(dest), body) };
     this.#choose = (options) => (options === 1 ? 0 : choose(dest, [...Array(options).keys()]));
     const reply = (this.#services.get(dest) as Service)(src, body) as JsonEvent;
     const id = body.msg_id === undefined ? {} : { in_reply_to: body.msg_id };
@@ -189,8 +203,22 @@ export class ServicesProcess implements Process {
     return step;
   }
 
+  #continueClient(client: number, reply: JsonEvent): Step['sent'] {
+    const replies = this.#replies[client] ?? [];
+    if (reply.in_reply_to !== replies.length + 1) return [];
+    replies.push(withoutIds(reply));
+    const next = nextRequest(this.#clients[client] ?? [], replies);
+    if (next === null) return [];
+    return [{ type: 'send', dest: next.node, body: { ...next.request, msg_id: replies.length + 1 } }];
+  }
+
   observe(): Observation {
     const states = [...this.#services.values()].map((service) => service.readState());
-    return { key: fingerprint(states), snapshots: new Map(), timerCount: 0, survivor: NEW_NODE };
+    return {
+      key: fingerprint([states, this.#replies]),
+      snapshots: new Map(),
+      timerCount: 0,
+      survivor: NEW_NODE,
+    };
   }
 }

@@ -1,9 +1,7 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { ChartError } from '../../../maelstrom/protocol/values.ts';
 import { findOversized } from '../../workloads/user-protocol.ts';
 import { nameMachines } from './capture.ts';
-import { checkReply } from './clients.ts';
 import {
   type Choose,
   type Cluster,
@@ -108,7 +106,7 @@ export class Reactions {
   }
 
   createProcess({ process, survivor }: ProcessState): Process {
-    if (process === this.cluster.nodes.length) return new ServicesProcess();
+    if (process === this.cluster.nodes.length) return new ServicesProcess(this.cluster.protocol);
     return new NodeProcess(this.cluster, process, survivor);
   }
 
@@ -175,7 +173,6 @@ export class Reactions {
       const after = step.isIdle ? before : this.#intern(before.process, process.observe());
       const src = this.cluster.nodes[before.process] ?? (input as Message).dest;
       const sent = step.sent.map(({ dest, body }) => this.message(src, dest, body));
-      for (const message of sent) if (isClient(message.dest)) checkReply(this.cluster.protocol, message);
       const timers = step.timers.size === 0 ? NO_EFFECTS.timers : step.timers;
       return { before, input, choices, after, sent, timers, error: null };
     } catch (error) {

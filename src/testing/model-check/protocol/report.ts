@@ -1,13 +1,18 @@
 import { greatest } from 'd3-array';
 import type { AnyMachineSnapshot } from 'xstate';
-import { ROOT } from '../../../maelstrom/protocol/node-actor.ts';
+import { type ClientCall, listClients } from '../../../maelstrom/protocol/definition.ts';
+import { isClient, ROOT } from '../../../maelstrom/protocol/node-actor.ts';
 import { durationText, eventText } from '../../../runtime/introspection/labels.ts';
 import { counted, formatNumber } from '../../../util/format.ts';
-import { describeAssumptions, listUnreached } from '../../workloads/user-protocol.ts';
+import {
+  describeAssumptions,
+  listRequestTypes,
+  listUnreached,
+  workloadOf,
+} from '../../workloads/user-protocol.ts';
 import { formatSteps } from '../counterexample.ts';
 import { jsonText, stateText } from '../model.ts';
 import type { Conclusion, ProtocolCheck } from './check.ts';
-import { hasRegisters, LINEARIZABLE, requestIndexOf } from './clients.ts';
 import {
   type Counterexample,
   type Happening,
@@ -97,7 +102,7 @@ function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }
   const { nodes, protocol } = reactions.cluster;
   const parts = [
     counted(nodes.length, 'node'),
-    counted(protocol.requests.length, 'request'),
+    counted(listClients(protocol).flat().length, 'request'),
     counted(crashes, 'crash', 'crashes'),
   ];
   if (timeouts !== undefined) parts.push(`${counted(timeouts, 'timeout')} per node before the faults end`);
@@ -110,40 +115,49 @@ function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }
   return parts.join(', ');
 }
 
+const NEEDED_REQUESTS: { readonly [workload: string]: string } = {
+  'lin-kv': 'a write, and a read or cas that succeeds',
+  'ryw-kv': 'a client that writes, and then reads with the index of that write',
+};
+
 /** The properties that could not have failed, each with what it would need. */
-function findVacuous({ reactions, histories, exercised }: ProtocolCheck): Map<string, string> {
+function findVacuous({ reactions, workloadChecker, exercised }: ProtocolCheck): Map<string, string> {
   const { protocol } = reactions.cluster;
   const vacuous = new Map<string, string>();
-  const replies = [...histories.keys()].flatMap(({ calls }) => calls.map((call) => call?.reply?.type));
-  if (hasRegisters(protocol) && !replies.includes('read_ok') && !replies.includes('cas_ok'))
-    vacuous.set(LINEARIZABLE, 'a write, and a read or cas that succeeds');
+  const { name, rule } = workloadChecker.workload;
+  if (protocol.workload !== null && !workloadChecker.isExercised)
+    vacuous.set(rule, NEEDED_REQUESTS[name] ?? 'a request of the workload that succeeds');
   for (const goal of protocol.properties)
     if (goal.kind === 'eventually' && !exercised.has(goal))
       vacuous.set(goal.name, 'a state in which it is false');
   return vacuous;
 }
 
-function listGaps({ options, reactions: { cluster, messages } }: ProtocolCheck): string[] {
+function listGaps({ options, workloadChecker, reactions: { cluster } }: ProtocolCheck): string[] {
   const { node, workload, requests } = cluster.protocol;
-  const unserved = new Set(requests.map(([, { type }]) => type));
-  for (const message of messages.values())
-    if (message.body.type !== 'error') unserved.delete(requests[requestIndexOf(message)]?.[1].type ?? '');
+  const calls = [...workloadChecker.verdicts.keys()].flatMap((history) => history.calls);
+  const unserved = new Set([
+    ...listRequestTypes(cluster.protocol),
+    ...calls.map(({ request }) => request.type),
+  ]);
+  for (const { request, reply } of calls)
+    if (reply !== null && reply.type !== 'error') unserved.delete(request.type);
   return [
     ...(options.crashes ? [] : ['crashes (add --crashes 1)']),
     ...(workload !== null && requests.length === 0 ? ['clients (add "requests" to the protocol)'] : []),
     ...listUnreached(node, cluster.reached),
     ...(workload === null ? [] : [...unserved].map((type) => `a successful reply to "${type}"`)),
-    ...(workload === null || workload === 'lin-kv'
-      ? []
-      : [`the checker of ${workload} (sim and test run it)`]),
   ];
 }
 
 function formatProperties(check: ProtocolCheck): string {
   const { protocol } = check.reactions.cluster;
+  const { workload, settling } = check.workloadChecker;
   const vacuous = findVacuous(check);
   const properties = [
-    ...(hasRegisters(protocol) ? [{ kind: 'always', name: LINEARIZABLE }] : []),
+    ...(protocol.workload === null
+      ? []
+      : [{ kind: settling ? 'in the end' : 'always', name: workload.rule }]),
     ...protocol.properties,
   ];
   const rows = [...properties, { kind: 'always', name: 'no node fails' }].map(({ kind, name }) =>
@@ -197,10 +211,12 @@ const HEADLINES = {
 };
 
 function formatCounterexample(model: ProtocolModel, found: Counterexample): string {
-  const { property, run, miss } = found;
+  const { property, run, miss, explanation } = found;
   const { nodes, protocol } = model.reactions.cluster;
   const kind =
-    property === LINEARIZABLE ? 'always' : protocol.properties.find(({ name }) => name === property)?.kind;
+    property === workloadOf(protocol).rule
+      ? 'always'
+      : protocol.properties.find(({ name }) => name === property)?.kind;
   const { history, calm, loop } = listHappenings(found);
   const { duplicates, undelivered } = tallyMessages(run);
   const { locals, shared } = run.worlds.at(-1) as World;
@@ -214,7 +230,9 @@ function formatCounterexample(model: ProtocolModel, found: Counterexample): stri
       note(`${lost.dest}  never gets ${describeMessage(lost)}`);
     if (rows.length > 0) note('from here on, messages arrive promptly, and timers fire when they are due');
     lines.push(...rows.splice(0, calm.length));
-    if (miss.loopStart !== null)
+    if (found.calls !== undefined) {
+      if (calm.length < miss.steps.length) note(`and so on, for ${durationText(miss.elapsedMs)}`);
+    } else if (miss.loopStart !== null)
       note(loop.length === 0 ? 'and nothing more can happen' : 'and then, forever:');
     else if (kind !== undefined)
       note(`and so on, for ${counted(miss.steps.length, 'step')} and ${durationText(miss.elapsedMs)}`);
@@ -229,16 +247,24 @@ function formatCounterexample(model: ProtocolModel, found: Counterexample): stri
       `This run needs a duplicate of ${describeMessage(duplicates[0])}. Maelstrom's network makes none; to assume that, set network: { duplicating: false }.`,
     );
   }
+  const replies = describeReplies(found.calls ?? shared.history.calls);
   if (miss === null && history.length > 0) {
     const states = nodes.map(
       (name, i) => `${name}  ${locals[i]?.isDown ? '(down) ' : ''}${showState(locals[i]?.state)}`,
     );
-    const replies = shared.calls.flatMap((call, i) =>
-      call?.reply ? `c${i + 1}  got ${describeBody(call.reply)}` : [],
-    );
     parts.push(['In the end:', ...states, ...replies].join('\n      '));
-  }
+  } else if (found.calls !== undefined)
+    parts.push(['The replies, with the final reads:', ...replies].join('\n      '));
+  if (explanation !== undefined) parts.push(explanation);
   return parts.join('\n\n');
+}
+
+/** A final read may be repeated, so equal lines are shown once. */
+function describeReplies(calls: readonly ClientCall[]): string[] {
+  const lines = calls.flatMap(({ client, node, reply }) =>
+    reply ? `${client}  got ${describeBody(reply)} from ${node}` : [],
+  );
+  return lines.filter((line, index) => line !== lines[index - 1]);
 }
 
 function describeHappening(model: ProtocolModel, happening: Happening): [string, string, string] {
@@ -248,7 +274,8 @@ function describeHappening(model: ProtocolModel, happening: Happening): [string,
     .filter(({ source }) => source in READINGS)
     .map(({ source, value }) => `, ${source} = ${value}`);
   const [reply] = before.process === model.reactions.cluster.nodes.length ? (reaction?.sent ?? []) : [];
-  const result = reply ? `replies ${describeBody(reply.body)}` : showState(reaction?.after, before);
+  const verb = isClient(actor) ? 'sends' : 'replies';
+  const result = reply ? `${verb} ${describeBody(reply.body)}` : showState(reaction?.after, before);
   return [actor, describeCause(happening) + readings.join(''), result];
 }
 

@@ -1,6 +1,7 @@
 import type { AnyMachineSnapshot } from 'xstate';
 import { evaluate, type ProtocolProperty } from '../../workloads/user-protocol.ts';
 import { identify } from './capture.ts';
+import type { Histories, History } from './clients.ts';
 import { Combinations } from './combinations.ts';
 import type { Local } from './model.ts';
 import { type Cluster, rootOf } from './processes.ts';
@@ -25,15 +26,24 @@ export class SafetyChecker {
   readonly #onEvaluation: () => void;
   #combinations = this.#createCombinations();
   #classifiedFields = 0;
-  #current: readonly Local[] = [];
-  readonly #status = Object.defineProperty({ down: [] }, 'down', {
-    get: () => {
-      this.readsDown = true;
-      return this.#nodes.filter((_, i) => this.#current[i]?.isDown);
+  readonly #histories: Histories;
+  #current: { readonly locals: readonly Local[]; readonly history: History };
+  readonly #status = Object.defineProperties(
+    { down: [], history: [] },
+    {
+      down: {
+        get: () => {
+          this.readsDown = true;
+          return this.#nodes.filter((_, i) => this.#current.locals[i]?.isDown);
+        },
+      },
+      history: { get: () => this.#histories.show(this.#current.history) },
     },
-  });
+  );
 
-  constructor({ protocol: { properties }, nodes }: Cluster, onEvaluation: () => void) {
+  constructor({ protocol: { properties }, nodes }: Cluster, histories: Histories, onEvaluation: () => void) {
+    this.#histories = histories;
+    this.#current = { locals: [], history: histories.empty };
     this.#nodes = nodes;
     this.#invariants = properties.filter(({ kind }) => kind === 'always');
     this.unmet = new Set(properties.filter(({ kind }) => kind === 'sometimes'));
@@ -41,23 +51,24 @@ export class SafetyChecker {
   }
 
   /** Returns a combination of these sets that violates an invariant, or null. */
-  findViolation(sets: readonly IdSet<Local>[]): readonly Local[] | null {
+  findViolation(sets: readonly IdSet<Local>[], history: History): readonly Local[] | null {
     if (this.#invariants.length + this.unmet.size === 0) return null;
-    const found = this.#combinations.find(sets, (locals) => {
+    const visible = this.#histories.isShown ? history : this.#histories.empty;
+    const found = this.#combinations.find(sets, visible, (locals) => {
       this.evaluations += 1;
       this.#onEvaluation();
-      return this.findBroken(locals) !== undefined;
+      return this.findBroken(locals, history) !== undefined;
     });
     if (found !== null || this.#classifiedFields === this.#fields.size) return found;
     // A property has read another field, in which the members of a class may differ.
     this.#classifiedFields = this.#fields.size;
     this.#combinations = this.#createCombinations();
-    return this.findViolation(sets);
+    return this.findViolation(sets, history);
   }
 
   /** Returns the invariant that these local states violate, and notes the `sometimes` properties that they satisfy. */
-  findBroken(locals: readonly Local[]): ProtocolProperty | undefined {
-    this.#current = locals;
+  findBroken(locals: readonly Local[], history: History): ProtocolProperty | undefined {
+    this.#current = { locals, history };
     const snapshots: Record<string, AnyMachineSnapshot> = {};
     this.#nodes.forEach((name, i) => {
       const { state } = locals[i] as Local;

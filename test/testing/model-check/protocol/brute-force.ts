@@ -1,3 +1,4 @@
+import { listClients } from '../../../../src/maelstrom/protocol/definition.ts';
 import { type Cause, NodeActor } from '../../../../src/maelstrom/protocol/node-actor.ts';
 import { type generateProtocol, viewOf } from './random-protocol.ts';
 
@@ -15,7 +16,8 @@ export function listReachableViews(
   { definition, nodes, bounds }: ReturnType<typeof generateProtocol>,
   maxStates: number,
 ) {
-  const { network, failures, requests } = definition;
+  const { network, failures } = definition;
+  const requests = listClients(definition).flat();
   const react = createStepper(definition);
   type Node = { chart: Chart; timers: Timers; timeoutsLeft: number; isDown: boolean };
   type State = { nodes: Node[]; packets: Packet[]; crashesLeft: number; timestamp: number };

@@ -23,7 +23,9 @@ import {
 import { check } from '../../../../src/testing/model-check/check.ts';
 import type { ProtocolCheckOptions } from '../../../../src/testing/model-check/protocol/check.ts';
 
-type Options = Partial<Omit<ProtocolDefinition, 'network'>> & { network?: object };
+type Options = Partial<Omit<ProtocolDefinition, 'network'>> & {
+  network?: object;
+};
 
 /** By default, n1 gets one request `go`. */
 function define(config: object, options: Options): ProtocolDefinition {

@@ -50,7 +50,7 @@ function missesGoal(model: ProtocolModel, goal: ProtocolProperty): boolean | nul
   const worlds = new Map<string, World>([...model.listBeginnings()].map(({ world }, i) => [`${i}`, world]));
   for (const world of worlds.values()) {
     if (worlds.size > MAX_STATES) return null;
-    const run = new CalmRun(model, goal, world.locals);
+    const run = new CalmRun(model, goal, world.locals, null);
     if (stopsAtGoal && run.holds) continue;
     if (world.locals.every((local) => classifyForCalmRun(model, local) !== null) && run.play() !== null)
       return true;

@@ -1,0 +1,194 @@
+import type { JsonEvent } from '../../../../machines/operations.ts';
+import type { ClientCall } from '../../../maelstrom/protocol/definition.ts';
+import { eventuallyAlways } from '../../../maelstrom/protocol/properties.ts';
+import { Prng } from '../../../util/prng.ts';
+import { UsageError } from '../../../util/usage.ts';
+import { HistoryError, type HistoryEvent, isServed } from '../../histories/history.ts';
+import { Recorder } from '../../workloads/recorder.ts';
+import { replyProblem } from '../../workloads/replies.ts';
+import {
+  excuseStopped,
+  type ProtocolProperty,
+  withoutIds,
+  workloadOf,
+} from '../../workloads/user-protocol.ts';
+import {
+  type Anomaly,
+  type Call,
+  type Clients,
+  hasFinalReads,
+  type ProtocolWorkload,
+} from '../../workloads/workload.ts';
+import { CalmRun, type Miss } from './calm-run.ts';
+import type { History } from './clients.ts';
+import type { Local, ProtocolModel } from './model.ts';
+import { type Cluster, indexOfClient } from './processes.ts';
+import { memoize } from './tables.ts';
+
+/** What a run violates. If a workload's checker has found it, there are its explanation and the calls that it has read. */
+export type Violation = {
+  readonly property: string;
+  readonly explanation?: string;
+  readonly calls?: readonly ClientCall[];
+};
+
+/** As in `sim`, a node gets so long to serve a final read, and a client pauses before it asks again. */
+const FINAL_READS = { deadlineMs: 30_000, timeoutMs: 1000, pauseMs: 100 };
+
+/** Applies the checker that `sim` and `test` use to the histories of a search. */
+export class WorkloadChecker {
+  readonly workload: ProtocolWorkload;
+  /** A run without faults for this goal lets the nodes settle. Null if the workload has no final reads. */
+  readonly settling: ProtocolProperty | null;
+  /** Whether the checker has accepted a history in which it had something to check. */
+  isExercised = false;
+  /** The verdict on each history before the final reads. */
+  readonly verdicts = new Map<History, Violation | null>();
+  readonly #cluster: Cluster;
+  readonly #finalVerdicts = new Map<string, Violation | null>();
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    this.workload = workloadOf(cluster.protocol);
+    this.settling = hasFinalReads(this.workload) ? eventuallyAlways(this.workload.rule, () => true) : null;
+  }
+
+  /** @throws UsageError if the checker cannot judge the protocol's requests */
+  findViolation(history: History): Violation | null {
+    const { calls } = history;
+    return memoize(this.verdicts, history, () => {
+      for (const call of calls) {
+        const property = this.#findMalformed(call);
+        if (property !== null) return { property, calls };
+      }
+      const recorder = this.#record(calls, this.#createClients());
+      return this.#check(recorder.events, calls);
+    });
+  }
+
+  /**
+   * Lets the nodes settle without faults, and then makes the final reads at each running node.
+   * @param passed the situations from which they are known to be correct
+   */
+  readFinally(
+    model: ProtocolModel,
+    locals: readonly Local[],
+    history: History,
+    passed: Set<string>,
+  ): (Violation & { readonly miss: Miss }) | null {
+    if (!history.calls.some((call) => this.workload.toOperations(call, history.calls).length > 0))
+      return null;
+    const run = new CalmRun(model, this.settling as ProtocolProperty, locals, history);
+    const failure = run.play(passed);
+    if (failure !== null) return { property: run.error ?? this.workload.rule, miss: failure };
+    if (run.hasJoinedPassed) return null;
+    const settled = run.summarize();
+    const violation = this.findViolation(run.history) ?? this.#makeFinalCalls(model, run);
+    if (run.error !== null) return { property: run.error, miss: run.summarize() };
+    return violation && { ...violation, miss: settled };
+  }
+
+  #makeFinalCalls(model: ProtocolModel, run: CalmRun): Violation | null {
+    const { protocol, nodes } = this.#cluster;
+    const calls = [...run.history.calls];
+    const clients = this.#createClients();
+    const recorder = this.#record(calls, clients);
+    // One more client makes all these calls.
+    const process = protocol.requests.length;
+    const client = `c${process + 1}`;
+    let requestCount = 0;
+    /** Repeats a call until the node serves it. */
+    const perform = (call: Call): Violation | null => {
+      const { node, request } = call;
+      for (const deadlineMs = run.nowMs + FINAL_READS.deadlineMs; run.nowMs < deadlineMs; ) {
+        requestCount += 1;
+        const body = { ...request, msg_id: requestCount } as JsonEvent;
+        const response = run.call(model.reactions.message(client, node, body), FINAL_READS.timeoutMs);
+        const reply = response && withoutIds(response);
+        const start = 2 * calls.length + 1;
+        calls.push({ client, node, request, reply, start, end: start + 1 });
+        const property = this.#findMalformed(calls.at(-1) as ClientCall);
+        if (property !== null) return { property, calls };
+        const outcome = clients.ended(-1, call, reply ?? 'no reply');
+        if (isServed(outcome)) {
+          recorder.began(process, call);
+          recorder.ended(process, call, outcome);
+          return null;
+        }
+        run.wait(FINAL_READS.pauseMs);
+      }
+      const explanation = `${node} did not serve the final "${request.type}" within ${FINAL_READS.deadlineMs / 1000} s.`;
+      return { property: this.workload.rule, explanation, calls };
+    };
+    for (const node of nodes.filter((name) => !run.down.includes(name))) {
+      for (const call of clients.finalCalls(node)) {
+        const violation = perform(call);
+        if (violation !== null) return violation;
+      }
+    }
+    return memoize(this.#finalVerdicts, JSON.stringify([calls, run.down]), () =>
+      this.#check(excuseStopped(this.workload, recorder.events, run.down), calls),
+    );
+  }
+
+  #createClients(): Clients {
+    return this.workload.clients({ prng: new Prng(1), count: 0, keys: 0, nodes: () => this.#cluster.nodes });
+  }
+
+  #findMalformed({ node, request, reply }: ClientCall): string | null {
+    const { replies } = this.workload;
+    if (reply === null || !Object.hasOwn(replies, request.type)) return null;
+    const problem = replyProblem(replies, request.type, reply, node);
+    return problem === undefined ? null : `${node} ${problem}`;
+  }
+
+  /** Translates calls into the events that checkers read. These have an order, but no times. */
+  #record(calls: readonly ClientCall[], clients: Clients): Recorder {
+    const recorder = new Recorder(() => 0);
+    const events: { readonly time: number; add(): void }[] = [];
+    for (const one of calls) {
+      const { client, node, request, reply, start, end } = one;
+      for (const [index, operation] of this.workload.toOperations(one, calls).entries()) {
+        // The operations of one request are concurrent, so each needs its own process.
+        const process = indexOfClient(client) + index * (this.#cluster.protocol.requests.length + 1);
+        const call = { node, request, operation };
+        const outcome = clients.ended(-1, call, reply ?? 'no reply');
+        events.push({ time: start, add: () => recorder.began(process, call) });
+        if (reply !== null) events.push({ time: end, add: () => recorder.ended(process, call, outcome) });
+      }
+    }
+    for (const event of events.sort((a, b) => a.time - b.time)) event.add();
+    return recorder;
+  }
+
+  #check(events: readonly HistoryEvent[], calls: readonly ClientCall[]): Violation | null {
+    const { name, rule: property } = this.workload;
+    try {
+      const { valid, anomalies } = this.workload.check(events, {
+        isCancelled: () => false,
+        circumstances: {},
+      });
+      this.isExercised ||= valid === true && hasEvidence(name, events);
+      if (valid !== false) return null;
+      return { property, explanation: anomalies.slice(0, 1).map(explain).join(), calls };
+    } catch (error) {
+      if (!(error instanceof HistoryError)) throw error;
+      throw new UsageError(
+        `"requests" does not fit the workload ${name}: ${error.message}`,
+        'see docs/workloads.md',
+      );
+    }
+  }
+}
+
+/** Writes alone are always linearizable. */
+function hasEvidence(workload: string, events: readonly HistoryEvent[]): boolean {
+  return workload !== 'lin-kv' || events.some(({ f, type }) => f !== 'write' && type === 'ok');
+}
+
+/** Leaves out the operations that an anomaly lists, and their heading. The steps of a counterexample show them. */
+function explain({ type, text }: Anomaly): string {
+  const [title = '', ...others] = text.split('\n');
+  const sentences = others.filter((line) => /^\S.*\.$/.test(line));
+  return `${type}: ${[title.replace(/:$/, '.'), ...sentences].join(' ')}`;
+}
