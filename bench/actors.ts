@@ -1,4 +1,4 @@
-// npm run bench:actors: the memory, the disk and the time to start of a node with many idle actors.
+// npm run bench -- actors: the memory, the disk and the time to start of a node with many idle actors.
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { formatNumber } from '../src/util/format.ts';
@@ -6,10 +6,10 @@ import { numberOption } from '../src/util/usage.ts';
 import { measureSize, type Size } from './actors/size.ts';
 import { markdown, parseOptions, runScript } from './script.ts';
 
-const HELP = `Usage: npm run bench:actors -- [options]
+const HELP = `Usage: npm run bench -- actors [options]
 
 Fills one node of the build in dist/ with idle orders, and measures its memory, its disk and its time to start.
-npm run bench:peers measures events per second.
+npm run bench -- peers measures events per second.
 
   --idle N,…            the numbers of shipped orders, each with a timer (default 100000,1000000,5000000). Five million
                         need 14 GB of disk
@@ -27,7 +27,7 @@ type Options = Exclude<ReturnType<typeof readOptions>, 'help'>;
 const BASELINE_ORDERS = 1_000_000;
 
 function readOptions(argv: readonly string[]) {
-  const given = parseOptions('bench:actors', argv, {
+  const given = parseOptions('actors', argv, {
     idle: { type: 'string', default: '100000,1000000,5000000' },
     real: { type: 'boolean', default: false },
     baseline: { type: 'string' },
@@ -82,4 +82,4 @@ function tableOf(rows: readonly Size[]): string {
   ]);
 }
 
-runScript({ name: 'bench:actors', help: HELP, readOptions, repeat, tableOf, subject: () => 'one node' });
+runScript({ name: 'actors', help: HELP, readOptions, repeat, tableOf, subject: () => 'one node' });

@@ -1,4 +1,4 @@
-// npm run bench:check: `actorum check` on a running chart, beside Spin on a model with the same states.
+// npm run bench -- check: `actorum check` on a running chart, beside Spin on a model with the same states.
 // It needs Spin, gcc and GNU time. Spin's compilation is not counted.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// npm run bench:large: whether a cluster serves everybody while clients write or read large values.
+// npm run bench -- large: whether a cluster serves everybody while clients write or read large values.
 import { join } from 'node:path';
 import { monotonicMs, sleep } from '../src/host/clock.ts';
 import { ownProgram, type Program, programOf } from '../src/testing/processes/program.ts';
@@ -9,7 +9,7 @@ import { ByteCluster } from './byte-cluster.ts';
 import { cpuMsOf } from './cpu.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
 
-const HELP = `Usage: npm run bench:large -- [options]
+const HELP = `Usage: npm run bench -- large [options]
 
 Three real nodes serve clients that write or read large values, each again as soon as it has its response, beside eight
 clients with small writes. Afterwards, eight clients with small writes and three with large values go on: "recovered"
@@ -63,7 +63,7 @@ const FIGURES = [
 type Row = Case & { readonly [figure in (typeof FIGURES)[number]]: number };
 
 function readOptions(argv: readonly string[]): Options | 'help' {
-  const given = parseOptions('bench:large', argv, {
+  const given = parseOptions('large', argv, {
     bin: { type: 'string' },
     seconds: { type: 'string', default: '10' },
     'data-dir': { type: 'boolean', default: false },
@@ -180,7 +180,7 @@ function tableOf(rows: readonly Row[]): string {
 }
 
 runScript({
-  name: 'bench:large',
+  name: 'large',
   help: HELP,
   readOptions,
   repeat,

@@ -1,4 +1,4 @@
-// npm run bench:node: what a cluster of real processes reaches, by kind of operation and concurrency.
+// npm run bench -- node: what a cluster of real processes reaches, by kind of operation and concurrency.
 import { fileURLToPath } from 'node:url';
 import type { Program } from '../src/testing/processes/program.ts';
 import { ownProgram, programOf } from '../src/testing/processes/program.ts';
@@ -15,7 +15,7 @@ const START = 'start';
 const START_NODES = [3, 5];
 const START_CLIENTS = 10;
 
-const HELP = `Usage: npm run bench:node -- [options] [-- arguments of the node]
+const HELP = `Usage: npm run bench -- node [options] [-- arguments of the node]
 
 Measures a cluster of real processes in a closed loop through the bench's router, with no added latency: each kind of
 operation alone, at several concurrencies, the median of several repetitions, each with a fresh cluster.
@@ -62,7 +62,7 @@ type Row = Omit<Figures, 'leader'> & { readonly workload: string; readonly concu
 function readOptions(argv: readonly string[]): Options | 'help' {
   const end = argv.indexOf('--');
   const [own, forNode] = end < 0 ? [argv, []] : [argv.slice(0, end), argv.slice(end + 1)];
-  const given = parseOptions('bench:node', own, {
+  const given = parseOptions('node', own, {
     bin: { type: 'string' },
     nodes: { type: 'string', default: '3' },
     concurrency: { type: 'string', default: '1,16,64,256' },
@@ -191,7 +191,7 @@ function table(rows: readonly Row[]): string {
 }
 
 runScript({
-  name: 'bench:node',
+  name: 'node',
   help: HELP,
   readOptions,
   repeat,

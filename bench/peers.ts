@@ -1,4 +1,4 @@
-// npm run bench:peers: keys beside etcd, actors beside XState with a PostgreSQL row per actor, and workflows beside DBOS.
+// npm run bench -- peers: keys beside etcd, actors beside XState with a PostgreSQL row per actor, and workflows beside DBOS.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { PROGRAM, System } from './peers/systems.ts';
 import { type Row, ratiosOf, storeRatiosOf, tableOf } from './peers/tables.ts';
 import { parseOptions, progress, runScript } from './script.ts';
 
-const HELP = `Usage: npm run bench:peers -- [options]
+const HELP = `Usage: npm run bench -- peers [options]
 
 Measures the build in dist/ beside its peers, on Linux, in about 15 minutes. All servers have their default settings
 and sync every write. 64 clients raise counters, and the counters must add up. The last table has the ratios and their
@@ -68,7 +68,7 @@ function outputOf(program: string, ...args: string[]): string | null {
 const versionOf = (program: string) => outputOf(program, '--version')?.match(/\d+(\.\d+)+/)?.[0] ?? null;
 
 function readOptions(argv: readonly string[]) {
-  const given = parseOptions('bench:peers', argv, {
+  const given = parseOptions('peers', argv, {
     only: { type: 'string' },
     seconds: { type: 'string', default: '5' },
     count: { type: 'string', default: '10000' },
@@ -124,7 +124,7 @@ async function repeat(options: Options, dir: string, seed: number): Promise<Row[
   for (const name of options.parts) {
     const { needs, run }: Part = PARTS[name];
     if (needs !== undefined && options.versions[needs] === null) {
-      tell(`bench:peers: ${needs} is not installed, so the part "${name}" is left out`);
+      tell(`bench peers: ${needs} is not installed, so the part "${name}" is left out`);
       continue;
     }
     const home = mkdtempSync(join(dir, `${name}-`));
@@ -138,7 +138,7 @@ async function repeat(options: Options, dir: string, seed: number): Promise<Row[
       progress(`${name}: starting`);
       await run(new Bench(system, { ...options, seed }, onRow));
     } catch (error) {
-      tell(`bench:peers: the part "${name}" has failed: ${(error as Error).message}\n${system.logTail()}`);
+      tell(`bench peers: the part "${name}" has failed: ${(error as Error).message}\n${system.logTail()}`);
       // Medians need the same rows from each repetition.
       if (options.repetitions > 1) throw error;
       process.exitCode = 1;
@@ -159,4 +159,4 @@ function subject({ count, forMs, versions }: Options): string {
 }
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
-runScript({ name: 'bench:peers', help: HELP, readOptions, repeat, tableOf, subject });
+runScript({ name: 'peers', help: HELP, readOptions, repeat, tableOf, subject });

@@ -12,7 +12,7 @@ type Row = object;
 
 /** A script that measures the same things several times over, and prints the medians. */
 export type Script<O extends Options, R extends Row> = {
-  /** As it is called: `bench:node`. */
+  /** Its name after `npm run bench --`. */
   readonly name: string;
   readonly help: string;
   /** @throws UsageError when the command line is wrong */
@@ -42,7 +42,7 @@ export function parseOptions<const T extends ParseArgsConfig['options']>(
   try {
     return parseArgs({ args: [...args], options: { ...options, ...COMMON_OPTIONS }, strict: true }).values;
   } catch (error) {
-    throw new UsageError((error as Error).message, `try: npm run ${script} -- --help`);
+    throw new UsageError((error as Error).message, `try: npm run bench -- ${script} --help`);
   }
 }
 
@@ -50,7 +50,7 @@ export function parseOptions<const T extends ParseArgsConfig['options']>(
 export function runScript<O extends Options, R extends Row>(script: Script<O, R>): void {
   perform(script, process.argv.slice(2)).catch((error: unknown) => {
     if (!(error instanceof UsageError)) throw error;
-    process.stderr.write(`${script.name}: ${error.message}; ${error.hint}\n`);
+    process.stderr.write(`bench ${script.name}: ${error.message}; ${error.hint}\n`);
     process.exitCode = 2;
   });
 }
@@ -104,7 +104,7 @@ async function perform<O extends Options, R extends Row>(
     process.stdout.write(help);
     return;
   }
-  const dir = mkdtempSync(join(tmpdir(), `${name.replace(':', '-')}-`));
+  const dir = mkdtempSync(join(tmpdir(), `bench-${name}-`));
   try {
     const repetitions: R[][] = [];
     for (let number = 0; number < options.repetitions; number += 1) {

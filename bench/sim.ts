@@ -1,4 +1,4 @@
-// npm run bench:sim: how many virtual seconds the simulator runs through in a second.
+// npm run bench -- sim: how many virtual seconds the simulator runs through in a second.
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +9,7 @@ import { bundleOf, runBundle } from './bundle.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
 import type { SimFigures, SimTask } from './sim-child.ts';
 
-const HELP = `Usage: npm run bench:sim -- [options]
+const HELP = `Usage: npm run bench -- sim [options]
 
 Measures the simulator with five nodes, twenty operations a second and now and then a fault. Every invariant is checked
 after every step, and the history is checked at the end. Measured in turns:
@@ -45,7 +45,7 @@ type Options = {
 type Row = { readonly what: string; readonly perSecond: number; readonly perCpuSecond: number | null };
 
 function readOptions(argv: readonly string[]): Options | 'help' {
-  const given = parseOptions('bench:sim', argv, {
+  const given = parseOptions('sim', argv, {
     seconds: { type: 'string', default: '60' },
     'warm-up': { type: 'string', default: '600' },
     runs: { type: 'string', default: '40' },
@@ -90,7 +90,7 @@ async function repeat({ seconds, warmUpSeconds, runs }: Options, dir: string, se
 }
 
 runScript({
-  name: 'bench:sim',
+  name: 'sim',
   help: HELP,
   readOptions,
   repeat,

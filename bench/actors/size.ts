@@ -1,5 +1,5 @@
 import { FORMAT } from '../../src/wire/format.ts';
-// For npm run bench:actors: fills `actorum serve` with orders. It reads the memory from /proc, so it needs Linux.
+// For npm run bench -- actors: fills `actorum serve` with orders. It reads the memory from /proc, so it needs Linux.
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

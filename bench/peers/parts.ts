@@ -1,4 +1,4 @@
-// The parts of npm run bench:peers. Each starts its own servers, and has the machine to itself.
+// The parts of npm run bench -- peers. Each starts its own servers, and has the machine to itself.
 import { sleep } from '../../src/host/clock.ts';
 import { formatNumber } from '../../src/util/format.ts';
 import { median } from '../../src/util/percentiles.ts';

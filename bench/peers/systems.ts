@@ -1,4 +1,4 @@
-// The servers of npm run bench:peers, all with their default settings. It reads /proc, so it needs Linux.
+// The servers of npm run bench -- peers, all with their default settings. It reads /proc, so it needs Linux.
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

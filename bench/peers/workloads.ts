@@ -1,4 +1,4 @@
-// What the clients of npm run bench:peers send, and how the result is checked.
+// What the clients of npm run bench -- peers send, and how the result is checked.
 import { randomUUID } from 'node:crypto';
 import type { Cluster as Client } from '../../src/client/index.ts';
 import { sleep } from '../../src/host/clock.ts';

@@ -16,7 +16,7 @@ function readOldSpaceOption(): number {
   return Number(mebibytes) * 1024 * 1024 || Number.POSITIVE_INFINITY;
 }
 
-/** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench:peers`). */
+/** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench -- peers`). */
 export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {
   // The default pool holds only three values of 2 kB, and creating a pool takes longer than filling it.
   Buffer.poolSize = BUFFER_POOL_BYTES;

@@ -7,7 +7,7 @@ import { etcdWriters } from '../../bench/peers/etcd-workloads.ts';
 import { closedLoop } from '../../bench/peers/load.ts';
 import { Counters } from '../../bench/peers/workloads.ts';
 
-it('bench:peers counts failed gRPC calls, and notices a lost or doubled write', async () => {
+it('bench peers counts failed gRPC calls, and notices a lost or doubled write', async () => {
   const stored = new Map<string, number>();
   let calls = 0;
   const server = createServer().on('stream', async (stream, headers) => {

@@ -1,0 +1,26 @@
+// npm run bench -- NAME [options]: runs one benchmark. docs/performance.md has their results.
+
+const BENCHMARKS = new Map([
+  ['node', 'Maelstrom nodes, by operation and concurrency'],
+  ['large', 'Maelstrom nodes while clients write or read large values'],
+  ['sim', 'the speed of the simulator'],
+  ['check', 'the model checker beside Spin'],
+  ['peers', 'the server beside etcd, DBOS and XState with a row per actor'],
+  ['actors', 'the memory, disk and start time of a server with many idle actors'],
+]);
+
+const HELP = `Usage: npm run bench -- NAME [options]
+
+${[...BENCHMARKS].map(([name, summary]) => `  ${name.padEnd(8)}${summary}`).join('\n')}
+`;
+
+// The benchmark reads the remaining arguments.
+const [name = '--help'] = process.argv.splice(2, 1);
+if (BENCHMARKS.has(name)) {
+  await import(`./${name}.ts`);
+} else if (name === '--help' || name === '-h') {
+  process.stdout.write(HELP);
+} else {
+  process.stderr.write(`bench: there is no benchmark "${name}"\n\n${HELP}`);
+  process.exitCode = 2;
+}
