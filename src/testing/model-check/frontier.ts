@@ -5,29 +5,29 @@ const BLOCK = { first: 1 << 14, largest: 1 << 22 } as const;
 export class Frontier {
   readonly #blocks: Int32Array[] = [];
   readonly #ends: number[] = [];
-  /** The block and the place in it where the next record begins: see `reserve`. */
+  /** The block and the offset in it where the next record begins: see `reserve`. */
   block = new Int32Array(0);
-  at = 0;
+  offset = 0;
 
   /** Reserves space for a record of at most `length` integers. */
   reserve(length: number): void {
-    if (this.at + length > this.block.length) {
-      if (this.#blocks.length > 0) this.#ends[this.#blocks.length - 1] = this.at;
+    if (this.offset + length > this.block.length) {
+      if (this.#blocks.length > 0) this.#ends[this.#blocks.length - 1] = this.offset;
       const doubled = Math.min(BLOCK.largest, 2 * this.block.length);
       this.block = new Int32Array(Math.max(BLOCK.first, doubled, length));
       this.#blocks.push(this.block);
-      this.at = 0;
+      this.offset = 0;
     }
   }
 
   /** Adds the record that was written into the reserved space. */
   keep(length: number): void {
-    this.at += length;
+    this.offset += length;
   }
 
   /** Takes the oldest block out of a queue that gets no more records; null if the queue is empty. */
   shift(): { readonly block: Int32Array; readonly end: number } | null {
-    const end = this.#ends.shift() ?? this.at;
+    const end = this.#ends.shift() ?? this.offset;
     const block = this.#blocks.shift();
     return block === undefined ? null : { block, end };
   }

@@ -1,7 +1,7 @@
 import type { Effects } from './effects.ts';
 import type { Model, Property, Sent, World } from './model.ts';
-import { HEADER, MAX_MESSAGES } from './responses.ts';
 import type { Found } from './result.ts';
+import type { StateRecord } from './state-record.ts';
 import { PairMap } from './tables.ts';
 
 /**
@@ -37,43 +37,41 @@ export class PropertyChecker<L, E, S> {
   }
 
   /** The property that does not hold in this record; null if all do. */
-  brokenIn(block: Int32Array, at: number): string | null {
-    if (!this.#isNew(block, at)) return null;
-    const world = this.worldOf(block, at);
+  brokenIn(record: StateRecord): string | null {
+    if (!this.#isNew(record)) return null;
+    const world = this.worldOf(record);
     this.#goals = this.#goals.filter(({ holds }) => !holds(world));
     return this.#always.find(({ holds }) => !holds(world))?.name ?? null;
   }
 
   /** The property that a record breaks which is known to break one. */
-  firstBroken(record: Int32Array): string {
-    const world = this.worldOf(record, 0);
+  firstBroken(record: StateRecord): string {
+    const world = this.worldOf(record);
     return this.#always.find(({ holds }) => !holds(world))?.name ?? 'a property';
   }
 
-  #isNew(block: Int32Array, at: number): boolean {
+  #isNew(record: StateRecord): boolean {
     if (this.#readsMessages) return true;
     const { shared, locals } = this.#effects;
-    const last = at + HEADER + this.#names.length;
-    let a = 0;
-    let b = 0;
-    for (let i = at + HEADER; i <= last; i += 1) {
-      const { hashes, width } = i === last ? shared : locals;
-      const from = (block[i] as number) * width;
-      a = (a + (hashes[from] as number)) | 0;
-      b = (b + (hashes[from + 1] as number)) | 0;
+    const sharedRow = record.sharedState * shared.width;
+    let a = shared.hashes[sharedRow] as number;
+    let b = shared.hashes[sharedRow + 1] as number;
+    for (let actor = 0; actor < record.actorCount; actor += 1) {
+      const row = record.actorState(actor) * locals.width;
+      a = (a + (locals.hashes[row] as number)) | 0;
+      b = (b + (locals.hashes[row + 1] as number)) | 0;
     }
     if (this.#seen.get(a, b) >= 0) return false;
     this.#seen.add(a, b, 0);
     return true;
   }
 
-  worldOf(block: Int32Array, at: number): World<L, S, E> {
+  worldOf(record: StateRecord): World<L, S, E> {
     const { locals, shared, events } = this.#effects;
-    const first = at + HEADER + this.#names.length + 1;
-    const ids = block.slice(first, first + ((block[at] as number) & MAX_MESSAGES));
+    const ids = record.copyMessages();
     const actors: { [name: string]: L } = {};
     for (const [index, name] of this.#names.entries()) {
-      actors[name] = locals.values[block[at + HEADER + index] as number] as L;
+      actors[name] = locals.values[record.actorState(index)] as L;
     }
     const read = () => {
       this.#readsMessages = true;
@@ -81,7 +79,7 @@ export class PropertyChecker<L, E, S> {
     };
     return {
       actors,
-      shared: shared.values[block[first - 1] as number] as S,
+      shared: shared.values[record.sharedState] as S,
       get messages() {
         return read();
       },

@@ -4,14 +4,15 @@ import { Fingerprint } from './fingerprint.ts';
 import { Frontier, Origins } from './frontier.ts';
 import type { Model, Sent } from './model.ts';
 import { PropertyChecker } from './property-checker.ts';
-import { GROWTH, HEADER, type ImmediateResponse, isRepeated, MAX_MESSAGES, Responder } from './responses.ts';
+import { type ImmediateResponse, MAX_RESPONSES, Responder } from './responses.ts';
 import type { Found, Progress, SearchOptions, TraceStep, Violation } from './result.ts';
+import { StateRecord } from './state-record.ts';
 import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
 
 /**
  * Explores every state that a system can reach, breadth first, so a violation is found with a shortest trace.
  *
- * A state is a record of integers: the ids of the actors' states, of the shared state, and of the messages in flight. What an
+ * A state is a `StateRecord`: the ids of the actors' states, of the shared state, and of the messages in flight. What an
  * event does to an actor is computed once and remembered, because few of the actors' own states are new, even if most
  * combinations are. A visited state is kept as a fingerprint of 64 bits: the sum of its parts' hashes, so a step only
  * subtracts and adds what it has changed.
@@ -20,16 +21,11 @@ import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
  * leads nowhere new.
  */
 
-/*
- * A record: the number of messages (12 bits) with the symmetry that gives the least fingerprint, then the ids of the actors'
- * states, of the shared state, and of the messages in flight.
- */
 const MAX_OUTCOMES = 8;
 const PROGRESS_EVERY = 1 << 11;
 
 export class Search<L, E, S> {
   readonly #options: SearchOptions;
-  readonly #count: number;
   /** For each symmetry, the place of each actor after the exchange of names. */
   readonly #places: readonly (readonly number[])[];
   readonly #effects: Effects<L, E, S>;
@@ -40,9 +36,10 @@ export class Search<L, E, S> {
   #steps = 0;
   #depth = 0;
   /** The record whose steps are taken now, and its fingerprint under each symmetry. */
-  #block: Int32Array = new Int32Array(0);
-  #at = 0;
+  #current: StateRecord;
   readonly #sums: Fingerprint;
+  /** The record after the step that is taken now, and its fingerprints. */
+  readonly #successor: StateRecord;
   readonly #sumsAfter: Fingerprint;
   readonly #responder: Responder;
   /** The step to repeat for a trace, and the record after it; -1 during the search. */
@@ -57,12 +54,13 @@ export class Search<L, E, S> {
     const { actors } = model;
     const symmetries = options.symmetry === false ? model.symmetries.slice(0, 1) : model.symmetries;
     this.#options = options;
-    this.#count = actors.length;
+    this.#current = new StateRecord(actors.length);
+    this.#successor = new StateRecord(actors.length);
     this.#places = symmetries.map((names) =>
       actors.map((actor) => actors.indexOf(names.get(actor) ?? actor)),
     );
     this.#effects = new Effects(model, symmetries);
-    this.#responder = new Responder(this.#effects as never, actors.length);
+    this.#responder = new Responder(this.#effects as never);
     this.#sums = new Fingerprint(symmetries.length);
     this.#sumsAfter = new Fingerprint(symmetries.length);
     this.#checker = new PropertyChecker(model, this.#effects);
@@ -90,15 +88,13 @@ export class Search<L, E, S> {
   #expandAll(level: Frontier): void {
     const { maxStates = Number.POSITIVE_INFINITY, onProgress } = this.#options;
     for (let part = level.shift(); part !== null; part = level.shift()) {
-      for (let at = 0; at < part.end; ) {
-        this.#open(part.block, at);
-        this.#expand();
+      for (let offset = 0; offset < part.end; offset += this.#current.length) {
+        this.#expand(this.#current.open(part.block, offset));
         this.#expanded += 1;
         this.#isCut = this.#visited.size >= maxStates;
         if (this.#expanded % PROGRESS_EVERY === 0)
           this.#isCut ||= onProgress?.(this.#progress()) === true || isMemoryNearlyFull();
         if (this.#isCut || this.#failure !== null) return;
-        at += HEADER + this.#count + 1 + ((part.block[at] as number) & MAX_MESSAGES);
       }
     }
   }
@@ -117,61 +113,58 @@ export class Search<L, E, S> {
   /** Adds the first state. @returns its record, and the responses to the first messages */
   #begin(): Settled {
     const { locals, shared, sent } = this.#effects.first();
-    this.#next.reserve(HEADER + locals.length + 1 + sent.length + GROWTH);
-    const { block, at } = this.#next;
-    block.set([0, ...locals, shared], at);
-    const first = at + HEADER + locals.length + 1;
+    const record = this.#beginSuccessor(sent.length);
+    for (const [actor, local] of locals.entries()) record.setActorState(actor, local);
+    record.sharedState = shared;
     const responses: ImmediateResponse[] = [];
-    this.#responder.old = first;
     this.#responder.log = responses;
-    const sentEnd = this.#responder.send(block, at, first, sent);
-    const end = this.#responder.settle(block, at, sentEnd, -1, this.#sums);
+    this.#responder.send(record, sent);
+    this.#responder.settle(record, -1, this.#sums);
     this.#responder.log = null;
-    block[at] = end - first;
-    this.#open(block, at);
-    block[at] = (block[at] as number) | (this.#sums.least() << 12);
-    this.#visited.visit(this.#sums.words, this.#sums.least(), ALL_AWAKE);
+    this.#computeFingerprints(record);
+    record.finish(this.#sums.least());
+    this.#visited.visit(this.#sums.words, record.symmetry, ALL_AWAKE);
     this.#origins.add(0, 0);
-    if (this.#checker.brokenIn(block, at) !== null) this.#failure = { steps: [] };
-    this.#next.keep(end - at);
-    return { record: block.slice(at, end), responses };
+    if (this.#checker.brokenIn(record) !== null) this.#failure = { steps: [] };
+    this.#next.keep(record.length);
+    return { record: record.copy(), responses };
   }
 
-  /** Chooses the record whose steps are taken next. */
-  #open(block: Int32Array, at: number): void {
-    this.#block = block;
-    this.#at = at;
+  /** Begins a record at the end of the queue, with space for these messages and the responses to them. */
+  #beginSuccessor(messageCount: number): StateRecord {
+    this.#next.reserve(this.#successor.lengthWith(messageCount + MAX_RESPONSES));
+    this.#successor.begin(this.#next.block, this.#next.offset);
+    return this.#successor;
+  }
+
+  #computeFingerprints(record: StateRecord): void {
     const { locals, shared, events } = this.#effects;
     const sums = this.#sums;
     sums.words.fill(0);
-    const messages = at + HEADER + this.#count + 1;
-    const end = messages + ((block[at] as number) & MAX_MESSAGES);
-    for (let i = at + HEADER; i < messages - 1; i += 1) sums.add(locals.hashes, block[i] as number);
-    sums.add(shared.hashes, block[messages - 1] as number);
-    for (let i = messages; i < end; i += 1) sums.add(events.hashes, block[i] as number);
+    for (let actor = 0; actor < record.actorCount; actor += 1)
+      sums.add(locals.hashes, record.actorState(actor));
+    sums.add(shared.hashes, record.sharedState);
+    for (let k = 0; k < record.messageCount; k += 1) sums.add(events.hashes, record.message(k));
   }
 
-  /** Takes every step from the current record. */
-  #expand(): void {
-    const block = this.#block;
-    const locals = this.#at + HEADER;
-    const messages = locals + this.#count + 1;
-    const shared = block[messages - 1] as number;
-    const head = block[this.#at] as number;
-    const total = head & MAX_MESSAGES;
+  /** Takes every step from a record. */
+  #expand(record: StateRecord): void {
+    this.#current = record;
+    this.#computeFingerprints(record);
+    const { sharedState: shared, symmetry } = record;
     // For a trace, every step may be the one that is wanted.
-    const notes = this.#wanted >= 0 ? ALL_AWAKE : this.#visited.notesOf(this.#sums.words, head >>> 12);
-    const places = this.#places[head >>> 12] as readonly number[];
+    const notes = this.#wanted >= 0 ? ALL_AWAKE : this.#visited.notesOf(this.#sums.words, symmetry);
+    const places = this.#places[symmetry] as readonly number[];
     const isTouched = (notes & TOUCHED) !== 0;
     let code = 0;
-    for (let k = 0; k < total; k += 1) {
-      const event = block[messages + k] as number;
+    for (let k = 0; k < record.messageCount; k += 1) {
+      const event = record.message(k);
       const actor = this.#effects.receivers[event] as number;
       const sleeps = ((notes >>> (places[actor] as number)) & 1) === 0;
-      const local = block[locals + actor] as number;
+      const local = record.actorState(actor);
       const isKept = this.#effects.kept[event] as boolean;
       // The responses to a message that changes nothing are in flight already: see `Responder.settle`.
-      const isIdle = isKept ? this.#effects.outcomeOf(local, event) === IDLE : isRepeated(block, messages, k);
+      const isIdle = isKept ? this.#effects.outcomeOf(local, event) === IDLE : record.hasMessage(event, k);
       if (!isIdle && !(sleeps && !isTouched)) {
         const effects = this.#effects.of(actor, local, event);
         for (let i = 0; i < effects.length; i += 1) {
@@ -182,8 +175,8 @@ export class Search<L, E, S> {
       }
       code += MAX_OUTCOMES;
     }
-    for (let actor = 0; actor < this.#count; actor += 1) {
-      const local = block[locals + actor] as number;
+    for (let actor = 0; actor < record.actorCount; actor += 1) {
+      const local = record.actorState(actor);
       const sleeps = ((notes >>> (places[actor] as number)) & 1) === 0;
       for (const event of this.#effects.timeoutsOf(actor, local)) {
         if (!(sleeps && !isTouched)) {
@@ -195,7 +188,7 @@ export class Search<L, E, S> {
     for (const { event, shared: after } of this.#effects.externalEventsOf(shared)) {
       const actor = this.#effects.receivers[event] as number;
       if (isTouched || ((notes >>> (places[actor] as number)) & 1) === 1) {
-        const effects = this.#effects.of(actor, block[locals + actor] as number, event);
+        const effects = this.#effects.of(actor, record.actorState(actor), event);
         this.#takeAll(effects, actor, event, after, EXTERNAL, false, code);
       }
       code += MAX_OUTCOMES;
@@ -228,48 +221,42 @@ export class Search<L, E, S> {
     code: number,
   ): void {
     const { local, sent, note, error } = effect;
-    const block = this.#block;
-    const at = this.#at;
-    const count = this.#count;
-    const before = block[at + HEADER + actor] as number;
+    const current = this.#current;
+    const before = current.actorState(actor);
     if (error !== null) {
       if (this.#wanted < 0) this.#fail(code);
       else if (this.#wanted === code)
-        this.#repeated = { record: block.slice(at), event, cause, responses: [], error: error.message };
+        this.#repeated = { record: current.copy(), event, cause, responses: [], error: error.message };
       return;
     }
     if (local === before && sent.length === 0 && note === 0) return;
     this.#steps += 1;
     const shared = note === 0 ? sharedBefore : this.#effects.record(sharedBefore, actor, note);
-    const messages = at + HEADER + count + 1;
-    const total = (block[at] as number) & MAX_MESSAGES;
     const sums = this.#sumsAfter;
     sums.words.set(this.#sums.words);
-    sums.exchange(this.#effects.shared.hashes, block[messages - 1] as number, shared);
+    sums.exchange(this.#effects.shared.hashes, current.sharedState, shared);
     sums.exchange(this.#effects.locals.hashes, before, local);
-    this.#next.reserve(HEADER + count + 1 + total + sent.length + GROWTH);
-    const { block: to, at: start } = this.#next;
-    for (let i = 0; i < count; i += 1) to[start + HEADER + i] = block[at + HEADER + i] as number;
-    to[start + HEADER + actor] = local;
-    to[start + HEADER + count] = shared;
-    const first = start + HEADER + count + 1;
-    let end = first;
-    let asks = -1;
-    for (let k = 0; k < total; k += 1) {
-      const message = block[messages + k] as number;
+    const successor = this.#beginSuccessor(current.messageCount + sent.length);
+    for (let i = 0; i < current.actorCount; i += 1) successor.setActorState(i, current.actorState(i));
+    successor.setActorState(actor, local);
+    successor.sharedState = shared;
+    let respondingActor = -1;
+    for (let k = 0; k < current.messageCount; k += 1) {
+      const message = current.message(k);
       const isForActor = local !== before && this.#effects.receivers[message] === actor;
       const outcome = isForActor ? this.#effects.outcomeOf(local, message) : WAITS;
-      if (outcome === RESPONDS) asks = actor;
-      if (outcome !== DEAD && (k !== cause || this.#effects.kept[message])) to[end++] = message;
+      if (outcome === RESPONDS) respondingActor = actor;
+      if (outcome !== DEAD && (k !== cause || this.#effects.kept[message])) successor.addMessage(message);
       else sums.subtract(this.#effects.events.hashes, message);
     }
     const responder = this.#responder;
-    responder.old = end;
+    responder.firstNewMessage = successor.messageCount;
     if (this.#wanted >= 0) responder.log = [];
-    end = responder.settle(to, start, responder.send(to, start, end, sent), asks, sums);
+    responder.send(successor, sent);
+    responder.settle(successor, respondingActor, sums);
     let receivers = 0;
-    for (let k = responder.old; k < end; k += 1) {
-      const message = to[k] as number;
+    for (let k = responder.firstNewMessage; k < successor.messageCount; k += 1) {
+      const message = successor.message(k);
       sums.add(this.#effects.events.hashes, message);
       receivers |= 1 << (this.#effects.receivers[message] as number);
     }
@@ -277,19 +264,19 @@ export class Search<L, E, S> {
     // them has just got a message.
     const asleep = this.#options.partialOrder === false ? 0 : ((1 << actor) - 1) & ~receivers;
     const symmetry = sums.least();
-    to[start] = (end - first) | (symmetry << 12);
+    successor.finish(symmetry);
     if (this.#wanted >= 0) {
       if (this.#wanted !== code) return;
-      this.#repeated = { record: to.slice(start, end), event, cause, responses: responder.log ?? [] };
+      this.#repeated = { record: successor.copy(), event, cause, responses: responder.log ?? [] };
       return;
     }
     // If several steps lead to a state, an actor sleeps in it only if it may sleep after all of them.
     const isTouched = cause === EXTERNAL || note !== 0;
     const notes = notesAfter(asleep, this.#places[symmetry] as readonly number[], isTouched, this.#depth + 1);
     if (!this.#visited.visit(sums.words, symmetry, notes)) return;
-    this.#next.keep(end - start);
+    this.#next.keep(successor.length);
     this.#origins.add(this.#expanded, code);
-    if (this.#checker.brokenIn(to, start) !== null) this.#fail(code);
+    if (this.#checker.brokenIn(successor) !== null) this.#fail(code);
   }
 
   /** A step from the current state leads to a violation. */
@@ -303,14 +290,13 @@ export class Search<L, E, S> {
     let { record } = first;
     for (const code of steps) {
       this.#wanted = code;
-      this.#open(record, 0);
-      this.#expand();
+      this.#expand(record);
       taken.push(this.#repeated as Taken);
       record = (this.#repeated as Taken).record;
     }
     return {
       property: taken.at(-1)?.error ?? this.#checker.firstBroken(record),
-      start: this.#checker.worldOf(first.record, 0),
+      start: this.#checker.worldOf(first.record),
       trace: traceOf(first, taken, this.#effects, this.#checker),
     };
   }
@@ -321,7 +307,7 @@ const TIMEOUT = -1;
 const EXTERNAL = -2;
 
 /** A record, and the responses that were added to it at once. */
-type Settled = { readonly record: Int32Array; readonly responses: readonly ImmediateResponse[] };
+type Settled = { readonly record: StateRecord; readonly responses: readonly ImmediateResponse[] };
 
 /** A step that the search has taken again, and the record after it. */
 type Taken = Settled & {
@@ -363,7 +349,7 @@ function traceOf<L, E, S>(
     needed.add(event).add(rest);
     const { to, event: content } = effects.events.values[event] as Sent<E>;
     const kind = cause === TIMEOUT ? 'timeout' : cause === EXTERNAL ? 'outside' : 'message';
-    trace.push({ actor: to, event: content, cause: kind, world: checker.worldOf(record, 0) });
+    trace.push({ actor: to, event: content, cause: kind, world: checker.worldOf(record) });
   }
   return trace.reverse();
 }
