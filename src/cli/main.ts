@@ -12,57 +12,39 @@ type Entry = {
   readonly rebuilds?: true;
 };
 
-/** All commands, under the headings of the help. command.ts shows how to write one. */
+/** All commands, under the headings of the help: the core, its tools, then the server. command.ts shows how to write one. */
 const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } } = {
-  'Run:': {
+  'Run a Maelstrom node:': {
     node: {
       summary: 'run one Maelstrom node on stdin and stdout (the default when stdin is not a terminal)',
       // The executable contains this module, but the other commands do not run its code.
       load: async () => (await import('./node.ts')).nodeCommand,
     },
-    serve: {
-      summary: 'serve keys and durable actors over HTTP: on Raft, on PostgreSQL, or as a conflict store',
-      load: async () => (await import('../server/cli/serve.ts')).serveCommand,
-      exits: true,
-    },
-    actors: {
-      summary: 'list, inspect, repair and delete actors, or check new code before a deploy',
-      load: async () => (await import('../server/cli/actors.ts')).actorsCommand,
-      exits: true,
-    },
-    admin: {
-      summary: 'show or change the members of a running cluster',
-      load: async () => (await import('../server/cli/admin.ts')).adminCommand,
-    },
-    backup: {
-      summary: 'back up a running cluster to a file',
-      load: async () => (await import('../server/cli/backup.ts')).backupCommand,
-    },
-    restore: {
-      summary: 'restore a backup into an empty cluster',
-      load: async () => (await import('../server/cli/backup.ts')).restoreCommand,
+    new: {
+      summary: 'create a minimal Maelstrom node, or a web application ("new app")',
+      load: async () => (await import('./new.ts')).newCommand,
     },
     'inspect-data': {
       summary: 'show and verify the data directory of a node',
       load: async () => (await import('./inspect-data.ts')).inspectDataCommand,
     },
   },
-  'Test:': {
+  'Test protocols and machines:': {
+    test: {
+      summary: "test a cluster of Actorum's nodes or your own under faults, and write a report",
+      load: async () => (await import('./test.ts')).testCommand,
+      rebuilds: true,
+    },
     sim: {
       summary: 'simulate a cluster in virtual time, reproducibly from a seed',
       load: async () => (await import('./sim.ts')).simCommand,
       rebuilds: true,
     },
     check: {
-      summary: 'explore every state of your machines, or of a protocol',
+      summary: 'explore every state of a protocol, or of your machines',
       load: async () => (await import('./check.ts')).checkCommand,
       rebuilds: true,
       exits: true,
-    },
-    test: {
-      summary: "test a cluster of Actorum's nodes or your own under faults, and write a report",
-      load: async () => (await import('./test.ts')).testCommand,
-      rebuilds: true,
     },
     verify: {
       summary: 'check a history recorded by Actorum, Jepsen or Maelstrom',
@@ -91,15 +73,33 @@ const GROUPS: { readonly [heading: string]: { readonly [name: string]: Entry } }
       rebuilds: true,
     },
   },
-  'Develop:': {
-    new: {
-      summary: 'create a web application ("new app") or a minimal Maelstrom node',
-      load: async () => (await import('./new.ts')).newCommand,
+  'Serve keys and durable actors:': {
+    serve: {
+      summary: 'serve keys and durable actors over HTTP: on Raft, on PostgreSQL, or as a conflict store',
+      load: async () => (await import('../server/cli/serve.ts')).serveCommand,
+      exits: true,
     },
     dev: {
       summary: 'run your machines with the console, and reload them on save',
       load: async () => (await import('../server/cli/dev.ts')).devCommand,
       exits: true,
+    },
+    actors: {
+      summary: 'list, inspect, repair and delete actors, or check new code before a deploy',
+      load: async () => (await import('../server/cli/actors.ts')).actorsCommand,
+      exits: true,
+    },
+    admin: {
+      summary: 'show or change the members of a running cluster',
+      load: async () => (await import('../server/cli/admin.ts')).adminCommand,
+    },
+    backup: {
+      summary: 'back up a running cluster to a file',
+      load: async () => (await import('../server/cli/backup.ts')).backupCommand,
+    },
+    restore: {
+      summary: 'restore a backup into an empty cluster',
+      load: async () => (await import('../server/cli/backup.ts')).restoreCommand,
     },
   },
 };

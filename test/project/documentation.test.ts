@@ -104,6 +104,16 @@ it('lists every guide in the table of contents, from which the site builds its s
   expect(guides.filter((page) => !listed.includes(page))).toEqual([]);
 });
 
+it('lists every finding in the README of its folder', () => {
+  const index = readFileSync(join(ROOT, 'findings/README.md'), 'utf8');
+  const listed = [...index.matchAll(/^- \[.+?\]\((.+?)\)/gm)].map(([, link]) => link);
+  expect(listed.sort()).toEqual(
+    readdirSync(join(ROOT, 'findings'))
+      .filter((name) => name.endsWith('.sh'))
+      .sort(),
+  );
+});
+
 it('links each guarantee to a test', () => {
   const [, ...guarantees] = readFileSync(join(ROOT, 'docs/guarantees.md'), 'utf8').split(/^\*\*/m);
   expect(guarantees.length).toBeGreaterThan(0);
