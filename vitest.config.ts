@@ -1,28 +1,25 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { MORE, SOAK, soakOnly } from './test/support/more.ts';
 
-/** These tests replace modules, so each needs a process of its own. */
-const ISOLATED = ['test/regressions/two-processes-lock-one-directory.test.ts'];
-/** So does this one. Only the soak runs it, because Vite would have to transform the whole simulator. */
-const CATALOGUE = 'test/runtime/accelerate/catalogue.test.ts';
-
 const FILES = ['test', 'examples']
   .flatMap((folder) =>
     readdirSync(new URL(folder, import.meta.url), { recursive: true }).map((name) => `${folder}/${name}`),
   )
   .filter((file) => file.endsWith('.test.ts') && !file.includes('node_modules'))
-  .filter((file) => ![...ISOLATED, CATALOGUE].includes(file));
+  .filter((file) => SOAK || !file.endsWith('.soak.test.ts'));
 
-/** Imports and calls of tests that wait for timers, sockets or other processes. A wrong guess only costs time. */
-const SIGNS_OF_WAITING =
-  /child_process|timers\/promises|\.poll\(|sleep\(|node:net|startNode|testCommand|\/(browser|ports|postgres|ran|node-process|(own|conflict)-nodes|three-nodes|inner-node|(served|embedded)-cluster)\.ts'/;
-
-function waits(file: string): boolean {
-  return SIGNS_OF_WAITING.test(readFileSync(new URL(file, import.meta.url), 'utf8'));
+/** The project of a test file, by its path. `npm test` runs `core` and `isolated`, and `npm run test:all` all four. */
+function projectOf(file: string): 'core' | 'isolated' | 'server' | 'e2e' {
+  // These tests replace modules, so each needs a process of its own.
+  if (/\/(two-processes-lock-one-directory|catalogue\.soak)\.test\.ts$/.test(file)) return 'isolated';
+  // The parts of the server that mostly compute.
+  if (/^(test\/server\/(actors|testing)|examples)\//.test(file)) return 'server';
+  if (/^test\/(server|client|end-to-end)\/|\.e2e\.test\.ts$/.test(file)) return 'e2e';
+  return 'core';
 }
 
 /** The files that run first, in this order. At the end of a run, a long file would leave a core idle. */
@@ -30,11 +27,12 @@ const FIRST = [
   ...soakOnly(
     /\/(full-disk|backlog-limits|large-deletion-[\w-]+|small-objects-[\w-]+|lagging-[\w-]+)\.test\.ts$/,
   ),
+  /\/guarantees\/(server|maelstrom)\.test\.ts$|\.pipes\.test\.ts$/,
   /\/(conformance|store|trouble|repairs|models|actor-run)\.test\.ts$/,
   // These keep the cores busy while the others wait.
-  /\/(installed-package|client-package|nodes|actors|durable|large-actors|sandbox|charts|test|page|imports)\.test\.ts$/,
-  /\/(readme|first-node-starts-a-second-cluster|conflict-store|hostile-actors|ready-before-catching-up)\.test\.ts$/,
-  /\/(commands|indexes|full-disk|backup|mistakes|tcp|faults|deploys?|pages|draw|large)\.test\.ts$/,
+  /\/(installed-package|client-package|nodes|actors|durable|large-actors|sandbox|charts|test|page|imports)(\.e2e)?\.test\.ts$/,
+  /\/(readme|first-node-starts-a-second-cluster|conflict-store|hostile-actors|ready-before-catching-up)(\.e2e)?\.test\.ts$/,
+  /\/(commands|indexes|full-disk|backup|mistakes|tcp|faults|deploys?|pages|draw|large)(\.e2e)?\.test\.ts$/,
 ];
 
 class LongestFirst extends BaseSequencer {
@@ -79,22 +77,22 @@ const SHARED = {
   setupFiles: ['test/support/typescript.mjs', ...COMMON.setupFiles],
 };
 
-// Each process has to optimize the same code again. So files that only compute run first, in one process per core.
-const compute = {
-  ...SHARED,
-  name: 'compute',
-  include: FILES.filter((file) => !waits(file)),
-  maxWorkers: availableParallelism(),
-  sequence: { groupOrder: 1 },
+// Each process has to optimize the same code again, so files that compute get few processes. The one beyond the cores
+// covers the files that wait.
+const CPU_BOUND = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 1 } };
+const PROJECTS = {
+  core: { ...SHARED, ...CPU_BOUND },
+  isolated: { ...COMMON, ...CPU_BOUND },
+  server: { ...SHARED, maxWorkers: availableParallelism(), sequence: { groupOrder: 2 } },
+  // Files that wait need more processes than cores. Those of the soak start more processes of their own.
+  e2e: { ...SHARED, maxWorkers: SOAK ? 5 : 7, sequence: { groupOrder: 3 } },
 };
-// Files that wait need more processes than cores. Those of the soak start more processes of their own.
-const IO_BOUND = { maxWorkers: SOAK ? 5 : 7, sequence: { groupOrder: 2 } };
-const io = { ...SHARED, ...IO_BOUND, name: 'io', include: FILES.filter(waits) };
-const isolated = { ...COMMON, ...IO_BOUND, name: 'isolated', include: [...ISOLATED, ...soakOnly(CATALOGUE)] };
 
 export default defineConfig({
   test: {
-    projects: [compute, io, isolated].map((test) => ({ test })),
+    projects: Object.entries(PROJECTS).map(([name, options]) => ({
+      test: { ...options, name, include: FILES.filter((file) => projectOf(file) === name) },
+    })),
     // The node under test is the bundle that users run, so it is built once, before anything starts.
     globalSetup: ['test/support/build-once.ts'],
     sequence: { sequencer: LongestFirst },

@@ -722,4 +722,30 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/testing/model-check/protocol/reductions.test.ts',
     title: '',
   },
+  // A protocol's node sends only what is durable, and a call takes only its own reply.
+  {
+    name: 'a failed chart sends messages whose fields were never stored',
+    file: 'src/maelstrom/protocol/replica.ts',
+    search: 'if (this.#isDurable) this.#outbox = [];',
+    replace: '',
+    test: 'test/maelstrom/protocol/restarts.property.test.ts',
+    title: '',
+  },
+  {
+    name: 'a restarted node reuses the ids of its calls',
+    file: 'src/maelstrom/protocol/replica.ts',
+    search: "lastCallId: Math.floor(readSource('crypto') * 1e12) * 1000,",
+    replace: 'lastCallId: 0,',
+    test: 'test/maelstrom/protocol/restarts.property.test.ts',
+    title: '',
+  },
+  // Every due timer of an actor fires.
+  {
+    name: "a timer that is reported during its actor's job is lost",
+    file: 'src/server/actors/owner/timers.ts',
+    search: 'if (this.#due.has(name)) this.#waiting.add(name, flowOf(name));',
+    replace: '',
+    test: 'test/server/actors/owner/timers.property.test.ts',
+    title: 'every due timer gets a job',
+  },
 ];

@@ -25,6 +25,7 @@ it('fails for a path that is a file, or is below a file', () => {
 });
 
 // The recursive `mkdir` of Node never returns for such a path.
-it.runIf(existsSync('/proc/self'))('fails where no directory can be created', () => {
-  expect(() => makeDirectory('/proc/nothing/here')).toThrow('ENOENT');
-});
+if (existsSync('/proc/self'))
+  it('fails where no directory can be created', () => {
+    expect(() => makeDirectory('/proc/nothing/here')).toThrow('ENOENT');
+  });

@@ -47,6 +47,7 @@ describe.each<[string, object[], string]>([
   });
 });
 
-it.runIf(SOAK)('a chart that multiplies its timers fails sim', () => {
-  expect(simulate([later, later])).toContain('running timers');
-});
+if (SOAK)
+  it('a chart that multiplies its timers fails sim', () => {
+    expect(simulate([later, later])).toContain('running timers');
+  });

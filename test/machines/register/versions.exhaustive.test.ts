@@ -71,9 +71,10 @@ function explore(nodes: number, depth: number): number[] {
 }
 
 describe('the versions of a key, in every schedule of a few events', () => {
-  it.runIf(SOAK)('are exactly the ones that no write has replaced: two nodes, four events', () => {
-    expect(explore(2, 4)).toEqual([4, 40, 540, 9656]);
-  });
+  if (SOAK)
+    it('are exactly the ones that no write has replaced: two nodes, four events', () => {
+      expect(explore(2, 4)).toEqual([4, 40, 540, 9656]);
+    });
 
   it('are exactly the ones that no write has replaced: three nodes, three events', () => {
     expect(explore(3, 3)).toEqual([6, 90, 1806]);

@@ -44,7 +44,7 @@ const node = createMachine({
       ],
     },
     addLater: { actions: raise({ type: 'add' }, { delay: 10 }) },
-    call: { actions: spawnChild(caller, { input: ({ event }) => event.tag }) },
+    call: { actions: spawnChild(caller, { input: ({ event }: { event: JsonEvent }) => event.tag }) },
     throw: { actions: () => JSON.parse('') },
   },
 });

@@ -147,6 +147,7 @@ const KINDS_OF_TESTS = [
   'server/regressions',
   'server/formats',
   'server/docs',
+  'guarantees',
   'server/guarantees',
   'maelstrom/golden',
 ];

@@ -102,10 +102,11 @@ describe('a comparison of two stores', () => {
     }
   });
 
-  it.runIf(SOAK)('needs little more for many keys than for few', () => {
-    const cost = (keys: number) => repair(store(keys, new Set([7])), store(keys)).bytes;
-    expect(cost(32_000)).toBeLessThan(cost(500) * 4);
-  });
+  if (SOAK)
+    it('needs little more for many keys than for few', () => {
+      const cost = (keys: number) => repair(store(keys, new Set([7])), store(keys)).bytes;
+      expect(cost(32_000)).toBeLessThan(cost(500) * 4);
+    });
 
   it('repairs both stores at once: changes on both sides, and keys that either side lacks', () => {
     const ours = store(3000, new Set([1, 2, 3]), new Set([10, 11]));

@@ -118,13 +118,20 @@ describe('a cluster whose clients are not served', () => {
 });
 
 describe('a simulated cluster serves its clients', () => {
-  it.runIf(SOAK)('when its leader no longer receives messages', () => {
-    // Links to the leader are cut in one direction from 34 s on, for longer than the limit.
-    const nemesis = readNemesis('partition:one-way@0.1');
-    const { failure, leaderships } = simulate({ ...drawOptions(2), ...CALM, nodes: 3, seconds: 41, nemesis });
-    expect(failure).toBeNull();
-    expect(leaderships.length).toBeGreaterThan(1);
-  });
+  if (SOAK)
+    it('when its leader no longer receives messages', () => {
+      // Links to the leader are cut in one direction from 34 s on, for longer than the limit.
+      const nemesis = readNemesis('partition:one-way@0.1');
+      const { failure, leaderships } = simulate({
+        ...drawOptions(2),
+        ...CALM,
+        nodes: 3,
+        seconds: 41,
+        nemesis,
+      });
+      expect(failure).toBeNull();
+      expect(leaderships.length).toBeGreaterThan(1);
+    });
 
   it('while the disk of its leader is slow: the others commit without it', () => {
     const load = { nodes: 3, seconds: 10, opsPerSecond: 60, concurrency: 10 };
@@ -144,9 +151,8 @@ describe('a simulated cluster serves its clients', () => {
 
   // A node once sent each waiting request again after 300 ms, though leader and link were alive. So the load grew until no
   // write was served.
-  it.runIf(SOAK)(
-    'while they write large values over slow links',
-    () => {
+  if (SOAK)
+    it('while they write large values over slow links', () => {
       const load = {
         seconds: SOAK ? 10 : 6,
         opsPerSecond: 400,
@@ -164,9 +170,7 @@ describe('a simulated cluster serves its clients', () => {
         nemesis,
       });
       expect(failure).toBeNull();
-    },
-    600_000,
-  );
+    }, 600_000);
 });
 
 describe('a node without a leader that does not serve a request', () => {
@@ -202,14 +206,15 @@ describe('a node without a leader that does not serve a request', () => {
   });
 });
 
-it.runIf(SOAK)('a cluster serves its clients while messages arrive minutes late', () => {
-  const nemesis = readNemesis('very-late:0.05,kill@0.1');
-  const options = { ...drawOptions(1, 'lin-kv'), nodes: 3, seconds: 150, opsPerSecond: 2, nemesis };
-  const run = new LogRun(options, () => {}, null);
-  let late = 0;
-  run.network.onTransit = ({ sentMs, dueMs }) => {
-    if (dueMs - sentMs > 120_000 && dueMs < 150_000) late += 1;
-  };
-  expect(run.run().failure).toBeNull();
-  expect(late).toBeGreaterThan(0);
-});
+if (SOAK)
+  it('a cluster serves its clients while messages arrive minutes late', () => {
+    const nemesis = readNemesis('very-late:0.05,kill@0.1');
+    const options = { ...drawOptions(1, 'lin-kv'), nodes: 3, seconds: 150, opsPerSecond: 2, nemesis };
+    const run = new LogRun(options, () => {}, null);
+    let late = 0;
+    run.network.onTransit = ({ sentMs, dueMs }) => {
+      if (dueMs - sentMs > 120_000 && dueMs < 150_000) late += 1;
+    };
+    expect(run.run().failure).toBeNull();
+    expect(late).toBeGreaterThan(0);
+  });

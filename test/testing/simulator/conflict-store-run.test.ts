@@ -37,9 +37,8 @@ describe('the conflict store under every fault', () => {
       expect(simulateConflictStore(options).failure, replayCommand(options)).toBeNull();
   });
 
-  it.runIf(SOAK)(
-    `keeps its guarantees for ${SEEDS} seeds, which cover conflicts, tombstones and every fault`,
-    () => {
+  if (SOAK)
+    it(`keeps its guarantees for ${SEEDS} seeds, which cover conflicts, tombstones and every fault`, () => {
       const met = new Set<string>();
       const lost = { lww: 0, vv: 0 };
       for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {
@@ -70,9 +69,7 @@ describe('the conflict store under every fault', () => {
             .map(({ name }) => name),
         ].sort(),
       );
-    },
-    120_000,
-  );
+    }, 120_000);
 
   it.each(['replace@2', 'rollback@2,partition@0.5'])(
     'keeps its guarantees under operator actions: %s',

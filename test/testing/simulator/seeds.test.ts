@@ -72,39 +72,40 @@ describe('a simulated cluster keeps every property', () => {
   });
 });
 
-describe.runIf(SOAK)('the options that the seeds generate', () => {
-  it('cover every fault, every cluster size, leader changes, failures and unknown outcomes', () => {
-    const met = new Set<string>();
-    for (let seed = 1; seed <= 60; seed += 1) {
-      const { options, stats, leaderships } = simulate({ ...drawOptions(seed), seconds: 2 });
-      // The report counts the leaders of its own record: the count must match that of the command line.
-      expect(leaderships.length, `seed ${seed}`).toBe(stats.termsLed);
-      for (const fault of Object.keys(stats.faults)) met.add(fault);
-      met.add(`${options.nodes} nodes`);
-      if (stats.info > 0) met.add('unknown outcomes');
-      if (stats.fail > 0) met.add('failures');
-      if (stats.termsLed > 1) met.add('changes of leader');
-    }
-    // It waits until all nodes have stored an entry, and most of these runs are over by then.
-    const emptied = simulate({
-      ...drawOptions(1),
-      nodes: 3,
-      seconds: 5,
-      nemesis: readNemesis('lost-disk@1'),
+if (SOAK)
+  describe('the options that the seeds generate', () => {
+    it('cover every fault, every cluster size, leader changes, failures and unknown outcomes', () => {
+      const met = new Set<string>();
+      for (let seed = 1; seed <= 60; seed += 1) {
+        const { options, stats, leaderships } = simulate({ ...drawOptions(seed), seconds: 2 });
+        // The report counts the leaders of its own record: the count must match that of the command line.
+        expect(leaderships.length, `seed ${seed}`).toBe(stats.termsLed);
+        for (const fault of Object.keys(stats.faults)) met.add(fault);
+        met.add(`${options.nodes} nodes`);
+        if (stats.info > 0) met.add('unknown outcomes');
+        if (stats.fail > 0) met.add('failures');
+        if (stats.termsLed > 1) met.add('changes of leader');
+      }
+      // It waits until all nodes have stored an entry, and most of these runs are over by then.
+      const emptied = simulate({
+        ...drawOptions(1),
+        nodes: 3,
+        seconds: 5,
+        nemesis: readNemesis('lost-disk@1'),
+      });
+      for (const fault of Object.keys(emptied.stats.faults)) met.add(fault);
+      expect([...met].filter((name) => !name.endsWith('-end')).sort()).toEqual(
+        [
+          ...['1 nodes', '2 nodes', '3 nodes', '4 nodes', '5 nodes', 'changes of leader', 'failures', 'heal'],
+          ...[
+            'refused',
+            'unknown outcomes',
+            ...FAULTS.filter(
+              ({ drawn, needsActors, needsConflictStore }) =>
+                drawn.share > 0 && !needsActors && !needsConflictStore,
+            ).map(({ name }) => name),
+          ],
+        ].sort(),
+      );
     });
-    for (const fault of Object.keys(emptied.stats.faults)) met.add(fault);
-    expect([...met].filter((name) => !name.endsWith('-end')).sort()).toEqual(
-      [
-        ...['1 nodes', '2 nodes', '3 nodes', '4 nodes', '5 nodes', 'changes of leader', 'failures', 'heal'],
-        ...[
-          'refused',
-          'unknown outcomes',
-          ...FAULTS.filter(
-            ({ drawn, needsActors, needsConflictStore }) =>
-              drawn.share > 0 && !needsActors && !needsConflictStore,
-          ).map(({ name }) => name),
-        ],
-      ].sort(),
-    );
   });
-});

@@ -40,15 +40,16 @@ it('replays a solution by the name of its workload', () => {
   );
 });
 
-it.runIf(SOAK)('our broadcast meets both targets of Gossip Glomers at once', () => {
-  const load = 'nodes=25&concurrency=25&rate=100&time-limit=8';
-  const { verdict } = simulate(
-    'broadcast',
-    1,
-    `${load}&min-delay-ms=100&max-delay-ms=100&sync-ms=0&nemesis=none`,
-  );
-  const { stableLatencyMs } = verdict.details.checker as { stableLatencyMs: { p50: number; max: number } };
-  expect(verdict.messagesPerOperation).toBeLessThan(20);
-  expect(stableLatencyMs.p50).toBeLessThan(400);
-  expect(stableLatencyMs.max).toBeLessThan(600);
-});
+if (SOAK)
+  it('our broadcast meets both targets of Gossip Glomers at once', () => {
+    const load = 'nodes=25&concurrency=25&rate=100&time-limit=8';
+    const { verdict } = simulate(
+      'broadcast',
+      1,
+      `${load}&min-delay-ms=100&max-delay-ms=100&sync-ms=0&nemesis=none`,
+    );
+    const { stableLatencyMs } = verdict.details.checker as { stableLatencyMs: { p50: number; max: number } };
+    expect(verdict.messagesPerOperation).toBeLessThan(20);
+    expect(stableLatencyMs.p50).toBeLessThan(400);
+    expect(stableLatencyMs.max).toBeLessThan(600);
+  });

@@ -41,33 +41,33 @@ it.each(PLANTED)(
 );
 
 // In the gate, page.test.ts explains the third bug.
-it.runIf(SOAK).each(PLANTED.slice(0, 3))(
-  'identifies the step at which $bug occurs, and keeps only the necessary faults',
-  ({ bug, link, property, step }) => {
-    const { curve, jump, inevitable, smallest } = [...explain(readLink(`${link}&bug=${bug}`).options)].at(
-      -1,
-    ) as Explanation;
-    expect(curve[0]?.failed).toBeLessThan(FUTURES / 4);
-    expect(curve.at(-1)?.failed).toBe(FUTURES);
-    for (const rise of [jump, inevitable]) {
-      const shown = rise?.around.map(({ atMs, text }) => `${Math.round(atMs)} ${text}`);
-      expect(shown).toContainEqual(expect.stringMatching(step));
-      expect(shown?.length).toBeLessThanOrEqual(6);
-    }
+if (SOAK)
+  it.each(PLANTED.slice(0, 3))(
+    'identifies the step at which $bug occurs, and keeps only the necessary faults',
+    ({ bug, link, property, step }) => {
+      const { curve, jump, inevitable, smallest } = [...explain(readLink(`${link}&bug=${bug}`).options)].at(
+        -1,
+      ) as Explanation;
+      expect(curve[0]?.failed).toBeLessThan(FUTURES / 4);
+      expect(curve.at(-1)?.failed).toBe(FUTURES);
+      for (const rise of [jump, inevitable]) {
+        const shown = rise?.around.map(({ atMs, text }) => `${Math.round(atMs)} ${text}`);
+        expect(shown).toContainEqual(expect.stringMatching(step));
+        expect(shown?.length).toBeLessThanOrEqual(6);
+      }
 
-    if (smallest === null) throw new Error('the explanation is not complete');
-    const { options, faults } = smallest;
-    expect(faults.length).toBeLessThanOrEqual(3);
-    expect(failureOf(linkOf(options) ?? '')).toContain(property);
-    const { timedFaults = [] } = options;
-    for (const at of timedFaults.keys())
-      expect(createRun({ ...options, timedFaults: timedFaults.toSpliced(at, 1) }).run().failure).toBeNull();
-  },
-);
+      if (smallest === null) throw new Error('the explanation is not complete');
+      const { options, faults } = smallest;
+      expect(faults.length).toBeLessThanOrEqual(3);
+      expect(failureOf(linkOf(options) ?? '')).toContain(property);
+      const { timedFaults = [] } = options;
+      for (const at of timedFaults.keys())
+        expect(createRun({ ...options, timedFaults: timedFaults.toSpliced(at, 1) }).run().failure).toBeNull();
+    },
+  );
 
-it.runIf(SOAK)(
-  'sim --explain prints the failure probability curve, and URLs that reproduce the failure',
-  async () => {
+if (SOAK)
+  it('sim --explain prints the failure probability curve, and URLs that reproduce the failure', async () => {
     const { bug, link, property } = PLANTED[2];
     const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
     vi.stubEnv('ACTORUM_PLAY_URL', 'https://example.org/play/');
@@ -79,5 +79,4 @@ it.runIf(SOAK)(
     const links = [...printed.matchAll(/^watch: https:\/\/example.org\/play\/#(\S+)$/gm)];
     expect(links).toHaveLength(2);
     for (const [, found = ''] of links) expect(failureOf(found)).toContain(property);
-  },
-);
+  });

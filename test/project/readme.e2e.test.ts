@@ -113,13 +113,12 @@ describe('the commands of the README', () => {
     });
   }
 
-  /** `npm start` runs lin-kv with more faults, and the gate itself runs the tests of the models. */
-  const isRepetition = (line: string) => !SOAK && /-w lin-kv|vitest run/.test(line);
+  /** test/guarantees/ runs these workloads with the same faults, and the gate itself runs the tests of the models. */
+  const isRepetition = (line: string) => !SOAK && /-w lin-kv|-w ryw-kv|--mode vv|vitest run/.test(line);
+  const isTestRun = (line: string) => line.startsWith(TEST_COMMAND) || line.startsWith('npm run test:all');
   const lacksProgram = (line: string) => line.startsWith('etcdctl') && !isInstalled('etcdctl');
 
-  it.each(
-    COMMANDS.filter((line) => !line.startsWith(TEST_COMMAND) && !isRepetition(line) && !lacksProgram(line)),
-  )(
+  it.each(COMMANDS.filter((line) => !isTestRun(line) && !isRepetition(line) && !lacksProgram(line)))(
     '%s',
     async (line) => {
       if (line.includes('actorum serve')) await killServers();

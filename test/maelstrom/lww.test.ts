@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { nodeCommand } from '../../src/cli/node.ts';
+import { startPipedNode } from '../end-to-end/inner-node.ts';
+import type { Body, PipedNode } from '../end-to-end/piped-node.ts';
 import { runCommand } from '../support/command.ts';
-import { startPipedNode } from './inner-node.ts';
-import type { Body, PipedNode } from './piped-node.ts';
 
 const nodes: PipedNode[] = [];
 

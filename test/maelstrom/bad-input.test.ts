@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { startPipedNode } from '../end-to-end/inner-node.ts';
+import { NodeProcess } from '../end-to-end/node-process.ts';
+import type { PipedNode } from '../end-to-end/piped-node.ts';
 import { SOAK } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
-import { startPipedNode } from './inner-node.ts';
-import { NodeProcess } from './node-process.ts';
-import type { PipedNode } from './piped-node.ts';
 
 ignoreStalls();
 
@@ -124,22 +124,23 @@ describe('lin-kv as its specification describes it', () => {
     expect(node.output).toHaveLength(2);
   });
 
-  it.runIf(SOAK)('replies exactly once to each of thousands of requests in one burst', async () => {
-    node.init();
-    const count = 5000;
-    node.send(
-      ...Array.from({ length: count }, (_, i) =>
-        i % 2 === 0
-          ? { type: 'write', msg_id: i + 2, key: i % 7, value: i }
-          : { type: 'read', msg_id: i + 2, key: i % 7 },
-      ),
-    );
-    expect(await node.end()).toBe(0);
-    const bodies = node.messages().map((message) => message.body);
-    expect(bodies.map((body) => body.msg_id)).toEqual(Array.from({ length: count + 1 }, (_, i) => i));
-    expect(new Set(bodies.map((body) => body.in_reply_to)).size).toBe(count + 1);
-    expect(bodies.filter((body) => body.type === 'error')).toEqual([]);
-  });
+  if (SOAK)
+    it('replies exactly once to each of thousands of requests in one burst', async () => {
+      node.init();
+      const count = 5000;
+      node.send(
+        ...Array.from({ length: count }, (_, i) =>
+          i % 2 === 0
+            ? { type: 'write', msg_id: i + 2, key: i % 7, value: i }
+            : { type: 'read', msg_id: i + 2, key: i % 7 },
+        ),
+      );
+      expect(await node.end()).toBe(0);
+      const bodies = node.messages().map((message) => message.body);
+      expect(bodies.map((body) => body.msg_id)).toEqual(Array.from({ length: count + 1 }, (_, i) => i));
+      expect(new Set(bodies.map((body) => body.in_reply_to)).size).toBe(count + 1);
+      expect(bodies.filter((body) => body.type === 'error')).toEqual([]);
+    });
 });
 
 describe('before init', () => {

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
+import { startPipedNode } from '../end-to-end/inner-node.ts';
+import type { PipedNode } from '../end-to-end/piped-node.ts';
 import { soakOnly } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
-import { startPipedNode } from './inner-node.ts';
-import type { PipedNode } from './piped-node.ts';
 
 ignoreStalls();
 

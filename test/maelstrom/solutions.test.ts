@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
+import { startPipedNode } from '../end-to-end/inner-node.ts';
+import { NodeProcess } from '../end-to-end/node-process.ts';
+import type { PipedNode } from '../end-to-end/piped-node.ts';
 import { SOAK } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
-import { startPipedNode } from './inner-node.ts';
-import { NodeProcess } from './node-process.ts';
-import type { PipedNode } from './piped-node.ts';
 
 ignoreStalls();
 
@@ -160,13 +160,14 @@ it('a strict transaction reads its own write of null, not the committed value', 
   await node.end();
 });
 
-it.runIf(SOAK)('a data directory belongs to one workload', async () => {
-  const directory = ['--data-dir', join(folder, 'one')];
-  await talk([...as('txn-read-committed'), ...directory], txn('[["w",1,6]]'));
-  for (const workload of ['txn-list-append', 'lin-kv']) {
-    const node = new NodeProcess([...as(workload), ...directory]);
-    node.init();
-    await node.end();
-    expect(node.log).toContain('holds data of the protocol txn-read-committed, and this node needs ');
-  }
-});
+if (SOAK)
+  it('a data directory belongs to one workload', async () => {
+    const directory = ['--data-dir', join(folder, 'one')];
+    await talk([...as('txn-read-committed'), ...directory], txn('[["w",1,6]]'));
+    for (const workload of ['txn-list-append', 'lin-kv']) {
+      const node = new NodeProcess([...as(workload), ...directory]);
+      node.init();
+      await node.end();
+      expect(node.log).toContain('holds data of the protocol txn-read-committed, and this node needs ');
+    }
+  });
