@@ -685,7 +685,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'reduction: an eager move loses local states',
     file: 'src/testing/model-check/protocol/search.ts',
-    search: 'isSubset(leaf.locals, (this.#resultOf(move) as Leaf).locals)',
+    search: 'isSubset(leaf.locals, (this.#follow(leaf, move) as Leaf).locals)',
     replace: 'true',
     test: 'test/testing/model-check/protocol/reductions.test.ts',
     title: '',
@@ -693,7 +693,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'reduction: a field that is read late is ignored',
     file: 'src/testing/model-check/protocol/safety.ts',
-    search: 'this.#classifiedFields === this.#fields.size',
+    search: 'this.#classifiedFields === this.view.fieldCount',
     replace: 'true',
     test: 'test/testing/model-check/protocol/reductions.test.ts',
     title: '',

@@ -11,6 +11,7 @@ import { jsonText, type Model } from '../testing/model-check/model.ts';
 import { PROTOCOLS, type ProtocolSearch } from '../testing/model-check/models/index.ts';
 import { ProtocolCheck } from '../testing/model-check/protocol/check.ts';
 import { recordTrace } from '../testing/model-check/protocol/counterexample.ts';
+import { suggestBound } from '../testing/model-check/protocol/growth.ts';
 import { formatResult, summarize } from '../testing/model-check/protocol/report.ts';
 import { combine, type FinishedSearch, findDecisive, formatReport } from '../testing/model-check/report.ts';
 import type { CheckResult, Progress as SearchProgress } from '../testing/model-check/result.ts';
@@ -22,8 +23,6 @@ import { Progress, warnAs } from './terminal.ts';
 
 const warn = warnAs('check');
 
-const LIMITS = [...new Set(PROTOCOLS.flatMap(({ limits }) => Object.keys(limits)))];
-
 /** The bounds of a user's protocol. */
 const OWN_LIMITS = new Map([
   ['nodes', { min: 1, max: 25, help: 'number of nodes (default: 3)' }],
@@ -32,7 +31,12 @@ const OWN_LIMITS = new Map([
     'timeouts',
     { min: 0, max: 99, help: 'timers that fire at each node before the faults end (default: no limit)' },
   ],
+  ['losses', { min: 0, max: 9, help: 'messages that the network loses (default: as the protocol assumes)' }],
 ]);
+
+const LIMITS = [
+  ...new Set([...OWN_LIMITS.keys(), ...PROTOCOLS.flatMap(({ limits }) => Object.keys(limits))]),
+];
 
 const CHECK = command(
   'check',
@@ -78,6 +82,9 @@ Exit status: 0 no property is violated, 1 a property is violated, 2 incomplete s
 const EXIT_CODES = { holds: 0, violated: 1, unknown: 2 };
 /** Without another limit. They take about 1.5 GB. */
 const MAX_STATES = 50_000_000;
+
+/** How often the check of a protocol looks for a value that grows without a bound. */
+const HINT_INTERVAL_MS = 1000;
 
 /** More than any search of a protocol needs. A faulty chart may have endless states, and a later search may find why. */
 const MAX_STATES_OF_PART = 2_000_000;
@@ -256,8 +263,20 @@ async function checkProtocol(
   const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES, json, watched } = options;
   const beganMs = monotonicMs();
   const progress = new Progress();
-  const onProgress = followProgress(progress, path, beganMs + seconds * 1000, options);
-  const search = new ProtocolCheck(protocol, { ...bounds, maxStates, onProgress });
+  const showProgress = followProgress(progress, path, beganMs + seconds * 1000, options);
+  let nextHintMs = beganMs + HINT_INTERVAL_MS;
+  const onProgress = (soFar: SearchProgress): boolean => {
+    if (monotonicMs() >= nextHintMs) {
+      const advice = suggestBound(search.model);
+      nextHintMs = advice === null ? monotonicMs() + HINT_INTERVAL_MS : Number.POSITIVE_INFINITY;
+      if (advice !== null) {
+        progress.end();
+        warn(`this search may have no end: ${advice}`);
+      }
+    }
+    return showProgress(soFar);
+  };
+  const search: ProtocolCheck = new ProtocolCheck(protocol, { ...bounds, maxStates, onProgress });
   const conclusion = search.run();
   progress.end();
   const result = summarize(search, conclusion);

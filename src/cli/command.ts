@@ -126,6 +126,12 @@ function usageError(definition: CommandUnknownOpts, { code, message }: Commander
     case 'commander.unknownOption': {
       const [name = ''] = first.split('=');
       if (optionNamed(definition, name) !== undefined) return new UsageError(`${name} takes no value`, hint);
+      if (name === '--losses' && optionNamed(definition, '--nemesis') !== undefined) {
+        return new UsageError(
+          'only check can bound the number of lost messages with --losses',
+          'use --nemesis loss:0.05 to lose a share of them',
+        );
+      }
       const similar = /\(Did you mean (.*)\)$/.exec(message)?.[1];
       return new UsageError(`there is no option ${name}`, similar ? `did you mean ${similar}` : hint);
     }

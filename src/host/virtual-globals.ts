@@ -106,6 +106,20 @@ export function withoutIo<T>(refuse: (name: string) => never, run: () => T): T {
   }
 }
 
+/** Calls a function, and reports each argument that it passes to `Math.floor`. */
+export function watchingFloor<T>(report: (argument: number) => void, run: () => T): T {
+  const { floor } = Math;
+  Math.floor = (argument) => {
+    report(argument);
+    return floor(argument);
+  };
+  try {
+    return run();
+  } finally {
+    Math.floor = floor;
+  }
+}
+
 const SILENT_CONSOLE = new Proxy({} as Console, { get: () => () => {} });
 
 /** Calls a function that repeats earlier steps, whose log lines were printed already. */

@@ -15,12 +15,14 @@ import type { Claim } from './properties.ts';
 
 /** What may happen to a message between two nodes. */
 export type NetworkAssumptions = {
-  /** It may be lost. If false, only a crash of its sender can lose it. Default: true. */
+  /** It may be lost. If false, only a crash of its sender can lose it. Default: true, unless it is synchronous. */
   readonly lossy: boolean;
-  /** It may arrive more than once. Default: true, unless links are ordered. */
+  /** It may arrive more than once. Default: true, unless links are ordered or synchronous. */
   readonly duplicating: boolean;
   /** It never overtakes an earlier message on the same link. Default: false. */
   readonly ordered: boolean;
+  /** It arrives before time passes, and nodes never pause. So a timeout detects only real crashes. Default: false. */
+  readonly synchronous: boolean;
 };
 
 /** A request of a client, and its reply. The bodies lack `msg_id` and `in_reply_to`. */
@@ -75,6 +77,11 @@ export type ProtocolOptions<M extends AnyStateMachine> = {
   readonly network?: Partial<NetworkAssumptions>;
   /** Whether a crashed node restarts, which is the default, or stays down. */
   readonly failures?: 'crash-recovery' | 'crash-stop';
+  /**
+   * A constraint on states, such as a bound on terms or on the nodes that are down. Invariants are checked in the first
+   * state of a run for which it is false, and nothing is checked after that state.
+   */
+  readonly within?: (nodes: NodeSnapshots<SnapshotFrom<M>>, status: Pick<ClusterStatus, 'down'>) => boolean;
   readonly properties?: readonly Claim<NodeSnapshots<SnapshotFrom<M>>, ClusterStatus>[];
 };
 
@@ -87,6 +94,7 @@ export type ProtocolDefinition = {
   readonly requests: readonly (ScriptedRequest | readonly ScriptedRequest[])[];
   readonly network: NetworkAssumptions;
   readonly failures: 'crash-recovery' | 'crash-stop';
+  readonly within: ((nodes: NodeSnapshots, status: Pick<ClusterStatus, 'down'>) => boolean) | null;
   readonly properties: readonly Claim<NodeSnapshots, ClusterStatus>[];
   /**
    * The `createActor` of the XState in the user's project. The executable contains another copy of XState.
@@ -95,7 +103,16 @@ export type ProtocolDefinition = {
   readonly createActor: typeof createActor;
 };
 
-const OPTION_NAMES = ['node', 'workload', 'durable', 'requests', 'network', 'failures', 'properties'];
+const OPTION_NAMES = [
+  'node',
+  'workload',
+  'durable',
+  'requests',
+  'network',
+  'failures',
+  'within',
+  'properties',
+];
 
 /**
  * Defines a distributed protocol. Make the result the default export of a module.
@@ -110,7 +127,14 @@ const OPTION_NAMES = ['node', 'workload', 'durable', 'requests', 'network', 'fai
  * @throws UsageError that names the wrong option
  */
 export function protocol<M extends AnyStateMachine>(options: ProtocolOptions<M>): ProtocolDefinition {
-  const { node, workload = null, durable = [], requests = [], properties = [] } = Object(options);
+  const {
+    node,
+    workload = null,
+    durable = [],
+    requests = [],
+    within = null,
+    properties = [],
+  } = Object(options);
   checkXStateVersion(node, 'node');
   if (node?.root === undefined) throwInvalidOption('node', 'an XState machine');
   const unknownOption = Object.keys(options).find((name) => !OPTION_NAMES.includes(name));
@@ -129,12 +153,25 @@ export function protocol<M extends AnyStateMachine>(options: ProtocolOptions<M>)
     );
   if (!Array.isArray(properties) || !properties.every((property) => typeof property?.holds === 'function'))
     throwInvalidOption('properties', "a list such as [always('a name', (nodes) => …)]");
+  if (within !== null && typeof within !== 'function')
+    throwInvalidOption('within', 'a function such as (nodes, { down }) => down.length <= 1');
   if (workload === null && properties.length === 0)
     throw new UsageError('protocol() has nothing to check', 'give it a workload, or requests and properties');
   const { failures = 'crash-recovery' } = options;
   oneOf('"failures" of protocol()', failures, ['crash-recovery', 'crash-stop']);
   const network = readNetwork(options.network ?? {});
-  return { kind: 'protocol', node, workload, durable, requests, network, failures, properties, createActor };
+  return {
+    kind: 'protocol',
+    node,
+    workload,
+    durable,
+    requests,
+    network,
+    failures,
+    within,
+    properties,
+    createActor,
+  };
 }
 
 /** The requests of the clients c1, c2 and so on. */
@@ -150,14 +187,20 @@ function isScriptedRequest(pair: ScriptedRequest | undefined): boolean {
 }
 
 function readNetwork(network: Partial<NetworkAssumptions>): NetworkAssumptions {
-  const { lossy = true, duplicating = true, ordered = false, ...unknownFields } = network;
-  const areBooleans = [lossy, duplicating, ordered].every((flag) => typeof flag === 'boolean');
+  const { synchronous = false, ordered = false, ...otherFields } = network;
+  const { lossy = !synchronous, duplicating = !synchronous, ...unknownFields } = otherFields;
+  const areBooleans = [lossy, duplicating, ordered, synchronous].every((flag) => typeof flag === 'boolean');
   if (typeof network !== 'object' || !areBooleans || Object.keys(unknownFields).length > 0)
     throwInvalidOption(
       'network',
-      `the booleans lossy, duplicating and ordered, not ${JSON.stringify(network)}`,
+      `the booleans lossy, duplicating, ordered and synchronous, not ${JSON.stringify(network)}`,
     );
-  return { lossy, duplicating: duplicating && !ordered, ordered };
+  if (synchronous && duplicating && !ordered)
+    throw new UsageError(
+      '"network" of protocol() is both synchronous and duplicating',
+      'a duplicate can arrive at any later time, so leave one of them out',
+    );
+  return { lossy, duplicating: duplicating && !ordered, ordered, synchronous };
 }
 
 function throwInvalidOption(field: string, expected: string): never {

@@ -6,6 +6,7 @@ import type {
   AnyMachineSnapshot,
   AnyStateMachine,
   AnyStateNode,
+  InspectedMicrostepEvent,
   InspectionEvent,
 } from 'xstate';
 import type { JsonEvent } from '../../../machines/operations.ts';
@@ -52,6 +53,8 @@ export type NodeActorOptions = {
   readonly isStrict: boolean;
   /** Collects the states that machines enter, including transient ones, and the types of their events. */
   readonly reached?: Set<AnyStateNode | string> | undefined;
+  /** Collects the states that a step has entered and left again, so that no snapshot shows that visit. */
+  readonly passedThrough?: Set<AnyStateNode> | undefined;
 };
 
 /**
@@ -92,6 +95,8 @@ export class NodeActor {
   /** The durable fields as JSON, as of the latest call of `takeDurableChanges`. */
   readonly storedJson = new Map<string, string>();
   readonly #storedValues = new Map<string, unknown>();
+  /** The states that microsteps of the current step have entered. */
+  readonly #enteredStates: [AnyActorRef, AnyStateNode][] = [];
   readonly #protocol: ProtocolDefinition;
   readonly #options: NodeActorOptions;
   readonly #records = new Map<AnyActorRef, ActorRecord>();
@@ -127,6 +132,8 @@ export class NodeActor {
       else this.#dispatchVirtually(cause, readSource, step.readings);
       if (this.#failure !== null) throw this.#failure.error;
       this.#removeEndedActors();
+      for (const [actor, state] of this.#enteredStates.splice(0))
+        if (!actor.getSnapshot()._nodes?.includes(state)) this.#options.passedThrough?.add(state);
       return step;
     } catch (error) {
       this.#failure = { error };
@@ -268,6 +275,7 @@ export class NodeActor {
       case '@xstate.microstep':
         this.#options.reached?.add(inspection.event.type);
         for (const { source } of inspection._transitions) this.#options.reached?.add(source);
+        if (this.#options.passedThrough) this.#noteEnteredStates(actor, inspection);
         return this.#beginTransition(actor, inspection.event, inspection._transitions.length === 0);
       case '@xstate.snapshot':
         return this.#endTransition(actor, inspection.snapshot as AnyMachineSnapshot);
@@ -340,6 +348,15 @@ export class NodeActor {
       if (key !== undefined && !states.some(({ invoke }) => invoke.some(({ id }) => id === key)))
         delete children[key];
     }
+  }
+
+  #noteEnteredStates(actor: AnyActor, { snapshot, _transitions }: InspectedMicrostepEvent): void {
+    // An actor has no snapshot during its initial transition.
+    const before: readonly AnyStateNode[] = this.#records.get(actor)?.snapshot
+      ? actor.getSnapshot()._nodes
+      : [];
+    const visited = [..._transitions.map(({ source }) => source), ...(snapshot as AnyMachineSnapshot)._nodes];
+    for (const state of visited) if (!before.includes(state)) this.#enteredStates.push([actor, state]);
   }
 
   #beginTransition(actor: AnyActor, event: AnyEventObject, isIgnored = false): void {

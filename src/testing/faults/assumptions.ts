@@ -9,6 +9,15 @@ export type Assumptions = Pick<ProtocolDefinition, 'network' | 'failures'>;
 /** These restart a node, and lose the messages whose effects were not on its disk yet. */
 const DISK_FAILURES = ['io-error', 'disk-full', 'stuck-disk'];
 
+/** These let time pass while a message or a node waits. */
+const DELAYS = ['pause', 'reorder', 'late', 'very-late', 'bandwidth', 'slow-disk', 'stuck-disk'];
+
+/**
+ * The delays of messages in a simulation of a synchronous network. They are far below the shortest timer, which takes
+ * 1 ms, but not zero, so that the order of messages varies and an endless exchange lets time pass.
+ */
+export const SYNCHRONOUS_DELAY_MS = { least: 0.01, most: 0.05 };
+
 /** The assumption that a fault breaks, as the protocol states it; null if it breaks none. */
 export function findBrokenAssumption(
   { network, failures }: Assumptions,
@@ -18,6 +27,9 @@ export function findBrokenAssumption(
   const losesMessages = fault === 'loss' || (fault === 'bad-link' && parameter !== 'slow') || isDiskFailure;
   if (failures === 'crash-stop' && (fault === 'kill-all' || isDiskFailure)) return "failures: 'crash-stop'";
   if (!network.lossy && losesMessages) return 'lossy: false';
+  const delays = DELAYS.includes(fault) || (fault === 'bad-link' && parameter === 'slow');
+  if (network.synchronous && (delays || (fault === 'partition' && !network.lossy)))
+    return 'synchronous: true';
   if (network.ordered && (fault === 'reorder' || fault === 'duplicate')) return 'ordered: true';
   return !network.duplicating && fault === 'duplicate' ? 'duplicating: false' : null;
 }

@@ -61,6 +61,8 @@ export class Network {
   readonly links: Links;
   /** Only for a user's protocol. Its messages are always lines, because a `Packet` reserves the field `from`. */
   channels: Channels | null = null;
+  /** The shortest and the longest delay of a message when all faults have ended. */
+  calmDelayMs: readonly [number, number] = CALM_MS;
   #delayMs: readonly [number, number];
   /** For links with a limited bandwidth: when each link has transmitted everything that was sent. */
   readonly #idleMs = new Map<string, number>();
@@ -112,7 +114,7 @@ export class Network {
 
   /** From now on, all messages have a short delay. */
   calm(): void {
-    this.#delayMs = CALM_MS;
+    this.#delayMs = this.calmDelayMs;
   }
 
   /** Whether there is a receiver at this address now. */

@@ -2,7 +2,7 @@ import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, type Workload } from '../../../machines/operations.ts';
 import { Prng } from '../../util/prng.ts';
 import { UsageError } from '../../util/usage.ts';
-import { type Assumptions, findBrokenAssumption } from '../faults/assumptions.ts';
+import { type Assumptions, findBrokenAssumption, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
 import type { Fault } from '../faults/fault.ts';
 import {
   drawInjections,
@@ -305,6 +305,11 @@ export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): 
     valueBytes: 0,
     mode: protocol.mode ?? 'lww',
     journalBytes: 0,
+    ...(protocol.network.synchronous && {
+      minDelayMs: SYNCHRONOUS_DELAY_MS.least,
+      maxDelayMs: SYNCHRONOUS_DELAY_MS.most,
+      syncMs: 0,
+    }),
     nemesis: readNemesis(faults.join() || 'none').filter(
       (one) => findBrokenAssumption(protocol, one) === null,
     ),

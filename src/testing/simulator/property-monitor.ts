@@ -8,7 +8,7 @@ import {
 import { type Cause, isClient, NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, formatSeconds, messageOf } from '../../util/format.ts';
-import { findBrokenAssumption } from '../faults/assumptions.ts';
+import { findBrokenAssumption, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
 import type { Injection } from '../faults/grammar.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { findTransientGoals } from '../model-check/protocol/calm-run.ts';
@@ -17,6 +17,7 @@ import {
   evaluate,
   excuseStopped,
   isLiveness,
+  isWithin,
   listUnreached,
   type livenessHorizon,
   type ProtocolProperty,
@@ -48,6 +49,8 @@ export class PropertyMonitor {
   readonly #lastTrue = new Map<ProtocolProperty, number>();
   readonly #lastFalse = new Map<ProtocolProperty, number>();
   #checks = 0;
+  /** Whether the run has left the protocol's `within`. Its properties are then no longer checked. */
+  #hasLeft = false;
   /** The first check after the last fault and the last request. */
   #calmSince = 1;
   #longestDelayMs = 0;
@@ -142,9 +145,10 @@ export class PropertyMonitor {
     let lastUnmet = start;
     const hasPassed = (limit: keyof typeof horizon, since: typeof start) =>
       now.ms - since.ms >= (now.checks - since.checks < MAX_STEPS[limit] ? horizon : shortest)[limit];
-    while (this.violation === null) {
+    while (this.violation === null && !this.#hasLeft) {
       const pollMs = Math.max(POLL_MS, now.ms / 100);
       yield pollMs;
+      if (this.#hasLeft) return;
       const unmet = goals.find((goal) => !this.#isMet(goal, now.checks));
       now = { ms: now.ms + pollMs, checks: this.#checks };
       this.#watchedMs = now.ms;
@@ -164,13 +168,14 @@ export class PropertyMonitor {
       : history;
   }
 
-  /** Adds the properties, the assumptions and what the run has not exercised to the verdict of the workload. */
-  judge(ofWorkload: Verdict, nemesis: readonly Injection[]): Verdict {
-    const broken = nemesis.flatMap((injection) => {
-      const assumption = findBrokenAssumption(this.protocol, injection);
-      return assumption === null ? [] : [`--nemesis ${injection.fault} breaks the assumption ${assumption}`];
-    });
-    const assumptions = [describeAssumptions(this.protocol), ...broken].join('; ');
+  /**
+   * Adds the properties, the assumptions and what the run has not exercised to the verdict of the workload.
+   * @param latencyMs the longest time that a message takes without faults; absent for real processes
+   */
+  judge(ofWorkload: Verdict, nemesis: readonly Injection[], latencyMs?: number): Verdict {
+    const assumptions = [describeAssumptions(this.protocol), ...this.#listUnkept(nemesis, latencyMs)].join(
+      '; ',
+    );
     const unseen = this.#listUnseen();
     const verdict: Verdict = {
       ...ofWorkload,
@@ -181,6 +186,7 @@ export class PropertyMonitor {
     const parts = [];
     if (this.protocol.properties.length > 0)
       parts.push(`no property was violated in ${counted(this.#checks, 'step')}`);
+    if (this.#hasLeft) parts.push('the run then left "within"');
     if (this.#watchedMs !== null)
       parts.push(`the goals were watched for ${formatSeconds(this.#watchedMs, 1)} without faults`);
     if (unseen.length > 0) parts.push(`not exercised: ${unseen.join(', ')}`);
@@ -189,6 +195,26 @@ export class PropertyMonitor {
       ...verdict,
       headlines: [{ kind: 'good', mark: 'PROPERTIES', text: parts.join('; ') }, ...verdict.headlines],
     };
+  }
+
+  /** The assumptions that this run does not keep. */
+  #listUnkept(nemesis: readonly Injection[], latencyMs: number | undefined): string[] {
+    const { network, within, workload } = this.protocol;
+    const unkept = nemesis.flatMap((injection) => {
+      const assumption = findBrokenAssumption(this.protocol, injection);
+      return assumption === null ? [] : [`--nemesis ${injection.fault} breaks the assumption ${assumption}`];
+    });
+    if (network.synchronous && latencyMs === undefined)
+      unkept.push(
+        'real processes cannot keep the assumption synchronous: true, so timers must outlast their delays',
+      );
+    else if (network.synchronous && Number(latencyMs) > SYNCHRONOUS_DELAY_MS.most)
+      unkept.push(`delays of up to ${latencyMs} ms break the assumption synchronous: true`);
+    if (within !== null) {
+      const exception = workload === null ? '' : `, but the checker of ${workload} judges the whole run`;
+      unkept.push(`properties are checked until a run leaves "within"${exception}`);
+    }
+    return unkept;
   }
 
   #attempt(work: () => void): void {
@@ -200,7 +226,7 @@ export class PropertyMonitor {
   }
 
   #check(): void {
-    if (this.#nodes.size < this.#names.length) return;
+    if (this.#nodes.size < this.#names.length || this.#hasLeft) return;
     this.#checks += 1;
     if (this.protocol.properties.length === 0) return;
     const snapshots = Object.fromEntries(
@@ -213,6 +239,7 @@ export class PropertyMonitor {
       if (!holds && property.kind === 'always')
         this.violation ??= `"${property.name}" does not hold. ${this.#describeNodes()}`;
     }
+    this.#hasLeft = !isWithin(this.protocol, snapshots, { down });
   }
 
   /** @param since the check from which on a goal of `eventuallyAlways` must have held */

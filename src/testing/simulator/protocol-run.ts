@@ -6,7 +6,7 @@ import { type ProtocolHost, ProtocolReplica } from '../../maelstrom/protocol/rep
 import type { TraceSink } from '../../trace/format.ts';
 import { counted } from '../../util/format.ts';
 import { encode } from '../../wire/codec.ts';
-import { Channels } from '../faults/assumptions.ts';
+import { Channels, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes, successesIn } from '../workloads/maelstrom.ts';
 import { type ReplyBody, replyProblem } from '../workloads/replies.ts';
 import { createServices } from '../workloads/services.ts';
@@ -75,11 +75,12 @@ export class ProtocolRun extends SimulatedRun<object> {
     const { network } = this;
     this.#monitor = monitor;
     this.#determinism = new DeterminismChecker(protocol);
-    this.#channels = new Channels(
-      protocol,
-      options.nemesis,
-      (src, dest) => network.isUp(dest) && !network.links.isCut(src, dest),
-    );
+    const { synchronous } = protocol.network;
+    // On a synchronous network, a message does not wait for the restart of its receiver.
+    const isReachable = (src: string, dest: string) =>
+      (network.isUp(dest) || (synchronous && monitor.down.has(dest))) && !network.links.isCut(src, dest);
+    this.#channels = new Channels(protocol, options.nemesis, isReachable);
+    if (synchronous) network.calmDelayMs = [SYNCHRONOUS_DELAY_MS.least, SYNCHRONOUS_DELAY_MS.most];
     network.channels = this.#channels;
     for (const [name, serve] of createServices(this.prng.fork())) {
       network.attach(name, (line) => {
@@ -186,7 +187,8 @@ export class ProtocolRun extends SimulatedRun<object> {
   }
 
   protected override amend(ofWorkload: Verdict): Verdict {
-    const verdict = this.#monitor.judge(ofWorkload, this.options.nemesis);
+    const { nemesis, maxDelayMs, syncMs } = this.options;
+    const verdict = this.#monitor.judge(ofWorkload, nemesis, maxDelayMs + syncMs);
     // A run that has ended early has its failure already.
     if (this.recoveryMs === null || verdict.valid === false) return verdict;
     const successes = successesIn(this.workload, this.clients.recorder.events);
@@ -201,7 +203,17 @@ export class ProtocolRun extends SimulatedRun<object> {
   /** A short run with many faults may lack a success although the chart is correct. A long, calm one may not. */
   #retryWithoutFaults(before: Successes): string | null {
     const seconds = RECOVERY_MS / 1000;
-    const options = { ...this.options, ...CALM, seconds, timedFaults: [], moves: [], crashAt: null };
+    const [minDelayMs, maxDelayMs] = this.network.calmDelayMs;
+    const options = {
+      ...this.options,
+      ...CALM,
+      minDelayMs,
+      maxDelayMs,
+      seconds,
+      timedFaults: [],
+      moves: [],
+      crashAt: null,
+    };
     const run = new ProtocolRun(this.#monitor.protocol, options);
     const describe = () =>
       describeNoSuccess(mergeSuccesses(before, successesIn(run.workload, run.clients.recorder.events)));

@@ -45,17 +45,45 @@ export function livenessHorizon(longestDelayMs: number) {
   };
 }
 
-/** The assumptions of a protocol, as each verdict repeats them. */
-export function describeAssumptions({
-  network,
-  failures,
-}: Pick<ProtocolDefinition, 'network' | 'failures'>): string {
+/**
+ * The assumptions of a protocol, as each verdict repeats them.
+ * @param losses a bound on lost messages that replaces the protocol's own assumption
+ */
+export function describeAssumptions(
+  { network, failures }: Pick<ProtocolDefinition, 'network' | 'failures'>,
+  losses: number | null = null,
+): string {
+  const lossy = network.lossy ? 'lossy' : 'not lossy';
   const links = [
-    network.lossy ? 'lossy' : 'not lossy',
+    losses === null ? lossy : `lossy for at most ${counted(losses, 'message')}`,
     network.duplicating ? 'duplicating' : 'not duplicating',
     network.ordered ? 'ordered' : 'not ordered',
+    ...(network.synchronous ? ['synchronous'] : []),
   ];
   return `the network is ${links.join(', ')}; failures are ${failures}`;
+}
+
+/** The machines of a chart and of its children, each with its states and their names. */
+function listMachines(node: AnyStateMachine) {
+  const descendants = (state: AnyStateNode): AnyStateNode[] =>
+    Object.values(state.states).flatMap((child) => [child, ...descendants(child)]);
+  const machines = new Set([node]);
+  for (const machine of machines) {
+    const states = [machine.root, ...descendants(machine.root)];
+    const invoked = states.flatMap(({ config }) => config.invoke ?? []).map(({ src }) => src);
+    for (const logic of [...Object.values(machine.implementations.actors), ...invoked])
+      if ('root' in Object(logic)) machines.add(logic as AnyStateMachine);
+  }
+  return [...machines].map((machine) => {
+    const owner = machine === node ? '' : ` of ${machine.id}`;
+    const states = descendants(machine.root).filter(({ type }) => type !== 'history');
+    return { machine, states: states.map((state) => ({ state, name: `"${state.path.join('.')}"${owner}` })) };
+  });
+}
+
+/** XState does not report the transitions that a machine takes at its start, so only the chart shows these states. */
+function isAlwaysLeft({ always }: AnyStateNode): boolean {
+  return always?.some(({ guard }) => !guard) ?? false;
 }
 
 /**
@@ -63,25 +91,27 @@ export function describeAssumptions({
  * @param reached as `NodeActor` collects it
  */
 export function listUnreached(node: AnyStateMachine, reached: ReadonlySet<AnyStateNode | string>): string[] {
-  const descendants = (state: AnyStateNode): AnyStateNode[] =>
-    Object.values(state.states).flatMap((child) => [child, ...descendants(child)]);
-  // XState does not report the transitions that a machine takes at its start.
-  const isTransient = ({ type, always }: AnyStateNode) =>
-    type === 'history' || always?.some(({ guard }) => !guard);
-  const machines = new Set([node]);
-  const unreached: string[] = [];
-  for (const machine of machines) {
-    const all = descendants(machine.root);
-    const invoked = [machine.root, ...all].flatMap(({ config }) => config.invoke ?? []).map(({ src }) => src);
-    for (const logic of [...Object.values(machine.implementations.actors), ...invoked])
-      if ('root' in Object(logic)) machines.add(logic as AnyStateMachine);
-    const owner = machine === node ? '' : ` of ${machine.id}`;
-    for (const state of all.filter((one) => !reached.has(one) && !isTransient(one)))
-      unreached.push(`the state "${state.path.join('.')}"${owner}`);
-    for (const type of machine.events.filter((one) => !reached.has(one) && !/^xstate\.|\*/.test(one)))
-      unreached.push(`the message "${type}"`);
-  }
+  const unreached = listMachines(node).flatMap(({ machine, states }) => [
+    ...states
+      .filter(({ state }) => !reached.has(state) && !isAlwaysLeft(state))
+      .map(({ name }) => `the state ${name}`),
+    ...machine.events
+      .filter((type) => !reached.has(type) && !/^xstate\.|\*/.test(type))
+      .map((type) => `the message "${type}"`),
+  ]);
   return [...new Set(unreached)];
+}
+
+/**
+ * Names the states that a step enters and leaves again. Properties see only the snapshots between steps.
+ * @param passedThrough as `NodeActor` collects it
+ */
+export function listTransient(node: AnyStateMachine, passedThrough: ReadonlySet<AnyStateNode>): string[] {
+  const passed = new Set([...passedThrough].map(({ id }) => id));
+  const transient = listMachines(node)
+    .flatMap(({ states }) => states)
+    .filter(({ state }) => passed.has(state.id) || isAlwaysLeft(state));
+  return [...new Set(transient.map(({ name }) => name))];
 }
 
 /** Describes a context or a message of a strict step that has more than `maxValues`; null if there is none. */
@@ -132,18 +162,34 @@ export function evaluate(
   nodes: NodeSnapshots,
   status: ClusterStatus,
 ): boolean {
+  return callPredicate(`the property "${name}"`, nodes, () => holds(nodes, status));
+}
+
+/**
+ * Whether a state satisfies the protocol's constraint, if there is one.
+ * @throws UsageError if `within` throws, or returns a promise
+ */
+export function isWithin(
+  { within }: ProtocolDefinition,
+  nodes: NodeSnapshots,
+  status: Pick<ClusterStatus, 'down'>,
+): boolean {
+  return within === null || callPredicate('"within"', nodes, () => within(nodes, status));
+}
+
+function callPredicate(subject: string, nodes: NodeSnapshots, call: () => unknown): boolean {
   let result: unknown;
   try {
-    result = holds(nodes, status);
+    result = call();
   } catch (error) {
     if (error instanceof HistoryNeeded) throw error;
     throw new UsageError(
-      `the property "${name}" throws: ${messageOf(error)}`,
+      `${subject} throws: ${messageOf(error)}`,
       `it gets an object with the snapshots of ${Object.keys(nodes).join(', ')}`,
     );
   }
   if (result instanceof Promise)
-    throw new UsageError(`the property "${name}" returns a promise`, 'remove "async", and return a boolean');
+    throw new UsageError(`${subject} returns a promise`, 'remove "async", and return a boolean');
   return Boolean(result);
 }
 

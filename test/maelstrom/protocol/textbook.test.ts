@@ -28,7 +28,8 @@ const TABLE: { readonly [name: string]: Row } = {
     },
   },
   alternatingBit: {
-    bounds: { nodes: 2 },
+    // Without a bound, retransmissions pile up in the link.
+    bounds: { nodes: 2, timeouts: 3 },
     flaws: {
       'links that reorder': 'a prefix has arrived',
       'no ack for a repeated frame': 'the text arrives',

@@ -1,17 +1,15 @@
 import { min } from 'd3-array';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
-import {
-  type ClusterStatus,
-  listClients,
-  type ProtocolDefinition,
-} from '../../../maelstrom/protocol/definition.ts';
+import { listClients, type ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { Prng } from '../../../util/prng.ts';
-import { evaluate, livenessHorizon, type ProtocolProperty } from '../../workloads/user-protocol.ts';
+import { livenessHorizon, type ProtocolProperty } from '../../workloads/user-protocol.ts';
 import { type History, isAwaited, listCalls } from './clients.ts';
+import { listRemaining } from './clock.ts';
+import { GoalVerdicts } from './goal-verdicts.ts';
 import { type Beginning, type Local, ProtocolModel } from './model.ts';
-import { type Choose, type Input, type Message, READINGS, rootOf } from './processes.ts';
+import { type Choose, createCluster, type Input, type Message, READINGS } from './processes.ts';
 import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
 import { fingerprint } from './tables.ts';
 
@@ -45,17 +43,20 @@ export class CalmRun {
   history: History;
   /** Whether `play` has ended in a situation that another run has passed. */
   hasJoinedPassed = false;
+  /** Whether the run has left `within`. Nothing that follows counts against it. */
+  hasLeft = false;
   readonly #model: ProtocolModel;
   readonly #goal: ProtocolProperty;
   readonly #states: ProcessState[];
-  readonly #status: ClusterStatus;
+  readonly #verdicts: GoalVerdicts;
   /** Whether the history still grows, and tells situations apart. */
   #keepsHistory: boolean;
   /** For each process, when its timers are due. */
   readonly #timers: Map<string, number>[];
-  readonly #messages: Message[];
+  readonly #messages: Message[] = [];
   readonly #steps: Reaction[] = [];
-  readonly #prng = new Prng(1);
+  /** Most runs make no choice, and need none. */
+  #prng: Prng | null = null;
   #nowMs = 0;
   #longestDelayMs = 0;
   /** Since when the goal holds; null while it does not. */
@@ -79,13 +80,15 @@ export class CalmRun {
     this.#goal = goal;
     this.#states = locals.map(({ state }) => state);
     this.down = model.reactions.cluster.nodes.filter((_, i) => locals[i]?.isDown);
-    this.#status = Object.defineProperty({ down: this.down, history: [] }, 'history', {
-      get: () => model.histories.show(this.history),
-    });
-    this.#timers = locals.map(
-      ({ zone }) => new Map(zone.map(({ name, remainingMs }) => [name, remainingMs])),
+    this.#verdicts = GoalVerdicts.of(model, goal);
+    const { clock } = locals.at(-1) as Local;
+    this.#timers = locals.map(({ zone }, process) =>
+      model.reactions.cluster.protocol.network.synchronous
+        ? new Map(listRemaining(clock, process))
+        : new Map(zone.map(({ name, remainingMs }) => [name, remainingMs])),
     );
-    this.#messages = locals.flatMap(({ queue }) => queue.filter((message) => !model.mayLose(message)));
+    for (const { queue } of locals)
+      for (const message of queue) if (!model.mayLose(message)) this.#messages.push(message);
     this.#evaluate();
   }
 
@@ -151,6 +154,7 @@ export class CalmRun {
     const visited = new Map<string, number>();
     while (!this.#isSatisfied()) {
       this.#deliverMessages();
+      if (this.hasLeft) break;
       if (this.#steps.at(-1)?.error) return this.#miss(null);
       const situation = this.#describeSituation();
       this.hasJoinedPassed = passed.has(situation);
@@ -167,12 +171,18 @@ export class CalmRun {
       visited.set(situation, this.#steps.length);
       this.#fireTimers();
     }
+    const { constraint } = this.#model.limits;
+    if (constraint !== null && this.hasLeft && !this.#hasMetGoal) constraint.hasCutCalmRun = true;
     for (const situation of visited.keys()) passed.add(situation);
     return null;
   }
 
+  get #hasMetGoal(): boolean {
+    return this.#goal.kind === 'eventually' && this.lastHeld >= 0;
+  }
+
   #isSatisfied(): boolean {
-    if (this.#goal.kind === 'eventually') return this.lastHeld >= 0;
+    if (this.#goal.kind === 'eventually') return this.#hasMetGoal;
     const heldMs = this.#nowMs - (this.#holdsSince?.ms ?? this.#nowMs);
     return heldMs >= Math.min(livenessHorizon(this.#longestDelayMs).stableMs, MAX_ELAPSED_MS);
   }
@@ -189,14 +199,13 @@ export class CalmRun {
   }
 
   #describeSituation(): string {
-    const timers = this.#timers.map((own) => [...own].map(([name, dueMs]) => [name, dueMs - this.#nowMs]));
-    return fingerprint([
-      this.#states.map(({ id }) => id),
-      timers,
-      this.#messages.map(({ id }) => id),
-      this.down,
-      this.history.id,
-    ]);
+    const parts: (number | string)[] = [this.history.id, ...this.down];
+    for (const [process, own] of this.#timers.entries()) {
+      parts.push((this.#states[process] as ProcessState).id, own.size);
+      for (const [name, dueMs] of own) parts.push(name, dueMs - this.#nowMs);
+    }
+    for (const { id } of this.#messages) parts.push(id);
+    return fingerprint(parts);
   }
 
   #deliverMessages(): void {
@@ -229,9 +238,8 @@ export class CalmRun {
     const { history } = this;
     if (this.#keepsHistory)
       this.history = this.#model.histories.record(history, listCalls(input, reaction.sent));
-    this.#messages.push(
-      ...reaction.sent.filter((one) => isAwaited(this.#model.reactions.cluster.protocol, one)),
-    );
+    for (const message of reaction.sent)
+      if (isAwaited(this.#model.reactions.cluster.protocol, message)) this.#messages.push(message);
     for (const [name, delayMs] of reaction.timers) {
       this.#timers[process]?.delete(name);
       if (delayMs !== null) this.#timers[process]?.set(name, this.#nowMs + Math.ceil(delayMs));
@@ -242,6 +250,7 @@ export class CalmRun {
   /** The clocks agree, and go on from the latest value that the search may have chosen. */
   readonly #choose: Choose = (source, options) => {
     this.#lastChoice = this.#steps.length;
+    this.#prng ??= new Prng(1);
     if (source === 'Math.random()') return (this.#prng.below(RANDOM_VALUES) + 0.5) / RANDOM_VALUES;
     if (source !== 'Date.now()' && source !== 'performance.now()') return this.#prng.pick(options);
     this.#lastClockReading = this.#steps.length;
@@ -249,11 +258,10 @@ export class CalmRun {
   };
 
   #evaluate(): void {
-    const { nodes } = this.#model.reactions.cluster;
-    const snapshots = Object.fromEntries(
-      nodes.map((name, i) => [name, rootOf(this.#states[i] as ProcessState)]),
-    );
-    if (evaluate(this.#goal, snapshots, this.#status)) {
+    if (this.hasLeft) return;
+    const verdict = this.#verdicts.judge(this.#states, this.down, this.history);
+    this.hasLeft = verdict.isOutside;
+    if (verdict.holds) {
       this.lastHeld = this.#steps.length;
       this.#holdsSince ??= { step: this.#steps.length, ms: this.#nowMs };
     } else this.#holdsSince = null;
@@ -263,12 +271,14 @@ export class CalmRun {
 /** Names what a calm run needs of a local state. Null if the history of requests and faults is not over. */
 export function classifyForCalmRun(
   model: ProtocolModel,
-  { state, zone, isDown, queue }: Local,
+  { state, zone, clock, isDown, queue }: Local,
 ): string | null {
   if (isDown && model.reactions.cluster.protocol.failures === 'crash-recovery') return null;
   if (queue.some(({ src, dest }) => isClient(src) || isClient(dest))) return null;
   const messages = queue.filter((message) => !model.mayLose(message)).map(({ id }) => id);
-  return fingerprint([state.id, isDown, messages, zone.map(({ name, remainingMs }) => [name, remainingMs])]);
+  const timers = zone.map(({ name, remainingMs }) => [name, remainingMs]);
+  const clockMs = clock.lagsMs.map(([remainingMs]) => remainingMs);
+  return fingerprint([state.id, isDown, messages, timers, clock.timers, clockMs]);
 }
 
 /**
@@ -280,18 +290,9 @@ export function findTransientGoals(
   nodes: readonly string[],
 ): ProtocolProperty[] {
   const requests = listClients(protocol).filter((own) => own.every(([node]) => nodes.includes(node)));
-  const reactions = new Reactions(
-    { protocol: { ...protocol, requests }, nodes, reached: new Set() },
-    () => {},
-  );
-  const model = new ProtocolModel(reactions, {
-    crashes: 0,
-    timeouts: 0,
-    showsDowntime: false,
-    showsHistory: true,
-  });
+  const reactions = new Reactions(createCluster({ ...protocol, requests }, nodes), () => {});
   try {
-    return withoutConsole(() => protocol.properties.filter((goal) => isTransient(model, goal)));
+    return withoutConsole(() => protocol.properties.filter((goal) => isTransient(reactions, goal)));
   } catch (error) {
     // The caller's own run reports that.
     if (error instanceof Nondeterminism || error instanceof CutOff) return [];
@@ -299,8 +300,17 @@ export function findTransientGoals(
   }
 }
 
-export function isTransient(model: ProtocolModel, goal: ProtocolProperty): boolean {
+export function isTransient(reactions: Reactions, goal: ProtocolProperty): boolean {
   if (goal.kind !== 'eventually') return false;
+  const model = new ProtocolModel(reactions, {
+    crashes: 0,
+    timeouts: 0,
+    losses: null,
+    copies: Number.POSITIVE_INFINITY,
+    restarts: 'at once',
+    constraint: null,
+    showsHistory: true,
+  });
   const { world, starts } = model.listBeginnings().next().value as Beginning;
   if (starts.some(({ effect }) => effect?.error)) return false;
   const run = new CalmRun(

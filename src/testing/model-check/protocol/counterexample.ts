@@ -20,9 +20,9 @@ export type Counterexample = Violation & { readonly run: Run; readonly miss: Mis
 
 /** A step of a counterexample, as JSON. */
 export type ProtocolStep = {
-  /** A node or a service. */
+  /** A node, a service or a client; `clock` where time passes on a synchronous network. */
   readonly actor: string;
-  /** The body of a message with `src`, or `actorum.timer`, `actorum.crash`, `actorum.loss` or `actorum.start`. */
+  /** The body of a message with `src`, or `actorum.` and one of `timer`, `crash`, `restart`, `loss`, `elapse` and `start`. */
   readonly event: JsonEvent;
   /** What the clock, `Math.random()` or a service has returned. */
   readonly choices?: readonly { readonly source: string; readonly value: number }[];
@@ -58,9 +58,12 @@ export function listHappenings({ run, miss }: Counterexample) {
 }
 
 export function toStep(model: ProtocolModel, { cause, choices: made, before }: Happening): ProtocolStep {
+  if (cause.type === 'elapse') return { actor: 'clock', event: { type: 'actorum.elapse' } };
   const actor = model.reactions.cluster.nodes[before.process] ?? (cause as Message).dest;
-  if (cause.type === 'loss')
-    return { actor, event: { type: 'actorum.loss', src: cause.message.src, body: cause.message.body } };
+  if (cause.type === 'loss') {
+    const { src, body } = cause.message;
+    return { actor, event: { type: 'actorum.loss', src, body, by: cause.by } };
+  }
   const event =
     cause.type === 'message'
       ? { ...cause.body, src: cause.src }
@@ -84,13 +87,14 @@ function matches(model: ProtocolModel, transition: Transition, step: ProtocolSte
   return isSame(toStep(model, happeningOf(transition)), step);
 }
 
-/** Takes those of the steps that are possible when their turn comes, until a chart fails. */
+/** Takes those of the steps that are possible when their turn comes, until a chart fails or the run leaves `within`. */
 function follow(model: ProtocolModel, beginning: Beginning, steps: readonly ProtocolStep[]): Run {
   const transitions: Transition[] = [];
   const worlds = [beginning.world];
   if (beginning.starts.some(({ effect }) => effect?.error)) return { beginning, transitions, worlds };
   for (const step of steps) {
     const world = worlds.at(-1) as World;
+    if (model.limits.constraint?.holdsIn(world.locals) === false) break;
     const inbox = [...world.duplicable].filter(({ dest }) => dest === step.actor);
     const possible = model.listTransitions(world.locals[model.indexOf(step.actor)] as Local, inbox);
     const transition = possible.find((one) => matches(model, one, step));
@@ -207,13 +211,13 @@ class Recorder {
     const { actor } = toStep(this.#model, happening);
     if (cause.type !== 'start' || choices.length > 0) this.nowMs += CHECK_STEP_MS;
     if (cause.type === 'message') this.#deliver(cause);
-    if (cause.type === 'loss')
-      this.#note(`The crash of ${cause.message.src} has lost a message to ${actor}.`);
-    if (cause.type === 'crash') {
+    if (cause.type === 'loss') this.#note(`A message from ${cause.message.src} to ${actor} is lost.`);
+    if (cause.type === 'elapse') this.#note('Time passes.');
+    if (cause.type === 'crash')
       this.#tracer.fault({ fault: 'crash', nodes: [actor], text: `${actor} crashes` });
-      if (cause.restarts) this.#tracer.fault({ fault: 'restart', nodes: [actor], text: `${actor} restarts` });
-      else this.#down.add(actor);
-    }
+    if (cause.type === 'restart' || (cause.type === 'crash' && cause.restarts))
+      this.#tracer.fault({ fault: 'restart', nodes: [actor], text: `${actor} restarts` });
+    else if (cause.type === 'crash' && !this.#model.restartsLater) this.#down.add(actor);
     // The choice of a service shows in its reply.
     for (const { source, value } of choices)
       if (source in READINGS) this.#note(`${source} returns ${value} at ${actor}.`);

@@ -3,10 +3,12 @@ import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { isLiveness, nextRequest, workloadOf } from '../../workloads/user-protocol.ts';
 import { hasFinalReads } from '../../workloads/workload.ts';
 import { Histories, type History, isAwaited, listCalls } from './clients.ts';
+import { applyTiming, type Clock, letTimePass, NO_TIMERS, type Timing } from './clock.ts';
+import type { Constraint } from './constraint.ts';
 import type { Input, Message } from './processes.ts';
 import { type ProcessState, type Reaction, type Reactions, START } from './reactions.ts';
-import { type Interned, memoize } from './tables.ts';
-import { fireTimer, includesZone, updateTimers, type Zone } from './zone.ts';
+import { fingerprint, type Interned, memoize } from './tables.ts';
+import { fireTimer, includesZone, updateTimers, withoutTimes, type Zone } from './zone.ts';
 
 /**
  * The steps that a cluster can take under the assumptions of its protocol.
@@ -15,6 +17,10 @@ import { fireTimer, includesZone, updateTimers, type Zone } from './zone.ts';
  * until it is delivered. Loss needs no step: a lost message is one that is never delivered. On a network that duplicates
  * but does not lose, a message is in both places, and the queue says what still has to arrive. Where messages must
  * arrive, a crash makes orphans of those that its node has sent, and each of them may be lost in a step of its own.
+ * With a bound on losses, messages must arrive, too, and any message may be lost in such a step while the bound lasts.
+ *
+ * On a synchronous network, the last process has the clock of all nodes. Time passes in a step of that process, which
+ * each queue refuses while it has a message that must arrive.
  */
 
 /** All that concerns only one process. */
@@ -26,7 +32,9 @@ export type Local = Interned &
 
 type LocalFields = {
   readonly state: ProcessState;
+  /** On a synchronous network it has only the names of the timers, and the clock has their times. */
   readonly zone: Zone;
+  readonly clock: Clock;
   readonly timeoutsLeft: number;
   readonly isDown: boolean;
   /** At the start, it has the first request of each client. */
@@ -38,11 +46,15 @@ type LocalFields = {
 export type Shared = Interned & {
   readonly history: History;
   readonly crashesLeft: number;
+  readonly lossesLeft: number;
   readonly next: Map<Effect, Shared>;
 };
 
 type Crash = { readonly type: 'crash'; readonly restarts: boolean };
-type Loss = { readonly type: 'loss'; readonly message: Message };
+type Restart = { readonly type: 'restart' };
+/** A loss that is due to a crash does not count towards the bound on losses. */
+type Loss = { readonly type: 'loss'; readonly message: Message; readonly by: 'crash' | 'network' };
+type Elapse = { readonly type: 'elapse' };
 
 /** What a transition does to the queues and to the shared state. */
 export type Effect = {
@@ -50,6 +62,9 @@ export type Effect = {
   /** The request that begins and the replies that leave, if the history of the clients is checked. */
   readonly calls: readonly Message[];
   readonly crashes: number;
+  readonly losses: number;
+  /** What happens to the clock of a synchronous network. */
+  readonly timing: Timing | 'elapse' | null;
   /** The node whose messages in flight become orphans. */
   readonly crashed: string | null;
   readonly error: string | null;
@@ -57,8 +72,8 @@ export type Effect = {
 
 export type Transition = {
   readonly from: Local;
-  readonly cause: Input | Crash | Loss;
-  /** Null for a loss, and for a crash without a restart. */
+  readonly cause: Input | Crash | Restart | Loss | Elapse;
+  /** Null for a loss, for the passing of time, and for a crash without a restart. */
   readonly reaction: Reaction | null;
   /** Those of the reaction, unless they make no difference. */
   choices: Reaction['choices'];
@@ -80,23 +95,41 @@ export type Beginning = { readonly world: World; readonly starts: readonly Trans
 export type Limits = {
   readonly crashes: number;
   readonly timeouts: number;
-  /** Whether a crashed node may stay down although it could recover. Only a property that reads `down` can tell. */
-  readonly showsDowntime: boolean;
+  /** The number of messages that may be lost; null if the protocol's assumption applies. */
+  readonly losses: number | null;
+  /** A queue takes no further copy of a message that it has so often. Otherwise each retry would make a new state. */
+  readonly copies: number;
+  /**
+   * When a node that can recover does so. A late restart usually equals an immediate one followed by a pause. A property
+   * that reads `down` also needs nodes that stay down. `within` and a synchronous network need each moment of a restart.
+   */
+  readonly restarts: 'at once' | 'at once or never' | 'later';
+  readonly constraint: Constraint | null;
   /** Whether properties may read the history of the clients. */
   readonly showsHistory: boolean;
 };
 
 const NONE: readonly never[] = [];
+const RESTART: Restart = { type: 'restart' };
+const ELAPSE: Elapse = { type: 'elapse' };
 
 export class ProtocolModel {
   readonly reactions: Reactions;
   readonly histories: Histories;
-  /** A queue takes no further copy of a message that it has so often. Otherwise each retry would make a new state. */
-  readonly maxCopies: number;
-  hasReachedMaxCopies = false;
+  readonly limits: Limits;
+  /** The first message of which a queue has refused a copy. The search then lacks some runs. */
+  overflow: Message | null = null;
+  /** Whether a timer could fire, and there is no bound on that. */
+  hasUnboundedTimeouts = false;
+  /** Whether a node has drawn a random id, for which the search has one value. */
+  hasRandomIds = false;
+  /** For each process, its state with the longest history. */
+  readonly deepest: ProcessState[] = [];
+  /** Whether a node that is down keeps its queue, and restarts in a step of its own. */
+  readonly restartsLater: boolean;
+  /** Whether some verdict depends on runs without faults. */
+  readonly hasLiveness: boolean;
   readonly #nodes: readonly string[];
-  readonly #limits: Limits;
-  readonly #hasLiveness: boolean;
   readonly #isLossy: boolean;
   readonly #crashes: readonly Crash[];
   readonly #locals = new Map<string, Local>();
@@ -107,14 +140,18 @@ export class ProtocolModel {
     const { network, failures, properties } = reactions.cluster.protocol;
     this.reactions = reactions;
     this.histories = new Histories(this.#protocol, limits.showsHistory);
-    this.maxCopies = Number.isFinite(limits.timeouts) ? Math.max(3, limits.timeouts + 1) : 3;
     this.#nodes = reactions.cluster.nodes;
-    this.#limits = limits;
-    this.#hasLiveness = properties.some(isLiveness) || hasFinalReads(workloadOf(this.#protocol));
-    // Without an order, only a liveness property can tell a lost message from a late one.
-    this.#isLossy = network.lossy || !(network.ordered || this.#hasLiveness);
-    const recoveries = failures === 'crash-stop' ? [false] : [true, ...(limits.showsDowntime ? [false] : [])];
-    this.#crashes = (limits.crashes === 0 ? [] : recoveries).map((restarts) => ({ type: 'crash', restarts }));
+    this.limits = limits;
+    this.hasLiveness = properties.some(isLiveness) || hasFinalReads(workloadOf(this.#protocol));
+    const showsLosses = network.ordered || network.synchronous || this.hasLiveness;
+    // Otherwise nothing can tell a lost message from a late one.
+    this.#isLossy = (network.lossy && limits.losses === null) || !showsLosses;
+    const recovers = failures === 'crash-recovery';
+    this.restartsLater = recovers && limits.restarts === 'later';
+    const crashes: Crash[] = [];
+    if (recovers && !this.restartsLater) crashes.push({ type: 'crash', restarts: true });
+    if (!recovers || limits.restarts !== 'at once') crashes.push({ type: 'crash', restarts: false });
+    this.#crashes = limits.crashes === 0 ? NONE : crashes;
   }
 
   get #protocol() {
@@ -132,6 +169,11 @@ export class ProtocolModel {
     return this.#isLossy && this.#isBetweenNodes(message);
   }
 
+  /** Whether this message never overtakes an earlier one on its link. */
+  isOrdered(message: Message): boolean {
+    return this.#protocol.network.ordered && this.#isBetweenNodes(message);
+  }
+
   *listBeginnings(): Generator<Beginning> {
     // As in Maelstrom, each client counts its requests from 1.
     const requests = listClients(this.#protocol).flatMap((own, index) => {
@@ -145,14 +187,15 @@ export class ProtocolModel {
       const stopped = this.#intern({
         state: this.reactions.stopped(process),
         zone: NONE,
-        timeoutsLeft: this.#limits.timeouts,
+        clock: NO_TIMERS,
+        timeoutsLeft: this.limits.timeouts,
         isDown: false,
         queue: requests.filter(({ dest }) => this.indexOf(dest) === process),
         orphans: NONE,
       });
       options.push(this.#react(stopped, START, stopped));
     }
-    const shared = this.#internShared(this.histories.empty, this.#limits.crashes);
+    const shared = this.#internShared(this.histories.empty, this.limits.crashes, this.limits.losses ?? 0);
     for (const starts of product(options)) {
       const locals = starts.map(({ to }) =>
         starts.reduce((local, { effect }) => this.receive(local, effect) as Local, to),
@@ -166,13 +209,19 @@ export class ProtocolModel {
 
   /** @param inbox the duplicable messages for this process */
   listTransitions(local: Local, inbox: readonly Message[]): Transition[] {
-    if (local.isDown) return [];
+    if (local.isDown && !this.restartsLater) return [];
     const all: Transition[] = [];
-    for (const message of inbox) {
+    for (const message of local.isDown ? NONE : inbox) {
       const deliver = () => (local.queue.includes(message) ? NONE : this.#deliver(local, message));
       for (const transition of memoize(local.transitions, message, deliver)) all.push(transition);
     }
     return all.concat(memoize(local.transitions, null, () => this.#listOwnTransitions(local)));
+  }
+
+  /** The transitions that a message allows if it is the only one on its link. Their results no longer have it. */
+  listArrivals(local: Local, message: Message): Transition[] {
+    const waiting = this.#intern({ ...local, queue: [...local.queue, message] });
+    return [...this.#deliver(waiting, message), ...this.#loseInNetwork(waiting, message)];
   }
 
   /** The state after a transition; null if a bound forbids it. */
@@ -183,60 +232,102 @@ export class ProtocolModel {
     return { locals, shared, duplicable: new Set([...world.duplicable, ...duplicable]) };
   }
 
-  /** Applies an effect to the shared state. Null if no crash is left. */
+  /** Applies an effect to the shared state. Null if no crash or loss is left. */
   record(shared: Shared, effect: Effect | null): Shared | null {
     if (effect === null) return shared;
-    if (effect.crashes > shared.crashesLeft) return null;
+    if (effect.crashes > shared.crashesLeft || effect.losses > shared.lossesLeft) return null;
     return memoize(shared.next, effect, () =>
       this.#internShared(
         this.histories.record(shared.history, effect.calls),
         shared.crashesLeft - effect.crashes,
+        shared.lossesLeft - effect.losses,
       ),
     );
   }
 
-  /** Applies an effect to the queue of a process. Null if the sender has to wait for capacity. */
+  /** Applies an effect to the queue and the clock of a process. Null if one of them forbids it. */
   receive(local: Local, effect: Effect | null): Local | null {
-    if (effect === null || local.isDown) return local;
-    const arrived = effect.queued.filter(({ dest }) => this.indexOf(dest) === local.state.process);
-    if (arrived.length === 0 && effect.crashed === null) return local;
-    const queue = [...local.queue];
+    if (effect === null || (local.isDown && !this.restartsLater)) return local;
+    const { queued, crashed, timing } = effect;
+    const { process } = local.state;
+    if (timing === 'elapse') return this.#elapse(local);
+    const hasClock = timing !== null && process === this.#nodes.length;
+    const arrived = queued.filter(({ dest }) => this.indexOf(dest) === process);
+    if (arrived.length === 0 && crashed === null && !hasClock) return local;
+    const clock = hasClock ? applyTiming(local.clock, timing) : local.clock;
+    const queue = clock && this.enqueue(local.queue, arrived);
+    if (clock === null || queue === null) return null;
     const orphans = [
-      ...local.orphans.filter(({ src }) => src !== effect.crashed),
-      ...queue.filter((one) => one.src === effect.crashed && this.#isBetweenNodes(one)),
+      ...local.orphans.filter(({ src }) => src !== crashed),
+      ...local.queue.filter((one) => one.src === crashed && this.#isBetweenNodes(one)),
     ];
-    const excess = arrived.filter(
-      (message) => queue.filter((one) => one === message).length >= this.maxCopies,
-    );
-    this.hasReachedMaxCopies ||= excess.length > 0;
-    if (excess.some((message) => !this.mayLose(message) && !this.#isDuplicable(message))) return null;
-    queue.push(...arrived.filter((message) => !excess.includes(message)));
+    return this.#intern({ ...local, clock, orphans, queue });
+  }
+
+  /** Adds messages to a queue. Null if one of them must arrive, and the queue has too many copies of it. */
+  enqueue(queue: readonly Message[], arrived: readonly Message[]): Message[] | null {
+    const extended = [...queue];
+    for (const message of arrived) {
+      if (queue.filter((one) => one === message).length < this.limits.copies) extended.push(message);
+      // A message that the network may duplicate can arrive any number of times anyway.
+      else if (!this.#isDuplicable(message)) {
+        this.overflow ??= message;
+        if (!this.mayLose(message)) return null;
+      }
+    }
     // Only the order within an ordered link makes a difference.
-    const rankOf = (one: Message) => (this.#isOrdered(one) ? -1 - this.indexOf(one.src) : one.id);
-    return this.#intern({ ...local, orphans, queue: queue.sort((a, b) => rankOf(a) - rankOf(b)) });
+    const rankOf = (one: Message) => (this.isOrdered(one) ? -1 - this.indexOf(one.src) : one.id);
+    return extended.sort((a, b) => rankOf(a) - rankOf(b));
+  }
+
+  /** Messages that have not arrived when time passes are lost. Null if one of them must arrive. Clients take any time. */
+  #elapse(local: Local): Local | null {
+    const queue = local.queue.filter(({ src, dest }) => isClient(src) || isClient(dest));
+    const mustArrive = (message: Message) => !queue.includes(message) && !this.mayLose(message);
+    if (!local.isDown && local.queue.some(mustArrive)) return null;
+    return this.#intern({ ...local, queue, orphans: NONE, clock: letTimePass(local.clock) });
   }
 
   #listOwnTransitions(local: Local): Transition[] {
-    const timeouts = (local.timeoutsLeft === 0 ? NONE : local.zone).flatMap(({ name }, index) => {
-      const zone = fireTimer(local.zone, index);
+    const { process, survivor } = local.state;
+    if (local.isDown) {
+      const state = this.reactions.stopped(process, survivor);
+      // On a synchronous network, a message does not wait for the restart of its receiver.
+      const arriving = this.#protocol.network.synchronous ? [...new Set(local.queue)] : NONE;
+      return [
+        ...this.#react(local, RESTART, { ...local, state, isDown: false }),
+        ...arriving.flatMap((message) => (isClient(message.src) ? [] : this.#lose(local, message, 'crash'))),
+      ];
+    }
+    const messages = [...new Set(local.queue)];
+    const crashes = process < this.#nodes.length ? this.#crashes : NONE;
+    return [
+      ...messages.flatMap((message) => this.#deliver(local, message)),
+      ...this.#listTimeouts(local),
+      ...crashes.flatMap((crash) => this.#crash(local, crash)),
+      ...local.orphans.flatMap((message, index) => this.#loseOrphan(local, message, index)),
+      ...messages.flatMap((message) => this.#loseInNetwork(local, message)),
+      ...(local.clock.timers.length > 0 ? [this.#createTransition(local, ELAPSE, null, local)] : NONE),
+    ];
+  }
+
+  #listTimeouts(local: Local): Transition[] {
+    const { timeoutsLeft } = local;
+    if (timeoutsLeft === 0 || local.zone.length === 0) return [];
+    this.hasUnboundedTimeouts = timeoutsLeft === Number.POSITIVE_INFINITY;
+    return local.zone.flatMap(({ name }, index) => {
+      const zone = this.#protocol.network.synchronous ? local.zone : fireTimer(local.zone, index);
       if (zone === null) return [];
       return this.#react(local, this.reactions.timer(name), {
         ...local,
         zone,
-        timeoutsLeft: local.timeoutsLeft - 1,
+        timeoutsLeft: timeoutsLeft - 1,
       });
     });
-    const crashes = local.state.process < this.#nodes.length ? this.#crashes : NONE;
-    return [
-      ...[...new Set(local.queue)].flatMap((message) => this.#deliver(local, message)),
-      ...timeouts,
-      ...crashes.flatMap((crash) => this.#crash(local, crash)),
-      ...local.orphans.flatMap((message, index) => this.#lose(local, message, index)),
-    ];
   }
 
   #deliver(local: Local, message: Message): readonly Transition[] {
-    const isOrdered = this.#isOrdered(message);
+    const isOrdered = this.isOrdered(message);
     const position = local.queue.indexOf(message);
     const isOvertaken = (one: Message, index: number) =>
       isOrdered && index < position && one.src === message.src;
@@ -245,7 +336,7 @@ export class ProtocolModel {
     const isOptional =
       position < 0 ||
       (!isOrdered && this.mayLose(message)) ||
-      (isClient(message.src) && !this.#hasLiveness && !this.histories.isKept);
+      (isClient(message.src) && !this.hasLiveness && !this.histories.isKept);
     if (isOptional && this.reactions.listAll(local.state, message).every(isIgnored)) return NONE;
     const queue = local.queue.filter((one, index) => index !== position && !isOvertaken(one, index));
     const orphan = local.orphans.indexOf(message);
@@ -253,11 +344,32 @@ export class ProtocolModel {
     return this.#react(local, message, { ...local, queue, orphans });
   }
 
+  #loseInNetwork(local: Local, message: Message): Transition[] {
+    const isCounted = Boolean(this.limits.losses) && !this.#isLossy && this.#isBetweenNodes(message);
+    // Without an order, an orphan can be lost at no cost.
+    const isFree = !this.isOrdered(message) && local.orphans.includes(message);
+    return isCounted && !isFree ? this.#lose(local, message, 'network') : [];
+  }
+
+  /** On an ordered link, a message is lost when its turn has come. */
+  #lose(local: Local, message: Message, by: Loss['by']): Transition[] {
+    const { queue, orphans } = local;
+    const position = queue.indexOf(message);
+    if (this.isOrdered(message) && queue.findIndex(({ src }) => src === message.src) !== position) return [];
+    const orphan = orphans.indexOf(message);
+    const to = this.#intern({
+      ...local,
+      queue: queue.toSpliced(position, 1),
+      orphans: orphan < 0 ? orphans : orphans.toSpliced(orphan, 1),
+    });
+    return [this.#createTransition(local, { type: 'loss', message, by }, null, to)];
+  }
+
   /** The orphans of an ordered link are its first messages, and only the last of them can be lost. */
-  #lose(local: Local, message: Message, index: number): Transition[] {
+  #loseOrphan(local: Local, message: Message, index: number): Transition[] {
     const { queue, orphans } = local;
     let position = queue.indexOf(message);
-    if (this.#isOrdered(message)) {
+    if (this.isOrdered(message)) {
       const isOnLink = ({ src }: Message) => src === message.src;
       if (index !== orphans.findLastIndex(isOnLink)) return [];
       position = queue.findIndex(isOnLink) + index - orphans.findIndex(isOnLink);
@@ -267,7 +379,7 @@ export class ProtocolModel {
       queue: queue.toSpliced(position, 1),
       orphans: orphans.toSpliced(index, 1),
     });
-    return [this.#createTransition(local, { type: 'loss', message }, null, to)];
+    return [this.#createTransition(local, { type: 'loss', message, by: 'crash' }, null, to)];
   }
 
   #crash(local: Local, crash: Crash): Transition[] {
@@ -279,18 +391,21 @@ export class ProtocolModel {
         zone: NONE,
       });
     const queue = local.queue.filter(({ src }) => isClient(src));
-    const to = this.#intern({ ...local, zone: NONE, timeoutsLeft: 0, isDown: true, queue, orphans: NONE });
+    const remains = this.restartsLater ? local : { ...local, timeoutsLeft: 0, queue, orphans: NONE };
+    const to = this.#intern({ ...remains, zone: NONE, isDown: true });
     return [this.#createTransition(local, crash, null, to)];
   }
 
   /** @param ready the process at the moment when it gets the input */
-  #react(from: Local, cause: Input | Crash, ready: LocalFields): Transition[] {
+  #react(from: Local, cause: Input | Crash | Restart, ready: LocalFields): Transition[] {
+    const input = cause.type === 'crash' || cause.type === 'restart' ? START : cause;
     let transitions: Transition[] = [];
-    for (const reaction of this.reactions.listAll(ready.state, cause.type === 'crash' ? START : cause)) {
+    for (const reaction of this.reactions.listAll(ready.state, input)) {
+      const zone = updateTimers(ready.zone, reaction.timers);
       const to = this.#intern({
         ...ready,
         state: reaction.after,
-        zone: updateTimers(ready.zone, reaction.timers),
+        zone: this.#protocol.network.synchronous ? withoutTimes(zone) : zone,
       });
       const added = this.#createTransition(from, cause, reaction, to);
       if (transitions.some((known) => includes(known, added))) continue;
@@ -314,12 +429,22 @@ export class ProtocolModel {
     );
     const calls = this.histories.isKept && reaction !== null ? listCalls(reaction.input, sent) : NONE;
     const crashes = cause.type === 'crash' ? 1 : 0;
-    if (queued.length + calls.length + crashes === 0 && error === null)
+    const losses = cause.type === 'loss' && cause.by === 'network' ? 1 : 0;
+    const timing = this.#protocol.network.synchronous ? findTiming(from, cause, reaction) : null;
+    if (queued.length + calls.length + crashes + losses === 0 && error === null && timing === null)
       return { from, cause, reaction, choices, to, duplicable, effect: null };
     const crashed = crashes > 0 && !this.#isLossy ? (this.#nodes[from.state.process] as string) : null;
-    const key = `${idsOf(queued)} ${idsOf(calls)} ${crashes} ${crashed} ${error}`;
-    const effect = memoize(this.#effects, key, () => ({ queued, calls, crashes, crashed, error }));
-    return { from, cause, reaction, choices, to, duplicable, effect };
+    const key = [idsOf(queued), idsOf(calls), crashes, losses, timing && fingerprint(timing), crashed, error];
+    const create = () => ({ queued, calls, crashes, losses, timing, crashed, error });
+    return {
+      from,
+      cause,
+      reaction,
+      choices,
+      to,
+      duplicable,
+      effect: memoize(this.#effects, key.join(';'), create),
+    };
   }
 
   #isBetweenNodes({ src, dest }: Message): boolean {
@@ -330,17 +455,17 @@ export class ProtocolModel {
     return this.#protocol.network.duplicating && this.#isBetweenNodes(message);
   }
 
-  #isOrdered(message: Message): boolean {
-    return this.#protocol.network.ordered && this.#isBetweenNodes(message);
-  }
-
-  #intern({ state, zone, timeoutsLeft, isDown, queue, orphans }: LocalFields): Local {
+  #intern({ state, zone, clock, timeoutsLeft, isDown, queue, orphans }: LocalFields): Local {
     const timers = zone.map(({ name, remainingMs, lagsMs }) => `${name} ${remainingMs} ${lagsMs}`);
+    if (clock.timers.length > 0) timers.push(fingerprint(clock));
+    this.hasRandomIds ||= state.survivor.draws > 0;
+    if (state.depth >= (this.deepest[state.process]?.depth ?? 0)) this.deepest[state.process] = state;
     const key = [state.id, timeoutsLeft, isDown, idsOf(queue), idsOf(orphans), ...timers].join(';');
     return memoize(this.#locals, key, () => ({
       id: this.#locals.size,
       state,
       zone,
+      clock,
       timeoutsLeft,
       isDown,
       queue,
@@ -349,15 +474,25 @@ export class ProtocolModel {
     }));
   }
 
-  #internShared(history: History, crashesLeft: number): Shared {
-    const create = () => ({ id: this.#shared.size, history, crashesLeft, next: new Map() });
-    return memoize(this.#shared, `${history.id} ${crashesLeft}`, create);
+  #internShared(history: History, crashesLeft: number, lossesLeft: number): Shared {
+    const create = () => ({ id: this.#shared.size, history, crashesLeft, lossesLeft, next: new Map() });
+    return memoize(this.#shared, `${history.id} ${crashesLeft} ${lossesLeft}`, create);
   }
 }
 
 function* product<T>([first, ...others]: readonly (readonly T[])[]): Generator<T[]> {
   if (first === undefined) yield [];
   else for (const rest of product(others)) for (const item of first) yield [item, ...rest];
+}
+
+function findTiming(from: Local, cause: Transition['cause'], reaction: Reaction | null): Effect['timing'] {
+  if (cause.type === 'elapse') return 'elapse';
+  const changes =
+    cause.type === 'crash'
+      ? from.zone.map(({ name }) => [name, null] as const)
+      : [...(reaction?.timers ?? NONE)];
+  const fired = cause.type === 'timer' ? cause.name : null;
+  return changes.length === 0 && fired === null ? null : { process: from.state.process, fired, changes };
 }
 
 function idsOf(messages: readonly Message[]): string {

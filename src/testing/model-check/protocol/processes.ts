@@ -55,8 +55,6 @@ export const READINGS = {
   'performance.now()': UPTIMES_MS,
 } as const;
 
-/** Further random numbers of one step are fixed. Otherwise a loop that draws until it succeeds would never end. */
-export const MAX_RANDOM_CHOICES = 4;
 /** Far above the ids that a chart counts by hand. */
 const FIRST_CALL_ID = 1_000_000;
 
@@ -74,7 +72,13 @@ export type Cluster = {
   readonly nodes: readonly string[];
   /** The states and the types of events that any node has seen. */
   readonly reached: Set<AnyStateNode | string>;
+  /** The states that a step has entered and left again. */
+  readonly passedThrough: Set<AnyStateNode>;
 };
+
+export function createCluster(protocol: ProtocolDefinition, nodes: readonly string[]): Cluster {
+  return { protocol, nodes, reached: new Set(), passedThrough: new Set() };
+}
 
 export class NodeProcess implements Process {
   readonly #actor: NodeActor;
@@ -83,8 +87,9 @@ export class NodeProcess implements Process {
   #draws: number;
   #uptimeMs = 0;
 
-  constructor({ protocol, nodes, reached }: Cluster, index: number, { stored, calls, draws }: Survivor) {
-    this.#actor = new NodeActor(protocol, { isStrict: true, reached });
+  constructor(cluster: Cluster, index: number, { stored, calls, draws }: Survivor) {
+    const { protocol, nodes, reached, passedThrough } = cluster;
+    this.#actor = new NodeActor(protocol, { isStrict: true, reached, passedThrough });
     this.#index = index;
     this.#draws = draws;
     const input = { id: nodes[index] as string, nodes, stored: JSON.parse(stored) };
@@ -144,7 +149,6 @@ export class NodeProcess implements Process {
   #createReadings(choose: Choose): Readings {
     let wallMs: number | undefined;
     let uptimeMs: number | undefined;
-    let randomNumbers = 0;
     return (source) => {
       switch (source) {
         case 'Date.now()':
@@ -158,10 +162,7 @@ export class NodeProcess implements Process {
           this.#uptimeMs = uptimeMs;
           return uptimeMs;
         case 'Math.random()':
-          randomNumbers += 1;
-          return randomNumbers <= MAX_RANDOM_CHOICES
-            ? choose(source, READINGS[source])
-            : scatter(randomNumbers);
+          return choose(source, READINGS[source]);
         case 'crypto':
           this.#draws += 1;
           return scatter(this.#index * 2 ** 24 + this.#draws);
@@ -171,7 +172,7 @@ export class NodeProcess implements Process {
 }
 
 /** Maps distinct 32-bit integers to distinct numbers in [0, 1). */
-function scatter(integer: number): number {
+export function scatter(integer: number): number {
   return (fmix32(integer) >>> 0) / 2 ** 32;
 }
 

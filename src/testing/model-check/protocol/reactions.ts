@@ -1,7 +1,9 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
+import { watchingFloor } from '../../../host/virtual-globals.ts';
 import { ChartError } from '../../../maelstrom/protocol/values.ts';
 import { findOversized } from '../../workloads/user-protocol.ts';
 import { nameMachines } from './capture.ts';
+import { type Choice, Choices, countItems } from './choices.ts';
 import {
   type Choose,
   type Cluster,
@@ -34,8 +36,6 @@ export type ProcessState = Interned &
     readonly reactions: Map<Input, Decision>;
   };
 
-export type Choice = { readonly source: string; readonly options: readonly number[]; readonly value: number };
-
 export type Reaction = {
   readonly before: ProcessState;
   readonly input: Input;
@@ -48,13 +48,23 @@ export type Reaction = {
 };
 
 /** A decision tree over the choices of one step. */
-type Decision = Reaction | (Omit<Choice, 'value'> & { readonly branches: Map<number, Decision> });
+type Decision =
+  | Reaction
+  | (Pick<Choice, 'source' | 'options'> & { readonly branches: Map<number, Decision> });
 
 /** The same inputs and choices gave two results. */
 export class Nondeterminism extends Error {}
 
 /** A limit ends the search. The message completes "because …". */
-export class CutOff extends Error {}
+export class CutOff extends Error {
+  /** What would let the search end. */
+  readonly advice: string | null;
+
+  constructor(reason: string, advice: string | null = null) {
+    super(reason);
+    this.advice = advice;
+  }
+}
 
 export const START: Input = { type: 'start' };
 const NO_EFFECTS = { sent: [], timers: new Map<string, null>() } as const;
@@ -72,8 +82,9 @@ export class Reactions {
   readonly cluster: Cluster;
   readonly states = new Map<string, ProcessState>();
   readonly messages = new Map<string, Message>();
-  /** The sources of all choices so far. */
-  readonly sources = new Set<string>();
+  readonly choices = new Choices<Reaction>();
+  /** The outcomes of the steps that make choices. */
+  readonly #outcomes = new Map<Decision, readonly Reaction[]>();
   readonly #serial = ++checkCount;
   readonly #timers = new Map<string, Input>();
   readonly #live = new Map<ProcessState, Process>();
@@ -110,12 +121,12 @@ export class Reactions {
     return new NodeProcess(this.cluster, process, survivor);
   }
 
-  /** The reactions for all combinations of choices. */
-  listAll(state: ProcessState, input: Input, prefix: readonly number[] = []): Reaction[] {
-    let made = 0;
-    const first = this.react(state, input, (_, options) => prefix[made++] ?? (options[0] as number));
-    const next = first.choices[prefix.length];
-    return next?.options.flatMap((value) => this.listAll(state, input, [...prefix, value])) ?? [first];
+  /** One reaction for each outcome that the choices of a step can have. */
+  listAll(state: ProcessState, input: Input): readonly Reaction[] {
+    const list = () => this.choices.listOutcomes((choose) => this.react(state, input, choose));
+    const known = state.reactions.get(input);
+    if (known === undefined) return list();
+    return 'branches' in known ? memoize(this.#outcomes, known, list) : [known];
   }
 
   /** The reaction for the choices that `choose` makes. */
@@ -162,11 +173,7 @@ export class Reactions {
   #run(process: Process, before: ProcessState, input: Input, choose: Choose): Reaction {
     const choices: Choice[] = [];
     try {
-      const step = process.step(input, (source, options) => {
-        const value = choose(source, options);
-        choices.push({ source, options, value });
-        return value;
-      });
+      const step = recordChoices(process, input, choose, choices);
       const oversized = findOversized(step, MAX_VALUES);
       if (oversized !== null) throw new CutOff(oversized);
       nameMachines(step.transitions, () => this.#nameStep({ before, input, choices }));
@@ -232,7 +239,6 @@ export class Reactions {
     let table: Map<unknown, Decision> = before.reactions;
     let key: unknown = input;
     for (const { source, options, value } of choices) {
-      this.sources.add(source);
       const decision = memoize(table, key, () => ({ source, options, branches: new Map() }));
       if (!('branches' in decision)) throw this.#blame(reaction);
       table = decision.branches;
@@ -248,6 +254,20 @@ export class Reactions {
       `${this.cluster.nodes[before.process]}, on ${nameOf(input)}: the chart is not deterministic, because the same events gave two results; keep all that changes in the context`,
     );
   }
+}
+
+/** Takes a step, and adds its choices to a list. */
+function recordChoices(process: Process, input: Input, choose: Choose, choices: Choice[]) {
+  const record: Choose = (source, options) => {
+    const value = choose(source, options);
+    choices.push({ source, options, value, items: null });
+    return value;
+  };
+  const noteItems = (floored: number) => {
+    const latest = choices.at(-1);
+    if (latest !== undefined) latest.items ??= countItems(latest, floored);
+  };
+  return watchingFloor(noteItems, () => process.step(input, record));
 }
 
 /** Makes the choices of a reaction once more. */

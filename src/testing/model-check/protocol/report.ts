@@ -1,18 +1,21 @@
-import { greatest } from 'd3-array';
 import type { AnyMachineSnapshot } from 'xstate';
 import { type ClientCall, listClients } from '../../../maelstrom/protocol/definition.ts';
 import { isClient, ROOT } from '../../../maelstrom/protocol/node-actor.ts';
 import { durationText, eventText } from '../../../runtime/introspection/labels.ts';
 import { counted, formatNumber } from '../../../util/format.ts';
+import { inWords } from '../../../util/usage.ts';
 import {
   describeAssumptions,
+  isLiveness,
   listRequestTypes,
+  listTransient,
   listUnreached,
   workloadOf,
 } from '../../workloads/user-protocol.ts';
 import { formatSteps } from '../counterexample.ts';
 import { jsonText, stateText } from '../model.ts';
 import type { Conclusion, ProtocolCheck } from './check.ts';
+import { MAX_DRAWS } from './choices.ts';
 import {
   type Counterexample,
   type Happening,
@@ -21,10 +24,10 @@ import {
   tallyMessages,
   toStep,
 } from './counterexample.ts';
+import { findGrowth } from './growth.ts';
 import type { ProtocolModel, World } from './model.ts';
-import { MAX_RANDOM_CHOICES, type Message, READINGS } from './processes.ts';
-import type { ProcessState, Reactions } from './reactions.ts';
-import { fingerprint, memoize } from './tables.ts';
+import { type Message, READINGS } from './processes.ts';
+import type { ProcessState } from './reactions.ts';
 
 /** The result of `check` for a protocol. `actorum check --json` prints it. */
 export type ProtocolResult = {
@@ -45,14 +48,22 @@ export type ProtocolResult = {
   readonly bounds: string;
   /** If all properties hold: what no run has put to the test. */
   readonly unexercised?: readonly string[];
-  /** Why the search was cut off. */
+  /** If no property is violated: what the search has not covered, but only sampled. */
+  readonly sampled?: readonly string[];
+  /** If no property is violated: the states that a step enters and leaves again, which properties do not see. */
+  readonly transient?: readonly string[];
+  /** If the protocol has `within`: whether a run has left it. */
+  readonly reachedConstraint?: boolean;
+  /** Why the search was cut off, and which bound it needs, if that is evident. */
   readonly reason?: string;
+  readonly advice?: string;
   /** If the search was cut off: the field and the message with the most different values. */
   readonly growing?: readonly string[];
 };
 
 export function summarize(check: ProtocolCheck, conclusion: Conclusion): ProtocolResult {
   const { model, reactions, progress } = check;
+  const { constraint } = model.limits;
   const result = {
     verdict: 'violated',
     states: progress.states,
@@ -60,13 +71,30 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
     complete: conclusion.type === 'holds' || conclusion.type === 'never',
     property: null,
     trace: [],
-    assumptions: describeAssumptions(reactions.cluster.protocol),
+    assumptions: describeAssumptions(reactions.cluster.protocol, model.limits.losses),
     bounds: describeBounds(check),
+    ...(constraint && { reachedConstraint: constraint.wasReached || constraint.hasCutCalmRun }),
   } as const;
-  if (conclusion.type === 'holds')
-    return { ...result, verdict: 'holds', unexercised: [...findVacuous(check).keys(), ...listGaps(check)] };
-  if (conclusion.type === 'cut off')
-    return { ...result, verdict: 'unknown', reason: conclusion.reason, growing: findGrowth(reactions) };
+  if (conclusion.type === 'holds') {
+    const unexercised = [...findVacuous(check).keys(), ...listGaps(check)];
+    return {
+      ...result,
+      verdict: 'holds',
+      unexercised,
+      sampled: listSampled(check),
+      transient: listUnseen(check),
+    };
+  }
+  if (conclusion.type === 'cut off') {
+    const { reason, advice } = conclusion;
+    return {
+      ...result,
+      verdict: 'unknown',
+      reason,
+      ...(advice && { advice }),
+      growing: findGrowth(reactions),
+    };
+  }
   if (conclusion.type !== 'counterexample') return { ...result, property: conclusion.property };
   const { property, miss } = conclusion.counterexample;
   const { history, calm, loop } = listHappenings(conclusion.counterexample);
@@ -76,12 +104,12 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
 
 /** The result for people. */
 export function formatResult(check: ProtocolCheck, conclusion: Conclusion, seconds: number): string {
-  const { states, assumptions, bounds, growing = [] } = summarize(check, conclusion);
+  const { states, assumptions, bounds, sampled = [], growing = [] } = summarize(check, conclusion);
   const size = `${counted(states, 'state')} (${seconds.toFixed(1)} s, ${formatNumber(check.progress.bytes / 1e6)} MB)`;
   const premises = `Assumptions: ${assumptions}.\nLimits: ${bounds}.`;
   switch (conclusion.type) {
     case 'holds':
-      return `${formatProperties(check)}\n\nCovered all runs with ${size}.\n${premises} A run beyond these limits may still violate a property.`;
+      return `${formatProperties(check)}\n\n${sampled.length > 0 ? 'Searched' : 'Covered all runs with'} ${size}.\n${premises} A run beyond these limits may still violate a property.`;
     case 'counterexample':
       return `${formatCounterexample(check.model, conclusion.counterexample)}\n\nSearched ${size}.\n${premises}`;
     case 'never':
@@ -92,6 +120,7 @@ export function formatResult(check: ProtocolCheck, conclusion: Conclusion, secon
       return [
         `no violation so far, but the search was cut off, because ${conclusion.reason}: ${size}`,
         ...growing.map((text) => `  ${text}`),
+        ...(conclusion.advice === null ? [] : [`Hint: ${conclusion.advice}.`]),
         'If a value keeps growing, see "If the check does not finish" in docs/write-a-protocol.md.\n',
         premises,
       ].join('\n');
@@ -106,13 +135,31 @@ function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }
     counted(crashes, 'crash', 'crashes'),
   ];
   if (timeouts !== undefined) parts.push(`${counted(timeouts, 'timeout')} per node before the faults end`);
-  if (model.hasReachedMaxCopies) parts.push(`${model.maxCopies} equal messages in flight`);
-  for (const [source, values] of Object.entries(READINGS)) {
-    const draws = source === 'Math.random()' ? ` for ${MAX_RANDOM_CHOICES} draws per step` : '';
-    if (reactions.sources.has(source))
-      parts.push(`${values.length} values of ${source} (${values.join(', ')})${draws}`);
-  }
+  const { losses, constraint } = model.limits;
+  if (losses !== null) parts.push(counted(losses, 'lost message'));
+  if (constraint !== null)
+    parts.push(
+      `"within" (${constraint.wasReached || constraint.hasCutCalmRun ? 'reached' : 'never reached'})`,
+    );
   return parts.join(', ');
+}
+
+/** What has too many possibilities for a search, so that only some were tried. */
+function listSampled({ model, reactions, workloadChecker }: ProtocolCheck): string[] {
+  const sampled = [...reactions.choices.sampled].map((source) => `some values of ${source}`);
+  if (model.hasRandomIds) sampled.push('one value of each random id');
+  const uses = [
+    ...(reactions.cluster.protocol.properties.some(isLiveness) ? ['liveness'] : []),
+    ...(workloadChecker.settling === null ? [] : ['the final reads']),
+  ];
+  const end = model.limits.constraint?.hasCutCalmRun ? ', until it leaves "within"' : '';
+  if (uses.length > 0) sampled.push(`one schedule from each state for ${uses.join(' and ')}${end}`);
+  return sampled;
+}
+
+function listUnseen({ reactions: { cluster } }: ProtocolCheck): string[] {
+  const { node, properties } = cluster.protocol;
+  return properties.length === 0 ? [] : listTransient(node, cluster.passedThrough);
 }
 
 const NEEDED_REQUESTS: { readonly [workload: string]: string } = {
@@ -166,41 +213,32 @@ function formatProperties(check: ProtocolCheck): string {
       : { kind, name },
   );
   const width = Math.max('eventually'.length, ...rows.map(({ kind }) => kind.length));
-  let headline = properties.length === 0 ? 'no failure, but also no properties' : 'all properties hold';
-  if (vacuous.size > 0)
-    headline = `no violation, but ${counted(vacuous.size, 'property was', 'properties were')} not exercised`;
-  const lines = [headline, ...rows.map(({ kind, name }) => `  ${kind.padEnd(width)}  ${name}`)];
+  const lines = [
+    formatHeadline(check, properties.length, vacuous.size),
+    ...rows.map(({ kind, name }) => `  ${kind.padEnd(width)}  ${name}`),
+  ];
+  const unseen = listUnseen(check).map((name) => `  the state ${name}`);
+  if (unseen.length > 0) lines.push('', 'Not seen by properties when a step only passes through:', ...unseen);
   const gaps = listGaps(check);
   if (gaps.length > 0) lines.push('', 'Not exercised:', ...gaps.map((gap) => `  ${gap}`));
   return lines.join('\n');
 }
 
-/** Memory may be short, so only the latest states and messages are counted. */
-const GROWTH_SAMPLE = 2000;
-
-function findGrowth({ states, messages }: Reactions): string[] {
-  const fields = new Map<string, Set<string>>();
-  const bodies = new Map<string, Set<string>>();
-  const count = (table: typeof fields, name: string, value: unknown) =>
-    memoize(table, name, () => new Set()).add(fingerprint(value));
-  for (const { snapshots, survivor, timerCount } of [...states.values()].slice(-GROWTH_SAMPLE)) {
-    count(fields, 'the number of rpc calls', survivor.calls);
-    count(fields, 'the number of random ids', survivor.draws);
-    count(fields, 'the set of children', [...snapshots.keys()].slice(1));
-    count(fields, 'the number of timers', timerCount);
-    for (const [path, { context = {}, machine }] of snapshots) {
-      const owner = path === ROOT ? '' : ` of the child ${machine?.id ?? path}`;
-      for (const [name, value] of Object.entries(context))
-        count(fields, `the field "${name}"${owner}`, value);
-    }
-  }
-  for (const { body } of [...messages.values()].slice(-GROWTH_SAMPLE))
-    for (const [name, value] of Object.entries(body))
-      count(bodies, `"${name}" in the message "${body.type}"`, value);
-  return [fields, bodies].flatMap((table) => {
-    const [name, values = new Set()] = greatest(table, ([, { size }]) => size) ?? [];
-    return values.size > 1 ? `${name} has at least ${counted(values.size, 'different value')}` : [];
-  });
+function formatHeadline(check: ProtocolCheck, propertyCount: number, vacuousCount: number): string {
+  if (propertyCount === 0) return 'no failure, but also no properties';
+  const sampled = listSampled(check);
+  const scope = check.model.limits.constraint?.wasReached ? ' up to the bounds of "within"' : '';
+  const [unseen, ...moreUnseen] = listUnseen(check);
+  const others = moreUnseen.length > 0 ? ` and ${moreUnseen.length} more` : '';
+  const caveats = [
+    ...(vacuousCount > 0
+      ? [`${counted(vacuousCount, 'property was', 'properties were')} not exercised`]
+      : []),
+    ...(sampled.length > 0 ? [`the search tried only ${inWords(sampled, 'and')}`] : []),
+    ...(unseen === undefined ? [] : [`steps pass unseen through the state ${unseen}${others}`]),
+  ];
+  const verdict = vacuousCount + sampled.length > 0 ? 'no violation' : 'all properties hold';
+  return `${verdict}${scope}${caveats.length > 0 ? `, but ${caveats.join('; ')}` : ''}`;
 }
 
 const HEADLINES = {
@@ -229,14 +267,14 @@ function formatCounterexample(model: ProtocolModel, found: Counterexample): stri
     for (const lost of new Set(undelivered.filter(isLost)))
       note(`${lost.dest}  never gets ${describeMessage(lost)}`);
     if (rows.length > 0) note('from here on, messages arrive promptly, and timers fire when they are due');
-    lines.push(...rows.splice(0, calm.length));
+    lines.push(...foldRepeats(rows.splice(0, calm.length)));
     if (found.calls !== undefined) {
       if (calm.length < miss.steps.length) note(`and so on, for ${durationText(miss.elapsedMs)}`);
     } else if (miss.loopStart !== null)
       note(loop.length === 0 ? 'and nothing more can happen' : 'and then, forever:');
     else if (kind !== undefined)
       note(`and so on, for ${counted(miss.steps.length, 'step')} and ${durationText(miss.elapsedMs)}`);
-    lines.push(...rows);
+    lines.push(...foldRepeats(rows));
   }
   const parts = [
     `${kind ? HEADLINES[kind] : 'a node fails'}: ${property}`,
@@ -248,15 +286,46 @@ function formatCounterexample(model: ProtocolModel, found: Counterexample): stri
     );
   }
   const replies = describeReplies(found.calls ?? shared.history.calls);
-  if (miss === null && history.length > 0) {
+  if (miss === null ? history.length > 0 : found.calls === undefined) {
+    const last = locals.map(({ state }) => state);
+    for (const { after } of miss?.steps.slice(0, miss.loopStart ?? undefined) ?? [])
+      last[after.process] = after;
     const states = nodes.map(
-      (name, i) => `${name}  ${locals[i]?.isDown ? '(down) ' : ''}${showState(locals[i]?.state)}`,
+      (name, i) => `${name}  ${locals[i]?.isDown ? '(down) ' : ''}${showState(last[i])}`,
     );
-    parts.push(['In the end:', ...states, ...replies].join('\n      '));
+    const title = loop.length > 0 ? 'Before and after each round of the loop:' : 'In the end:';
+    parts.push([title, ...states, ...(miss === null ? replies : [])].join('\n      '));
   } else if (found.calls !== undefined)
     parts.push(['The replies, with the final reads:', ...replies].join('\n      '));
   if (explanation !== undefined) parts.push(explanation);
   return parts.join('\n\n');
+}
+
+/** Fewer repeated steps than this are easier to read than a note about them. */
+const MIN_FOLDED = 3;
+
+/** Replaces the numbered steps that only repeat earlier ones, such as heartbeats, by a note. */
+function foldRepeats(rows: readonly string[]): string[] {
+  const shown = new Set<string>();
+  const lines: string[] = [];
+  const repeats: string[] = [];
+  const fold = () => {
+    const range = [repeats[0], repeats.at(-1)].map((row) => Number.parseInt(row ?? '', 10)).join(' to ');
+    const folded = repeats.splice(0);
+    lines.push(...(folded.length < MIN_FOLDED ? folded : [`      steps ${range} repeat steps above`]));
+  };
+  for (const row of rows) {
+    const text = row.replace(/^ *\d+/, '');
+    if (shown.has(text)) {
+      repeats.push(row);
+      continue;
+    }
+    fold();
+    shown.add(text);
+    lines.push(row);
+  }
+  fold();
+  return lines;
 }
 
 /** A final read may be repeated, so equal lines are shown once. */
@@ -272,6 +341,7 @@ function describeHappening(model: ProtocolModel, happening: Happening): [string,
   const { actor, choices = [] } = toStep(model, happening);
   const readings = choices
     .filter(({ source }) => source in READINGS)
+    .slice(0, MAX_DRAWS)
     .map(({ source, value }) => `, ${source} = ${value}`);
   const [reply] = before.process === model.reactions.cluster.nodes.length ? (reaction?.sent ?? []) : [];
   const verb = isClient(actor) ? 'sends' : 'replies';
@@ -282,6 +352,8 @@ function describeHappening(model: ProtocolModel, happening: Happening): [string,
 function describeCause({ cause, before }: Happening): string {
   if (cause.type === 'message') return describeMessage(cause);
   if (cause.type === 'start') return 'starts';
+  if (cause.type === 'restart') return 'restarts';
+  if (cause.type === 'elapse') return 'time passes';
   if (cause.type === 'crash') return cause.restarts ? 'crashes and restarts' : 'crashes';
   if (cause.type === 'loss') return `never gets ${describeMessage(cause.message)}`;
   for (const [path, { _nodes: states = [] }] of before.snapshots) {

@@ -1,5 +1,6 @@
 import TinyQueue from 'tinyqueue';
 import { PairMap } from '../tables.ts';
+import type { Constraint } from './constraint.ts';
 import type { Beginning, Effect, Local, ProtocolModel, Shared, Transition } from './model.ts';
 import type { Message } from './processes.ts';
 import { hashOf, type IdSet, IdSets, isSubset, memoize } from './tables.ts';
@@ -22,6 +23,9 @@ import { hashOf, type IdSet, IdSets, isSubset, memoize } from './tables.ts';
  * Messages that arrive at most once or in order, and those that must arrive, are part of their receiver's local state
  * (model.ts). Sending one is never silent, and different queues never subsume each other. So these arguments hold for
  * every network and for services, although they gain most where the network may lose and duplicate.
+ *
+ * `within` relates the processes to each other. So a transition that it could notice is never silent, and all
+ * combinations of a state are either inside or outside. The sets of a state outside are not closed.
  */
 
 /** One process in a state of the search. */
@@ -43,9 +47,11 @@ type Label = {
   readonly parts: readonly IdSet<Message>[];
   readonly effect: Effect | null;
   readonly receivers: Map<Leaf, Leaf | null>;
+  /** A hash of the messages that it adds to queues. */
+  readonly traffic: number;
 };
 
-/** Transitions of one leaf that have the same label. */
+/** Transitions of one leaf that have the same label, and whose targets `within` cannot tell apart. */
 type Move = {
   readonly leaf: Leaf;
   readonly label: Label;
@@ -60,6 +66,10 @@ export type SearchState = {
   readonly parent: SearchState | Beginning;
   readonly move: Move | null;
   readonly depth: number;
+  /** A hash of all messages that were added to queues on the way here, in any order. */
+  readonly traffic: number;
+  /** Whether it violates `within`. Its moves are then never taken. */
+  readonly isOutside: boolean;
   /** False once its moves were taken, or need not be. */
   isOpen: boolean;
 };
@@ -75,6 +85,8 @@ const MAX_CLOSURE = { states: 20_000, steps: 100 };
 const OLDEST_EVERY = 4;
 /** Replies may lead to further replies without end. */
 const MAX_EAGER_MOVES = 200;
+/** Without duplicates, a new state is compared with at most so many others that have sent the same messages. */
+const MAX_GROUP = 64;
 
 export class ProtocolSearch {
   /** The states that were not subsumed when they were found, in that order. */
@@ -87,6 +99,7 @@ export class ProtocolSearch {
   depth = 0;
   readonly #model: ProtocolModel;
   readonly #isDecoupled: boolean;
+  readonly #constraint: Constraint | null;
   readonly #localSets = new IdSets<Local>();
   readonly #messageSets = new IdSets<Message>();
   readonly #leaves = new Map<string, Leaf>();
@@ -99,9 +112,13 @@ export class ProtocolSearch {
   constructor(model: ProtocolModel, isDecoupled: boolean) {
     this.#model = model;
     this.#isDecoupled = isDecoupled;
+    this.#constraint = model.limits.constraint;
+    const maxGroup = model.reactions.cluster.protocol.network.duplicating
+      ? Number.POSITIVE_INFINITY
+      : MAX_GROUP;
     this.#antichains = [
-      new Antichains((leaf) => leaf.locals),
-      ...(isDecoupled ? [new Antichains((leaf) => leaf.inbox)] : []),
+      new Antichains('locals', Number.POSITIVE_INFINITY),
+      ...(isDecoupled ? [new Antichains('messages', maxGroup)] : []),
     ];
   }
 
@@ -111,7 +128,7 @@ export class ProtocolSearch {
 
   /**
    * Adds the first states, or else the successors of the next state.
-   * @throws ClosureTooLarge
+   * @throws ClosureTooLarge or ConstraintRefined
    */
   advance(): void {
     if (this.states.length === 0) return this.#begin();
@@ -138,8 +155,9 @@ export class ProtocolSearch {
     const reversed: Transition[] = [];
     /** Undoes the silent transitions of a process, and returns the index of the seed at which they began. */
     const undoSilent = ({ process, inbox, outbox }: Leaf, seeds: readonly (Local | null)[]) => {
-      const origins = this.#close(seeds, inbox, outbox);
       let local = wanted[process] as Local;
+      if (seeds.includes(local)) return seeds.indexOf(local);
+      const origins = this.#close(seeds, inbox, outbox);
       for (let step = origins.get(local); step; step = origins.get(local)) {
         reversed.push(step);
         local = step.from;
@@ -167,11 +185,28 @@ export class ProtocolSearch {
     for (const beginning of this.#model.listBeginnings()) {
       const { locals, shared, duplicable } = beginning.world;
       const { parts } = this.#labelOf([...duplicable], null);
-      const leaves = beginning.starts.map((start, i) => {
+      const isOutside = this.#constraint?.holdsInClasses(locals) === false;
+      const leaves = beginning.starts.map((start, process) => {
+        const inbox = parts[process] as IdSet<Message>;
         const outbox = this.#messageSets.of(start.duplicable);
-        return this.#leafOf(i, [locals[i] as Local], parts[i] as IdSet<Message>, outbox) as Leaf;
+        const seeds = [locals[process] as Local];
+        return this.#leafOf(
+          process,
+          isOutside ? seeds : this.#close(seeds, inbox, outbox).keys(),
+          inbox,
+          outbox,
+        ) as Leaf;
       });
-      this.#visit({ leaves, shared, parent: beginning, move: null, depth: 0, isOpen: true });
+      this.#visit({
+        leaves,
+        shared,
+        parent: beginning,
+        move: null,
+        depth: 0,
+        traffic: 0,
+        isOutside,
+        isOpen: !isOutside,
+      });
     }
   }
 
@@ -179,7 +214,8 @@ export class ProtocolSearch {
     if (found === null) return;
     if (errorOf(found) !== null) return void this.states.push(found);
     let state = found;
-    for (let count = 0; count < MAX_EAGER_MOVES; count += 1) {
+    if (state.isOutside) (this.#constraint as Constraint).wasReached = true;
+    for (let count = 0; count < MAX_EAGER_MOVES && !state.isOutside; count += 1) {
       const move = this.#findEagerMove(state);
       if (move === null) break;
       state = this.#take(state, move, state.depth) as SearchState;
@@ -202,57 +238,57 @@ export class ProtocolSearch {
     this.work += 1;
     const shared = this.#model.record(parent.shared, move.label.effect);
     if (shared === null) return null;
+    const isOutside = this.#leadsOutside(parent, move);
     const leaves = parent.leaves.slice();
     for (const leaf of parent.leaves) {
-      const next = leaf === move.leaf ? this.#resultOf(move) : this.#receive(leaf, move.label);
+      const next = isOutside ? this.#applyMove(leaf, move, false) : this.#follow(leaf, move);
       if (next === null) return null;
       leaves[leaf.process] = next;
     }
-    return { leaves, shared, parent, move, depth, isOpen: true };
+    const traffic = (parent.traffic + move.label.traffic) | 0;
+    return { leaves, shared, parent, move, depth, traffic, isOutside, isOpen: !isOutside };
   }
 
-  #resultOf(move: Move): Leaf | null {
-    if (move.result !== undefined) return move.result;
-    const { leaf, label, transitions } = move;
-    const outbox = this.#messageSets.union(leaf.outbox, label.sent);
-    move.result = this.#applyLabel(
-      leaf,
-      transitions.map(({ to }) => to),
-      label,
-      outbox,
-    );
-    return move.result;
+  #leadsOutside({ leaves }: SearchState, { leaf: mover, transitions }: Move): boolean {
+    const first = transitions[0] as Transition;
+    if (this.#constraint === null || this.#looksAlike(first.from, first.to)) return false;
+    const samples = leaves.map((leaf) => (leaf === mover ? first.to : (leaf.locals.items[0] as Local)));
+    return !this.#constraint.holdsInClasses(samples);
   }
 
-  #receive(leaf: Leaf, label: Label): Leaf | null {
-    if (label.effect === null && label.parts[leaf.process]?.items.length === 0) return leaf;
-    return memoize(label.receivers, leaf, () =>
-      this.#applyLabel(leaf, leaf.locals.items, label, leaf.outbox),
-    );
+  /** Whether `within` cannot tell two local states apart. */
+  #looksAlike(one: Local, other: Local): boolean {
+    return this.#constraint === null || this.#constraint.classOf(one) === this.#constraint.classOf(other);
   }
 
-  #applyLabel(
-    { process, inbox }: Leaf,
-    locals: readonly Local[],
-    label: Label,
-    outbox: IdSet<Message>,
-  ): Leaf | null {
+  /** A leaf after its own move or that of another one, computed once. Null if a bound forbids the move. */
+  #follow(leaf: Leaf, move: Move): Leaf | null {
+    if (leaf === move.leaf) {
+      if (move.result === undefined) move.result = this.#applyMove(leaf, move, true);
+      return move.result;
+    }
+    const { effect, parts, receivers } = move.label;
+    if (effect === null && parts[leaf.process]?.items.length === 0) return leaf;
+    return memoize(receivers, leaf, () => this.#applyMove(leaf, move, true));
+  }
+
+  /** @param closes whether to add what silent transitions reach afterwards */
+  #applyMove(leaf: Leaf, { leaf: mover, label, transitions }: Move, closes: boolean): Leaf | null {
+    const locals = leaf === mover ? transitions.map(({ to }) => to) : leaf.locals.items;
     const seeds = locals.map((local) => this.#model.receive(local, label.effect));
-    return this.#leafOf(
-      process,
-      seeds,
-      this.#messageSets.union(inbox, label.parts[process] as IdSet<Message>),
-      outbox,
-    );
+    const inbox = this.#messageSets.union(leaf.inbox, label.parts[leaf.process] as IdSet<Message>);
+    const outbox = leaf === mover ? this.#messageSets.union(leaf.outbox, label.sent) : leaf.outbox;
+    const members = closes ? this.#close(seeds, inbox, outbox).keys() : seeds.filter((seed) => seed !== null);
+    return this.#leafOf(leaf.process, members, inbox, outbox);
   }
 
   #leafOf(
     process: number,
-    seeds: readonly (Local | null)[],
+    members: Iterable<Local>,
     inbox: IdSet<Message>,
     outbox: IdSet<Message>,
   ): Leaf | null {
-    const locals = this.#localSets.of(this.#close(seeds, inbox, outbox).keys());
+    const locals = this.#localSets.of(members);
     if (locals.items.length === 0) return null;
     const create = () => ({ process, locals, inbox, outbox, moves: null, eagerMove: null });
     return memoize(this.#leaves, `${locals.id} ${inbox.id} ${outbox.id}`, create);
@@ -268,7 +304,7 @@ export class ProtocolSearch {
         throw new ClosureTooLarge();
       this.work += 1;
       for (const transition of this.#model.listTransitions(local, inbox.items))
-        if (!origins.has(transition.to) && isSilent(transition, outbox))
+        if (!origins.has(transition.to) && this.#isSilent(transition, outbox))
           origins.set(transition.to, transition);
     }
     return origins;
@@ -280,12 +316,14 @@ export class ProtocolSearch {
     const moves: Move[] = [];
     for (const local of locals.items) {
       for (const transition of this.#model.listTransitions(local, inbox.items)) {
-        if ((this.#isDecoupled || transition.to === local) && isSilent(transition, outbox)) continue;
+        if ((this.#isDecoupled || transition.to === local) && this.#isSilent(transition, outbox)) continue;
         const label = this.#labelOf(
           transition.duplicable.filter((one) => !outbox.items.includes(one)),
           transition.effect,
         );
-        const equal = this.#isDecoupled ? moves.find((move) => move.label === label) : undefined;
+        const isEqual = (move: Move) =>
+          move.label === label && this.#looksAlike(move.transitions[0]?.to as Local, transition.to);
+        const equal = this.#isDecoupled ? moves.find(isEqual) : undefined;
         if (equal === undefined) moves.push({ leaf, label, transitions: [transition], result: undefined });
         else equal.transitions.push(transition);
       }
@@ -295,10 +333,18 @@ export class ProtocolSearch {
     return moves;
   }
 
+  #isSilent({ from, to, effect, duplicable }: Transition, outbox: IdSet<Message>): boolean {
+    return (
+      effect === null &&
+      duplicable.every((message) => outbox.items.includes(message)) &&
+      this.#looksAlike(from, to)
+    );
+  }
+
   #losesNothing(move: Move): boolean {
     const { leaf, label, transitions } = move;
     if (label.effect !== null || !leaf.locals.items.includes(transitions[0]?.to as Local)) return false;
-    return isSubset(leaf.locals, (this.#resultOf(move) as Leaf).locals);
+    return isSubset(leaf.locals, (this.#follow(leaf, move) as Leaf).locals);
   }
 
   #labelOf(messages: readonly Message[], effect: Effect | null): Label {
@@ -311,7 +357,8 @@ export class ProtocolSearch {
         const parts = receivers.map((name) =>
           this.#messageSets.of(messages.filter(({ dest }) => dest === name)),
         );
-        return { sent, parts, effect, receivers: new Map() };
+        const traffic = (effect?.queued ?? []).reduce((sum, { id }) => (sum + hashOf(id).low) | 0, 0);
+        return { sent, parts, effect, traffic, receivers: new Map() };
       },
     );
   }
@@ -322,26 +369,29 @@ export function errorOf({ move }: SearchState): string | null {
   return move?.label.effect?.error ?? null;
 }
 
-function isSilent({ effect, duplicable }: Transition, outbox: IdSet<Message>): boolean {
-  return effect === null && duplicable.every((message) => outbox.items.includes(message));
-}
-
-/** Groups states that are equal in one set of each leaf, and keeps those of a group that no other one subsumes. */
+/**
+ * Groups states that have equal local states, or that have sent equal messages, and keeps those of a group that no other
+ * one subsumes. A state that it fails to compare costs only time.
+ */
 class Antichains {
   readonly #index = new PairMap();
   readonly #groups: SearchState[][] = [];
-  readonly #keyOf: (leaf: Leaf) => IdSet<unknown>;
+  readonly #key: 'locals' | 'messages';
+  readonly #maxGroup: number;
 
-  constructor(keyOf: (leaf: Leaf) => IdSet<unknown>) {
-    this.#keyOf = keyOf;
+  constructor(key: 'locals' | 'messages', maxGroup: number) {
+    this.#key = key;
+    this.#maxGroup = maxGroup;
   }
 
   /** @returns false if a known state subsumes this one */
   add(state: SearchState): boolean {
     let { high, low } = hashOf(~state.shared.id);
+    if (this.#key === 'messages') low = (low + state.traffic) | 0;
     for (const leaf of state.leaves) {
-      high = (high + this.#keyOf(leaf).high) | 0;
-      low = (low + this.#keyOf(leaf).low) | 0;
+      const set = this.#key === 'messages' ? leaf.inbox : leaf.locals;
+      high = (high + set.high) | 0;
+      low = (low + set.low) | 0;
     }
     const index = this.#index.get(high, low);
     if (index < 0) {
@@ -355,6 +405,7 @@ class Antichains {
       if (subsumes(state, known)) known.isOpen = false;
       else kept.push(known);
     }
+    if (kept.length >= this.#maxGroup) kept.shift();
     this.#groups[index] = kept.concat(state);
     return true;
   }

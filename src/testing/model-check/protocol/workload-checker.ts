@@ -81,9 +81,10 @@ export class WorkloadChecker {
     const run = new CalmRun(model, this.settling as ProtocolProperty, locals, history);
     const failure = run.play(passed);
     if (failure !== null) return { property: run.error ?? this.workload.rule, miss: failure };
-    if (run.hasJoinedPassed) return null;
+    if (run.hasJoinedPassed || run.hasLeft) return null;
     const settled = run.summarize();
     const violation = this.findViolation(run.history) ?? this.#makeFinalCalls(model, run);
+    if (run.hasLeft) return null;
     if (run.error !== null) return { property: run.error, miss: run.summarize() };
     return violation && { ...violation, miss: settled };
   }

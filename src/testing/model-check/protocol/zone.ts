@@ -52,6 +52,11 @@ export function updateTimers(zone: Zone, changes: ReadonlyMap<string, number | n
   }));
 }
 
+/** Keeps only the names of the timers. */
+export function withoutTimes(zone: Zone): Zone {
+  return zone.map(({ name }) => ({ name, remainingMs: 0, lagsMs: [] }));
+}
+
 /** Whether `outer` has the same timers, and allows all due times that `inner` does. */
 export function includesZone(outer: Zone, inner: Zone): boolean {
   return inner.every(({ name, remainingMs, lagsMs }, i) => {

@@ -4,55 +4,126 @@ import { type generateProtocol, viewOf } from './random-protocol.ts';
 
 /**
  * A search without any reduction, which shares no code with the model checker. Each new state of a node comes from a new
- * actor, time passes in single milliseconds, and an ordered link loses its messages one by one.
+ * actor, time passes in single milliseconds, an ordered link loses its messages one by one, and a crash loses those of
+ * its node at once.
  */
 
 type History = readonly { readonly cause: Cause; readonly coins: number }[];
 type Packet = { readonly src: string; readonly dest: string; readonly body: string };
 type Timers = readonly (readonly [name: string, remainingMs: number])[];
 
-/** @returns the views of the nodes in all reachable states; null if there are more than `maxStates` */
-export function listReachableViews(
-  { definition, nodes, bounds }: ReturnType<typeof generateProtocol>,
-  maxStates: number,
-) {
-  const { network, failures } = definition;
-  const requests = listClients(definition).flat();
-  const react = createStepper(definition);
-  type Node = { chart: Chart; timers: Timers; timeoutsLeft: number; isDown: boolean };
-  type State = { nodes: Node[]; packets: Packet[]; crashesLeft: number; timestamp: number };
-  const states = new Map<string, State>();
-  const isPeer = ({ src, dest }: Packet) => nodes.includes(src) && nodes.includes(dest);
-  const textOf = ({ src, dest, body }: Packet) => src + dest + body;
+type Node = { chart: Chart; timers: Timers; timeoutsLeft: number; isDown: boolean };
+type State = { nodes: Node[]; packets: Packet[]; crashesLeft: number; lossesLeft: number; timestamp: number };
 
-  function add(state: State): void {
-    const rankOf = (one: Packet) => (network.ordered && isPeer(one) ? one.src + one.dest : textOf(one));
-    let packets = state.packets.toSorted(
-      (a, b) => Number(rankOf(a) > rankOf(b)) - Number(rankOf(a) < rankOf(b)),
-    );
-    if (network.duplicating) packets = [...new Map(packets.map((one) => [textOf(one), one])).values()];
-    const parts = state.nodes.map(({ chart, timers, timeoutsLeft, isDown }) => [
+/**
+ * @returns the views of the nodes in all reachable states, and on a network with perfect links those without a message
+ * in flight; null if there are more than `maxStates`
+ */
+export function listReachableViews(generated: ReturnType<typeof generateProtocol>, maxStates: number) {
+  const system = new System(generated);
+  const states = new Map<string, State>();
+  const add = (state: State) => {
+    const normal = system.normalize(state);
+    const { nodes, packets, ...counters } = normal;
+    const parts = nodes.map(({ chart, timers, timeoutsLeft, isDown }) => [
       chart.key,
       timers,
       timeoutsLeft,
       isDown,
     ]);
-    const key = [...parts, packets.map(textOf), state.crashesLeft, state.timestamp].join(';');
-    if (!states.has(key)) states.set(key, { ...state, packets });
+    const key = [...parts, packets.map(textOf), Object.values(counters)].join(';');
+    if (!states.has(key)) states.set(key, normal);
+  };
+  add(system.start());
+  const views = new Set<string>();
+  const quietViews = new Set<string>();
+  for (const state of states.values()) {
+    if (states.size > maxStates) return null;
+    const view = state.nodes.map(({ chart, isDown }) => chart.view + isDown).join(' ');
+    views.add(view);
+    if (state.packets.every(isRequest) && !state.nodes.some(({ isDown }) => isDown)) quietViews.add(view);
+    if (system.isWithin(state)) system.listSuccessors(state).forEach(add);
+  }
+  return { views, quietViews: system.hasPerfectLinks ? quietViews : null };
+}
+
+function textOf({ src, dest, body }: Packet): string {
+  return src + dest + body;
+}
+
+function isRequest({ src }: Packet): boolean {
+  return src.startsWith('c');
+}
+
+class System {
+  readonly hasPerfectLinks: boolean;
+  readonly #definition: Definition;
+  readonly #names: readonly string[];
+  readonly #bounds: ReturnType<typeof generateProtocol>['bounds'];
+  readonly #network: Definition['network'];
+  readonly #react: ReturnType<typeof createStepper>;
+
+  constructor({ definition, nodes, bounds }: ReturnType<typeof generateProtocol>) {
+    this.#definition = definition;
+    this.#names = nodes;
+    this.#bounds = bounds;
+    this.#network = { ...definition.network, lossy: definition.network.lossy && bounds.losses === undefined };
+    this.#react = createStepper(definition);
+    this.hasPerfectLinks = !this.#network.lossy && !this.#network.duplicating;
   }
 
-  function take(state: State, index: number, cause: Cause, changes: Partial<Node> = {}): State[] {
+  start(): State {
+    const { crashes, timeouts, losses = 0 } = this.#bounds;
+    const packets = listClients(this.#definition)
+      .flat()
+      .map(([dest, body], i) => ({ src: `c${i + 1}`, dest, body: JSON.stringify(body) }));
+    let state: State = { nodes: [], packets, crashesLeft: crashes, lossesLeft: losses, timestamp: 0 };
+    for (const [index, id] of this.#names.entries()) {
+      const cause: Cause = { type: 'start', input: { id, nodes: this.#names, stored: {} }, lastCallId: 0 };
+      state = this.#take(state, index, cause, {
+        timers: [],
+        timeoutsLeft: timeouts,
+        isDown: false,
+      })[0] as State;
+    }
+    return state;
+  }
+
+  /** Sorts the messages as far as their order does not matter. */
+  normalize(state: State): State {
+    const rankOf = (one: Packet) => (this.#isOrdered(one) ? one.src + one.dest : textOf(one));
+    const packets = state.packets.toSorted(
+      (a, b) => Number(rankOf(a) > rankOf(b)) - Number(rankOf(a) < rankOf(b)),
+    );
+    if (!this.#network.duplicating) return { ...state, packets };
+    return { ...state, packets: [...new Map(packets.map((one) => [textOf(one), one])).values()] };
+  }
+
+  isWithin({ nodes }: State): boolean {
+    const snapshots = Object.fromEntries(nodes.map(({ chart }, i) => [this.#names[i], chart.snapshot]));
+    const down = this.#names.filter((_, i) => nodes[i]?.isDown);
+    return this.#definition.within?.(snapshots, { down }) ?? true;
+  }
+
+  listSuccessors(state: State): State[] {
+    return [
+      ...state.packets.flatMap((packet) => this.#deliverOrLose(state, packet)),
+      ...state.nodes.flatMap((node, i) => [
+        ...this.#fireTimer(state, node, i),
+        ...this.#crashOrRestart(state, node, i),
+      ]),
+      ...this.#advanceTime(state),
+    ];
+  }
+
+  #take(state: State, index: number, cause: Cause, changes: Partial<Node> = {}): State[] {
     const node = { ...state.nodes[index], ...changes } as Node;
-    return react(cause.type === 'start' ? null : node.chart, cause).map((chart) => {
+    return this.#react(cause.type === 'start' ? null : node.chart, cause).map((chart) => {
       const started = [...chart.step.timers].filter((timer): timer is [string, number] => timer[1] !== null);
-      const timers = [...node.timers.filter(([name]) => !chart.step.timers.has(name)), ...started].sort(
-        (a, b) => a[1] - b[1],
-      );
-      const sent = chart.step.sent.map(({ dest, body }) => ({
-        src: nodes[index] as string,
-        dest,
-        body: JSON.stringify(body),
-      }));
+      const kept = node.timers.filter(([name]) => !chart.step.timers.has(name));
+      const timers = [...kept, ...started].sort((a, b) => a[1] - b[1]);
+      const src = this.#names[index] as string;
+      const sent = chart.step.sent.map(({ dest, body }) => ({ src, dest, body: JSON.stringify(body) }));
       return {
         ...state,
         nodes: state.nodes.toSpliced(index, 1, { ...node, chart, timers }),
@@ -61,81 +132,96 @@ export function listReachableViews(
     });
   }
 
-  function deliver(state: State, packet: Packet): State[] {
+  #deliverOrLose(state: State, packet: Packet): State[] {
     const { src, dest } = packet;
+    const { lossy, duplicating, synchronous } = this.#network;
     const body = JSON.parse(packet.body);
     const without = { ...state, packets: state.packets.filter((one) => one !== packet) };
     if (dest === 'lin-tso') {
       const reply = JSON.stringify({ type: 'ts_ok', ts: state.timestamp, in_reply_to: body.msg_id });
-      return [
-        {
-          ...state,
-          timestamp: state.timestamp + 1,
-          packets: [...without.packets, { src: dest, dest: src, body: reply }],
-        },
-      ];
+      const packets = [...without.packets, { src: dest, dest: src, body: reply }];
+      return [{ ...state, timestamp: state.timestamp + 1, packets }];
     }
-    const isOrdered = network.ordered && isPeer(packet);
-    if (state.nodes[nodes.indexOf(dest)]?.isDown) return [];
-    if (isOrdered && state.packets.find((one) => one.src === src && one.dest === dest) !== packet) return [];
-    const delivered = take(network.duplicating && isPeer(packet) ? state : without, nodes.indexOf(dest), {
+    const isPeer = this.#isPeer(packet);
+    const lost = isPeer && state.lossesLeft > 0 ? [{ ...without, lossesLeft: state.lossesLeft - 1 }] : [];
+    const isFirst = state.packets.find((one) => one.src === src && one.dest === dest) === packet;
+    if (this.#isOrdered(packet) && !isFirst) return lost;
+    const index = this.#names.indexOf(dest);
+    if (state.nodes[index]?.isDown) return synchronous && !isRequest(packet) ? [without] : lost;
+    const delivered = this.#take(duplicating && isPeer ? state : without, index, {
       type: 'message',
       src,
       body,
     });
-    return isOrdered && network.lossy ? [...delivered, without] : delivered;
+    const mayVanish = lossy && isPeer && (synchronous || this.#isOrdered(packet));
+    return [...delivered, ...lost, ...(mayVanish ? [without] : [])];
   }
 
-  function advanceTime(state: State, node: Node, index: number): State[] {
-    const [first] = node.timers;
-    if (first === undefined || node.timeoutsLeft === 0) return [];
-    const timers: Timers = node.timers.map(([name, ms]) => [name, Math.max(0, ms - 1)]);
-    const fired =
-      first[1] > 0
-        ? []
-        : take(state, index, { type: 'timer', name: first[0] }, { timeoutsLeft: node.timeoutsLeft - 1 });
-    return [{ ...state, nodes: state.nodes.with(index, { ...node, timers }) }, ...fired];
+  #fireTimer(state: State, { timers: [first], timeoutsLeft }: Node, index: number): State[] {
+    if (first === undefined || first[1] > 0 || timeoutsLeft === 0) return [];
+    return this.#take(state, index, { type: 'timer', name: first[0] }, { timeoutsLeft: timeoutsLeft - 1 });
   }
 
-  function crash(state: State, node: Node, index: number): State[] {
-    if (state.crashesLeft === 0 || node.isDown) return [];
-    const id = nodes[index] as string;
-    let survivors = [state.packets];
-    for (const dest of network.ordered ? nodes : []) {
-      const link = state.packets.filter((one) => one.src === id && one.dest === dest);
-      survivors = survivors.flatMap((packets) => [
-        packets,
-        ...link.map((_, kept) => packets.filter((one) => !link.includes(one, kept))),
-      ]);
-    }
-    return survivors.flatMap((packets) => {
-      const crashed = { ...state, packets, crashesLeft: state.crashesLeft - 1 };
-      const down = { ...crashed, nodes: state.nodes.with(index, { ...node, timers: [], isDown: true }) };
-      const start: Cause = { type: 'start', input: { id, nodes, stored: node.chart.stored }, lastCallId: 10 };
-      return failures === 'crash-stop' ? down : [down, ...take(crashed, index, start, { timers: [] })];
+  /** A millisecond passes at any one node. On a synchronous network it passes at all, and only if nothing else is due. */
+  #advanceTime(state: State): State[] {
+    const tick = (node: Node): Node => ({
+      ...node,
+      timers: node.timers.map(([name, ms]) => [name, Math.max(0, ms - 1)]),
     });
+    if (!this.#network.synchronous) {
+      return state.nodes.flatMap((node, index) =>
+        node.timers.length > 0 && node.timeoutsLeft > 0
+          ? { ...state, nodes: state.nodes.with(index, tick(node)) }
+          : [],
+      );
+    }
+    const isDue = state.nodes.some(({ timers }) => timers[0]?.[1] === 0);
+    return isDue || !state.packets.every(isRequest) ? [] : [{ ...state, nodes: state.nodes.map(tick) }];
   }
 
-  const packets = requests.map(([dest, body], i) => ({ src: `c${i + 1}`, dest, body: JSON.stringify(body) }));
-  let first: State = { nodes: [], packets, crashesLeft: bounds.crashes, timestamp: 0 };
-  for (const [index, id] of nodes.entries()) {
-    const fresh = { timers: [], timeoutsLeft: bounds.timeouts, isDown: false };
-    first = take(
-      first,
-      index,
-      { type: 'start', input: { id, nodes, stored: {} }, lastCallId: 0 },
-      fresh,
-    )[0] as State;
+  #crashOrRestart(state: State, node: Node, index: number): State[] {
+    const id = this.#names[index] as string;
+    const recovers = this.#definition.failures === 'crash-recovery';
+    if (node.isDown) {
+      const input = { id, nodes: this.#names, stored: node.chart.stored };
+      return recovers
+        ? this.#take(state, index, { type: 'start', input, lastCallId: 10 }, { isDown: false })
+        : [];
+    }
+    if (state.crashesLeft === 0) return [];
+    const nodes = state.nodes.with(index, { ...node, timers: [], isDown: true });
+    const crashesLeft = state.crashesLeft - 1;
+    return this.#listSurvivors(state.packets, id).map((packets) => ({
+      ...state,
+      nodes,
+      packets,
+      crashesLeft,
+    }));
   }
-  add(first);
-  const views = new Set<string>();
-  for (const state of states.values()) {
-    if (states.size > maxStates) return null;
-    views.add(state.nodes.map(({ chart, isDown }) => chart.view + isDown).join(' '));
-    state.packets.flatMap((packet) => deliver(state, packet)).forEach(add);
-    state.nodes.flatMap((node, i) => [...advanceTime(state, node, i), ...crash(state, node, i)]).forEach(add);
+
+  /** A crash may lose any messages of its node; on an ordered link, only the last ones. */
+  #listSurvivors(packets: Packet[], sender: string): Packet[][] {
+    let survivors = [packets];
+    if (!this.hasPerfectLinks) return survivors;
+    for (const [position, lost] of packets.entries()) {
+      if (lost.src !== sender || !this.#isPeer(lost)) continue;
+      const isBehind = (one: Packet) =>
+        this.#isOrdered(lost) &&
+        one.src === sender &&
+        one.dest === lost.dest &&
+        packets.indexOf(one) > position;
+      survivors = survivors.flatMap((kept) => [kept, kept.filter((one) => one !== lost && !isBehind(one))]);
+    }
+    return survivors;
   }
-  return views;
+
+  #isPeer({ src, dest }: Packet): boolean {
+    return this.#names.includes(src) && this.#names.includes(dest);
+  }
+
+  #isOrdered(packet: Packet): boolean {
+    return this.#network.ordered && this.#isPeer(packet);
+  }
 }
 
 type Definition = ReturnType<typeof generateProtocol>['definition'];
@@ -155,6 +241,7 @@ function replay(definition: Definition, history: History) {
   const key = [view, context.index, context.budget, historyValue.history?.[0]?.id, pending].join();
   return {
     history,
+    snapshot: actor.snapshot,
     view,
     key,
     step: steps.at(-1) as (typeof steps)[number],

@@ -14,23 +14,13 @@ import {
   errorCode,
   eventually,
   eventuallyAlways,
-  type ProtocolDefinition,
-  protocol,
   reply,
   rpc,
   send,
 } from '../../../../src/maelstrom/protocol/index.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
 import type { ProtocolCheckOptions } from '../../../../src/testing/model-check/protocol/check.ts';
-
-type Options = Partial<Omit<ProtocolDefinition, 'network'>> & {
-  network?: object;
-};
-
-/** By default, n1 gets one request `go`. */
-function define(config: object, options: Options): ProtocolDefinition {
-  return protocol({ node: createMachine(config), requests: [['n1', { type: 'go' }]], ...options } as never);
-}
+import { define, type Options, startingWith } from './define.ts';
 
 /** All values that a function of n1's snapshot takes in a complete check of two nodes. */
 function listValues(
@@ -50,10 +40,6 @@ function listValues(
   return [...values].filter((value) => value !== 'undefined').sort();
 }
 
-const startingWith = (states: object) => ({
-  initial: 'idle',
-  states: { idle: { on: { go: Object.keys(states)[0] } }, ...states },
-});
 const twoRequests: Options = { requests: [1, 2].map((value) => ['n1', { type: 'go', value }]) };
 
 describe('rpc', () => {
@@ -202,13 +188,12 @@ describe('clock readings and random values', () => {
     expect(check(define(config, { durable: ['ids'], properties }), { crashes: 2 }).verdict).toBe('holds');
   });
 
-  it('appear in the trace and in the bounds', () => {
+  it('appear in the trace', () => {
     const properties: Options['properties'] = [always('low', ({ n1 }) => n1?.context.coin < 0.9)];
-    const { trace, bounds } = check(define({ context: () => ({ coin: Math.random() }) }, { properties }), {
+    const { trace } = check(define({ context: () => ({ coin: Math.random() }) }, { properties }), {
       nodes: 1,
     });
     expect(trace).toMatchObject([{ choices: [{ source: 'Math.random()', value: 0.9999 }] }]);
-    expect(bounds).toContain('3 values of Math.random()');
   });
 
   it.each([

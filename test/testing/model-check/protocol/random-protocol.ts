@@ -7,16 +7,51 @@ import {
   raise,
   sendParent,
 } from 'xstate';
-import { always, protocol, rpc, send } from '../../../../src/maelstrom/protocol/index.ts';
+import {
+  always,
+  type NodeSnapshots,
+  type ProtocolDefinition,
+  protocol,
+  rpc,
+  send,
+} from '../../../../src/maelstrom/protocol/index.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 
+/** Each variant but the first makes one further assumption, and sometimes the others, too. */
+export const VARIANTS = ['plain', 'within', 'synchronous', 'losses'] as const;
+
+function drawAssumptions(seed: number, variant: (typeof VARIANTS)[number]) {
+  const prng = new Prng(seed ^ 0xa55);
+  const has = (name: typeof variant) => variant === name || (variant !== 'plain' && prng.chance(0.25));
+  const countOnes = (nodes: NodeSnapshots, field: string) =>
+    Object.values(nodes).filter(({ context }) => context[field] === 1).length;
+  const constraints: ProtocolDefinition['within'][] = [
+    (nodes) => countOnes(nodes, 'x') < 2,
+    (nodes) => countOnes(nodes, 'y') <= countOnes(nodes, 'x'),
+    // This one reads its second field late.
+    (nodes) => countOnes(nodes, 'x') === 0 || countOnes(nodes, 'y') === 0,
+    (nodes) => Object.values(nodes).filter(({ value }) => value !== 'a').length < 2,
+    (nodes, { down }) => down.length === 0 || countOnes(nodes, 'x') > 0,
+  ];
+  return {
+    within: (has('within') ? prng.pick(constraints) : null) ?? undefined,
+    synchronous: has('synchronous'),
+    losses: has('losses') ? prng.pick([0, 1, 1, 2]) : undefined,
+    crashes: variant !== 'plain' && prng.chance(0.3) ? 1 : 0,
+  };
+}
+
 /** A random protocol with history, timers, random numbers, a child and a call to a service, under random assumptions. */
-export function generateProtocol(seed: number) {
+export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number] = 'plain') {
   const prng = new Prng(seed);
+  const { within, synchronous, losses, crashes } = drawAssumptions(seed, variant);
   const nodes = ['n1', 'n2', 'n3'].slice(0, prng.pick([2, 2, 3]));
   const network = {
     lossy: prng.chance(0.6),
     ...prng.pick([{}, {}, { duplicating: false }, { ordered: true }]),
+    ...(synchronous && { synchronous }),
+    // With duplicates, only a run without faults could show a loss.
+    ...(losses !== undefined && { duplicating: false }),
   };
   // A queue must stay below the checker's bound on equal messages, which the reference does not have.
   const cost = network.lossy && Object.keys(network).length === 1 ? 0 : 1;
@@ -92,14 +127,16 @@ export function generateProtocol(seed: number) {
     requests: Array.from({ length: 1 + prng.below(2) }, () => [prng.pick(nodes), { type: 'go' }]),
     network,
     failures: prng.pick(['crash-recovery', 'crash-stop'] as const),
+    ...(within && { within }),
     properties: [always('nothing', () => true)],
   });
   const bounds = {
     nodes: nodes.length,
-    crashes: prng.pick([0, 0, 1]),
+    crashes: Math.max(crashes, prng.pick([0, 0, 1])),
+    ...(losses !== undefined && { losses }),
     timeouts: prng.pick([1, 2, Number.POSITIVE_INFINITY]),
   };
-  return { definition, nodes, bounds, prng };
+  return { definition, nodes, bounds, prng, seed };
 }
 
 /** What the properties of the tests see of a node. */

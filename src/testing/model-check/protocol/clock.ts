@@ -1,0 +1,80 @@
+/**
+ * The timers of all nodes on a synchronous network, where the nodes share one clock and never pause. It is a difference
+ * bound matrix, as for a timed automaton (Bengtsson and Yi, "Timed Automata: Semantics, Algorithms and Tools", 2004).
+ * Requests and crashes come at any time, so the due times are known only within bounds. Times are whole milliseconds.
+ */
+export type Clock = {
+  /** Ordered by process, and then by age. */
+  readonly timers: readonly { readonly process: number; readonly name: string }[];
+  /** `lagsMs[i][j]` is how much later moment i can be than moment j. Moment 0 is now, and i + 1 is when timer i is due. */
+  readonly lagsMs: readonly (readonly number[])[];
+};
+
+/** What a step of one process does to its timers. */
+export type Timing = {
+  readonly process: number;
+  /** The timer that has caused the step. */
+  readonly fired: string | null;
+  /** The delays of the timers that the step has set; null for those that it has ended. */
+  readonly changes: readonly (readonly [name: string, delayMs: number | null])[];
+};
+
+export const NO_TIMERS: Clock = { timers: [], lagsMs: [[0]] };
+
+/** Lets any amount of time pass, up to the moment when the first timer is due. */
+export function letTimePass({ timers, lagsMs }: Clock): Clock {
+  return { timers, lagsMs: tighten([lagsMs.map(() => 0), ...lagsMs.slice(1)]) as number[][] };
+}
+
+/** The clock after a step; null if the timer that has caused it cannot be due now. */
+export function applyTiming(clock: Clock, { process, fired, changes }: Timing): Clock | null {
+  const lagsMs = fired === null ? clock.lagsMs : assumeDue(clock, process, fired);
+  if (lagsMs === null) return null;
+  // Each moment of the result is a known moment plus a delay.
+  const kept = clock.timers
+    .map((timer, index) => ({ timer, base: index + 1, delayMs: 0 }))
+    .filter(({ timer }) => timer.process !== process || !changes.some(([name]) => name === timer.name));
+  const started = changes.flatMap(([name, delayMs]) =>
+    Number.isFinite(delayMs)
+      ? { timer: { process, name }, base: 0, delayMs: Math.ceil(Number(delayMs)) }
+      : [],
+  );
+  const running = [...kept, ...started].sort((a, b) => a.timer.process - b.timer.process);
+  const moments = [{ base: 0, delayMs: 0 }, ...running];
+  return {
+    timers: running.map(({ timer }) => timer),
+    lagsMs: moments.map((a) => moments.map((b) => lagOf(lagsMs, a.base, b.base) + a.delayMs - b.delayMs)),
+  };
+}
+
+/** The timers of one process, each with the longest time until it is due. All of these times can occur together. */
+export function listRemaining({ timers, lagsMs }: Clock, process: number): [name: string, ms: number][] {
+  return timers.flatMap((timer, index) =>
+    timer.process === process ? [[timer.name, lagOf(lagsMs, index + 1, 0)] as [string, number]] : [],
+  );
+}
+
+/** Of two timers of one process that are due together, the older one fires first. */
+function assumeDue({ timers, lagsMs }: Clock, process: number, name: string): number[][] | null {
+  const due = 1 + timers.findIndex((timer) => timer.process === process && timer.name === name);
+  if (due === 0) return null;
+  const row = lagsMs.map((_, other) => {
+    const isOlder = other < due && timers[other - 1]?.process === process;
+    return Math.min(lagOf(lagsMs, due, other), isOlder ? -1 : 0);
+  });
+  return tighten(lagsMs.with(due, row));
+}
+
+/** Makes each bound as tight as the others imply (Floyd and Warshall). Null if they contradict each other. */
+function tighten(bounds: Clock['lagsMs']): number[][] | null {
+  const lagsMs = bounds.map((row) => [...row]);
+  for (const via of lagsMs.keys())
+    for (const [from, row] of lagsMs.entries())
+      for (const [to, lagMs] of row.entries())
+        row[to] = Math.min(lagMs, lagOf(lagsMs, from, via) + lagOf(lagsMs, via, to));
+  return lagsMs.some((_, moment) => lagOf(lagsMs, moment, moment) < 0) ? null : lagsMs;
+}
+
+function lagOf(lagsMs: Clock['lagsMs'], later: number, earlier: number): number {
+  return lagsMs[later]?.[earlier] as number;
+}

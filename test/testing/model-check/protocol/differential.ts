@@ -1,0 +1,168 @@
+import assert from 'node:assert/strict';
+import {
+  always,
+  type ClusterStatus,
+  eventually,
+  eventuallyAlways,
+  type NodeSnapshots,
+  sometimes,
+} from '../../../../src/maelstrom/protocol/index.ts';
+import { isClient } from '../../../../src/maelstrom/protocol/node-actor.ts';
+import { check } from '../../../../src/testing/model-check/check.ts';
+import {
+  CalmRun,
+  classifyForCalmRun,
+  isTransient,
+} from '../../../../src/testing/model-check/protocol/calm-run.ts';
+import {
+  ProtocolCheck,
+  type ProtocolCheckOptions,
+} from '../../../../src/testing/model-check/protocol/check.ts';
+import { Combinations } from '../../../../src/testing/model-check/protocol/combinations.ts';
+import type { Local, ProtocolModel, World } from '../../../../src/testing/model-check/protocol/model.ts';
+import { rootOf } from '../../../../src/testing/model-check/protocol/processes.ts';
+import { CutOff } from '../../../../src/testing/model-check/protocol/reactions.ts';
+import { ProtocolSearch } from '../../../../src/testing/model-check/protocol/search.ts';
+import { SymbolicSearch } from '../../../../src/testing/model-check/protocol/symbolic/search.ts';
+import { replay } from '../../../../src/testing/model-check/replay.ts';
+import type { ProtocolProperty } from '../../../../src/testing/workloads/user-protocol.ts';
+import { listReachableViews } from './brute-force.ts';
+import { type generateProtocol, viewOf } from './random-protocol.ts';
+
+/** Compares `check` with searches that have no reductions. Each function returns false if the protocol is too large. */
+
+type Generated = ReturnType<typeof generateProtocol>;
+
+const MAX_STATES = 2500;
+
+/** Both searches must reach the same states as the reference, and give minimal counterexamples that replay. */
+export function compareSafety(generated: Generated): boolean {
+  const reference = listReachableViews(generated, MAX_STATES);
+  if (reference === null) return false;
+  const { definition, bounds, prng } = generated;
+  const expected = [...reference.views];
+  const searches: ProtocolCheckOptions[] = [{ ...optionsOf(generated), edgesPerMove: 0 }];
+  if (SymbolicSearch.supports(new ProtocolCheck(definition, bounds).model))
+    searches.push({ ...bounds, batch: 1, edgesPerMove: Number.POSITIVE_INFINITY });
+  for (const options of searches) {
+    const reached = new Set<string>();
+    const collect = always('collect', (nodes: NodeSnapshots, status: ClusterStatus) =>
+      Boolean(reached.add(viewAll(nodes, status))),
+    );
+    assert.equal(check(having(generated, collect), options).verdict, 'holds');
+    assert.deepEqual([...reached].sort(), expected.toSorted());
+    const reaching = having(generated, sometimes('some view', isView(prng.pick(expected))));
+    assert.equal(check(reaching, options).verdict, 'holds');
+
+    const isLast = isView(expected.at(-1) as string);
+    const unsafe = having(
+      generated,
+      always('not the last view', (nodes, status) => !isLast(nodes, status)),
+    );
+    const { trace } = check(unsafe, options);
+    assert.equal(replay(unsafe, trace, bounds), 'not the last view');
+    for (const index of trace.keys()) assert.equal(replay(unsafe, trace.toSpliced(index, 1), bounds), null);
+  }
+  if (reference.quietViews !== null)
+    assert.deepEqual(listQuietViews(generated).sort(), [...reference.quietViews].sort());
+  return true;
+}
+
+/** The verdict on liveness must be that of a calm run from every single state. */
+export function compareLiveness(generated: Generated): boolean {
+  const { seed } = generated;
+  const field = seed % 3 === 0 ? 'x' : 'y';
+  const sum = Math.floor(seed / 6) % 3;
+  const goal: ProtocolProperty = (seed % 2 === 0 ? eventually : eventuallyAlways)(
+    'the goal',
+    (nodes) => Object.values(nodes).filter(({ context }) => context[field] === 1).length !== sum,
+  );
+  const search = new ProtocolCheck(having(generated, goal), {
+    ...optionsOf(generated),
+    maxStates: MAX_STATES,
+  });
+  const { type } = search.run();
+  // Some random protocols have endless states, or multiply their messages.
+  const misses = type === 'cut off' ? null : unlessCutOff(() => missesGoal(search.model, goal));
+  if (misses !== null) assert.equal(type, misses ? 'counterexample' : 'holds');
+  return misses !== null;
+}
+
+/** Small protocols would otherwise end in the first batch, before decoupling begins. */
+function optionsOf({ bounds, seed }: Generated): ProtocolCheckOptions {
+  return { ...bounds, batch: seed % 4 === 0 ? 1_000_000 : 1 };
+}
+
+function having({ definition }: Generated, property: ProtocolProperty) {
+  return { ...definition, properties: [property] };
+}
+
+function viewAll(nodes: NodeSnapshots, { down }: ClusterStatus): string {
+  return Object.entries(nodes)
+    .map(([id, snapshot]) => viewOf(snapshot) + down.includes(id))
+    .join(' ');
+}
+
+/** Tests for one view. It reads a field only if all earlier ones match, so the checker learns of some fields late. */
+function isView(view: string) {
+  const wanted = view.split(' ').map((part) => JSON.parse(part.replace(/\w+$/, '')));
+  return (nodes: NodeSnapshots, status: ClusterStatus) =>
+    Object.values(nodes).every(({ value }, i) => JSON.stringify(value) === JSON.stringify(wanted[i][0])) &&
+    Object.values(nodes).every(({ context }, i) => context.x === wanted[i][1]) &&
+    viewAll(nodes, status) === view;
+}
+
+/**
+ * The views in which all nodes run and no message is in flight. Liveness depends on them, and they show which messages
+ * a crash or the network can lose, while the other views cannot tell a lost message from a late one.
+ */
+function listQuietViews(generated: Generated): string[] {
+  const goal = eventually('anything', () => true);
+  const finished = new ProtocolCheck(having(generated, goal), generated.bounds);
+  finished.run();
+  const search = new ProtocolSearch(finished.model, true);
+  while (!search.isComplete) search.advance();
+  const nameQuiet = ({ state, isDown, queue }: Local) => {
+    if (isDown || queue.some(({ src }) => !isClient(src))) return null;
+    return state.snapshots.size === 0 ? '' : `${viewOf(rootOf(state))}false`;
+  };
+  const combinations = new Combinations(nameQuiet);
+  const views = new Set<string>();
+  for (const { leaves } of search.states) {
+    const sets = leaves.map(({ locals }) => locals);
+    combinations.find(sets, { id: 0 }, (locals) => !views.add(locals.map(nameQuiet).join(' ').trim()));
+  }
+  return [...views];
+}
+
+/** Plays a calm run from every single state of the cluster. Null if there are too many. */
+function missesGoal(model: ProtocolModel, goal: ProtocolProperty): boolean | null {
+  const stopsAtGoal = isTransient(model.reactions, goal);
+  const worlds = new Map<string, World>([...model.listBeginnings()].map(({ world }, i) => [`${i}`, world]));
+  for (const world of worlds.values()) {
+    if (worlds.size > MAX_STATES) return null;
+    const run = new CalmRun(model, goal, world.locals, null);
+    if (run.hasLeft || (stopsAtGoal && run.holds)) continue;
+    if (world.locals.every((local) => classifyForCalmRun(model, local) !== null) && run.play() !== null)
+      return true;
+    for (const [index, local] of world.locals.entries()) {
+      const inbox = [...world.duplicable].filter(({ dest }) => model.indexOf(dest) === index);
+      for (const next of model
+        .listTransitions(local, inbox)
+        .flatMap((one) => model.apply(world, one) ?? [])) {
+        const messages = [...next.duplicable].map(({ id }) => id).sort();
+        worlds.set(`${next.locals.map(({ id }) => id)} ${next.shared.id} ${messages}`, next);
+      }
+    }
+  }
+  return false;
+}
+
+function unlessCutOff<T>(search: () => T): T | null {
+  try {
+    return search();
+  } catch (error) {
+    if (error instanceof CutOff) return null;
+    throw error;
+  }
+}

@@ -1,0 +1,201 @@
+import { describe, expect, it } from 'vitest';
+import { type AnyMachineSnapshot, assign, enqueueActions, raise } from 'xstate';
+import {
+  always,
+  eventually,
+  type ProtocolDefinition,
+  reply,
+  send,
+} from '../../../../src/maelstrom/protocol/index.ts';
+import { check } from '../../../../src/testing/model-check/check.ts';
+import {
+  ProtocolCheck,
+  type ProtocolCheckOptions,
+} from '../../../../src/testing/model-check/protocol/check.ts';
+import { formatResult } from '../../../../src/testing/model-check/protocol/report.ts';
+import { define, type Options, startingWith } from './define.ts';
+
+/** A verdict of `check` never claims more than the search has covered. */
+
+const ANYTHING: Options = { properties: [always('anything', () => true)] };
+
+function print(definition: ProtocolDefinition, options: ProtocolCheckOptions = {}): string {
+  const search = new ProtocolCheck(definition, { nodes: 2, ...options });
+  return formatResult(search, search.run(), 0);
+}
+
+function printHeadline(definition: ProtocolDefinition): string | undefined {
+  return print(definition).split('\n')[0];
+}
+
+function counting(field: string) {
+  return assign({ [field]: ({ context }: AnyMachineSnapshot) => (context[field] ?? 0) + 1 } as never);
+}
+
+describe('a random choice', () => {
+  const pick = (items: number) => Math.floor(Math.random() * items);
+
+  function listResults(draw: () => unknown) {
+    const results = new Set<string>();
+    const properties: Options['properties'] = [
+      always('collect', ({ n1 }) => Boolean(results.add(String(n1?.context.result)))),
+    ];
+    const config = { context: () => ({ result: draw() }) };
+    return { ...check(define(config, { properties }), { nodes: 1 }), results };
+  }
+
+  it.each(Array.from({ length: 16 }, (_, index) => index + 1))('among %i items covers all', (items) => {
+    const usual = listResults(() => pick(items));
+    expect(usual).toMatchObject({ verdict: 'holds', sampled: [] });
+    expect(usual.results.size).toBe(items);
+    expect(listResults(() => (Math.random() * items) | 0).results.size).toBe(items);
+    expect(listResults(() => Math.floor(7 + Math.random() * items)).results.size).toBe(items);
+  });
+
+  it('covers all combinations of several choices in one step', () => {
+    expect(listResults(() => [5, 4, 4, 2, 2].map(pick)).results.size).toBe(320);
+  });
+
+  it('does not take the items of one number for those of another', () => {
+    const draw = () => {
+      const [first, second] = [Math.random(), Math.random()];
+      return [Math.floor(first * 2), Math.floor(second * 5)];
+    };
+    expect(listResults(draw).results.size).toBe(10);
+  });
+
+  it('counts as sampled among more items', () => {
+    expect(listResults(() => pick(17)).sampled).toEqual(['some values of Math.random()']);
+  });
+
+  it('makes the search incomplete if a step draws without end', () => {
+    const draw = (): number => pick(2) || draw();
+    expect(listResults(draw)).toMatchObject({
+      verdict: 'unknown',
+      reason: expect.stringContaining('random'),
+    });
+  });
+});
+
+describe('equal messages in flight', () => {
+  const NETWORKS = [{ lossy: false, ordered: true }, { lossy: true, ordered: true }, { duplicating: false }];
+
+  /** n1 sends one "hit" at each timeout, and n2 counts those that arrive after n1 has reported the last by way of n3. */
+  function defineSender(hits: number, network: object) {
+    const sendHit = enqueueActions(({ context, enqueue }) => {
+      enqueue(send('n2', { type: 'hit' }));
+      if (Number.isFinite(hits)) enqueue(counting('sent'));
+      if (context.sent === hits - 1) enqueue(send('n3', { type: 'relay' }));
+    });
+    const guard = ({ context }: AnyMachineSnapshot) => context.sent !== hits;
+    const config = {
+      on: { relay: { actions: send('n2', { type: 'done' }) }, done: '.counting' },
+      ...startingWith({
+        sending: { after: { 10: { guard, target: 'sending', reenter: true, actions: sendHit } } },
+        counting: { on: { hit: { actions: counting('late') } } },
+      }),
+    };
+    const properties: Options['properties'] = [always('few are late', ({ n2 }) => n2?.context.late !== 7)];
+    return define(config, { network, properties });
+  }
+
+  it.each(NETWORKS)('are covered beyond three on %j', (network) => {
+    expect(check(defineSender(7, network))).toMatchObject({ property: 'few are late' });
+    expect(check(defineSender(6, network))).toMatchObject({ verdict: 'holds' });
+  });
+
+  it.each(NETWORKS)('make the search incomplete if they have no bound on %j', (network) => {
+    const endless = defineSender(Number.POSITIVE_INFINITY, network);
+    expect(check(endless)).toMatchObject({
+      verdict: 'unknown',
+      reason: expect.stringContaining('copies of "hit" from n1 to n2'),
+      advice: expect.stringContaining('--timeouts'),
+    });
+    expect(check(endless, { timeouts: 5 }).verdict).toBe('holds');
+  });
+});
+
+describe('the headline', () => {
+  it('says that all properties hold if all runs were covered', () => {
+    expect(printHeadline(define(startingWith({ busy: {} }), ANYTHING))).toBe('all properties hold');
+  });
+
+  it.each([
+    ['Date.now()', { context: () => ({ now: Date.now() }) }, ANYTHING],
+    ['Math.random()', { entry: raise({ type: 'late' }, { delay: () => 9 + 99 * Math.random() }) }, ANYTHING],
+    ['random id', { context: () => ({ id: crypto.randomUUID() }) }, ANYTHING],
+    [
+      'one schedule from each state for liveness',
+      startingWith({ busy: { after: { 9: 'done' } }, done: {} }),
+      { properties: [eventually('done', ({ n1 }) => n1?.value === 'done')] } satisfies Options,
+    ],
+  ])('names as sampled: %s', (sampled, config, options) => {
+    const headline = printHeadline(define(config, options));
+    expect(headline).toContain(sampled);
+    expect(headline).not.toContain('all properties hold');
+  });
+
+  it.each([
+    ['always', { always: 'done' }],
+    ['a guard', { always: { guard: () => true, target: 'done' } }],
+    ['an event of its own', { entry: raise({ type: 'next' }), on: { next: 'done' } }],
+  ])('names a state that a step leaves through %s', (_, aborting) => {
+    const definition = define(startingWith({ aborting, done: {} }), ANYTHING);
+    expect(printHeadline(definition)).toContain('"aborting"');
+    expect(check(definition).transient).toEqual(['"aborting"']);
+  });
+});
+
+describe('a violation of liveness', () => {
+  const properties: Options['properties'] = [eventually('served', ({ n1 }) => n1?.value === 'served')];
+
+  it('shows the state after the run without faults', () => {
+    const config = startingWith({
+      waiting: { after: { 9: { target: 'stuck', actions: counting('attempts') } } },
+      stuck: {},
+    });
+    expect(print(define(config, { properties }))).toMatch(
+      /In the end:\s+n1 {2}stuck attempts=1\s+n2 {2}idle/,
+    );
+  });
+
+  it('folds repeated heartbeats', () => {
+    const beat = { target: 'beating', reenter: true, actions: send('n2', { type: 'heartbeat' }) };
+    const config = startingWith({
+      waiting: { initial: 'beating', states: { beating: { after: { 10: beat } } }, after: { 205: 'stuck' } },
+      stuck: {},
+    });
+    const text = print(define(config, { properties }));
+    expect(text.match(/heartbeat from n1/g)).toHaveLength(1);
+    expect(text).toContain('steps 4 to 41 repeat steps above');
+    expect(text).toMatch(/42 {2}n1 {2}after 205 ms/);
+  });
+});
+
+it.each([
+  [
+    'the field "term" of n1 keeps growing when a timer fires; add --timeouts',
+    startingWith({
+      candidate: { entry: counting('term'), after: { 9: { target: 'candidate', reenter: true } } },
+    }),
+    {},
+  ],
+  [
+    'the field "clock" of n2 keeps growing with each duplicate of "hello"',
+    { on: { go: { actions: send('n2', { type: 'hello' }) }, hello: { actions: counting('clock') } } },
+    {},
+  ],
+  [
+    'keeps growing with the message "outbid"; bound it with "within"',
+    {
+      on: {
+        go: { actions: send('n2', { type: 'outbid' }) },
+        outbid: { actions: [counting('ballot'), reply({ type: 'outbid' })] },
+      },
+    },
+    { duplicating: false },
+  ],
+])('after few states, an endless search says: %s', (advice, config, network) => {
+  const result = check(define(config, { ...ANYTHING, network }), { nodes: 2, maxStates: 30 });
+  expect(result).toMatchObject({ verdict: 'unknown', advice: expect.stringContaining(advice) });
+});
