@@ -30,9 +30,14 @@ const test = (line: string) => runCommand(testCommand, `--protocol ${line}`.spli
 const ending = (status: number, text: string) => ({ status, stdout: expect.stringContaining(text) });
 
 describe.each([
-  ['two-phase-commit', 'votes=["n2","n2"]', '"no node commits while another aborts" does not hold'],
-  ['paxos', 'crashes and restarts', 'NOT LINEARIZABLE'],
-])('the example %s', (name, step, failure) => {
+  [
+    'two-phase-commit',
+    'votes=["n2","n2"]',
+    '"no node commits while another aborts" does not hold',
+    'one schedule',
+  ],
+  ['paxos', 'crashes and restarts', 'NOT LINEARIZABLE', 'all properties hold'],
+])('the example %s', (name, step, failure, headline) => {
   const source = readFileSync(`examples/protocols/${name}.ts`, 'utf8');
   const correct = save(`${name}.ts`, source);
   const buggy = save(`${name}-bug.ts`, source, { BUG: '1' });
@@ -57,18 +62,19 @@ describe.each([
   );
 
   it.each(['--nodes 2', ...soakOnly('--nodes 3')])('is correct without its bug, with %s', async (size) => {
-    expect(await check(`${correct} --crashes 1 ${size}`)).toMatchObject(ending(0, 'all properties hold'));
+    expect(await check(`${correct} --crashes 1 ${size}`)).toMatchObject(ending(0, headline));
   });
 });
 
 it.each([
   ['lww', '--nodes 2 --crashes 1', 'Date.now() = '],
+  ['three-phase-commit', '--crashes 1', 'does not hold: no node commits while another aborts'],
+  ['termination', '--nodes 3', 'does not hold: only a real termination is detected'],
+  ['maekawa', '--nodes 3', 'may never happen: every request is served'],
   ...soakOnly(['raft', '--timeouts 1', 'does not hold: the replies are linearizable']),
 ])('check passes the example %s, and finds its bug', async (name, bounds, text) => {
   const source = readFileSync(`examples/protocols/${name}.ts`, 'utf8');
-  expect(await check(`${save(`${name}.ts`, source)} ${bounds}`)).toMatchObject(
-    ending(0, 'all properties hold'),
-  );
+  expect(await check(`${save(`${name}.ts`, source)} ${bounds}`)).toMatchObject(ending(0, 'no violation'));
   expect(await check(`${save(`${name}-bug.ts`, source, { BUG: '1' })} ${bounds}`)).toMatchObject(
     ending(1, text),
   );
@@ -247,4 +253,14 @@ describe('the tutorial', () => {
     expect(result).toMatchObject(ending(1, 'The states are: n1 leader, n2 leader'));
     expect(readFileSync(join(folder, 'run.jsonl'), 'utf8')).toMatch(/"kind":"chart".*"election node"/);
   });
+});
+
+it('only check takes --losses', async () => {
+  const file = save('lossy.ts', readFileSync('examples/protocols/maekawa.ts', 'utf8'));
+  expect(await check(`${file} --losses 1`)).toMatchObject(ending(1, 'never gets'));
+  for (const run of [sim, test])
+    expect(await run(`${file} --losses 1`)).toMatchObject({
+      status: 2,
+      stderr: expect.stringContaining('--nemesis loss'),
+    });
 });
