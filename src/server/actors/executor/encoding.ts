@@ -12,7 +12,15 @@ import type { JsonText } from '../../../../machines/json.ts';
 import { joinPieces } from '../../../wire/delta.ts';
 import { isSameSummary } from '../../../wire/stored-actors.ts';
 import { type Stepped, writesOf } from '../step/result.ts';
-import type { AttemptOrder, Command, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
+import type {
+  AttemptOrder,
+  Command,
+  JobCause,
+  Report,
+  StepOrder,
+  StepReport,
+  StepSequence,
+} from './protocol.ts';
 
 /**
  * Encodes the steps that go to the executor process, and their reports. Node's IPC channel writes and parses the name of
@@ -32,7 +40,7 @@ type EncodedOrder = readonly [
   fault: StepOrder['fault'],
   startByMs: number,
 ];
-type EncodedTurn = readonly [
+type EncodedSequence = readonly [
   name: string,
   epoch: string,
   row: EncodedRow | Reported | null,
@@ -63,59 +71,61 @@ export type EncodedCommand =
       readonly type: 'start';
       readonly attempt: Omit<AttemptOrder, 'row'> & { readonly row: ActorRow | Reported };
     }
-  | { readonly type: 'run'; readonly turns: readonly EncodedTurn[]; readonly showsEvents: boolean };
+  | { readonly type: 'run'; readonly sequences: readonly EncodedSequence[]; readonly showsEvents: boolean };
 export type EncodedReport =
   | Exclude<Report, { type: 'steps' }>
-  | { readonly type: 'steps'; readonly turns: readonly (readonly EncodedStepReport[])[] };
+  | { readonly type: 'steps'; readonly sequences: readonly (readonly EncodedStepReport[])[] };
 
 /** The node's end of the channel to one executor process. */
 export class NodeCodec {
-  #turns: readonly Turn[] = [];
+  #sequences: readonly StepSequence[] = [];
   #reported = new Map<string, ActorRow | null>();
 
   encode(command: Command): EncodedCommand {
     if (command.type === 'start' && this.#isReported(command.attempt))
       return { type: 'start', attempt: { ...command.attempt, row: REPORTED } };
     if (command.type !== 'run') return command;
-    const turns = command.turns.map((turn) => this.#encodeTurn(turn));
-    this.#turns = command.turns;
+    const sequences = command.sequences.map((sequence) => this.#encodeSequence(sequence));
+    this.#sequences = command.sequences;
     // The executor may respond to this command, and forget these rows, before it reads the next one.
     this.#reported = new Map();
-    return { ...command, turns };
+    return { ...command, sequences };
   }
 
   decode(report: EncodedReport): Report {
     if (report.type !== 'steps') return report;
     return {
       type: 'steps',
-      turns: report.turns.map((steps, at) => this.#decodeSteps(steps, this.#turns[at] as Turn)),
+      sequences: report.sequences.map((steps, at) =>
+        this.#decodeSteps(steps, this.#sequences[at] as StepSequence),
+      ),
     };
   }
 
-  #isReported({ name, row }: Turn | AttemptOrder): boolean {
+  #isReported({ name, row }: StepSequence | AttemptOrder): boolean {
     return this.#reported.get(name) === row;
   }
 
-  #encodeTurn(turn: Turn): EncodedTurn {
-    const row = turn.row && (this.#isReported(turn) ? REPORTED : encodeRow(turn.row));
-    return [turn.name, turn.epoch, row, turn.isInvoking, turn.steps.map(encodeOrder)];
+  #encodeSequence(sequence: StepSequence): EncodedSequence {
+    const row = sequence.row && (this.#isReported(sequence) ? REPORTED : encodeRow(sequence.row));
+    return [sequence.name, sequence.epoch, row, sequence.isInvoking, sequence.steps.map(encodeOrder)];
   }
 
-  #decodeSteps(steps: readonly EncodedStepReport[], turn: Turn): readonly StepReport[] {
-    let { row } = turn;
+  #decodeSteps(steps: readonly EncodedStepReport[], sequence: StepSequence): readonly StepReport[] {
+    let { row } = sequence;
     const reports = steps.map((encoded) => {
       const report = decodeStepReport(encoded, row);
       row = rowAfter(report, row);
       return report;
     });
-    this.#reported.set(turn.name, row);
+    this.#reported.set(sequence.name, row);
     return reports;
   }
 }
 
 /** The executor's end of the channel. */
 export class ExecutorCodec {
-  #turns: readonly Turn[] = [];
+  #sequences: readonly StepSequence[] = [];
   #reported = new Map<string, ActorRow | null>();
 
   decode(command: EncodedCommand): Command {
@@ -127,16 +137,22 @@ export class ExecutorCodec {
       };
     }
     if (command.type !== 'run') return command;
-    this.#turns = command.turns.map((turn) => this.#decodeTurn(turn));
+    this.#sequences = command.sequences.map((sequence) => this.#decodeSequence(sequence));
     this.#reported = new Map();
-    return { ...command, turns: this.#turns };
+    return { ...command, sequences: this.#sequences };
   }
 
   encode(report: Report): EncodedReport {
     if (report.type !== 'steps') return report;
+    invariant(
+      report.sequences.length === this.#sequences.length,
+      'a report belongs to the latest run command',
+    );
     return {
       type: 'steps',
-      turns: report.turns.map((steps, at) => this.#encodeSteps(steps, this.#turns[at] as Turn)),
+      sequences: report.sequences.map((steps, at) =>
+        this.#encodeSteps(steps, this.#sequences[at] as StepSequence),
+      ),
     };
   }
 
@@ -146,19 +162,19 @@ export class ExecutorCodec {
     return row;
   }
 
-  #decodeTurn([name, epoch, encoded, isInvoking, steps]: EncodedTurn): Turn {
+  #decodeSequence([name, epoch, encoded, isInvoking, steps]: EncodedSequence): StepSequence {
     const row = encoded === REPORTED ? this.#findRow(name) : encoded && decodeRow(encoded);
     return { name, epoch, row, isInvoking, steps: steps.map(decodeOrder) };
   }
 
-  #encodeSteps(reports: readonly StepReport[], turn: Turn): readonly EncodedStepReport[] {
-    let { row } = turn;
+  #encodeSteps(reports: readonly StepReport[], sequence: StepSequence): readonly EncodedStepReport[] {
+    let { row } = sequence;
     const steps = reports.map((report) => {
       const encoded = encodeStepReport(report, row);
       row = rowAfter(report, row);
       return encoded;
     });
-    this.#reported.set(turn.name, row);
+    this.#reported.set(sequence.name, row);
     return steps;
   }
 }

@@ -43,7 +43,7 @@ export type StepOrder = {
 };
 
 /** Consecutive steps of one actor. The first runs on `row`, and each later step on the previous step's result. */
-export type Turn = {
+export type StepSequence = {
   readonly name: string;
   readonly epoch: string;
   readonly row: ActorRow | null;
@@ -94,7 +94,7 @@ export type ShowCall = { readonly name: string; readonly row: ActorRow };
 
 export type Command =
   /** Runs these steps, or as many as fit in one time slice. The executor responds with a `steps` report. */
-  | { readonly type: 'run'; readonly turns: readonly Turn[]; readonly showsEvents: boolean }
+  | { readonly type: 'run'; readonly sequences: readonly StepSequence[]; readonly showsEvents: boolean }
   /** Frees events of invocations in the executor, because their jobs have finished or were dropped. */
   | { readonly type: 'release'; readonly eventIds: readonly number[] }
   /** Announces a commit of the actor. `isInvoking` if it still has invocations; `step` is the id of a retained step. */
@@ -115,8 +115,8 @@ export type Command =
 
 /** The executor's reports about steps and invocations. The node passes them to its current `Owner`. */
 export type ActorReport =
-  /** The results of a `run` command, one list per turn. Orders at the end of a turn may not have run. */
-  | { readonly type: 'steps'; readonly turns: readonly (readonly StepReport[])[] }
+  /** The results of a `run` command, one list per sequence. Orders at the end of a sequence may not have run. */
+  | { readonly type: 'steps'; readonly sequences: readonly (readonly StepReport[])[] }
   /** An invocation or an asynchronous action has sent an event. */
   | { readonly type: 'event'; readonly name: string; readonly cause: HeldEvent }
   /** The attempt `id` has emitted an event for the actor's watchers. */

@@ -17,7 +17,15 @@ import { Attempts } from './attempts.ts';
 import { type ActorCalls, createActorCalls } from './calls.ts';
 import { faultToError, locateError, scheduleErrorHook } from './error-hook.ts';
 import type { ErrorOrigin, RunnerHost } from './ports.ts';
-import type { Command, HeldEvent, JobCause, Report, StepOrder, StepReport, Turn } from './protocol.ts';
+import type {
+  Command,
+  HeldEvent,
+  JobCause,
+  Report,
+  StepOrder,
+  StepReport,
+  StepSequence,
+} from './protocol.ts';
 import { maySaveTogether, SharedSave } from './shared-save.ts';
 
 /** The time slice for one actor's consecutive steps. After it, the next actor runs. */
@@ -100,7 +108,7 @@ export class Runner {
   }
 
   #obey(command: Command): void {
-    if (command.type === 'run') this.#runBatch(command.turns, command.showsEvents);
+    if (command.type === 'run') this.#runBatch(command.sequences, command.showsEvents);
     else if (command.type === 'release') for (const eventId of command.eventIds) this.#release(eventId);
     else if (command.type === 'follow') this.#follow(command);
     else if (command.type === 'discard') this.#retained.delete(command.step);
@@ -123,18 +131,18 @@ export class Runner {
   }
 
   /** Runs each actor's steps in order, and reports the results. It stops early once `BATCH_MS` has passed. */
-  #runBatch(turns: readonly Turn[], showsEvents: boolean): void {
+  #runBatch(sequences: readonly StepSequence[], showsEvents: boolean): void {
     const { sandbox, tracer, nowMs, wallMs } = this.#host;
-    const reports = turns.map((): StepReport[] => []);
+    const reports = sequences.map((): StepReport[] => []);
     const beganMs = nowMs();
     let repeat: ((fault: Fault) => unknown) | undefined;
-    const runTurn = (turn: Turn, done: StepReport[]) => {
+    const runSequence = (sequence: StepSequence, done: StepReport[]) => {
       const turnMs = nowMs();
-      let { row } = turn;
-      /** The idempotency keys of the external events that this turn has applied. The node does not know them yet. */
+      let { row } = sequence;
+      /** The idempotency keys of the external events that this sequence has applied. The node does not know them yet. */
       const usedKeys: string[] = [];
       let open: SharedSave | undefined;
-      for (const [position, order] of turn.steps.entries()) {
+      for (const [position, order] of sequence.steps.entries()) {
         if (wallMs() > order.startByMs) return;
         const key = order.cause.type === 'message' ? keyOfMessage(order.cause.message) : null;
         if (key !== null && usedKeys.includes(key.clientId)) {
@@ -142,14 +150,14 @@ export class Runner {
           continue;
         }
         const before = row;
-        const group = this.#joinGroup(open, row, order, turn.steps[position + 1]);
+        const group = this.#joinGroup(open, row, order, sequence.steps[position + 1]);
         const run = (fault: Fault | null) =>
-          this.#runStep(turn, before, { ...order, fault }, showsEvents, group);
+          this.#runStep(sequence, before, { ...order, fault }, showsEvents, group);
         repeat = (fault) => {
           if (open !== undefined) this.#dissolve(open);
           else done.push({ ...run(fault), durationMs: nowMs() - beganMs });
         };
-        const report = sandbox.as({ actor: turn.name, id: order.id }, () => run(order.fault));
+        const report = sandbox.as({ actor: sequence.name, id: order.id }, () => run(order.fault));
         if (report.kind === 'merged') {
           open = group;
           continue;
@@ -164,8 +172,8 @@ export class Runner {
       }
     };
     const fault = sandbox.limit(() => {
-      for (const [position, turn] of turns.entries()) {
-        runTurn(turn, reports[position] as StepReport[]);
+      for (const [position, sequence] of sequences.entries()) {
+        runSequence(sequence, reports[position] as StepReport[]);
         if (nowMs() > beganMs + BATCH_MS) return;
       }
     });
@@ -173,7 +181,7 @@ export class Runner {
       tracer?.interrupted();
       repeat?.(fault);
     }
-    this.#report({ type: 'steps', turns: reports });
+    this.#report({ type: 'steps', sequences: reports });
   }
 
   /** Returns the group in which a step may share its save: the open one, a new one, or none. */
@@ -205,7 +213,7 @@ export class Runner {
   }
 
   #runStep(
-    { name, epoch, isInvoking }: Turn,
+    { name, epoch, isInvoking }: StepSequence,
     row: ActorRow | null,
     order: StepOrder,
     showsEvents: boolean,

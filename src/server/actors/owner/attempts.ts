@@ -1,3 +1,4 @@
+import { invariant } from '../../../../machines/assert.ts';
 import type { AttemptKind, IdempotencyKey, Outcome } from '../../../../machines/operations.ts';
 import { type Edit, formatName } from '../step/step.ts';
 import type { Request } from './idempotency.ts';
@@ -47,6 +48,7 @@ export class StepAttempts {
    * @param key identifies the timer, message or invocation that triggered the job
    */
   begin(job: Job, key: string): void {
+    invariant(!this.#counted.has(job), 'the attempts of a job are counted once');
     const counted = { job, key: `${this.#host.fingerprint} ${key}`, number: 1, attempts: 0 };
     this.#counted.set(job, counted);
     this.#lookUp(counted);
@@ -61,7 +63,7 @@ export class StepAttempts {
    * Reports whether this job's attempt record also covers the actor's next steps in the same batch. If one of those
    * crashes the process, this job stays uncommitted too, and the next owner records each step separately.
    */
-  coversTurn(job: Job): boolean {
+  coversSequence(job: Job): boolean {
     return this.#counted.has(job) && !this.#suspectedActors.has(job.actor.name);
   }
 

@@ -1,3 +1,4 @@
+import { invariant } from '../../../../machines/assert.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 
 /** Names a source of work, from the general to the specific, such as `['timer', 'order']`. */
@@ -104,6 +105,7 @@ export class FairQueue<T> {
     for (let length = 1; length <= flow.length; length += 1) {
       const key = flow.slice(0, length).join('/');
       const total = (this.#inFlight.get(key) ?? 0) + amount;
+      invariant(total >= 0, 'a flow ends only work that it has begun');
       if (total === 0) this.#inFlight.delete(key);
       else this.#inFlight.set(key, total);
     }

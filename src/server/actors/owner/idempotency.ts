@@ -1,3 +1,4 @@
+import { invariant } from '../../../../machines/assert.ts';
 import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { REQUESTS } from '../../../../machines/durable/requests.ts';
 import { OMITTED } from '../../../../machines/json.ts';
@@ -156,6 +157,7 @@ export class Deduplicator {
     const waiting: ((index: number) => void)[] = [];
     this.#duplicates.set(id, waiting);
     return (index) => {
+      invariant(this.#duplicates.get(id) === waiting, 'only the request in flight releases its key');
       this.#duplicates.delete(id);
       for (const one of waiting) one(index);
     };

@@ -1,3 +1,4 @@
+import { invariant } from '../../../../machines/assert.ts';
 import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
 import { DueQueue } from '../../../util/due-queue.ts';
@@ -505,6 +506,7 @@ export class Invocations {
     const { name } = actor;
     const id = executor.createId();
     const epoch = epochOf(name);
+    invariant(open.attemptId === null, 'an invocation runs one attempt at a time');
     open.phase = 'running';
     open.attemptId = id;
     open.beganMs = wallMs();

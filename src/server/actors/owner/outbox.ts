@@ -1,3 +1,4 @@
+import { invariant } from '../../../../machines/assert.ts';
 import type { ActorChange, MailboxCounts, OutboxMessage } from '../../../../machines/durable/changes.ts';
 import { counted } from '../../../util/format.ts';
 import type { Notice } from '../../../wire/notice.ts';
@@ -204,10 +205,12 @@ export class Outbox {
    */
   finish(name: string, cause: JobCause | Edit, change: MailboxChange = {}): void {
     if (cause.type !== 'message' && change.discarded === undefined) return;
-    const mailbox = this.#mailboxes.get(name) as Mailbox;
+    const mailbox = this.#mailboxes.get(name);
+    invariant(mailbox !== undefined, 'a mailbox is kept until its deliveries and discards have finished');
     if (cause.type === 'message') {
       countDelivery(mailbox, cause.message, change);
-      const window = mailbox.window as Window;
+      const { window } = mailbox;
+      invariant(window !== null, 'a batch is kept until its deliveries have finished');
       window.open -= 1;
       if (window.open === 0) this.#close(mailbox);
     } else {
@@ -232,7 +235,8 @@ export class Outbox {
 
   #settleMessage(mailbox: Mailbox, message: OutboxMessage, result: StepResult): MailboxChange | null {
     if (holdsMessage(result)) {
-      const window = mailbox.window as Window;
+      const { window } = mailbox;
+      invariant(window !== null, 'a batch is kept until its deliveries have finished');
       mailbox.isBlocked ||= !window.isHolding;
       window.isHolding = true;
       return null;
@@ -298,6 +302,7 @@ export class Outbox {
   }
 
   #open(mailbox: Mailbox, flow: Flow): void {
+    invariant(mailbox.window === null, 'a receiver has at most one batch in memory');
     if (mailbox.isRetryDue)
       Object.assign(mailbox, { isRetryDue: false, isRetrying: true, hasUntried: true, tried: null });
     const { to, hasUntried: isDeadLetter, tried } = mailbox;

@@ -1,3 +1,4 @@
+import { invariant } from '../../../../machines/assert.ts';
 import {
   type ActorChange,
   type ActorRow,
@@ -35,9 +36,9 @@ import { Outbox } from './outbox.ts';
 import type { Backlog, OwnerHost } from './ports.ts';
 import { type Job, JobQueue, type LoadedActor } from './queue.ts';
 import { refuseDuringDeploy } from './reads.ts';
+import { StepScheduler } from './step-scheduler.ts';
 import type { ActorStore } from './store.ts';
 import { TimerPoller } from './timers.ts';
-import { Turns } from './turns.ts';
 
 /** A job that has a result, which is not yet committed. */
 type CompletedJob = {
@@ -79,7 +80,7 @@ export class Owner {
   readonly #outbox: Outbox;
   readonly #validator: ExternalValidator;
   readonly #attempts: StepAttempts;
-  readonly #turns: Turns;
+  readonly #scheduler: StepScheduler;
   /** The names of actors already logged as unreadable, so that each is logged only once. */
   readonly #unreadable = new Set<string>();
   /** The messages from the executor that `work` has not handled yet. */
@@ -132,11 +133,11 @@ export class Owner {
     this.#attempts = new StepAttempts(store, queue, {
       fingerprint: host.types.fingerprint,
       record: (actor, edit, request) => {
-        this.#turns.runEdit(queue.createJob(actor, edit, request));
+        this.#scheduler.runEdit(queue.createJob(actor, edit, request));
         host.wake();
       },
     });
-    this.#turns = new Turns({
+    this.#scheduler = new StepScheduler({
       ...host,
       queue,
       outbox: this.#outbox,
@@ -218,7 +219,7 @@ export class Owner {
     this.#readInbox();
     this.#invocations.work();
     this.#indexFill.start();
-    if (this.#hasCapacity) this.#turns.run(limit);
+    if (this.#hasCapacity) this.#scheduler.run(limit);
     executor.flush();
     // Read the inbox again, because an in-process executor responds synchronously.
     this.#readInbox();
@@ -226,8 +227,8 @@ export class Owner {
     executor.flush();
     this.#isWorking = false;
     for (const notice of this.#notices.splice(0)) notify(notice);
-    const hasTurns = this.#hasCapacity && limit > 0 && this.#turns.hasWork;
-    if (hasTurns || this.#inbox.length + this.#unsent.length > 0 || this.#invocations.hasUnsaved) wake();
+    const hasSteps = this.#hasCapacity && limit > 0 && this.#scheduler.hasWork;
+    if (hasSteps || this.#inbox.length + this.#unsent.length > 0 || this.#invocations.hasUnsaved) wake();
   }
 
   /**
@@ -279,7 +280,7 @@ export class Owner {
     this.#expiry.stop();
     this.#migration.stop();
     this.#indexFill.stop();
-    this.#turns.stop();
+    this.#scheduler.stop();
     this.#validator.stop();
     this.#queue.stop();
     this.#invocations.close();
@@ -294,7 +295,7 @@ export class Owner {
     const messages = this.#inbox;
     if (messages.length > 0) this.#inbox = [];
     for (const message of messages) {
-      if (message.type === 'steps') this.#turns.onSteps(message.turns);
+      if (message.type === 'steps') this.#scheduler.onSteps(message.sequences);
       else if (message.type === 'event') this.#submitEvent(message);
       else if (message.type === 'settled') this.#invocations.onSettled(message);
       else if (message.type === 'progress') this.#invocations.onProgress(message);
@@ -332,7 +333,7 @@ export class Owner {
   /** Handles an executor crash. If a step caused it, that step fails. If an invocation did, its actor is suspended. */
   #recover({ ending }: Loss): void {
     const culprit = this.#invocations.onLoss(ending);
-    const isStep = this.#turns.onLoss(ending, culprit);
+    const isStep = this.#scheduler.onLoss(ending, culprit);
     if (isStep || culprit === null || culprit.actor === '') return;
     const { reason, stack } = ending;
     this.#queue.submit(culprit.actor, {
@@ -468,9 +469,11 @@ export class Owner {
     const { job, cause, before, result } = done;
     const { actor, request } = job;
     const { name, row, emitted } = change;
+    invariant(this.#pending > 0, 'the store commits each write once');
     this.#pending -= 1;
     this.#pendingBytes -= bytes;
     if (row !== undefined) {
+      invariant(actor.writes > 0, 'an actor counts its uncommitted writes');
       actor.writes -= 1;
       if (actor.latest === result && row !== null) actor.index = index;
       this.#invocations.follow(name, row, result, result.isRetained ? job.id : null);

@@ -1,3 +1,4 @@
+import { invariant } from '../../../../machines/assert.ts';
 import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { countOrders, type JobCause, type StepReport } from '../executor/protocol.ts';
@@ -42,7 +43,7 @@ export type LoadedActor = {
   running: number;
   /** Whether the scheduler already has this actor: it is waiting to run, running, or waiting for a commit. */
   isScheduled: boolean;
-  /** Whether the actor's latest turn (its consecutive steps in one batch) took at least `SLOW_MS`. */
+  /** Whether the actor's latest step sequence (its consecutive steps in one batch) took at least `SLOW_MS`. */
   isSlow: boolean;
   /** The mean duration of the actor's steps in its latest batch. */
   latestStepMs: number;
@@ -69,8 +70,8 @@ const NO_SENDER: Flow = ['message', ''];
 
 /**
  * Keeps a job queue per actor, and shares the executor's time among the flows of work. A batch serves them in order
- * until its time is up, and the next batch begins with those that were left out. A turn is one actor's consecutive steps
- * in a batch. Slow actors get at most half of the executor's time while other actors have work.
+ * until its time is up, and the next batch begins with those that were left out. A step sequence is one actor's
+ * consecutive steps in a batch. Slow actors get at most half of the executor's time while other actors have work.
  */
 export class JobQueue {
   readonly #store: ActorStore;
@@ -81,7 +82,9 @@ export class JobQueue {
   /** The actors that wait for the executor or are in its batch. Slow actors wait separately, in `#slow`. */
   readonly #ready = new FairQueue<LoadedActor>();
   readonly #slow = new FairQueue<LoadedActor>();
-  /** Set while slow actors must wait. After a slow actor's turn, the other actors get the executor for equally long. */
+  /**
+   * Set while slow actors must wait. After a slow actor has run, the other actors get the executor for equally long.
+   */
   #isSlowWaiting = false;
   /** Whether a fast actor has run since a slow actor last ran. If not, slow actors need not wait. */
   #hasCompany = false;
@@ -101,7 +104,7 @@ export class JobQueue {
   }
 
   /** Whether any actor is ready to be sent to the executor. */
-  get hasTurns(): boolean {
+  get hasReadyActors(): boolean {
     return this.#ready.size > 0 || (this.#slow.size > 0 && !this.#isSlowWaiting);
   }
 
@@ -151,6 +154,7 @@ export class JobQueue {
     }
     actor.loads += 1;
     this.#store.load(name, request?.idempotencyKey ?? null, ({ row, index, storedResult }) => {
+      invariant(actor.loads > 0, 'the store responds once to each load');
       actor.loads -= 1;
       if (actor.row === undefined) {
         actor.row = row;
@@ -164,6 +168,7 @@ export class JobQueue {
 
   #enqueue(job: Job): void {
     const { actor, cause } = job;
+    invariant(actor.row !== undefined, 'a job is queued only after its actor has loaded');
     // More messages may be stored behind this one.
     if (cause.type === 'message') actor.scannedMs = Number.NEGATIVE_INFINITY;
     else if (this.#queueOf(actor).has(actor)) this.#queueOf(actor).add(actor, flowOf(job));
@@ -224,20 +229,23 @@ export class JobQueue {
     }
   }
 
-  /** Returns the actors that run next: one slow actor, or up to `limit` fast ones. Each stays queued until `endTurn`. */
-  nextTurns(limit: number): ReadonlyMap<LoadedActor, Flow> {
+  /**
+   * Returns the actors that run next: one slow actor, or up to `limit` fast ones. Each stays queued until
+   * `endSequence`.
+   */
+  nextActors(limit: number): ReadonlyMap<LoadedActor, Flow> {
     if (this.#slow.size > 0 && !this.#isSlowWaiting) return this.#slow.peek(1);
     this.#hasCompany ||= this.#ready.size > 0;
     return this.#ready.peek(limit);
   }
 
   /** Removes an actor from the queue for the executor, and lets the other flows go first. */
-  endTurn(actor: LoadedActor, flow: Flow): void {
+  endSequence(actor: LoadedActor, flow: Flow): void {
     this.#queueOf(actor).serve(actor, flow);
   }
 
   /** Records how long an actor's steps took. If they were slow and other actors have work, all slow actors pause. */
-  noteTurn(actor: LoadedActor, steps: readonly StepReport[]): void {
+  noteSequence(actor: LoadedActor, steps: readonly StepReport[]): void {
     const { timers, wake } = this.#host;
     const ms = steps.reduce((sum, { durationMs }) => sum + durationMs, 0);
     const jobs = steps.reduce((sum, step) => sum + countOrders(step), 0);
@@ -256,6 +264,7 @@ export class JobQueue {
 
   /** Marks a job as finished. If it was the actor's last job, the actor is evicted from memory. */
   finish({ actor }: Job): void {
+    invariant(actor.jobs > 0, 'each job finishes once');
     actor.jobs -= 1;
     if (actor.jobs > 0) return;
     this.#actors.delete(actor.name);

@@ -1,3 +1,4 @@
+import { invariant } from '../../../../machines/assert.ts';
 import { splitName } from '../model/record.ts';
 import { FairQueue, type Flow } from './fair-queue.ts';
 import type { OwnerHost } from './ports.ts';
@@ -62,7 +63,8 @@ export class TimerPoller {
   #submit(): void {
     for (let next = this.#waiting.take(); next !== undefined; next = this.#waiting.take()) {
       const [name, flow] = next;
-      const untilMs = this.#due.get(name) as number;
+      const untilMs = this.#due.get(name);
+      invariant(untilMs !== undefined, 'only an actor with a due timer waits for its quota');
       this.#due.delete(name);
       if (!this.#queue.submit(name, { type: 'due', untilMs })) continue;
       this.#loaded.add(name);
@@ -71,6 +73,7 @@ export class TimerPoller {
   }
 
   #poll(): void {
+    invariant(!this.#isPolling, 'only one poll runs at a time');
     const nowMs = this.#host.wallMs();
     this.#plannedMs = Number.POSITIVE_INFINITY;
     if (this.#host.lacksSpace?.() || this.#due.size >= LIMIT.waiting) return this.pollAt(nowMs + MAX_WAIT_MS);

@@ -32,7 +32,7 @@ function openChannel() {
     run: (name: string, row: ActorRow | null) =>
       send({
         type: 'run',
-        turns: [{ name, row, epoch: 'e', isInvoking: true, steps: [] }],
+        sequences: [{ name, row, epoch: 'e', isInvoking: true, steps: [] }],
         showsEvents: false,
       }),
     start: (name: string, row: ActorRow) => send({ type: 'start', attempt: { name, row } as AttemptOrder }),
@@ -44,11 +44,11 @@ function openChannel() {
         const delta = base ? diffRows(base, row) : undefined;
         return { kind: 'stepped', row, delta, emitted: '[]', sent: [], isIgnored: false, ...TIMES };
       });
-      const encoded = structuredClone(executor.encode({ type: 'steps', turns: [steps] }));
+      const encoded = structuredClone(executor.encode({ type: 'steps', sequences: [steps] }));
       return () => {
-        const { turns } = node.decode(encoded) as Extract<Report, { type: 'steps' }>;
-        expect(turns).toEqual([steps]);
-        return turns.flat().map((step) => writesOf(step).row ?? null);
+        const { sequences } = node.decode(encoded) as Extract<Report, { type: 'steps' }>;
+        expect(sequences).toEqual([steps]);
+        return sequences.flat().map((step) => writesOf(step).row ?? null);
       };
     },
   };

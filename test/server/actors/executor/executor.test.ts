@@ -321,8 +321,8 @@ describe('fair scheduling of actors', () => {
     });
     for (let count = 0; count < 5000; count += 1) runner.reportStray('t/a', 'unhandled rejection');
     const create = { id: 1, cause: { type: 'create' }, token: '', startByMs: 0, fault: null } as const;
-    const turn = { name: 't/b', epoch: 'e1', row: null, isInvoking: false, steps: [create] };
-    runner.receive([{ type: 'run', turns: [turn], showsEvents: false }]);
+    const sequence = { name: 't/b', epoch: 'e1', row: null, isInvoking: false, steps: [create] };
+    runner.receive([{ type: 'run', sequences: [sequence], showsEvents: false }]);
 
     const [first = []] = messages;
     expect(first.filter(({ type }) => type === 'steps')).toHaveLength(1);

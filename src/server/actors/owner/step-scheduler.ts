@@ -8,7 +8,7 @@ import {
   LOST_EVENT,
   type StepOrder,
   type StepReport,
-  type Turn,
+  type StepSequence,
 } from '../executor/protocol.ts';
 import { maySaveTogether } from '../executor/shared-save.ts';
 import { parseDetails, restingStateOf } from '../model/record.ts';
@@ -22,7 +22,7 @@ import type { Outbox } from './outbox.ts';
 import type { OwnerHost } from './ports.ts';
 import type { Job, JobQueue, LoadedActor } from './queue.ts';
 
-type TurnsHost = OwnerHost & {
+type StepSchedulerHost = OwnerHost & {
   readonly queue: JobQueue;
   readonly outbox: Outbox;
   readonly attempts: StepAttempts;
@@ -41,16 +41,16 @@ type TurnsHost = OwnerHost & {
 };
 
 /** One actor's steps that are running in the executor. `jobs` is emptied if their results must be ignored. */
-type RunningTurn = {
+type RunningSequence = {
   readonly actor: LoadedActor;
   readonly flow: Flow;
-  readonly turn: Turn;
+  readonly sequence: StepSequence;
   jobs: readonly Job[];
 };
 
 /** The size limits of one batch for the executor. A batch always has at least one step, however large. */
 const BATCH = { actors: 256, steps: 1000, characters: 2_000_000 } as const;
-const MAX_TURN_STEPS = 128;
+const MAX_SEQUENCE_STEPS = 128;
 /** A dummy step context for `pause`, `remove` and `discard`, which never run the user's machine. */
 const NO_CONTEXT = createIdleContext(0);
 const STOPPING: readonly Job['cause']['type'][] = ['pause', 'remove', 'suspend'];
@@ -63,17 +63,17 @@ const SWEEP_MS = 125;
  * Runs the queued jobs. Jobs without user code run in the node, and all others in the executor, one batch at a time. A
  * job stays in its queue until it has a result, so an executor crash loses no job.
  */
-export class Turns {
-  readonly #host: TurnsHost;
+export class StepScheduler {
+  readonly #host: StepSchedulerHost;
   readonly #backPressure: BackPressure;
-  #batch: readonly RunningTurn[] | null = null;
+  #batch: readonly RunningSequence[] | null = null;
   /** The highest job id at the previous run of `#sweep`. Jobs up to this id have waited for at least `SWEEP_MS`. */
   #sweptId = 0;
   #isSweepDue = false;
   /** The highest job id at the latest executor crash. Invocation events with job ids up to this one are lost. */
   #lostId = 0;
 
-  constructor(host: TurnsHost) {
+  constructor(host: StepSchedulerHost) {
     this.#host = host;
     this.#backPressure = new BackPressure(host);
   }
@@ -81,7 +81,7 @@ export class Turns {
   /** Whether any job is ready for `run`. */
   get hasWork(): boolean {
     const { queue } = this.#host;
-    return queue.hasArrivals || (queue.hasTurns && this.#maySendBatch);
+    return queue.hasArrivals || (queue.hasReadyActors && this.#maySendBatch);
   }
 
   /** Whether a batch can be sent now. No event signals free disk space, so `#sweep` keeps waking the owner to check. */
@@ -97,11 +97,15 @@ export class Turns {
       this.#isSweepDue = true;
       timers.set(SWEEP_TIMER, SWEEP_MS, () => this.#sweep());
     }
-    if (limit === 0 || !queue.hasTurns || !this.#maySendBatch) return;
-    const batch = this.#buildBatch(queue.nextTurns(Math.min(limit, BATCH.actors)));
+    if (limit === 0 || !queue.hasReadyActors || !this.#maySendBatch) return;
+    const batch = this.#buildBatch(queue.nextActors(Math.min(limit, BATCH.actors)));
     if (batch.length === 0) return;
     this.#batch = batch;
-    executor.send({ type: 'run', turns: batch.map(({ turn }) => turn), showsEvents: observer() !== null });
+    executor.send({
+      type: 'run',
+      sequences: batch.map(({ sequence }) => sequence),
+      showsEvents: observer() !== null,
+    });
   }
 
   /** Runs an internal update at once, before the actor's queued jobs. The actor must have no steps in the executor. */
@@ -120,7 +124,7 @@ export class Turns {
       let reported = 0;
       for (const [at, report] of done.entries()) {
         reported += countOrders(report);
-        const { id } = running.turn.steps[reported - 1] as StepOrder;
+        const { id } = running.sequence.steps[reported - 1] as StepOrder;
         if (report.isRetained && at >= taken) this.#host.executor.send({ type: 'discard', step: id });
       }
       if (running.jobs.length > 0 && done.length > 0) this.#continue(running.actor, done[taken]);
@@ -136,7 +140,9 @@ export class Turns {
     const batch = (this.#batch ?? []).filter(({ jobs }) => jobs.length > 0);
     const id = culprit?.id;
     const guilty = batch.flatMap(({ jobs }) => jobs).find((job) => job.id === id);
-    const wasAbandoned = (this.#batch ?? []).some(({ turn }) => turn.steps.some((order) => order.id === id));
+    const wasAbandoned = (this.#batch ?? []).some(({ sequence }) =>
+      sequence.steps.some((order) => order.id === id),
+    );
     this.#batch = null;
     this.#lostId = executor.createId();
     if (guilty !== undefined) guilty.fault = { reason: ending.reason, stack: ending.stack };
@@ -183,10 +189,11 @@ export class Turns {
   }
 
   /** Completes an actor's jobs with their results, up to the first that sent to a full mailbox. Returns the count. */
-  #takeReports({ actor, flow, turn, jobs }: RunningTurn, reports: readonly StepReport[]): number {
+  #takeReports({ actor, flow, sequence, jobs }: RunningSequence, reports: readonly StepReport[]): number {
     const { queue, complete, measure } = this.#host;
     if (jobs.length === 0) return 0;
-    invariant(actor.row === turn.row, 'a row stays as it is during its turn', () => actor.name);
+    invariant(actor.row === sequence.row, 'a row stays as it is during its sequence', () => actor.name);
+    invariant(actor.running === jobs.length, 'an actor counts the jobs that the executor runs for it');
     const overflow = reports.findIndex((report) => this.#findFull(actor, report) !== undefined);
     const taken = overflow === -1 ? reports : reports.slice(0, overflow);
     actor.running = 0;
@@ -195,14 +202,14 @@ export class Turns {
       taken.reduce((sum, report) => sum + countOrders(report), 0),
     );
     if (reports.length === 0) return 0;
-    queue.endTurn(actor, flow);
-    queue.noteTurn(actor, reports);
+    queue.endSequence(actor, flow);
+    queue.noteSequence(actor, reports);
     let reported = 0;
     for (const report of taken) {
       const at = reported + countOrders(report) - 1;
       for (const job of jobs.slice(reported, at)) complete(job, job.cause, { kind: 'merged' });
       reported = at + 1;
-      const { cause } = turn.steps[at] as StepOrder;
+      const { cause } = sequence.steps[at] as StepOrder;
       // Leave recovery, reindexing and background migration out of the step metrics, which they would distort.
       if (!isInspection(cause)) measure?.({ kind: 'step', actor: actor.name, ms: report.durationMs });
       complete(jobs[at] as Job, cause, report);
@@ -210,18 +217,18 @@ export class Turns {
     return taken.length;
   }
 
-  #buildBatch(actors: ReadonlyMap<LoadedActor, Flow>): readonly RunningTurn[] {
-    const batch: RunningTurn[] = [];
+  #buildBatch(actors: ReadonlyMap<LoadedActor, Flow>): readonly RunningSequence[] {
+    const batch: RunningSequence[] = [];
     let steps = 0;
     let characters = 0;
     for (const [actor, flow] of actors) {
       if (steps >= BATCH.steps || characters >= BATCH.characters) break;
       const first = this.#advance(actor);
       if (first === null) {
-        this.#host.queue.endTurn(actor, flow);
+        this.#host.queue.endSequence(actor, flow);
         continue;
       }
-      const running = this.#buildTurn(actor, flow, first, BATCH.characters - characters);
+      const running = this.#buildSequence(actor, flow, first, BATCH.characters - characters);
       batch.push(running);
       steps += running.jobs.length;
       characters += running.jobs.reduce((sum, job) => sum + estimateSize(job), 0);
@@ -230,13 +237,13 @@ export class Turns {
   }
 
   /** Collects an actor's next steps for the executor. It stops at a job that depends on earlier steps' results. */
-  #buildTurn(actor: LoadedActor, flow: Flow, first: JobCause, maxCharacters: number): RunningTurn {
+  #buildSequence(actor: LoadedActor, flow: Flow, first: JobCause, maxCharacters: number): RunningSequence {
     const { name, queue, row = null } = actor;
     const epoch = this.#host.epochOf(name);
     const steps: StepOrder[] = [];
     let characters = 0;
     for (const job of queue) {
-      const isFull = steps.length === (actor.isSlow ? 1 : MAX_TURN_STEPS) || characters >= maxCharacters;
+      const isFull = steps.length === (actor.isSlow ? 1 : MAX_SEQUENCE_STEPS) || characters >= maxCharacters;
       if (steps.length > 0 && (isFull || !this.#canFollow(job, queue[0] as Job))) break;
       const { id, fault, request } = job;
       const cause = steps.length === 0 ? first : (job.cause as JobCause);
@@ -245,16 +252,22 @@ export class Turns {
       steps.push({ id, cause, token: `${epoch}-${id.toString(36)}`, fault, startByMs });
       if (steps.length === 1 || !maySaveTogether(row, cause)) characters += estimateSize(job);
     }
+    invariant(actor.running === 0, 'an actor is in one batch at a time');
     actor.running = steps.length;
     const isInvoking = this.#host.isInvoking(name);
-    return { actor, flow, turn: { name, epoch, row, isInvoking, steps }, jobs: queue.slice(0, steps.length) };
+    return {
+      actor,
+      flow,
+      sequence: { name, epoch, row, isInvoking, steps },
+      jobs: queue.slice(0, steps.length),
+    };
   }
 
   #canFollow(job: Job, first: Job): boolean {
     const { id, actor, cause, request, isRepeat } = job;
     // A step such as `resume` or `import` can bring overdue timers. An event only sets later ones.
     if (!EVENTS.includes(first.cause.type) || followsTimer(job)) return false;
-    if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversTurn(first))
+    if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversSequence(first))
       return false;
     if (request !== undefined && request.storedResult !== null) return false;
     if (cause.type === 'message')
@@ -426,7 +439,7 @@ export class Turns {
       if (!isOld(job) || !STOPPING.includes(job.cause.type)) continue;
       const { cause, result = UNCHANGED } = this.#decide(job);
       if (writesOf(result).row === undefined) continue;
-      this.#abandonTurn(actor);
+      this.#abandonSequence(actor);
       actor.queue.splice(actor.queue.indexOf(job), 1);
       this.#host.complete(job, cause, result);
       return this.#dropEvents(actor);
@@ -452,7 +465,7 @@ export class Turns {
   /** Ends all jobs of an actor that is moving to another process, so that the handover does not wait for user code. */
   #evict(actor: LoadedActor): void {
     const text = `${formatName(actor.name)} is moving to another worker; retry the request`;
-    this.#abandonTurn(actor);
+    this.#abandonSequence(actor);
     this.#removeJobs(actor, ({ cause, request }) => {
       if (cause.type === 'attempt')
         return actor.row == null ? UNCHANGED : applyEdit(actor.name, actor.row, cause);
@@ -463,12 +476,12 @@ export class Turns {
   }
 
   /** Ignores the results of the actor's steps that are running in the executor. Their jobs stay queued. */
-  #abandonTurn(actor: LoadedActor): void {
+  #abandonSequence(actor: LoadedActor): void {
     const running = this.#batch?.find((one) => one.actor === actor && one.jobs.length > 0);
     if (running === undefined) return;
     running.jobs = [];
     actor.running = 0;
-    this.#host.queue.endTurn(actor, running.flow);
+    this.#host.queue.endSequence(actor, running.flow);
     this.#host.queue.schedule(actor);
   }
 
