@@ -19,8 +19,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'two votes per term',
     file: 'machines/raft/election.ts',
-    search: 'const free = votedFor === event.from || (votedFor === null && leader === null);',
-    replace: "const free = votedFor !== '' && leader === null;",
+    search: 'const isVoteAvailable = votedFor === event.from || (votedFor === null && leader === null);',
+    replace: "const isVoteAvailable = votedFor !== '' && leader === null;",
     test: 'test/machines/models/models.test.ts',
     title: 'follows its reference on every path and on long random walks, which cover the whole chart',
   },
@@ -28,8 +28,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'vote for a candidate whose log is behind',
     file: 'machines/raft/election.ts',
-    search: 'return free && isCandidateUpToDate(context, event);',
-    replace: 'return free;',
+    search: 'return isVoteAvailable && isCandidateUpToDate(context, event);',
+    replace: 'return isVoteAvailable;',
     test: 'test/machines/models/models.test.ts',
     title: 'follows its reference on every path and on long random walks, which cover the whole chart',
   },
@@ -46,8 +46,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'entry of an old term committed by count',
     file: 'machines/raft/replication.ts',
-    search: 'return held > commitIndex && termAt(log, held) === term;',
-    replace: 'return held > commitIndex && termAt(log, held) <= term;',
+    search: 'return majorityIndex > commitIndex && termAt(log, majorityIndex) === term;',
+    replace: 'return majorityIndex > commitIndex && termAt(log, majorityIndex) <= term;',
     test: 'test/machines/models/models.test.ts',
     title: 'follows its reference on every path and on long random walks, which cover the whole chart',
   },
@@ -82,8 +82,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a request that is in the log twice is applied twice',
     file: 'src/replica/raft/origins.ts',
-    search: 'if (number < requests.floor || requests.applied.has(number)) return false;',
-    replace: 'if (number < requests.floor) return false;',
+    search: 'if (number < record.floor || record.appliedNumbers.has(number)) return false;',
+    replace: 'if (number < record.floor) return false;',
     test: 'test/machines/register/register.property.test.ts',
     title: 'behave like a map, and apply each request once, however often it is in the log',
   },
@@ -183,7 +183,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'disk: a failed sync treated as successful',
     file: 'src/storage/durable-disk.ts',
     search: 'else this.#fail(failure);',
-    replace: 'else this.#settle(draft, head);',
+    replace: 'else this.#markDurable(draft, superblock);',
     test: 'test/storage/failures.test.ts',
     title: 'is reported to all waiting callbacks in order, and to all later ones, and no write is repeated',
   },
@@ -202,7 +202,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'an aborted restore leaves its later items',
     file: 'src/replica/raft/backup.ts',
-    search: 'if (page.length === ABORTED_ITEMS) return page.at(-1)?.[0] ?? null;',
+    search: 'if (page.length === MAX_ITEMS_PER_ABORT) return page.at(-1)?.[0] ?? null;',
     replace: '',
     test: 'test/server/stores/raft/backup.test.ts',
     title: 'a restore whose client has disconnected leaves an empty cluster',
@@ -232,7 +232,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'return all.every((name) => names.includes(name));',
     replace: 'return all.length === 0 || all.some((name) => names.includes(name));',
     test: 'test/replica/gossip/tombstones.property.test.ts',
-    title: 'never let deleted values return, and are removed in the end',
+    title: 'never resurrect deleted values, and are eventually removed',
   },
   // The conflict store acknowledges only durable writes.
   {
@@ -247,7 +247,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'conflict store: an empty node is ready at once',
     file: 'src/replica/gossip/conflict-store-replica.ts',
-    search: "if (this.#catchUp === 'done') return",
+    search: "if (this.#catchUpState === 'done') return",
     replace: 'if (members.length > 0) return',
     test: 'test/testing/simulator/conflict-store-run.test.ts',
     title: 'keeps its guarantees under operator actions',
@@ -258,7 +258,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/gossip/conflict-store-replica.ts',
     search: 'const { incarnationId, restored, isServed } = options.store;',
     replace:
-      'const { restored, isServed } = options.store, { life } = resumeCounting(restored ?? null, options.store.incarnationId, options.incarnation), incarnationId = life ?? options.store.incarnationId; this.#hasWritten = life !== null;',
+      'const { restored, isServed } = options.store, { life } = restoreCounters(restored ?? null, options.store.incarnationId, options.incarnation), incarnationId = life ?? options.store.incarnationId; this.#hasWritten = life !== null;',
     test: 'test/testing/simulator/conflict-store-run.test.ts',
     title: 'keeps its guarantees under operator actions',
   },
@@ -266,7 +266,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'conflict store: an old copy brings deleted keys back',
     file: 'src/replica/gossip/conflict-store-replica.ts',
-    search: 'this.#deleted.filter(received, from)',
+    search: 'this.#deletedWrites.filter(received, from)',
     replace: 'received',
     test: 'test/replica/gossip/maintenance.test.ts',
     title: 'resurrects no deleted key',
@@ -528,8 +528,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'lease 1 lists the keys of lease 12',
     file: 'src/replica/raft/keys/leases.ts',
     // biome-ignore lint/suspicious/noTemplateCurlyInString: this is source code
-    search: '`${LEASED}${id}/`',
-    replace: 'LEASED + id',
+    search: '`${LEASED_KEY_PREFIX}${id}/`',
+    replace: 'LEASED_KEY_PREFIX + id',
     test: 'test/server/guarantees/one-interface.test.ts',
     title: 'distinguishes leases whose ids have the same prefix',
   },
@@ -598,7 +598,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a leader skips the leases that it took in an earlier term',
     file: 'src/replica/raft/keys/leases.ts',
-    search: '    this.clock.start(term, monotonicMs);\n    this.#nextDue = DUE;',
+    search: '    this.clock.start(term, monotonicMs);\n    this.#nextDueName = DUE_PREFIX;',
     replace: '    this.clock.start(term, monotonicMs);',
     test: 'test/server/stores/raft/lease-timer.test.ts',
     title: 'a re-elected leader retries an expiry',

@@ -4,9 +4,9 @@ import { ERROR, type Workload } from '../operations.ts';
 import type { MaelstromEffect, MaelstromEvent } from './events.ts';
 import { countOneWay, errorReply, expectsReply, messageCount, repliesFor } from './replies.ts';
 
-/** What the I/O chart remembers. */
+/** The context of the I/O chart. */
 export type MaelstromIoContext = {
-  /** Replies to `read`, `write` and `cas` contain the log index of the operation (workload ryw-kv). */
+  /** Whether replies to `read`, `write` and `cas` contain the log index of the operation (workload ryw-kv). */
   readonly showsIndex: boolean;
   /** The name of this node; null before `init`. */
   readonly nodeId: string | null;
@@ -31,22 +31,22 @@ function createContext({ input }: { input: MaelstromIoInput }): MaelstromIoConte
 }
 
 /** The name of this node, which it has in all states after `awaitingInit`. */
-function ownName(context: MaelstromIoContext): string {
+function requireNodeId(context: MaelstromIoContext): string {
   if (context.nodeId === null) throw new Error('a node cannot reply before init has given it a name');
   return context.nodeId;
 }
 
-const BEFORE_INIT = 'this node is not initialized yet; send init first';
-const ENDING = 'this node is shutting down and accepts no new requests';
+const NOT_INITIALIZED_TEXT = 'this node is not initialized yet; send init first';
+const SHUTTING_DOWN_TEXT = 'this node is shutting down and accepts no new requests';
 
 /** The reason for which this node refuses new requests. */
-function refusal({ failure }: MaelstromIoContext): string {
-  return failure === null ? ENDING : `this node accepts no more requests: ${failure}`;
+function describeRefusal({ failure }: MaelstromIoContext): string {
+  return failure === null ? SHUTTING_DOWN_TEXT : `this node accepts no more requests: ${failure}`;
 }
 
 /**
  * A node's side of Maelstrom's protocol: `init`, then requests, then the shutdown. It decides which messages get a
- * reply, and numbers the replies. Other charts carry out the operations.
+ * reply, and numbers the replies. Other charts execute the operations.
  */
 export const maelstromIoMachine = setup({
   types: {
@@ -86,18 +86,20 @@ export const maelstromIoMachine = setup({
       errorReply(event.dest, event, null, ERROR.malformedRequest, event.text),
     ]),
     refuseSecondInit: effects('init.received', 'init.malformed', (context, event) => {
-      const name = ownName(context);
+      const name = requireNodeId(context);
       const text = `this node is already initialized as ${JSON.stringify(name)}`;
       return [errorReply(name, event, context.nextMsgId, ERROR.abort, text)];
     }),
-    // A node without a name replies in the name that the message was sent to, and without a number.
+    // A node without a name uses the message's destination as `src`, and sends no `msg_id`.
     refuseBeforeInit: effects('echo.received', 'invalid.received', (_context, event) => [
-      errorReply(event.dest, event, null, ERROR.temporarilyUnavailable, BEFORE_INIT),
+      errorReply(event.dest, event, null, ERROR.temporarilyUnavailable, NOT_INITIALIZED_TEXT),
     ]),
     refuseRequestsBeforeInit: effects('requests.received', (_context, { dest, requests }) =>
       requests
         .filter(expectsReply)
-        .map((request) => errorReply(dest, request, null, ERROR.temporarilyUnavailable, BEFORE_INIT)),
+        .map((request) =>
+          errorReply(dest, request, null, ERROR.temporarilyUnavailable, NOT_INITIALIZED_TEXT),
+        ),
     ),
     passOverOneWay: update('requests.received', (context, event) => ({
       passedOver: context.passedOver + countOneWay(event.requests),
@@ -106,13 +108,13 @@ export const maelstromIoMachine = setup({
     replyEcho: effects('echo.received', (context, event) => [
       {
         type: 'reply',
-        src: ownName(context),
+        src: requireNodeId(context),
         dest: event.client,
         body: { type: 'echo_ok', echo: event.echo, in_reply_to: event.msgId, msg_id: context.nextMsgId },
       },
     ]),
     replyInvalid: effects('invalid.received', (context, event) => [
-      errorReply(ownName(context), event, context.nextMsgId, event.code, event.text),
+      errorReply(requireNodeId(context), event, context.nextMsgId, event.code, event.text),
     ]),
     countReply: update((context) => ({ nextMsgId: context.nextMsgId + 1 })),
 
@@ -127,7 +129,7 @@ export const maelstromIoMachine = setup({
     ]),
 
     sendReplies: effects('responses.ready', (context, event) =>
-      repliesFor(ownName(context), event.responses, context.nextMsgId, context.showsIndex),
+      repliesFor(requireNodeId(context), event.responses, context.nextMsgId, context.showsIndex),
     ),
     settleRequests: update('responses.ready', (context, event) => {
       const open = context.open - event.responses.length;
@@ -141,26 +143,32 @@ export const maelstromIoMachine = setup({
 
     beginDrain: effects(() => [{ type: 'drain' }]),
     refuseEcho: effects('echo.received', (context, event) => [
-      errorReply(ownName(context), event, context.nextMsgId, ERROR.temporarilyUnavailable, refusal(context)),
+      errorReply(
+        requireNodeId(context),
+        event,
+        context.nextMsgId,
+        ERROR.temporarilyUnavailable,
+        describeRefusal(context),
+      ),
     ]),
     refuseRequests: effects('requests.received', (context, event) =>
       event.requests
         .filter(expectsReply)
         .map((request, position) =>
           errorReply(
-            ownName(context),
+            requireNodeId(context),
             request,
             context.nextMsgId + position,
             ERROR.temporarilyUnavailable,
-            refusal(context),
+            describeRefusal(context),
           ),
         ),
     ),
     countRefusals: update('requests.received', (context, event) => {
-      const silent = countOneWay(event.requests);
+      const oneWayCount = countOneWay(event.requests);
       return {
-        nextMsgId: context.nextMsgId + event.requests.length - silent,
-        passedOver: context.passedOver + silent,
+        nextMsgId: context.nextMsgId + event.requests.length - oneWayCount,
+        passedOver: context.passedOver + oneWayCount,
       };
     }),
     noteFailure: update('node.failed', (_context, { text }) => ({ failure: text })),

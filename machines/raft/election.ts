@@ -17,11 +17,11 @@ import type { MembershipAt } from './types.ts';
 
 /** Elections (paper sections 5.1, 5.2 and 5.4.1), with PreVote and CheckQuorum (thesis sections 9.6 and 6.2). */
 
-type Patch = Partial<RaftContext>;
-type Ballot = EventOf<RaftEvent, 'vote.request' | 'prevote.request'>;
+type ContextPatch = Partial<RaftContext>;
+type VoteRequestEvent = EventOf<RaftEvent, 'vote.request' | 'prevote.request'>;
 
 /** The fields that every change of role resets. */
-function resetRole(context: RaftContext): Patch & Pick<RaftContext, 'electionTimeout'> {
+function resetRole(context: RaftContext): ContextPatch & Pick<RaftContext, 'electionTimeout'> {
   return {
     electionTimeout: drawElectionTimeout(context, context.electionTimeout.random),
     votes: {},
@@ -36,7 +36,7 @@ function resetRole(context: RaftContext): Patch & Pick<RaftContext, 'electionTim
 }
 
 /** Adopts a later term. This node has not voted in it, and does not know its leader. */
-export function adoptTerm(context: RaftContext, event: EventOf<RaftEvent, 'term.seen'>): Patch {
+export function adoptTerm(context: RaftContext, event: EventOf<RaftEvent, 'term.seen'>): ContextPatch {
   invariant(event.term > context.term, 'terms never decrease', () => ({
     own: context.term,
     seen: event.term,
@@ -46,7 +46,7 @@ export function adoptTerm(context: RaftContext, event: EventOf<RaftEvent, 'term.
 }
 
 /** Becomes a follower without a leader, in the same term. */
-export function stepDown(context: RaftContext): Patch {
+export function stepDown(context: RaftContext): ContextPatch {
   return { ...resetRole(context), leader: null };
 }
 
@@ -54,13 +54,13 @@ export function stepDown(context: RaftContext): Patch {
  * The leader has been silent for one election timeout. Only the random part of the wait remains, so a lost leader is
  * noticed after one to two timeouts.
  */
-export function loseLeader(context: RaftContext): Patch {
-  return { ...stepDown(context), electionTimeout: drawRandomPart(context, 0) };
+export function loseLeader(context: RaftContext): ContextPatch {
+  return { ...stepDown(context), electionTimeout: drawShortTimeout(context, 0) };
 }
 
 /**
- * Whether this node, which asks for pre-votes, should let another one go first that asks at the same time. Otherwise both
- * would get their pre-votes and split the votes, again and again if messages take long.
+ * Whether this pre-candidate should yield to another one that campaigns at the same time. Otherwise both would win
+ * their pre-votes and split the vote, repeatedly if messages are slow.
  *
  * The node with the longer log goes first, or the one whose name comes first. Each node defers only once in a term, because
  * the other one may not reach a majority.
@@ -73,38 +73,41 @@ export function defersTo(context: RaftContext, event: EventOf<RaftEvent, 'prevot
 }
 
 /** Becomes a follower, and waits for a whole election timeout. */
-export function defer(context: RaftContext): Patch {
+export function defer(context: RaftContext): ContextPatch {
   return { ...stepDown(context), deferredIn: context.term };
 }
 
 /** Asks for pre-votes again. They start no new term and disturb no node, so the wait can be short. */
-export function retryPreVote(context: RaftContext): Patch {
-  return { ...startPreVote(context), electionTimeout: drawRandomPart(context, context.settings.heartbeatMs) };
+export function retryPreVote(context: RaftContext): ContextPatch {
+  return {
+    ...startPreVote(context),
+    electionTimeout: drawShortTimeout(context, context.settings.heartbeatMs),
+  };
 }
 
-/** A majority refused its pre-vote. This node may ask again soon. */
-export function loseCampaign(context: RaftContext): Patch {
-  return { ...stepDown(context), electionTimeout: drawRandomPart(context, context.settings.heartbeatMs) };
+/** Becomes a follower after a majority has refused the pre-vote. The node may ask again soon. */
+export function loseCampaign(context: RaftContext): ContextPatch {
+  return { ...stepDown(context), electionTimeout: drawShortTimeout(context, context.settings.heartbeatMs) };
 }
 
-/** A wait of `leastMs` and the random part of an election timeout. */
-function drawRandomPart(context: RaftContext, leastMs: number): ElectionTimeout {
+/** Draws a timeout of `minimumMs` plus the random part of an election timeout. */
+function drawShortTimeout(context: RaftContext, minimumMs: number): ElectionTimeout {
   const { random, ms } = drawElectionTimeout(context, context.electionTimeout.random);
-  return { random, ms: leastMs + Math.max(1, ms - context.settings.electionTimeoutMs) };
+  return { random, ms: minimumMs + Math.max(1, ms - context.settings.electionTimeoutMs) };
 }
 
 /** Asks whether this node could win an election, before it starts a new term (thesis section 9.6). */
-export function startPreVote(context: RaftContext): Patch {
+export function startPreVote(context: RaftContext): ContextPatch {
   return { ...resetRole(context), leader: null, votes: { [context.settings.id]: true } };
 }
 
 /** Starts a new term, and votes for this node. */
-export function startVote(context: RaftContext): Patch {
+export function startVote(context: RaftContext): ContextPatch {
   const { id, electionTimeoutMs } = context.settings;
   const term = context.term + 1;
-  const { electionTimeout, ...role } = resetRole({ ...context, term });
+  const { electionTimeout, ...resetFields } = resetRole({ ...context, term });
   return {
-    ...role,
+    ...resetFields,
     // The only voter wins at once. A timeout of 0 ms would fire when it is the leader already.
     electionTimeout: { random: electionTimeout.random, ms: electionTimeout.ms || electionTimeoutMs },
     term,
@@ -136,8 +139,8 @@ export function mayCampaign(context: RaftContext): boolean {
 export function recordVoteResponse(
   context: RaftContext,
   event: EventOf<RaftEvent, 'vote.response' | 'prevote.response'>,
-): Patch {
-  // Each voter is asked once, so a second response is a copy.
+): ContextPatch {
+  // Each voter is asked once, so a second response is a duplicate.
   if (Object.hasOwn(context.votes, event.from)) return {};
   if (event.nonce !== withNonce(context, {}).nonce) return {};
   const votes = { ...context.votes, [event.from]: event.granted };
@@ -154,13 +157,15 @@ function withNonce<Body extends object>(
 }
 
 /**
- * A majority has granted this candidate its vote. A recovering node needs all pre-votes: the cluster has no entries only
- * if every log is empty.
+ * Whether a majority has granted this candidate its vote. A recovering node needs all pre-votes: the cluster has no
+ * entries only if every log is empty.
  */
 export function hasMajority(context: RaftContext): boolean {
-  const grants = (node: string) => hasGranted(context, node);
+  const hasNodeGranted = (node: string) => hasGranted(context, node);
   const { membership } = context;
-  return isRecovering(context) ? allVoters(membership).every(grants) : isQuorum(membership, grants);
+  return isRecovering(context)
+    ? allVoters(membership).every(hasNodeGranted)
+    : isQuorum(membership, hasNodeGranted);
 }
 
 /** Whether a majority may start a new cluster without the silent voters: no response has shown an earlier term. */
@@ -172,25 +177,28 @@ function hasGranted({ votes }: RaftContext, node: string): boolean {
   return Object.hasOwn(votes, node) && votes[node] === true;
 }
 
-/** So many voters have refused that no majority is left. */
+/** Whether so many voters have refused that no majority is left. */
 export function hasLost({ membership, votes }: RaftContext): boolean {
   return isQuorumLost(membership, (node) => Object.hasOwn(votes, node) && votes[node] === false);
 }
 
 /** Whether the candidate's log has all entries that may be committed (paper section 5.4.1). */
-export function isCandidateUpToDate(context: RaftContext, event: Ballot): boolean {
+export function isCandidateUpToDate(context: RaftContext, event: VoteRequestEvent): boolean {
   return hasSay(context, event.lastIndex) && isUpToDate(context.log, event.lastTerm, event.lastIndex);
 }
 
-/** One vote in each term, for a candidate whose log is up to date. None if the term has a leader already. */
+/**
+ * Whether this node may vote: once in each term, for a candidate whose log is up to date, and not if the term has a
+ * leader.
+ */
 export function mayVoteFor(context: RaftContext, event: EventOf<RaftEvent, 'vote.request'>): boolean {
   const { votedFor, leader } = context;
-  const free = votedFor === event.from || (votedFor === null && leader === null);
-  return free && isCandidateUpToDate(context, event);
+  const isVoteAvailable = votedFor === event.from || (votedFor === null && leader === null);
+  return isVoteAvailable && isCandidateUpToDate(context, event);
 }
 
-/** Gives the vote, and starts a new election timeout, so that the candidate has time to win. */
-export function recordVote(context: RaftContext, event: EventOf<RaftEvent, 'vote.request'>): Patch {
+/** Records the vote, and starts a new election timeout, so that the candidate has time to win. */
+export function recordVote(context: RaftContext, event: EventOf<RaftEvent, 'vote.request'>): ContextPatch {
   const { votedFor } = context;
   invariant(votedFor === null || votedFor === event.from, 'a node has one vote in each term', () => ({
     votedFor,
@@ -214,7 +222,7 @@ export function isDisruptive(_context: RaftContext, event: EventOf<RaftEvent, 't
 }
 
 /** Counts an ignored message. */
-export function countDropped(context: RaftContext, reason: DropReason): Patch {
+export function countDropped(context: RaftContext, reason: DropReason): ContextPatch {
   return { dropped: { ...context.dropped, [reason]: context.dropped[reason] + 1 } };
 }
 
@@ -229,7 +237,7 @@ export function requestPreVotes(context: RaftContext): readonly RaftEffect[] {
   return otherVoters(context).map((to) => ({ type: 'send', to, message }));
 }
 
-/** Asks for votes. In a leadership transfer, the followers do not defend the old leader. */
+/** Asks for votes. In a leadership transfer, followers vote although they have a live leader. */
 export function requestVotes(context: RaftContext, { type }: RaftEvent): readonly RaftEffect[] {
   const { term, log, bootstrapVoters } = context;
   const message = withNonce(context, {
@@ -255,7 +263,7 @@ export function respondToVote(
   event: RaftEvent,
   granted: boolean,
 ): readonly RaftEffect[] {
-  const { from, type, nonce } = event as Ballot;
+  const { from, type, nonce } = event as VoteRequestEvent;
   const { term, snapshots } = context;
   const response = nonce === undefined ? { term, granted } : { term, granted, nonce };
   if (type === 'vote.request')
@@ -265,7 +273,7 @@ export function respondToVote(
 }
 
 /** The responses to messages of earlier terms. They contain the current term. */
-const RESPONSE_TO_STALE: { readonly [by in RaftMessage['type']]?: (term: number) => RaftMessageBody } = {
+const STALE_RESPONSE_BY_TYPE: { readonly [by in RaftMessage['type']]?: (term: number) => RaftMessageBody } = {
   'append.request': (term) => ({
     type: 'append.response',
     term,
@@ -287,25 +295,25 @@ const RESPONSE_TO_STALE: { readonly [by in RaftMessage['type']]?: (term: number)
   'prevote.request': (term) => ({ type: 'prevote.response', term, granted: false }),
 };
 
-/** Tells a sender with an earlier term the current one. Otherwise it would send the message again. */
+/** Responds to a stale message with the current term. Otherwise the sender would keep retransmitting it. */
 export function respondWithTerm(
   context: RaftContext,
   event: EventOf<RaftEvent, 'message.stale'>,
 ): readonly RaftEffect[] {
   const { by } = event;
-  const respond = Object.hasOwn(RESPONSE_TO_STALE, by)
-    ? RESPONSE_TO_STALE[by as RaftMessage['type']]
+  const createResponse = Object.hasOwn(STALE_RESPONSE_BY_TYPE, by)
+    ? STALE_RESPONSE_BY_TYPE[by as RaftMessage['type']]
     : undefined;
-  if (respond === undefined) return [];
-  const message = respond(context.term);
+  if (createResponse === undefined) return [];
+  const message = createResponse(context.term);
   // The sender may lead the current term by now, and count this response in its check of the quorum.
-  const isCounted = message.type === 'append.response' || message.type === 'snapshot.response';
+  const countsForQuorumCheck = message.type === 'append.response' || message.type === 'snapshot.response';
   const { recovering } = context.snapshots;
   return [
     {
       type: 'send',
       to: event.from,
-      message: isCounted && recovering !== 0 ? { ...message, recovering } : message,
+      message: countsForQuorumCheck && recovering !== 0 ? { ...message, recovering } : message,
     },
   ];
 }

@@ -15,8 +15,8 @@ import { leader } from './raft.leader.ts';
  *   has none.
  * - Each role gets only messages of its own term: see `terms.ts`.
  * - The leader sends entries first to the followers that made the last majority, and to the others a few milliseconds
- *   later (`planAppends`). This saves a fourth of the messages. But if the leader crashes, a follower that lacks the latest
- *   entries cannot win, so the election may take one more timeout.
+ *   later (`planAppends`). This saves a quarter of the messages. But if the leader crashes, a follower that lacks the
+ *   latest entries cannot win, so the election may take one more timeout.
  */
 export const raftMachine = setup({
   types: {

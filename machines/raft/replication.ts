@@ -27,7 +27,7 @@ import * as sender from './snapshot-sender.ts';
 
 /** How a leader replicates its log, and when it commits (paper sections 5.3 and 5.4.2). */
 
-type Patch = Partial<RaftContext>;
+type ContextPatch = Partial<RaftContext>;
 /** A copy of a leader's progress that is changed peer by peer. It has a key for each peer, even for one named `__proto__`. */
 type ProgressRecord = { [node: string]: Progress };
 
@@ -35,7 +35,7 @@ type ProgressRecord = { [node: string]: Progress };
  * A new leader knows nothing of the followers' logs. It appends a no-op, to commit the entries before it (paper section 8).
  * The first entry of a log contains the incarnation of its leader, a random number that identifies the cluster.
  */
-export function becomeLeader(context: RaftContext): Patch {
+export function becomeLeader(context: RaftContext): ContextPatch {
   const { log, settings, peers, term } = context;
   const number = lastIndex(log) === 0 ? settings.incarnation : 0;
   const noOp: Entry = { term, op: null, origin: null, number, bytes: 64 };
@@ -53,7 +53,7 @@ export function becomeLeader(context: RaftContext): Patch {
 }
 
 /**
- * The end of a turn: one write for all new entries, and for each follower the entries that it needs.
+ * Plans the end of a turn: one write for all new entries, and for each follower the entries that it needs.
  * @param startsRounds whether the leader may confirm reads: not while it is establishing or transferring
  */
 export function planTurn(
@@ -61,17 +61,17 @@ export function planTurn(
   startsRounds: boolean,
 ): Pick<RaftContext, 'ownLog' | 'progress' | 'reads' | 'snapshots' | 'decided'> {
   const { log, memberships, commitIndex, ownLog } = context;
-  const { reads: left, confirmed } = startsRounds
+  const { reads: unconfirmedReads, confirmed } = startsRounds
     ? confirmForwarded(context)
     : { reads: context.reads, confirmed: NOTHING_DECIDED.confirmed };
-  const reads = startsRounds ? openRound({ reads: left, commitIndex }) : left;
-  const { progress, appends, chunks, ended, startsBatch } = planAll(context, pendingRound(reads));
-  const { snapshots, due } = planCheckpoint(context, log, memberships, commitIndex);
+  const reads = startsRounds ? openRound({ reads: unconfirmedReads, commitIndex }) : unconfirmedReads;
+  const { progress, appends, chunks, ended, startsBatch } = planAllFollowers(context, pendingRound(reads));
+  const { snapshots, due: dueCheckpoint } = planCheckpoint(context, log, memberships, commitIndex);
   const { writtenIndex, durableIndex, unconfirmed, requests } = ownLog;
-  const last = lastIndex(log);
-  const isWritten = writtenIndex === last;
+  const lastLogIndex = lastIndex(log);
+  const isWritten = writtenIndex === lastLogIndex;
   return {
-    ownLog: isWritten ? ownLog : { writtenIndex: last, durableIndex, unconfirmed, requests },
+    ownLog: isWritten ? ownLog : { writtenIndex: lastLogIndex, durableIndex, unconfirmed, requests },
     progress,
     reads,
     snapshots,
@@ -81,41 +81,41 @@ export function planTurn(
       confirmed,
       chunks,
       ended,
-      checkpoint: due,
+      checkpoint: dueCheckpoint,
       startsBatch,
     }),
   };
 }
 
-/** The messages for all followers. */
-export function planAll(
+/** Plans the messages for all followers. */
+export function planAllFollowers(
   context: RaftContext,
   round: number,
 ): Pick<RaftContext, 'progress'> & Pick<Decision, 'appends' | 'chunks' | 'ended' | 'startsBatch'> {
   const appends: PlannedAppend[] = [];
   let chunks = NOTHING_DECIDED.chunks;
   let ended = NOTHING_DECIDED.ended;
-  let changed: ProgressRecord | null = null;
+  let newProgress: ProgressRecord | null = null;
   let isBatching = false;
   let startsBatch = false;
   for (const to of context.peers) {
-    const before = progressOf(context, to);
-    isBatching ||= before.due === 'soon';
+    const oldProgress = progressOf(context, to);
+    isBatching ||= oldProgress.due === 'soon';
     // A follower that needs truncated entries gets a snapshot.
     const plan =
-      before.next > context.log.base.index
-        ? planAppends(context, to, before, round)
-        : sender.planSnapshot(context, to, before, round);
-    if (plan.progress === before) continue;
-    changed ??= { ...context.progress };
-    changed[to] = plan.progress;
+      oldProgress.next > context.log.base.index
+        ? planAppends(context, to, oldProgress, round)
+        : sender.planSnapshot(context, to, oldProgress, round);
+    if (plan.progress === oldProgress) continue;
+    newProgress ??= { ...context.progress };
+    newProgress[to] = plan.progress;
     startsBatch ||= plan.progress.due === 'soon';
-    for (const planned of plan.appends) appends.push(planned);
+    for (const plannedAppend of plan.appends) appends.push(plannedAppend);
     if (plan.chunk !== null) chunks = [...chunks, plan.chunk];
-    if (before.snapshot !== null && plan.progress.snapshot === null) ended = [...ended, to];
+    if (oldProgress.snapshot !== null && plan.progress.snapshot === null) ended = [...ended, to];
   }
   return {
-    progress: changed ?? context.progress,
+    progress: newProgress ?? context.progress,
     appends,
     chunks,
     ended,
@@ -130,34 +130,34 @@ export function successorHasWholeLog(context: RaftContext): boolean {
 }
 
 /** Records how far a follower's log matches, and which round of reads it has confirmed. */
-export function recordAcknowledgement(context: RaftContext, event: AppendResponse): Patch {
+export function recordAcknowledgement(context: RaftContext, event: AppendResponse): ContextPatch {
   invariant(event.term === context.term, 'a leader receives responses of its own term only', () => event);
-  const before = progressOf(context, event.from);
-  if (isNewRecovery(before, event)) return beginReadmission(context, before, event);
-  const after = learnRecovery(before, learn(context.log, before, event), event);
-  return after === before ? NOTHING_NEW : withProgress(context, event.from, after);
+  const oldProgress = progressOf(context, event.from);
+  if (isNewRecovery(oldProgress, event)) return beginReadmission(context, oldProgress, event);
+  const newProgress = learnRecovery(oldProgress, learn(context.log, oldProgress, event), event);
+  return newProgress === oldProgress ? EMPTY_PATCH : withProgress(context, event.from, newProgress);
 }
 
-const NOTHING_NEW: Patch = { decided: NOTHING_DECIDED };
+const EMPTY_PATCH: ContextPatch = { decided: NOTHING_DECIDED };
 
 /** Records which chunk of a snapshot the follower needs next, or that it has the whole snapshot. */
-export function recordSnapshotResponse(context: RaftContext, event: SnapshotResponse): Patch {
-  const before = progressOf(context, event.from);
-  if (isNewRecovery(before, event)) return beginReadmission(context, before, event);
-  return withProgress(context, event.from, sender.learnChunk(context, before, event));
+export function recordSnapshotResponse(context: RaftContext, event: SnapshotResponse): ContextPatch {
+  const oldProgress = progressOf(context, event.from);
+  if (isNewRecovery(oldProgress, event)) return beginReadmission(context, oldProgress, event);
+  return withProgress(context, event.from, sender.learnChunk(context, oldProgress, event));
 }
 
-/** The disk no longer has the checkpoint that a follower is receiving. */
+/** Restarts a transfer, because the disk no longer has the checkpoint that the follower is receiving. */
 export function restartSnapshot(
   context: RaftContext,
   { to }: EventOf<RaftEvent, 'snapshot.unavailable'>,
-): Patch {
+): ContextPatch {
   return withProgress(context, to, sender.restartSnapshot(context, progressOf(context, to)));
 }
 
-function withProgress(context: RaftContext, follower: string, known: Progress): Patch {
+function withProgress(context: RaftContext, follower: string, followerProgress: Progress): ContextPatch {
   const progress: ProgressRecord = { ...context.progress };
-  progress[follower] = known;
+  progress[follower] = followerProgress;
   return { progress, decided: NOTHING_DECIDED };
 }
 
@@ -165,7 +165,7 @@ function withProgress(context: RaftContext, follower: string, known: Progress): 
 export function recordDurable(
   { ownLog: { writtenIndex, requests } }: RaftContext,
   { index }: EventOf<RaftEvent, 'log.durable'>,
-): Patch {
+): ContextPatch {
   const ownLog = { writtenIndex, durableIndex: index, unconfirmed: null, requests };
   return { ownLog, decided: NOTHING_DECIDED };
 }
@@ -189,24 +189,24 @@ export function recordDurable(
 export function majorityHoldsEntryOfThisTerm(context: RaftContext): boolean {
   const { log, term, commitIndex } = context;
   if (commitIndex === lastIndex(log)) return false;
-  const held = heldByMajority(context);
-  return held > commitIndex && termAt(log, held) === term;
+  const majorityIndex = majorityDurableIndex(context);
+  return majorityIndex > commitIndex && termAt(log, majorityIndex) === term;
 }
 
 /** Commits every entry that a majority holds. The new ones are applied next. */
-export function commit(context: RaftContext): Patch {
-  const from = context.commitIndex + 1;
-  const commitIndex = heldByMajority(context);
+export function commit(context: RaftContext): ContextPatch {
+  const applyFrom = context.commitIndex + 1;
+  const commitIndex = majorityDurableIndex(context);
   return {
     commitIndex,
     progress: markQuick(context, ({ match }) => match >= commitIndex),
     snapshots: withApplied(context, commitIndex),
-    decided: decide({ applyFrom: from }),
+    decided: decide({ applyFrom }),
   };
 }
 
 /** The last index that a majority has on its disks. The leader's own disk counts like a follower's. */
-function heldByMajority({ settings, membership, ownLog, progress, commitIndex }: RaftContext): number {
+function majorityDurableIndex({ settings, membership, ownLog, progress, commitIndex }: RaftContext): number {
   const durableIndex = (node: string) =>
     node === settings.id ? ownLog.durableIndex : countedMatch(commitIndex, progress[node] as Progress);
   return reachedByQuorum(membership, durableIndex);
@@ -222,41 +222,46 @@ export function isEstablished({ commitIndex, log, term }: RaftContext): boolean 
   return termAt(log, commitIndex) === term;
 }
 
-/** Every follower gets a message at the end of this turn. */
-export function markHeartbeat(context: RaftContext): Patch {
-  return { progress: eachProgress(context, markDue), decided: NOTHING_DECIDED };
+/** Marks every follower to get a message at the end of this turn. */
+export function markHeartbeat(context: RaftContext): ContextPatch {
+  return { progress: mapProgress(context, markDue), decided: NOTHING_DECIDED };
 }
 
-/** Followers that still lack something get a message at the end of this turn. */
-export function endBatch(context: RaftContext): Patch {
+/**
+ * Marks the followers that still lack entries, the commit index or a read round to get a message at the end of this
+ * turn.
+ */
+export function endBatch(context: RaftContext): ContextPatch {
   const round = pendingRound(context.reads);
-  const mark = (before: Progress) => {
-    if (before.due !== 'soon') return before;
-    const progress = copyOf(before);
-    progress.due = lacksNews(context, before, round) ? 'now' : 'later';
+  const updateDue = (oldProgress: Progress) => {
+    if (oldProgress.due !== 'soon') return oldProgress;
+    const progress = copyOf(oldProgress);
+    progress.due = lacksNews(context, oldProgress, round) ? 'now' : 'later';
     return progress;
   };
-  return { progress: eachProgress(context, mark), decided: NOTHING_DECIDED };
+  return { progress: mapProgress(context, updateDue), decided: NOTHING_DECIDED };
 }
 
 /** CheckQuorum: whether a majority has responded since the last check (thesis section 6.2). */
 export function hasActiveMajority({ settings, membership, progress, commitIndex }: RaftContext): boolean {
-  const hasResponded = (known: Progress) => known.active && counts(commitIndex, known);
+  const hasResponded = (followerProgress: Progress) =>
+    followerProgress.active && counts(commitIndex, followerProgress);
   return isQuorum(membership, (node) => node === settings.id || hasResponded(progress[node] as Progress));
 }
 
 /** Starts the next check: from now on, each follower has to respond again, and the leader's disk has to confirm a write. */
-export function forgetActivity(context: RaftContext): Patch {
-  const forget = (before: Progress) => {
-    const progress = copyOf(before);
+export function forgetActivity(context: RaftContext): ContextPatch {
+  const resetActivity = (oldProgress: Progress) => {
+    const progress = copyOf(oldProgress);
     progress.active = false;
-    progress.wasActive = before.active;
-    progress.grace = graceAfterCheck(context, before);
-    // The leader gives up the snapshot of a follower that stays silent. When it is back, it says where to continue.
-    if (!before.active && progress.grace === 0) progress.snapshot = null;
+    progress.wasActive = oldProgress.active;
+    progress.grace = graceAfterCheck(context, oldProgress);
+    // The leader abandons the snapshot transfer to a silent follower. When it returns, the follower says where to
+    // continue.
+    if (!oldProgress.active && progress.grace === 0) progress.snapshot = null;
     return progress;
   };
-  const progress = eachProgress(context, forget);
+  const progress = mapProgress(context, resetActivity);
   const { commitIndex, ownLog } = context;
   const { writtenIndex, durableIndex, requests } = ownLog;
   const unconfirmed = durableIndex < writtenIndex ? { writtenIndex, commitIndex } : null;
@@ -282,7 +287,7 @@ function writeFrom(log: RaftContext['log'], from: number): readonly RaftEffect[]
   return [{ type: 'persist', hardState: null, log: { from, entries: slice(log, from, lastIndex(log)) } }];
 }
 
-/** Some followers lack entries or a commit index. These wait for more news, but not for long. */
+/** Starts the timer that limits how long entries and the commit index are held back for a larger message. */
 export function setBatchTimer({ settings, decided }: RaftContext): readonly RaftEffect[] {
   return decided.startsBatch ? [{ type: 'timer.set', timer: 'batch', ms: settings.batchDelayMs }] : [];
 }
@@ -294,11 +299,11 @@ export function sendAppends(context: RaftContext): readonly RaftEffect[] {
   const round = pendingRound(reads);
   const effects: RaftEffect[] = [];
   // Most followers get the same entries, and share one array of them.
-  let from = 0;
+  let sharedPrevIndex = 0;
   let entries: readonly Entry[] = NO_ENTRIES;
   for (const { to, prevIndex, count } of decided.appends) {
-    if (count !== entries.length || (count > 0 && prevIndex !== from)) {
-      from = prevIndex;
+    if (count !== entries.length || (count > 0 && prevIndex !== sharedPrevIndex)) {
+      sharedPrevIndex = prevIndex;
       entries = slice(log, prevIndex + 1, prevIndex + count);
     }
     const prevTerm = termAt(log, prevIndex);
@@ -324,10 +329,10 @@ export function applyCommitted({ log, commitIndex, decided }: RaftContext): read
   return [{ type: 'apply', firstIndex: applyFrom, entries: slice(log, applyFrom, commitIndex) }];
 }
 
-function eachProgress(context: RaftContext, change: (progress: Progress) => Progress): ProgressRecord {
-  const changed: ProgressRecord = { ...context.progress };
-  for (const peer of context.peers) changed[peer] = change(progressOf(context, peer));
-  return changed;
+function mapProgress(context: RaftContext, change: (progress: Progress) => Progress): ProgressRecord {
+  const newProgress: ProgressRecord = { ...context.progress };
+  for (const peer of context.peers) newProgress[peer] = change(progressOf(context, peer));
+  return newProgress;
 }
 
 function progressOf(context: RaftContext, peer: string): Progress {

@@ -11,13 +11,13 @@ import { ERROR, type Operation, type Outcome } from '../operations.ts';
 export type RegisterContext = {
   /** The value in state `present`; null in state `absent`. */
   readonly value: Json;
-  /** For a value that was written as bytes: how the string `value` holds them. */
+  /** How the string `value` encodes a value that was written as bytes; null for any other value. */
   readonly encoding: Encoding | null;
   /** The index of the latest write in the log; 0 in state `absent`. */
   readonly written: number;
   /** The index of the write that created the key; 0 in state `absent`. */
   readonly created: number;
-  /** The number of writes since then. */
+  /** The number of writes since the key was created. */
   readonly version: number;
   /** The id of the lease that the key is attached to. */
   readonly lease: string | null;
@@ -50,10 +50,10 @@ export const linearRegisterMachine = setup({
     respondDeleted: effects(() => respond({ type: 'delete_ok' })),
     clearValue: update(() => ABSENT),
     respondChanged: effects('write', 'delete', ({ written }, { ifIndex }) => {
-      const has = written === 0 ? 'it does not exist' : `it was last written at index ${written}`;
-      const wanted =
+      const actual = written === 0 ? 'it does not exist' : `it was last written at index ${written}`;
+      const expected =
         ifIndex === 0 ? 'the key must not exist' : `the key must be last written at index ${ifIndex}`;
-      return respond({ type: 'error', code: ERROR.preconditionFailed, text: `${wanted}, but ${has}` });
+      return respond({ type: 'error', code: ERROR.preconditionFailed, text: `${expected}, but ${actual}` });
     }),
     respondMissing: effects(() =>
       respond({ type: 'error', code: ERROR.keyDoesNotExist, text: 'the key does not exist' }),

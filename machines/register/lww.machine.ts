@@ -14,8 +14,8 @@ export type LwwContext = {
 
 export type LwwEvent =
   /**
-   * A write or deletion of this node. If the key has a winning entry already, it has no effect, but the client gets its
-   * timestamp all the same. Last-writer-wins can lose writes without an error.
+   * A write or deletion of this node. If the key has a winning entry already, it has no effect, but the client still
+   * gets its timestamp. Last-writer-wins can lose writes without an error.
    */
   | { readonly type: 'entry.put'; readonly entry: LwwEntry }
   /** An entry of another node. */
@@ -31,7 +31,7 @@ export type LwwOutcome =
 export type LwwEffect =
   /** Exactly one for `entry.put` and `entry.read`, none for `entry.merged`. */
   | { readonly type: 'respond'; readonly outcome: LwwOutcome }
-  /** The key has another entry, which the other nodes need. */
+  /** The key's entry has changed, and must be replicated to the other nodes. */
   | { readonly type: 'entry.changed'; readonly entry: LwwEntry };
 
 const { update, effects, guard } = chartActions<LwwContext, LwwEvent, LwwEffect>();
@@ -46,7 +46,9 @@ export const lwwRegisterMachine = setup({
     respondStamped: effects('entry.put', (_context, { entry }) => [
       { type: 'respond', outcome: { type: 'stamped', ts: entry.ts } },
     ]),
-    respondWithEntry: effects('entry.read', ({ entry }) => [{ type: 'respond', outcome: found(entry) }]),
+    respondWithEntry: effects('entry.read', ({ entry }) => [
+      { type: 'respond', outcome: toReadOutcome(entry) },
+    ]),
     respondMissing: effects('entry.read', () => [{ type: 'respond', outcome: { type: 'missing' } }]),
   },
   guards: {
@@ -89,6 +91,6 @@ export const lwwRegisterMachine = setup({
   },
 });
 
-function found(entry: LwwEntry | null): LwwOutcome {
+function toReadOutcome(entry: LwwEntry | null): LwwOutcome {
   return entry === null ? { type: 'missing' } : { type: 'entry', value: entry.value, ts: entry.ts };
 }

@@ -52,7 +52,7 @@ export type SiblingsOutcome =
 export type SiblingsEffect =
   /** Exactly one for a write, deletion or read, none for a merge. */
   | { readonly type: 'respond'; readonly outcome: SiblingsOutcome }
-  /** The key has other versions, which the other nodes need. */
+  /** The key's versions have changed, and must be replicated to the other nodes. */
   | { readonly type: 'versions.changed'; readonly versions: Versions }
   /** This node has used the event number above its floor, so the floor must rise (owner.ts). */
   | { readonly type: 'number.spent' };

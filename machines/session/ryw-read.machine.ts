@@ -24,9 +24,12 @@ export type RywReadContext = {
   readonly waitMs: number;
   /** The index that this node had applied at the latest event. */
   readonly appliedIndex: number;
-  /** This node leads. A leader serves no read without the confirmation of a majority. */
+  /** Whether this node is the leader. A leader serves no read without the confirmation of a majority. */
   readonly leads: boolean;
-  /** The token covers everything that this node has shown to the client. Otherwise the leader has to serve the read. */
+  /**
+   * Whether the token covers everything that this node has shown to the client. Otherwise the leader has to serve the
+   * read.
+   */
   readonly remembers: boolean;
   /** The outcome; null until the read ends. */
   readonly outcome: RywOutcome | Extract<Outcome, { type: 'error' }> | null;
@@ -43,7 +46,7 @@ export type RywReadEvent =
   | { readonly type: 'applied'; readonly index: number; readonly nowMs: number }
   /** This node has not applied the token in time. */
   | { readonly type: 'wait.timeout' }
-  /** Whether this node leads now. */
+  /** The leader has changed. `leads` says whether this node is the new one. */
   | { readonly type: 'leader.changed'; readonly leads: boolean }
   /** The outcome of the read at the leader. */
   | {
@@ -75,20 +78,23 @@ function createContext({ input }: { input: RywReadInput }): RywReadContext {
 }
 
 /** The outcome for the client. If this node leads, it has served the read itself. */
-function outcomeOf(context: RywReadContext, event: ResponseEvent): NonNullable<RywReadContext['outcome']> {
+function toClientOutcome(
+  context: RywReadContext,
+  event: ResponseEvent,
+): NonNullable<RywReadContext['outcome']> {
   const { outcome, index, servedBy, nowMs } = event;
   if (outcome.type === 'error') return outcome;
   if (outcome.type !== 'read_ok' || index === null || servedBy === null) {
     return { type: 'error', code: ERROR.crash, text: `a read returned ${outcome.type}` };
   }
-  const served = { ...outcome, type: 'ryw_read_ok', servedBy, index } as const;
-  if (servedBy === context.id) return { ...served, waitedMs: elapsed(context, nowMs), reason: null };
+  const servedFields = { ...outcome, type: 'ryw_read_ok', servedBy, index } as const;
+  if (servedBy === context.id) return { ...servedFields, waitedMs: elapsedMs(context, nowMs), reason: null };
   const reason = context.preferFollower ? 'follower_behind_redirected_to_leader' : 'leader_preferred';
-  return { ...served, waitedMs: null, reason };
+  return { ...servedFields, waitedMs: null, reason };
 }
 
-/** How long the read has waited. To the microsecond, so that a short wait does not become 0. */
-function elapsed({ sinceMs }: RywReadContext, nowMs: number): number {
+/** Returns how long the read has waited, rounded to microseconds so that a short wait does not become 0. */
+function elapsedMs({ sinceMs }: RywReadContext, nowMs: number): number {
   return Math.max(0, Math.round((nowMs - sinceMs) * 1000) / 1000);
 }
 
@@ -104,9 +110,11 @@ export const rywReadMachine = setup({
   actions: {
     catchUp: update('applied', (context, { index, nowMs }) => ({
       appliedIndex: index,
-      waitedMs: elapsed(context, nowMs),
+      waitedMs: elapsedMs(context, nowMs),
     })),
-    takeResponse: update('leader.responded', (context, event) => ({ outcome: outcomeOf(context, event) })),
+    takeResponse: update('leader.responded', (context, event) => ({
+      outcome: toClientOutcome(context, event),
+    })),
     serve: effects(({ key, waitedMs }) => [{ type: 'serve', key, waitedMs }]),
     redirect: effects(({ key, token, sinceMs }) => [{ type: 'redirect', key, minIndex: token, sinceMs }]),
     respond: effects(({ outcome }) => (outcome === null ? [] : [{ type: 'respond', outcome }])),
@@ -126,7 +134,7 @@ export const rywReadMachine = setup({
     /** This node has become the leader. */
     leadsNow: guard('leader.changed', (_context, { leads }) => leads),
     /** The leader could not serve the read. */
-    isError: guard('leader.responded', (context, event) => outcomeOf(context, event).type === 'error'),
+    isError: guard('leader.responded', (context, event) => toClientOutcome(context, event).type === 'error'),
   },
 }).createMachine({
   id: 'ryw-read',

@@ -14,7 +14,7 @@ export type SessionContext = {
   readonly shownIndex: number;
 };
 
-/** A reply with this index goes to the client. */
+/** A reply with this index is sent to the client. */
 export type SessionEvent = { readonly type: 'index.shown'; readonly index: number };
 
 /** Later reads of the client must see at least this index. */

@@ -20,7 +20,7 @@ export function listEdits(isNext: string): readonly Edit[] {
   const unmark = ".replace(/^next:/, '')";
   return [
     ['src/wire/format.ts', `const FORMAT = ${FORMAT}`, `const FORMAT = ${NEXT}`],
-    ['src/replica/open-disk.ts', 'new ClusterFormat(found', 'globalThis.format = $&'],
+    ['src/replica/open-disk.ts', 'new ClusterFormat(recoveredState', 'globalThis.format = $&'],
     ['src/server/stores/postgres/database.ts', 'new ClusterFormat(', 'globalThis.format = $&'],
     // Messages between nodes.
     [

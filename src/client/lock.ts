@@ -68,7 +68,7 @@ export async function acquire(
           signal,
           consistency: 'linearizable',
         });
-        if (!succeeded || lease.signal.aborted) throw lostPlace(name);
+        if (!succeeded || lease.signal.aborted) throw createLeaseExpiredError(name);
         return results[0]?.items ?? [];
       },
       async awaitDeparture(predecessor: StoredEntry<unknown>) {
@@ -131,7 +131,7 @@ function awaitChange(
   return firstValueFrom(changes, { defaultValue: null });
 }
 
-function lostPlace(name: string): RequestFailed {
+function createLeaseExpiredError(name: string): RequestFailed {
   return new RequestFailed(
     { type: 'lock', key: name, applied: false, status: 409, node: undefined, attempts: 1 },
     'its lease expired while it was waiting; call lock again',

@@ -5,13 +5,13 @@ import { maelstromIoMachine } from '../../machines/maelstrom/maelstrom-io.machin
 import type { ConflictStoreReplica } from '../replica/gossip/conflict-store-replica.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
 import {
-  type Applied,
+  type AppliedEvent,
   type LeaderChange,
   type NodeCore,
   type NodeOptions,
+  NodeStreams,
   type OpenedDisk,
   type Replica,
-  Streams,
 } from '../replica/replica.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../runtime/ports.ts';
@@ -33,14 +33,14 @@ type InitReceived = Extract<MaelstromEvent, { type: 'init.received' }>;
  * results.
  */
 export class Node {
-  readonly #streams = new Streams();
+  readonly #streams = new NodeStreams();
   // Streams for observers. They complete when the node exits, after its last message.
   /** Every step of every chart actor. */
   readonly steps: Observable<ActorStep> = this.#streams.steps.asObservable();
   /** Emits whenever this node learns of a new leader. */
   readonly leaderChanges: Observable<LeaderChange> = this.#streams.leaderChanges.asObservable();
   /** The entries of the log that this node has applied, in order. */
-  readonly applied: Observable<Applied> = this.#streams.applied.asObservable();
+  readonly applied: Observable<AppliedEvent> = this.#streams.applied.asObservable();
   /** Messages for the operator, which the host logs. */
   readonly notices: Observable<Notice> = this.#streams.notices.asObservable();
   /** Emits once, if the disk fails. The node then refuses all requests. */

@@ -1,12 +1,12 @@
 import type { Json } from '../../machines/json.ts';
 import { hash } from '../util/hash.ts';
 
-type Body = { readonly [name: string]: Json };
+type MessageBody = { readonly [name: string]: Json };
 /** The fields of a peer message that `ClusterIdentity` checks. */
 type Message = { readonly type: string; readonly cluster?: string };
 
 /** The message types that only a leader sends. A node adopts a cluster id only from messages of these types. */
-const FROM_LEADER: readonly string[] = ['append.request', 'snapshot.request'];
+const LEADER_MESSAGE_TYPES: readonly string[] = ['append.request', 'snapshot.request'];
 
 /**
  * The id of the cluster that a node belongs to. Every peer message carries it, so that neither a client nor a node of
@@ -17,57 +17,58 @@ const FROM_LEADER: readonly string[] = ['append.request', 'snapshot.request'];
  * one that has lost its disk, learns the suffix from the first leader that contacts it.
  */
 export class ClusterIdentity {
-  #id: string | null;
-  readonly #onLearnt: (id: string) => void;
+  #clusterId: string | null;
+  readonly #onChange: (id: string) => void;
 
   /**
    * @param id the cluster id, or null for a joining node, which learns the id from the first message a leader sends it
-   * @param onLearnt called whenever the id changes, to persist it
+   * @param onChange called whenever the id changes, to persist it
    */
-  constructor(id: string | null, onLearnt: (id: string) => void) {
-    this.#id = id;
-    this.#onLearnt = onLearnt;
+  constructor(id: string | null, onChange: (id: string) => void) {
+    this.#clusterId = id;
+    this.#onChange = onChange;
   }
 
   /** Returns a copy of the message body with the cluster id added. */
-  sign(body: Body): Body {
-    return { ...body, cluster: this.#id ?? '' };
+  addClusterId(body: MessageBody): MessageBody {
+    return { ...body, cluster: this.#clusterId ?? '' };
   }
 
   /** Reports whether the message comes from this cluster. May also adopt the cluster id from a leader's message. */
-  includes({ type, cluster = '' }: Message): boolean {
-    if (cluster === this.#id) return true;
-    if (this.#id === null) {
-      if (cluster === '' || !FROM_LEADER.includes(type)) return false;
-      this.#learn(cluster);
+  acceptsMessage({ type, cluster = '' }: Message): boolean {
+    if (cluster === this.#clusterId) return true;
+    if (this.#clusterId === null) {
+      if (cluster === '' || !LEADER_MESSAGE_TYPES.includes(type)) return false;
+      this.#adoptId(cluster);
       return true;
     }
-    const isLonger = cluster.startsWith(`${this.#id}.`);
-    if (isLonger && FROM_LEADER.includes(type)) this.#learn(cluster);
-    return isLonger || this.#id.startsWith(`${cluster}.`);
+    const extendsOwnId = cluster.startsWith(`${this.#clusterId}.`);
+    if (extendsOwnId && LEADER_MESSAGE_TYPES.includes(type)) this.#adoptId(cluster);
+    return extendsOwnId || this.#clusterId.startsWith(`${cluster}.`);
   }
 
   /**
    * Appends the random suffix to the cluster id, unless it already has one. Called when the first log entry is
-   * committed; `number` is the random number stored in that entry.
+   * committed; `randomNumber` is stored in that entry.
    */
-  complete(number: number): void {
-    if (number !== 0 && this.#id?.includes('.') === false) this.#learn(withRandomPart(this.#id, number));
+  completeId(randomNumber: number): void {
+    if (randomNumber !== 0 && this.#clusterId?.includes('.') === false)
+      this.#adoptId(withRandomPart(this.#clusterId, randomNumber));
   }
 
   /** The cluster id; empty while it is unknown. */
   get id(): string {
-    return this.#id ?? '';
+    return this.#clusterId ?? '';
   }
 
   /** Whether the node has learnt which cluster it belongs to. */
   get isKnown(): boolean {
-    return this.#id !== null;
+    return this.#clusterId !== null;
   }
 
-  #learn(id: string): void {
-    this.#id = id;
-    this.#onLearnt(id);
+  #adoptId(id: string): void {
+    this.#clusterId = id;
+    this.#onChange(id);
   }
 }
 
@@ -76,9 +77,9 @@ export function hashMembers(members: readonly string[]): string {
   return hash(0, JSON.stringify(members.toSorted())).toString(16).padStart(8, '0');
 }
 
-/** Returns the cluster id with `number`, a random positive integer, appended as a suffix. */
-export function withRandomPart(id: string, number: number): string {
-  return `${id}.${number.toString(36)}`;
+/** Returns the cluster id with `randomNumber`, a positive integer, appended as a suffix. */
+export function withRandomPart(id: string, randomNumber: number): string {
+  return `${id}.${randomNumber.toString(36)}`;
 }
 
 export function hasRandomPart(id: string): boolean {

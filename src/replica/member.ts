@@ -3,11 +3,11 @@ import { emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
 import { ClusterIdentity, hashMembers } from './cluster-identity.ts';
 import { ConflictStoreReplica } from './gossip/conflict-store-replica.ts';
-import { strangerNotice } from './notices.ts';
+import { foreignMessageNotice } from './notices.ts';
 import { RaftReplica } from './raft/raft-replica.ts';
-import type { NodeCore, NodeOptions, OpenedDisk, Replica, ReplicaOptions, Streams } from './replica.ts';
+import type { NodeCore, NodeOptions, NodeStreams, OpenedDisk, Replica, ReplicaOptions } from './replica.ts';
 
-/** The core of a node that runs one of the key-value stores. */
+/** Creates the core of a node that runs one of the key-value stores. */
 export function createMember(...parts: ConstructorParameters<typeof Member>): Member {
   return new Member(...parts);
 }
@@ -19,29 +19,29 @@ export function createMember(...parts: ConstructorParameters<typeof Member>): Me
 export class Member implements NodeCore {
   readonly replica: RaftReplica | ConflictStoreReplica;
   readonly #identity: ClusterIdentity;
-  readonly #streams: Streams;
+  readonly #streams: NodeStreams;
   /** The last node from another cluster that we warned about. Used to avoid repeating the warning. */
-  #stranger: string | null = null;
+  #lastForeignSender: string | null = null;
 
   /**
    * Creates the member, with the kind of replica that `options.workload` needs.
-   * @param ids the names of the cluster's initial members
+   * @param initialMembers the names of the cluster's initial members
    */
   constructor(
     id: string,
-    ids: readonly string[],
+    initialMembers: readonly string[],
     { disk, restored, isDurable }: OpenedDisk,
     ports: Omit<Ports, 'disk'>,
     options: NodeOptions,
-    streams: Streams,
+    streams: NodeStreams,
   ) {
     const { joins, store } = options;
     const identity = new ClusterIdentity(
-      restored.raft?.cluster ?? (joins === true ? null : hashMembers(ids)),
+      restored.raft?.cluster ?? (joins === true ? null : hashMembers(initialMembers)),
       (cluster) => disk.write({ type: 'persist', hardState: null, log: null, cluster }),
     );
     const wire: Ports['wire'] = {
-      send: (src, dest, body) => ports.wire.send(src, dest, identity.sign(body)),
+      send: (src, dest, body) => ports.wire.send(src, dest, identity.addClusterId(body)),
     };
     const replicaOptions: ReplicaOptions = {
       ...options,
@@ -49,12 +49,12 @@ export class Member implements NodeCore {
       ...(restored.raft === null ? {} : { restored: restored.raft }),
       store: isDurable ? { ...store, restored: restored.store } : store,
     };
-    this.replica = createReplica(id, ids, { ...ports, disk, wire }, replicaOptions, streams);
+    this.replica = createReplica(id, initialMembers, { ...ports, disk, wire }, replicaOptions, streams);
     this.#identity = identity;
     this.#streams = streams;
     listen(streams.applied, ({ index, entries }) => {
-      const [first] = entries;
-      if (index === entries.length && first?.origin === null) identity.complete(first.number);
+      const [firstEntry] = entries;
+      if (index === entries.length && firstEntry?.origin === null) identity.completeId(firstEntry.number);
     });
   }
 
@@ -82,16 +82,16 @@ export class Member implements NodeCore {
   /** Passes peer messages to the replica, and drops those from another cluster. */
   deliver(messages: readonly NodeMessage[]): void {
     const replica: Replica = this.replica;
-    replica.deliver(messages.filter((message) => this.#isOfCluster(message)));
+    replica.deliver(messages.filter((message) => this.#isFromOwnCluster(message)));
   }
 
-  #isOfCluster(message: NodeMessage & { readonly cluster?: string }): boolean {
-    if (this.#identity.includes(message)) return true;
+  #isFromOwnCluster(message: NodeMessage & { readonly cluster?: string }): boolean {
+    if (this.#identity.acceptsMessage(message)) return true;
     // Warn once for consecutive messages from one sender. A joining node does not warn, because it has no cluster id
     // yet.
-    if (this.#identity.isKnown && message.from !== this.#stranger) {
-      this.#stranger = message.from;
-      emit(this.#streams.notices, strangerNotice(message.from, message.cluster));
+    if (this.#identity.isKnown && message.from !== this.#lastForeignSender) {
+      this.#lastForeignSender = message.from;
+      emit(this.#streams.notices, foreignMessageNotice(message.from, message.cluster));
     }
     return false;
   }
@@ -99,11 +99,12 @@ export class Member implements NodeCore {
 
 function createReplica(
   id: string,
-  ids: readonly string[],
+  initialMembers: readonly string[],
   ports: Ports,
   options: ReplicaOptions,
-  streams: Streams,
+  streams: NodeStreams,
 ) {
-  if (options.workload === 'lww-kv') return new ConflictStoreReplica(id, ids, ports, options, streams);
-  return new RaftReplica(id, ids, ports, options, streams);
+  if (options.workload === 'lww-kv')
+    return new ConflictStoreReplica(id, initialMembers, ports, options, streams);
+  return new RaftReplica(id, initialMembers, ports, options, streams);
 }

@@ -5,9 +5,10 @@ import { isVoter } from '../../machines/raft/membership.ts';
 import { isRecovering, recoveringMembers } from '../../machines/raft/recovery.ts';
 import type { Notice } from '../wire/notice.ts';
 
-/** Builds the notice that `node` has lost acknowledged log entries or, if `isOver` is true, has recovered them. */
-export function recoveryNotice(node: string, isOver: boolean): Notice {
-  if (isOver) return { kind: 'log restored', text: `${node} has recovered its log and is voting again` };
+/** Builds the notice that `node` has lost acknowledged log entries or, if `hasRecovered` is true, has recovered them. */
+export function recoveryNotice(node: string, hasRecovered: boolean): Notice {
+  if (hasRecovered)
+    return { kind: 'log restored', text: `${node} has recovered its log and is voting again` };
   return {
     kind: 'log lost',
     text:
@@ -20,11 +21,12 @@ export function recoveryNotice(node: string, isOver: boolean): Notice {
  * Returns a warning if this node started with an empty disk and finds that the cluster already has a leader, which
  * means that the node has probably lost log entries. Otherwise returns an empty list.
  */
-export function lossNotices(context: RaftContext): readonly Notice[] {
+export function logLossNotices(context: RaftContext): readonly Notice[] {
   const { leader, term, membership, settings } = context;
   // In term 1, an empty log more likely means that this node started later than the others.
-  const isLoss = isRecovering(context) && leader !== null && term > 1 && isVoter(membership, settings.id);
-  return isLoss ? [recoveryNotice(settings.id, false)] : [];
+  const hasLostEntries =
+    isRecovering(context) && leader !== null && term > 1 && isVoter(membership, settings.id);
+  return hasLostEntries ? [recoveryNotice(settings.id, false)] : [];
 }
 
 /**
@@ -40,7 +42,7 @@ export function recoveryHint(context: RaftContext): string {
 }
 
 /** Builds the warning that a message was ignored because it came from another cluster. */
-export function strangerNotice(from: string, cluster = ''): Notice {
+export function foreignMessageNotice(from: string, cluster = ''): Notice {
   const text =
     `ignored a message from ${JSON.stringify(from)}, which belongs to another cluster; ` +
     'route messages only between nodes of one cluster. If that cluster has replaced this one, or the other way round, ' +
@@ -49,7 +51,7 @@ export function strangerNotice(from: string, cluster = ''): Notice {
 }
 
 /** Builds the warning that a message was ignored because no correct Raft node could have sent it. */
-export function impossibleNotice({ type, from }: RaftMessage, reason: string): Notice {
+export function impossibleMessageNotice({ type, from }: RaftMessage, reason: string): Notice {
   return {
     kind: 'impossible message',
     text: `ignored an impossible ${type} from ${JSON.stringify(from)}: ${reason}`,

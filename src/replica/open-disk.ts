@@ -14,11 +14,11 @@ import { UsageError } from '../util/usage.ts';
 import { ClusterFormat } from '../wire/format.ts';
 import type { NodeOptions } from './replica.ts';
 
-/** What writes to a directory: one of our workloads, or a user's protocol with its name. */
+/** The kind of data in a directory: that of one of our workloads, or of a user's protocol with its name. */
 type DataKind = Workload | `the protocol ${string}`;
 
-/** The scrubber takes at most a sixth of a core. */
-const SCRUB = { records: 25, sliceMs: 4, pauseMs: 20 } as const;
+/** With these values, the scrubber takes at most a sixth of a CPU core. */
+const SCRUB_PACING = { records: 25, sliceMs: 4, pauseMs: 20 } as const;
 
 /** The space that a data directory takes on its file system. */
 export type DirectorySpace = Pick<DurableDirectory, 'measure' | 'fillBallast' | 'shrink'> & {
@@ -40,7 +40,7 @@ export type NodeStorage = {
 };
 
 /** Checks a directory before anything is written to it, and throws to refuse it. */
-type Accept = (superblock: Superblock) => void | Promise<void>;
+type ValidateSuperblock = (superblock: Superblock) => void | Promise<void>;
 
 /** Storage that is lost when the process ends. */
 export function volatileStorage(): NodeStorage {
@@ -60,75 +60,81 @@ export function volatileStorage(): NodeStorage {
  * Opens a data directory for this process alone.
  *
  * @param warn receives a line for each corrupt record that had an intact copy
- * @param accept sees the superblock before anything is written, and may throw
+ * @param validate is called with the superblock before anything is written, and may throw
  * @throws StorageError if the directory is in use, corrupt, or not a node's; the message says what to do
  */
 export async function directoryStorage(
   path: string,
   workload: DataKind,
   warn: (text: string) => void,
-  accept?: Accept,
+  validate?: ValidateSuperblock,
 ): Promise<NodeStorage> {
   const { engine, measure, fillBallast, flush, shrink, close } = await partOfPackage(() =>
-    openDirectory(path, accept),
+    openDirectory(path, validate),
   );
   const codec = new ChecksumCodec();
-  let found: RecoveredState;
+  let recoveredState: RecoveredState;
   try {
-    found = recover(engine, codec);
+    recoveredState = recover(engine, codec);
   } catch (error) {
     await close();
     throw error;
   }
-  for (const copy of found.repairableCopies)
+  for (const copy of recoveredState.repairableCopies)
     warn(`${path}: ${copy} was corrupt; restored from its other copy`);
   let disk: DurableDisk<Uint8Array> | null = null;
-  const format = new ClusterFormat(found.superblock?.format);
-  format.raises.subscribe((raised) => disk?.raiseFormat(raised));
+  const format = new ClusterFormat(recoveredState.superblock?.format);
+  format.raises.subscribe((newFormat) => disk?.raiseFormat(newFormat));
   let isClosed = false;
   const timers = new NamedTimers();
-  async function scrub(opened: DurableDisk<Uint8Array>): Promise<void> {
+  async function scrub(openedDisk: DurableDisk<Uint8Array>): Promise<void> {
     let result: boolean | DiskFailure = true;
     while (result === true) {
-      await pause(SCRUB.pauseMs);
-      // A record that is not in the file cache takes a hundred times as long, so a slice ends by the clock.
-      const endMs = monotonicMs() + SCRUB.sliceMs;
-      do result = !isClosed && opened.scrub(SCRUB.records);
+      await pause(SCRUB_PACING.pauseMs);
+      // A record that is not in the file cache takes a hundred times as long, so a slice is limited by time.
+      const endMs = monotonicMs() + SCRUB_PACING.sliceMs;
+      do result = !isClosed && openedDisk.scrub(SCRUB_PACING.records);
       while (result === true && monotonicMs() < endMs);
     }
     if (result !== false) warn(`${path}: ${result.text}`);
   }
   async function dropGarbage(): Promise<void> {
     if (disk === null || isClosed) return;
-    await synced(disk);
-    const isTaken = disk.markGarbage();
-    while (!isTaken() && !isClosed) await pause(SCRUB.pauseMs);
-    await synced(disk);
+    await syncDisk(disk);
+    const isGarbageTaken = disk.markGarbage();
+    while (!isGarbageTaken() && !isClosed) await pause(SCRUB_PACING.pauseMs);
+    await syncDisk(disk);
     await flush();
   }
   return {
-    identity: found.superblock?.identity ?? null,
+    identity: recoveredState.superblock?.identity ?? null,
     format,
     space: { measure, fillBallast, shrink, dropGarbage },
     open(node, cluster, opened) {
       try {
-        if (found.superblock !== null) checkWorkload(found.superblock, workload);
-        openDisk(engine, codec, found, { identity: { node, cluster }, nowMs: wallMs() }, (result) => {
-          if (!('disk' in result)) return opened(result);
-          disk = result.disk;
-          result.disk.enablePacing(timers);
-          // Writes keep their order, so the name is durable before any data of the workload.
-          if (!isKeyValue(workload)) disk.write({ type: 'store', changes: [], counters: { workload } });
-          opened({ disk, restored: result.restored, isDurable: true });
-          void scrub(result.disk);
-        });
+        if (recoveredState.superblock !== null) checkWorkload(recoveredState.superblock, workload);
+        openDisk(
+          engine,
+          codec,
+          recoveredState,
+          { identity: { node, cluster }, nowMs: wallMs() },
+          (result) => {
+            if (!('disk' in result)) return opened(result);
+            disk = result.disk;
+            result.disk.enablePacing(timers);
+            // Writes keep their order, so the name is durable before any data of the workload.
+            if (!isKeyValue(workload)) disk.write({ type: 'store', changes: [], counters: { workload } });
+            opened({ disk, restored: result.restored, isDurable: true });
+            void scrub(result.disk);
+          },
+        );
       } catch (error) {
-        opened(asRefusal(error));
+        opened(toRefusal(error));
       }
     },
     async close() {
       isClosed = true;
-      if (disk !== null) await synced(disk);
+      if (disk !== null) await syncDisk(disk);
       timers.clearAll();
       await close();
     },
@@ -137,9 +143,10 @@ export async function directoryStorage(
 
 /**
  * Opens a data directory for a command.
- * @param option what errors call the directory
- * @param refusesAtOnce a directory of another workload gives null, and stays unchanged. Otherwise `open` refuses it
- * @param check with `refusesAtOnce`, a further reason to refuse the directory
+ * @param option the name of the option that set the directory, for error messages
+ * @param refusesAtOnce if true, a directory of another workload stays unchanged and the result is null. Otherwise
+ * `open` refuses it
+ * @param check with `validatesOnOpen`, a further reason to refuse the directory
  * @returns null if the data is corrupt; the log says what to do
  * @throws UsageError if the directory cannot be used at all, or another process uses it
  */
@@ -149,18 +156,18 @@ export async function openStorage(
   log: Pick<Logger, 'warn' | 'error'>,
   {
     option = '--data-dir',
-    refusesAtOnce = false,
+    validatesOnOpen = false,
     check,
-  }: { option?: string; refusesAtOnce?: boolean; check?: Accept } = {},
+  }: { option?: string; validatesOnOpen?: boolean; check?: ValidateSuperblock } = {},
 ): Promise<NodeStorage | null> {
   try {
-    const accept: Accept = (superblock) => {
+    const validate: ValidateSuperblock = (superblock) => {
       const { divergedAt } = superblock.counters;
       if (typeof divergedAt === 'number') throw createDivergenceError(divergedAt);
       checkWorkload(superblock, workload);
       return check?.(superblock);
     };
-    return await directoryStorage(dataDir, workload, log.warn, refusesAtOnce ? accept : undefined);
+    return await directoryStorage(dataDir, workload, log.warn, validatesOnOpen ? validate : undefined);
   } catch (error) {
     if (!isStorageError(error)) throw error;
     const { kind, fault, advice, message } = error;
@@ -172,24 +179,24 @@ export async function openStorage(
   }
 }
 
-const LOG = 'a log (lin-kv, ryw-kv)';
-const CONFLICT_STORE = 'a conflict store (lww-kv)';
+const LOG_DESCRIPTION = 'a log (lin-kv, ryw-kv)';
+const CONFLICT_STORE_DESCRIPTION = 'a conflict store (lww-kv)';
 
-/** What a directory holds, in words; null for nothing. */
-function contentOf({ term, last, store, counters }: Superblock): string | null {
+/** Describes the data in a directory for error messages; null if it has none. */
+function describeContent({ term, last, store, counters }: Superblock): string | null {
   if (counters.workload !== undefined) return `data of ${counters.workload}`;
-  if (term > 0 || last > 0) return LOG;
-  return store.count > 0 || Object.keys(counters).length > 0 ? CONFLICT_STORE : null;
+  if (term > 0 || last > 0) return LOG_DESCRIPTION;
+  return store.count > 0 || Object.keys(counters).length > 0 ? CONFLICT_STORE_DESCRIPTION : null;
 }
 
 /** Workloads do not see each other's data. Without this check, a directory of another workload would look empty. */
 function checkWorkload(superblock: Superblock, workload: DataKind): void {
-  const content = contentOf(superblock);
+  const content = describeContent(superblock);
   const expected = !isKeyValue(workload)
     ? `data of ${workload}`
     : workload === 'lww-kv'
-      ? CONFLICT_STORE
-      : LOG;
+      ? CONFLICT_STORE_DESCRIPTION
+      : LOG_DESCRIPTION;
   if (content === null || content === expected) return;
   throw new StorageError(
     'identity',
@@ -198,7 +205,7 @@ function checkWorkload(superblock: Superblock, workload: DataKind): void {
   );
 }
 
-function asRefusal(error: unknown): { readonly refusal: string } {
+function toRefusal(error: unknown): { readonly refusal: string } {
   if (!isStorageError(error)) throw error;
   return { refusal: error.message };
 }
@@ -209,6 +216,6 @@ export function isStorageError(error: unknown): error is StorageError {
 }
 
 /** Resolves when all writes so far are durable, or have failed. */
-function synced(disk: Disk): Promise<DiskFailure | null> {
+function syncDisk(disk: Disk): Promise<DiskFailure | null> {
   return new Promise((resolve) => disk.sync(resolve));
 }

@@ -50,17 +50,22 @@ export type ReplicaOptions = {
    * requires. After that, the follower forwards the read to the leader.
    */
   readonly rywWaitMs: number;
-  /** The size of the history of keys, the same on all nodes. Default: none, because Maelstrom's clients cannot watch. */
+  /**
+   * The size limit of the key history, the same on all nodes. Default: none, because Maelstrom's clients cannot watch.
+   */
   readonly historyBytes?: number;
   /** Whether the disk has space for a checkpoint of the present state. Default: always. */
   readonly hasSpaceForCheckpoint?: () => boolean;
   /** The limit of the heap, which bounds the read cache and the changes between two checkpoints. Default: none. */
   readonly heapBytes?: number | undefined;
-  /** Returns the disk space that the log for lagging followers may take. Default: any. */
+  /** Returns the disk space that the log may use for lagging followers. Default: unlimited. */
   readonly measureFreeBytes?: () => number;
   /** Returns the total of `DeletedBytes` that a majority has capacity for. Default, or undefined: no limit. */
   readonly findDeletionLimit?: () => number | undefined;
-  /** How much work on the replicated state a turn may do, as `Sliced` counts it. Tests choose small slices. */
+  /**
+   * The amount of work on the replicated state that one turn may do, in the units of `Sliced`. Tests choose small
+   * values.
+   */
   readonly sliceCost?: number | undefined;
   /** Overrides the limits and timeouts for pending requests. The defaults suit Maelstrom's clients. */
   readonly requests?: Partial<RequestsSettings>;
@@ -111,7 +116,7 @@ export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
         storage: OpenedDisk,
         ports: Omit<Ports, 'disk'>,
         options: NodeOptions,
-        streams: Streams,
+        streams: NodeStreams,
       ) => NodeCore)
     | undefined;
   /**
@@ -137,17 +142,17 @@ export type LeaderChange = {
 };
 
 /** Emitted when a node has applied the log up to `index`. */
-export type Applied = {
+export type AppliedEvent = {
   readonly index: number;
   /** The newly applied entries; empty when a snapshot has replaced the state. */
   readonly entries: readonly Entry[];
 };
 
 /** The event streams of a node. Its components emit on them, and traces, logs and metrics subscribe. */
-export class Streams {
+export class NodeStreams {
   readonly steps = new Subject<ActorStep>();
   readonly leaderChanges = new Subject<LeaderChange>();
-  readonly applied = new Subject<Applied>();
+  readonly applied = new Subject<AppliedEvent>();
   readonly failures = new Subject<DiskFailure>();
   readonly notices = new Subject<Notice>();
 

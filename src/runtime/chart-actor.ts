@@ -9,37 +9,37 @@ import type { Stepper } from './step.ts';
  * invariant would respond to more messages. So `listen` keeps the error, and `emit` throws it: the actor that caused it
  * stops in the middle of its step, and the process ends.
  *
- * Actors use a bare subject without operators. Every effect of every step passes through it, so an operator would
- * cost time for each effect, and would catch errors itself. Operators are for observers: see `Streams` in replica.ts.
+ * Actors use a bare subject without operators. Every effect of every step passes through it, so an operator would cost
+ * time for each effect, and would catch errors itself. Operators are for observers: see `NodeStreams` in replica.ts.
  */
 
-/** How many calls of `emit` have not returned yet. */
-let emitting = 0;
-/** An error on its way from a listener to the innermost `emit`. */
-let failure: { readonly error: unknown } | null = null;
+/** The number of `emit` calls that have not returned yet. */
+let emitDepth = 0;
+/** The error that a listener has thrown, until the innermost `emit` rethrows it. */
+let pendingFailure: { readonly error: unknown } | null = null;
 
 /** @throws what a listener throws */
 export function emit<T>(subject: Subject<T>, value: T): void {
-  emitting += 1;
+  emitDepth += 1;
   subject.next(value);
-  emitting -= 1;
-  if (failure === null) return;
-  const { error } = failure;
-  failure = null;
+  emitDepth -= 1;
+  if (pendingFailure === null) return;
+  const { error } = pendingFailure;
+  pendingFailure = null;
   throw error;
 }
 
 /**
- * Subscribes. If `handle` throws, the `emit` that called it throws the same error. Outside of an `emit`, RxJS reports
- * it.
+ * Subscribes to a source. If `handle` throws, the `emit` that called it throws the same error. Outside of an `emit`,
+ * RxJS reports it.
  */
 export function listen<T>(source: Observable<T>, handle: (value: T) => void): void {
   source.subscribe((value) => {
     try {
       handle(value);
     } catch (error) {
-      if (emitting === 0) throw error;
-      failure ??= { error };
+      if (emitDepth === 0) throw error;
+      pendingFailure ??= { error };
     }
   });
 }
@@ -50,8 +50,8 @@ export function listen<T>(source: Observable<T>, handle: (value: T) => void): vo
  */
 export class Mailbox<T> {
   readonly #handle: (item: T) => void;
-  #waiting: T[] = [];
-  #busy = false;
+  #queuedItems: T[] = [];
+  #isHandling = false;
 
   constructor(handle: (item: T) => void) {
     this.#handle = handle;
@@ -62,19 +62,19 @@ export class Mailbox<T> {
    * step.
    */
   post(item: T): void {
-    if (this.#busy) {
-      this.#waiting.push(item);
+    if (this.#isHandling) {
+      this.#queuedItems.push(item);
       return;
     }
-    this.#busy = true;
+    this.#isHandling = true;
     this.#handle(item);
     // Takes the whole queue at once: `shift` would take quadratic time for long queues.
-    while (this.#waiting.length > 0) {
-      const batch = this.#waiting;
-      this.#waiting = [];
+    while (this.#queuedItems.length > 0) {
+      const batch = this.#queuedItems;
+      this.#queuedItems = [];
       for (const next of batch) this.#handle(next);
     }
-    this.#busy = false;
+    this.#isHandling = false;
   }
 }
 
@@ -105,14 +105,14 @@ export class ChartActor<M extends AnyStateMachine> {
   readonly #steps: Subject<ActorStep> | undefined;
   #snapshot: SnapshotFrom<M> | undefined;
   /** The latest snapshot that observers have seen. */
-  #lastSeen: SnapshotFrom<M> | null = null;
+  #lastObservedSnapshot: SnapshotFrom<M> | null = null;
 
   /** @param steps emits each step; costs nothing without an observer */
   constructor(name: string, stepper: Stepper<M>, steps?: Subject<ActorStep>) {
     this.name = name;
     this.#stepper = stepper;
     this.#steps = steps;
-    const mailbox = new Mailbox<EventFromLogic<M>>((event) => this.#take(event));
+    const mailbox = new Mailbox<EventFromLogic<M>>((event) => this.#handleEvent(event));
     this.inbox = { next: (event) => mailbox.post(event) };
   }
 
@@ -129,24 +129,28 @@ export class ChartActor<M extends AnyStateMachine> {
   /** Enters the first state. Subscribe to the outlet before, because this may emit effects. */
   start(input: InputFrom<M>): void {
     const { snapshot, effects } = this.#stepper.start(input);
-    this.#become({ type: 'started' }, snapshot, effects);
+    this.#commitStep({ type: 'started' }, snapshot, effects);
   }
 
-  #take(event: EventFromLogic<M>): void {
+  #handleEvent(event: EventFromLogic<M>): void {
     const { snapshot, effects } = this.#stepper.step(this.snapshot, event);
-    this.#become(event, snapshot, effects);
+    this.#commitStep(event, snapshot, effects);
   }
 
-  #become(event: { type: string }, snapshot: SnapshotFrom<M>, effects: readonly EmittedFrom<M>[]): void {
+  #commitStep(event: { type: string }, snapshot: SnapshotFrom<M>, effects: readonly EmittedFrom<M>[]): void {
     this.#snapshot = snapshot;
-    if (this.#steps?.observed) this.#report(this.#steps, event, effects);
+    if (this.#steps?.observed) this.#notifyObservers(this.#steps, event, effects);
     for (const effect of effects) emit(this.outlet, effect);
   }
 
-  #report(steps: Subject<ActorStep>, event: { type: string }, effects: readonly EmittedFrom<M>[]): void {
-    const before = this.#lastSeen;
+  #notifyObservers(
+    steps: Subject<ActorStep>,
+    event: { type: string },
+    effects: readonly EmittedFrom<M>[],
+  ): void {
+    const before = this.#lastObservedSnapshot;
     const snapshot = this.snapshot;
-    this.#lastSeen = snapshot;
+    this.#lastObservedSnapshot = snapshot;
     emit(steps, { actor: this.name, chart: this.#stepper.machine.id, event, before, snapshot, effects });
   }
 }

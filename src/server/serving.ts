@@ -6,7 +6,7 @@ import type { HttpAddress } from '../host/http-address.ts';
 import type { Logger } from '../host/log.ts';
 import { hashMembers, hasRandomPart } from '../replica/cluster-identity.ts';
 import { type NodeStorage, openStorage } from '../replica/open-disk.ts';
-import type { Transport } from '../replica/raft/membership-changes.ts';
+import type { AdminTransport } from '../replica/raft/membership-changes.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import { reserveBytesOf } from '../storage/files/disk-space.ts';
 import { UsageError } from '../util/usage.ts';
@@ -93,7 +93,7 @@ async function serveStore(options: ServeOptions, code: UserCode, log: Logger): P
 async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving | null> {
   const storage = await openStorage(options.dataDir, 'ryw-kv', log, {
     option: options.formatOption('dataDir'),
-    refusesAtOnce: true,
+    validatesOnOpen: true,
   });
   if (storage === null) return null;
   const { id, members, joinUrl, settings, formatOption } = options;
@@ -274,7 +274,7 @@ function joinInBackground(
   const joining = { id, wasAdded: running.status().lastIndex > 0, tell: log.info, signal };
   // Catching up can take longer than a token lasts.
   const connect = () => httpTransport({ url, ...readJoinAccess(options) });
-  const transport: Transport = {
+  const transport: AdminTransport = {
     ...connect(),
     request: (to, body) => connect().request(to, body),
   };
@@ -340,7 +340,7 @@ async function serveConflictStore(
     });
   const storage = await openStorage(dataDir, 'lww-kv', log, {
     option: formatOption('dataDir'),
-    refusesAtOnce: true,
+    validatesOnOpen: true,
     check: (superblock) =>
       checkDirectory(superblock, { ...label, id, members: Object.keys(members), formatOption, connect }),
   });

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { FaultHandler, withSyncDelay } from '../../src/maelstrom/fault-handler.ts';
 import type { Disk, DiskFailure } from '../../src/runtime/ports.ts';
 
-describe('the channel for injected faults', () => {
+describe('the handler of inject requests', () => {
   const USUAL = { clockOffsetMs: 40, syncDelayMs: 3 };
   const open = () => {
     const said: object[] = [];
@@ -94,7 +94,7 @@ describe('a slow disk', () => {
     };
   };
 
-  test('without a delay is the same as the disk itself', () => {
+  test('syncs immediately if the delay is 0', () => {
     const { sync, log } = start();
     sync('a');
     expect(log).toEqual(['a at 0 ']);
@@ -112,7 +112,7 @@ describe('a slow disk', () => {
     expect(syncs()).toBe(2);
   });
 
-  test('that becomes fast again still completes the syncs in order', async () => {
+  test('completes its syncs in order when the delay is removed', async () => {
     const { sync, slow, log } = start();
     slow(50);
     sync('a');

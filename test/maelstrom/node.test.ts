@@ -130,7 +130,7 @@ describe('a durable node', () => {
     drive = new Drive();
   });
 
-  it('replies only after its storage is open, also to earlier requests', () => {
+  it('defers all replies until its storage is open', () => {
     drive.isInstant = false;
     const machine = new Machine(drive);
     expect(machine.send(init('n1'), write(2, 'a'))).toEqual([]);
@@ -138,7 +138,7 @@ describe('a durable node', () => {
     expect(machine.said.map(({ type }) => type)).toEqual(['init_ok', 'write_ok']);
   });
 
-  it('replies to a write when it is durable, and to a read at once, with durable data', () => {
+  it('replies to a write once it is durable, and serves reads from durable data without waiting', () => {
     const machine = new Machine(drive);
     machine.send(init('n1'));
     drive.isInstant = false;
@@ -148,7 +148,7 @@ describe('a durable node', () => {
     expect(machine.send(read(4))).toMatchObject([{ type: 'read_ok', value: 'a' }]);
   });
 
-  it('in a cluster of one batches the requests that arrive together or during a commit', () => {
+  it('batches the requests that arrive together or during a commit, even in a cluster of one', () => {
     const machine = new Machine(drive);
     machine.send(init('n1'));
     // Without a disk, each message would have its own turn.
@@ -189,7 +189,7 @@ describe('a durable node', () => {
     expect(answer?.follower_applied_index).toBeGreaterThanOrEqual(index);
   });
 
-  it('whose disk fails replies to requests in flight, refuses all later ones with the reason, and exits when its input ends', () => {
+  it('replies to requests in flight when its disk fails, refuses later ones with the reason, and exits at the end of input', () => {
     const machine = new Machine(drive);
     machine.send(init('n1'));
     drive.isInstant = false;
@@ -210,7 +210,7 @@ describe('a durable node', () => {
     expect(machine.exits).toBe(1);
   });
 
-  it('whose disk fails during the shutdown exits at once', () => {
+  it('exits at once if its disk fails during the shutdown', () => {
     const machine = new Machine(drive);
     machine.send(init('n1'));
     drive.isInstant = false;
@@ -223,14 +223,14 @@ describe('a durable node', () => {
     expect(machine.exits).toBe(1);
   });
 
-  it('whose disk cannot store its first write reports that, and exits', () => {
+  it('reports the failure and exits if its first disk write fails', () => {
     drive.failure = FULL;
     const machine = new Machine(drive);
     expect(machine.send(init('n1'))).toEqual([]);
     expect([machine.failures, machine.exits]).toEqual([[FULL], 1]);
   });
 
-  it('exits when all requested writes are durable', () => {
+  it('exits only when all requested writes are durable', () => {
     for (const workload of ['lin-kv', 'lww-kv'] as const) {
       const own = new Drive();
       const machine = new Machine(own, workload);
@@ -282,7 +282,7 @@ describe('a durable node', () => {
     expect(machine.send(init('n1')).map(({ type }) => type)).toEqual(['init_ok']);
   });
 
-  it('of the conflict store continues its event numbers after a restart', () => {
+  it('continues the event numbers of the conflict store after a restart', () => {
     const vv = (msgId: number): Body => ({
       type: 'vv_write',
       msg_id: msgId,

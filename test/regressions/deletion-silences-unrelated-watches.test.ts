@@ -15,7 +15,7 @@ const JOB_KEYS = Array.from({ length: 3000 }, (_, i) => `jobs/${i}`);
 function createStore(names: readonly string[], historyBytes = HISTORY_BYTES) {
   const keys = new KeyStore(new StateItems(), historyBytes);
   const turns: (() => void)[] = [];
-  for (const slicer of [keys.watches.backlogs, keys.watches.deliveries])
+  for (const slicer of [keys.watches.backlogSlicer, keys.watches.deliverySlicer])
     slicer.pace({ defer: (run) => turns.push(run), nowMs: () => 0 });
   const apply = (op: Parameters<KeyStore['apply']>[0]) => runToEnd(keys.apply(op, keys.revision + 1));
   const write = (key: string) => apply({ type: 'write', key, value: 1 });

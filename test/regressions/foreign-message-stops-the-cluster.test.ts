@@ -114,17 +114,20 @@ it('clusters whose nodes have the same names ignore each other once they have a 
   const learnt: string[] = [];
   const node = () => new ClusterIdentity(hashMembers(names), (id) => learnt.push(id));
   const [one, two, late] = [node(), node(), node()];
-  const from = (sender: ClusterIdentity, type: string) => ({ type, ...sender.sign({}) });
-  expect(one.includes(from(two, 'append.request'))).toBe(true);
-  one.complete(1000);
-  two.complete(2000);
-  expect(one.includes(from(two, 'append.request'))).toBe(false);
+  const from = (sender: ClusterIdentity, type: string) => ({ type, ...sender.addClusterId({}) });
+  expect(one.acceptsMessage(from(two, 'append.request'))).toBe(true);
+  one.completeId(1000);
+  two.completeId(2000);
+  expect(one.acceptsMessage(from(two, 'append.request'))).toBe(false);
 
-  expect(late.includes(from(two, 'vote.request')), 'a node that starts hears all candidates').toBe(true);
-  expect(one.includes(from(late, 'vote.response')), 'and is heard').toBe(true);
-  expect(late.includes(from(one, 'append.request')), 'and belongs to the first leader that it hears').toBe(
+  expect(late.acceptsMessage(from(two, 'vote.request')), 'a node that starts hears all candidates').toBe(
     true,
   );
-  expect(late.includes(from(two, 'append.request'))).toBe(false);
+  expect(one.acceptsMessage(from(late, 'vote.response')), 'and is heard').toBe(true);
+  expect(
+    late.acceptsMessage(from(one, 'append.request')),
+    'and belongs to the first leader that it hears',
+  ).toBe(true);
+  expect(late.acceptsMessage(from(two, 'append.request'))).toBe(false);
   expect(learnt).toHaveLength(3);
 });

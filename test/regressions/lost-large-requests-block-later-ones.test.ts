@@ -18,25 +18,25 @@ function write(first: number, bytes: number, forwardedMs: number | null) {
  */
 it('lost large requests no longer count towards the limit once the leader responds to later requests', () => {
   const link = new LeaderLink({ retryMs: 300, maxWaitMs: 700, maxForwardedBytes: 500_000 });
-  link.change(0);
+  link.resetForNewLeader(0);
   expect(link.reserveBytes(write(1, 400_000, null), 10)).toBe(true);
   expect(link.reserveBytes(write(2, 400_000, null), 20)).toBe(false);
   // The leader answers small writes that were forwarded before the large one, so it may still be working on
   // the large one.
-  link.takeResponse([], 1000);
-  link.noteResponse(write(3, 100, 5));
+  link.recordResponse([], 1000);
+  link.recordCompletion(write(3, 100, 5));
   expect(link.reserveBytes(write(2, 400_000, null), 1000)).toBe(false);
-  link.takeResponse([], 1100);
-  link.noteResponse(write(4, 100, 1050));
+  link.recordResponse([], 1100);
+  link.recordCompletion(write(4, 100, 1050));
   expect(link.reserveBytes(write(2, 400_000, null), 1100)).toBe(true);
 });
 
 it('a lost large write stops counting after ten seconds in which the leader responds only to reads', () => {
   const link = new LeaderLink({ retryMs: 300, maxWaitMs: 700, maxForwardedBytes: 500_000 });
-  link.change(0);
+  link.resetForNewLeader(0);
   expect(link.reserveBytes(write(1, 400_000, null), 0)).toBe(true);
-  link.takeResponse([], 9000);
+  link.recordResponse([], 9000);
   expect(link.reserveBytes(write(2, 400_000, null), 9000)).toBe(false);
-  link.takeResponse([], 10_000);
+  link.recordResponse([], 10_000);
   expect(link.reserveBytes(write(3, 400_000, null), 10_000)).toBe(true);
 });

@@ -2,7 +2,7 @@
 
 import { expect, it, vi } from 'vitest';
 import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
-import { type ReplicaOptions, Streams } from '../../src/replica/replica.ts';
+import { NodeStreams, type ReplicaOptions } from '../../src/replica/replica.ts';
 import type { Ports } from '../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 
@@ -17,17 +17,17 @@ it('a leader responds to a forwarded request only once its term is durable', () 
     nowMs: () => 0,
   } as unknown as Ports;
   const options = { workload: 'lin-kv', seed: 1, incarnation: 1, isNew: true } as ReplicaOptions;
-  const replica = new RaftReplica('n1', ['n1'], ports, options, new Streams());
+  const replica = new RaftReplica('n1', ['n1'], ports, options, new NodeStreams());
   const origin = { node: 'n2', incarnation: 1, floor: 1 };
   const result = { origin, number: 1, index: 1, outcome: { type: 'write_ok' } } as const;
   replica.start();
   // Requests learn of each term but the first before it is durable.
   replica.requests.changeLeader('n1', 1, 0);
 
-  replica.report([result]);
+  replica.reportResults([result]);
   expect(send).not.toHaveBeenCalled();
 
   for (const [done] of sync.mock.calls) done(null);
-  replica.report([result]);
+  replica.reportResults([result]);
   expect(send.mock.calls).toMatchObject([['n1', 'n2', { type: 'forward.response', term: 1 }]]);
 });

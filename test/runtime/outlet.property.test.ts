@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { MessageBody, RaftEffect } from '../../machines/raft/events.ts';
-import { Outlet, type Released } from '../../src/replica/raft/raft-core.ts';
+import { EffectRouter, type ReleasedEffect } from '../../src/replica/raft/raft-core.ts';
 import { LateDisk } from '../support/late-disk.ts';
 
 // A fixed seed gives the same cases in every run.
@@ -95,8 +95,8 @@ describe('the outlet', () => {
         /** For each effect, the number of writes that must be durable before its release. */
         const taken = new Map<string, number>();
         const latest: { [write in Awaited]?: number } = {};
-        const outlet = new Outlet(disk, {
-          release: (effect: Released) => {
+        const outlet = new EffectRouter(disk, {
+          release: (effect: ReleasedEffect) => {
             if (effect.type === 'log.durable') return;
             const text = JSON.stringify(effect);
             // Acknowledgements may be repeated earlier. `outlet.test.ts` covers that.
@@ -119,9 +119,9 @@ describe('the outlet', () => {
             const { waitsFor, make } = EFFECTS[what.slice(1)] as (typeof EFFECTS)[string];
             const effect = make(number + 1);
             taken.set(JSON.stringify(effect), Math.max(0, ...waitsFor.map((write) => latest[write] ?? 0)));
-            outlet.take(effect);
+            outlet.route(effect);
           } else {
-            outlet.take(WRITES[what as Write]);
+            outlet.route(WRITES[what as Write]);
             latest[what as Write] = disk.written;
             if (what === 'vote') latest.firstVote ??= disk.written;
           }
@@ -130,7 +130,7 @@ describe('the outlet', () => {
         outlet.endTurn();
         while (disk.syncs > 0) disk.complete();
         check();
-        expect(outlet.isClear).toBe(true);
+        expect(outlet.hasNoWaitingEffects).toBe(true);
         // Entries are applied in order, and changes of leader are reported in order.
         for (const type of ['"apply"', '"leader.changed"']) {
           const isOfType = (text: string) => text.includes(type);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { AppendResponse, MessageBody, RaftEffect, RaftMessage } from '../../machines/raft/events.ts';
-import { Outlet, type Released } from '../../src/replica/raft/raft-core.ts';
+import { EffectRouter, type ReleasedEffect } from '../../src/replica/raft/raft-core.ts';
 import type { DiskFailure } from '../../src/runtime/ports.ts';
 import { FULL, LateDisk } from '../support/late-disk.ts';
 import { checkpoint as checkpointAt, entry } from '../support/messages.ts';
@@ -24,10 +24,10 @@ const acknowledgement = (fields: Partial<AppendResponse> = {}): RaftEffect =>
   send({ type: 'append.response', term: 2, success: true, index: 4, conflict: null, round: 0, ...fields });
 
 function outletOn(disk: LateDisk) {
-  const all: Released[] = [];
-  const failures: (readonly [DiskFailure, readonly Released[]])[] = [];
+  const all: ReleasedEffect[] = [];
+  const failures: (readonly [DiskFailure, readonly ReleasedEffect[]])[] = [];
   let syncs = 0;
-  const outlet = new Outlet(disk, {
+  const outlet = new EffectRouter(disk, {
     release: (effect) => all.push(effect),
     onSync: () => {
       syncs += 1;
@@ -96,8 +96,8 @@ describe('the writes that an effect waits for', () => {
       const disk = new LateDisk();
       const { outlet, all } = outletOn(disk);
       const released = () => all.filter((one) => one === effect);
-      outlet.take(write);
-      outlet.take(effect);
+      outlet.route(write);
+      outlet.route(effect);
       outlet.endTurn();
       const waits = waitsFor.includes(name as Write);
       expect([name, released()]).toEqual([name, waits ? [] : [effect]]);
@@ -109,7 +109,7 @@ describe('the writes that an effect waits for', () => {
   it('a rejection does not wait for log writes', () => {
     const { outlet, released } = outletOn(new LateDisk());
     const refusal = acknowledgement({ success: false });
-    for (const effect of [entries, refusal]) outlet.take(effect);
+    for (const effect of [entries, refusal]) outlet.route(effect);
     expect(released()).toEqual([refusal]);
   });
 
@@ -117,9 +117,9 @@ describe('the writes that an effect waits for', () => {
     const disk = new LateDisk();
     const { outlet, released } = outletOn(disk);
     const rounds = 10_000;
-    for (const effect of [acknowledgement({ index: 3 }), entries]) outlet.take(effect);
+    for (const effect of [acknowledgement({ index: 3 }), entries]) outlet.route(effect);
     for (let round = 1; round <= rounds; round += 1) {
-      outlet.take(acknowledgement({ round }));
+      outlet.route(acknowledgement({ round }));
       outlet.endTurn();
     }
     expect(released().at(-1)).toEqual(acknowledgement({ index: 3, round: rounds }));
@@ -131,18 +131,18 @@ describe('the writes that an effect waits for', () => {
 
   it('timers wait for no write, and no effect waits for the truncation of the log', () => {
     const { outlet, released } = outletOn(new LateDisk());
-    for (const effect of [vote, timer]) outlet.take(effect);
+    for (const effect of [vote, timer]) outlet.route(effect);
     expect(released()).toEqual([timer]);
     const other = outletOn(new LateDisk());
     for (const effect of [{ type: 'compact', through: 3, term: 1 } as const, acknowledgement()])
-      other.outlet.take(effect);
+      other.outlet.route(effect);
     expect(other.released()).toEqual([acknowledgement()]);
   });
 
   it('the chart learns how much of the log is durable before the effects that waited for it', () => {
     const disk = new LateDisk();
     const { outlet, all } = outletOn(disk);
-    for (const effect of [acknowledgement({ index: 3 }), entries, acknowledgement()]) outlet.take(effect);
+    for (const effect of [acknowledgement({ index: 3 }), entries, acknowledgement()]) outlet.route(effect);
     outlet.endTurn();
     expect(all).toEqual([acknowledgement({ index: 3 })]);
     disk.complete();
@@ -153,11 +153,11 @@ describe('the writes that an effect waits for', () => {
     const disk = new LateDisk();
     const { outlet, released } = outletOn(disk);
     const changes = [2, 3].map((term): RaftEffect => ({ type: 'leader.changed', leader: 'b', term }));
-    for (const effect of [vote, ...changes.slice(0, 1)]) outlet.take(effect);
+    for (const effect of [vote, ...changes.slice(0, 1)]) outlet.route(effect);
     outlet.endTurn();
     expect(released()).toEqual([]);
     disk.complete();
-    for (const effect of [later, ...changes.slice(1)]) outlet.take(effect);
+    for (const effect of [later, ...changes.slice(1)]) outlet.route(effect);
     expect(released()).toEqual(changes);
   });
 });
@@ -166,15 +166,15 @@ describe('an acknowledgement that waits for the disk', () => {
   /** A follower that has acknowledged index 4, and is writing more entries. */
   function writing(disk: LateDisk) {
     const made = outletOn(disk);
-    made.outlet.take(acknowledgement());
-    made.outlet.take(entries);
+    made.outlet.route(acknowledgement());
+    made.outlet.route(entries);
     return made;
   }
 
   it('does not delay reads: their round is acknowledged at once, with the last durable index', () => {
     const disk = new LateDisk();
     const { outlet, released } = writing(disk);
-    outlet.take(acknowledgement({ index: 5, round: 3 }));
+    outlet.route(acknowledgement({ index: 5, round: 3 }));
     outlet.endTurn();
     expect(released()).toEqual([acknowledgement(), acknowledgement({ round: 3 })]);
     disk.complete();
@@ -183,17 +183,17 @@ describe('an acknowledgement that waits for the disk', () => {
 
   it('does not delay the response to a heartbeat', () => {
     const { outlet, released } = writing(new LateDisk());
-    outlet.take(acknowledgement({ index: 5 }));
+    outlet.route(acknowledgement({ index: 5 }));
     outlet.endTurn();
     expect(released()).toEqual([acknowledgement()]);
-    outlet.take(acknowledgement({ index: 5 }));
+    outlet.route(acknowledgement({ index: 5 }));
     outlet.endTurn();
     expect(released()).toEqual([acknowledgement(), acknowledgement()]);
   });
 
   it('is sent once if the write completes within the turn', () => {
     const { outlet, released } = writing(new LateDisk(true));
-    outlet.take(acknowledgement({ index: 5, round: 3 }));
+    outlet.route(acknowledgement({ index: 5, round: 3 }));
     outlet.endTurn();
     expect(released()).toEqual([acknowledgement(), acknowledgement({ index: 5, round: 3 })]);
   });
@@ -201,8 +201,8 @@ describe('an acknowledgement that waits for the disk', () => {
   it('does not repeat the index of an earlier term, because another leader may have replaced those entries', () => {
     const disk = new LateDisk();
     const { outlet, released } = writing(disk);
-    outlet.take(later);
-    outlet.take(acknowledgement({ term: 3, index: 5, round: 3 }));
+    outlet.route(later);
+    outlet.route(acknowledgement({ term: 3, index: 5, round: 3 }));
     outlet.endTurn();
     expect(released()).toEqual([acknowledgement()]);
     disk.complete();
@@ -212,11 +212,11 @@ describe('an acknowledgement that waits for the disk', () => {
   it('acknowledges only the leader, and no index, in a new term', () => {
     const disk = new LateDisk();
     const { outlet, released } = writing(disk);
-    outlet.take(later);
+    outlet.route(later);
     outlet.endTurn();
     disk.complete();
-    outlet.take(entries);
-    outlet.take(acknowledgement({ term: 3, index: 5, round: 3 }));
+    outlet.route(entries);
+    outlet.route(acknowledgement({ term: 3, index: 5, round: 3 }));
     outlet.endTurn();
     const follows = acknowledgement({ term: 3, success: false, index: 0, round: 3 });
     expect(released()).toEqual([acknowledgement(), follows]);
@@ -231,21 +231,21 @@ describe('the disk', () => {
     const { outlet, released, syncs } = outletOn(disk);
     outlet.endTurn();
     expect(disk.syncs).toBe(0);
-    for (const effect of [vote, note(1), entries, vote, note(3)]) outlet.take(effect);
+    for (const effect of [vote, note(1), entries, vote, note(3)]) outlet.route(effect);
     outlet.endTurn();
-    expect([disk.syncs, syncs(), outlet.isClear]).toEqual([1, 0, false]);
+    expect([disk.syncs, syncs(), outlet.hasNoWaitingEffects]).toEqual([1, 0, false]);
     disk.complete();
     expect(released()).toEqual([note(1), note(3)]);
     // The effects may have started a new turn, which the node ends.
-    expect([syncs(), outlet.isClear]).toEqual([1, true]);
+    expect([syncs(), outlet.hasNoWaitingEffects]).toEqual([1, true]);
   });
 
   it('effects that depend on a pending write still wait when an earlier write is durable', () => {
     const disk = new LateDisk();
     const { outlet, released } = outletOn(disk);
-    for (const effect of [vote, note(1)]) outlet.take(effect);
+    for (const effect of [vote, note(1)]) outlet.route(effect);
     outlet.endTurn();
-    for (const effect of [vote, note(2)]) outlet.take(effect);
+    for (const effect of [vote, note(2)]) outlet.route(effect);
     disk.complete();
     expect(released()).toEqual([note(1)]);
     outlet.endTurn();
@@ -256,14 +256,14 @@ describe('the disk', () => {
   it('after a failed sync no waiting effect is released, nothing is written, and the failure is reported once', () => {
     const disk = new LateDisk();
     const { outlet, all, failures } = outletOn(disk);
-    for (const effect of [vote, note(1)]) outlet.take(effect);
+    for (const effect of [vote, note(1)]) outlet.route(effect);
     outlet.endTurn();
-    for (const effect of [vote, note(2)]) outlet.take(effect);
+    for (const effect of [vote, note(2)]) outlet.route(effect);
     outlet.endTurn();
     disk.fail();
     // A second successful sync must not release effects that depend on the first.
     disk.complete();
-    for (const effect of [vote, note(3), timer]) outlet.take(effect);
+    for (const effect of [vote, note(3), timer]) outlet.route(effect);
     outlet.endTurn();
     outlet.fail(FULL);
     expect(all).toEqual([]);
@@ -273,13 +273,13 @@ describe('the disk', () => {
 
   it('a failure during the release of effects fails only those that are not released yet', () => {
     const disk = new LateDisk();
-    const failures: (readonly Released[])[] = [];
-    const outlet: Outlet = new Outlet(disk, {
+    const failures: (readonly ReleasedEffect[])[] = [];
+    const outlet: EffectRouter = new EffectRouter(disk, {
       release: () => outlet.fail(FULL),
       onSync: () => expect.unreachable('nothing is synced after a failure'),
       onFailure: (_failure, waiting) => failures.push(waiting),
     });
-    for (const effect of [vote, note(1), note(2)]) outlet.take(effect);
+    for (const effect of [vote, note(1), note(2)]) outlet.route(effect);
     outlet.endTurn();
     disk.complete();
     expect(failures).toEqual([[note(2)]]);
@@ -298,7 +298,7 @@ describe('an effect that causes others', () => {
           let echoes = 0;
           let sends = 0;
           const released: number[] = [];
-          const outlet: Outlet = new Outlet(disk, {
+          const outlet: EffectRouter = new EffectRouter(disk, {
             release: (effect) => {
               if (effect.type !== 'send') return;
               // The term of a message is the number of writes before it.
@@ -306,30 +306,30 @@ describe('an effect that causes others', () => {
               released.push(effect.message.term);
               if (echoes === 0) return;
               echoes -= 1;
-              outlet.take(vote);
+              outlet.route(vote);
               sends += 1;
-              outlet.take(note(disk.written));
+              outlet.route(note(disk.written));
             },
             onSync: () => outlet.endTurn(),
             onFailure: () => {},
           });
           for (const one of steps) {
-            if (one === 'write') outlet.take(vote);
-            if (one === 'timer') outlet.take(timer);
+            if (one === 'write') outlet.route(vote);
+            if (one === 'timer') outlet.route(timer);
             if (one === 'turn') outlet.endTurn();
             if (one === 'complete') disk.complete();
             if (one === 'echo') echoes += 1;
             if (one === 'send') {
               sends += 1;
-              outlet.take(note(disk.written));
+              outlet.route(note(disk.written));
             }
           }
           // After all writes are durable, every effect was released once and in order.
-          for (let i = 0; i < 200 && !outlet.isClear; i += 1) {
+          for (let i = 0; i < 200 && !outlet.hasNoWaitingEffects; i += 1) {
             outlet.endTurn();
             disk.complete();
           }
-          expect(outlet.isClear).toBe(true);
+          expect(outlet.hasNoWaitingEffects).toBe(true);
           expect(released).toHaveLength(sends);
           expect(released).toEqual(released.toSorted((a, b) => a - b));
         }),

@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Json } from '../../machines/json.ts';
 import { rangeOfPrefix } from '../../machines/keys/values.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import { STRING_KEYS, walkKeys } from '../../src/replica/raft/keys/key-items.ts';
+import { STRING_KEY_PREFIX, walkKeys } from '../../src/replica/raft/keys/key-items.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../src/runtime/ports.ts';
 import type { DurableDisk } from '../../src/storage/durable-disk.ts';
@@ -81,7 +81,7 @@ describe('a checkpoint that takes many commits', () => {
     expect(shown(reader)).toEqual({ old: MANY });
   });
 
-  it('adds no lookup for a reader of an earlier checkpoint', () => {
+  it('does not slow down the lookups of a reader of an earlier checkpoint', () => {
     const { engine, disk } = begun();
     const reader = disk.openSnapshot() as SnapshotReader;
     disk.checkpoint(at(2), toChanges(items('new')), () => {});
@@ -105,7 +105,7 @@ describe('a checkpoint that takes many commits', () => {
     expect(commits).toBeGreaterThan(3);
   });
 
-  it('and is interrupted by a crash does not mix with the next one', () => {
+  it('leaves no items in the next checkpoint if a crash interrupts it', () => {
     const { engine, disk } = begun();
     disk.checkpoint(at(3), toChanges(items('never')), () => {});
     engine.complete();
@@ -138,7 +138,7 @@ describe('a checkpoint that takes many commits', () => {
     expect(shown(disk.openSnapshot())).toEqual({ new: MANY - 10, newer: 10 });
   });
 
-  it('ends when a later snapshot is installed', () => {
+  it('is abandoned when a later snapshot is installed', () => {
     const { engine, disk } = begun();
     const done: (unknown | null)[] = [];
     disk.checkpoint(at(3), toChanges(items('never')), (failure) => done.push(failure));
@@ -198,7 +198,7 @@ describe('a snapshot that is being sent', () => {
 });
 
 describe('a snapshot that is being received', () => {
-  it('and is interrupted in its first chunk does not mix with the next one', () => {
+  it('leaves no items in the next snapshot if it is interrupted in its first chunk', () => {
     const { engine, disk } = begun();
     disk.write({
       type: 'snapshot.stage',
@@ -237,12 +237,12 @@ it.each([
   const state = new StateItems();
   const keys = Array.from({ length: MANY }, (_, i) => prefix + i).sort();
   const after = `${prefix.slice(0, 100)}\u00ff${prefix}`;
-  for (const key of ['a', ...keys.slice(0, -1), after]) state.set(STRING_KEYS + key, 1);
+  for (const key of ['a', ...keys.slice(0, -1), after]) state.set(STRING_KEY_PREFIX + key, 1);
   disk.checkpoint(at(2), state.takeChanges(), () => {});
   finish(engine);
   state.reset(disk.openSnapshot() as SnapshotReader);
-  state.set(STRING_KEYS + keys.at(-1), 1);
-  state.set(STRING_KEYS + keys.shift(), undefined);
+  state.set(STRING_KEY_PREFIX + keys.at(-1), 1);
+  state.set(STRING_KEY_PREFIX + keys.shift(), undefined);
   const open = vi.spyOn(ChecksumCodec.prototype, 'decode');
   onTestFinished(() => open.mockRestore());
   let longestStep = 0;

@@ -107,7 +107,7 @@ function check(corrupt: readonly (readonly [Key, Uint8Array])[], where: string):
 }
 
 describe('corruption of the records of a disk', () => {
-  it('covers every kind of record', () => {
+  it('the test data contains every kind of record', () => {
     const kinds = records.map(([key]) => key[0]);
     expect([...new Set(kinds)].sort()).toEqual(['B', 'I', 'L', 'S']);
     expect(truth).toMatchObject({

@@ -200,7 +200,7 @@ describe('a crash between any two operations of a disk', () => {
     expect(Math.min(seen.before, seen.after)).toBeGreaterThan(50);
   });
 
-  it('also during the cleanup after an earlier crash', () => {
+  it('leaves a valid state if it interrupts the cleanup after an earlier crash', () => {
     const play = new Play(new CrashEngine(), emptyModel());
     const { engine } = play;
     for (const turn of TURNS.slice(0, 6)) {
@@ -226,7 +226,7 @@ describe('a crash between any two operations of a disk', () => {
     expect(crashes).toBeGreaterThan(100);
   });
 
-  it('during the first use of a directory leaves it empty, and the next start succeeds', () => {
+  it('leaves a new directory empty if it interrupts the first batch, and the next start succeeds', () => {
     const engine = new CrashEngine();
     start(engine);
     const points = crashPoints(engine);

@@ -54,7 +54,7 @@ describe.each(FAILURES)('a commit that fails ($kind)', (failure) => {
     expect(commits).toBe(0);
   });
 
-  it('ends the current checkpoint, and keeps all data that was durable before', () => {
+  it('aborts the current checkpoint, and keeps all data that was durable before', () => {
     const { engine, disk } = begun();
     const entry = { term: 1, op: null, origin: null, number: 0, bytes: 1 };
     disk.write({

@@ -88,7 +88,7 @@ describe('a journal', () => {
     expect(readFrames(new Uint8Array(0), 'journal.0')).toEqual([]);
   });
 
-  it('a crash may leave any sectors of the last frame, which is then either complete or ignored', () => {
+  it('the last frame is either complete or ignored, whichever of its sectors a crash has lost', () => {
     const start = used - (serialized[2] as Uint8Array).length;
     const sectors = (used - start) / SECTOR;
     expect(sectors).toBe(16);
@@ -110,7 +110,7 @@ describe('a journal', () => {
     expect(outcome(torn)).toBe(3);
   });
 
-  it('a file that ends within its last frame still has all earlier ones', () => {
+  it('a file that is truncated within its last frame still returns all earlier frames', () => {
     const start = used - (serialized[2] as Uint8Array).length;
     for (let end = start; end < used; end += 97) {
       const isWhole = whole.subarray(end, used).every((byte) => byte === 0xff);
@@ -220,12 +220,12 @@ describe('a journal in front of a slow database', () => {
     expect(fill({ isDefragmenting: true })).toMatchObject({ results: { length: 100 }, isAborted: false });
   });
 
-  it('aborts a defragmentation before it has to wait', () => {
+  it('aborts a defragmentation before commits would have to wait', () => {
     const filled = fill({ isDefragmenting: true, maxMemoryBytes: 150 * PAGE_BYTES });
     expect(filled).toMatchObject({ results: { length: 100 }, isAborted: true });
   });
 
-  it('waits before it exhausts the memory, if the database stays slow', () => {
+  it('blocks commits before it exhausts the memory, if the database stays slow', () => {
     const { results, waiting } = fill({ isDefragmenting: true, maxMemoryBytes: 50 * PAGE_BYTES });
     expect(results.splice(0).length).toSatisfy((count) => count > 40 && count < 50);
     waiting[0]?.(null);

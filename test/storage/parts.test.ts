@@ -30,7 +30,7 @@ describe('a record', () => {
     );
   });
 
-  it('keeps long strings wherever they are, and needs one byte for each byte of them', () => {
+  it('stores long strings at any depth without size overhead', () => {
     const codec = new ChecksumCodec();
     const binary = Buffer.from(Array.from({ length: 2000 }, (_, i) => i)).toString('latin1');
     const texts = fc.constantFrom(
@@ -79,7 +79,7 @@ const name = fc.oneof(
 );
 
 describe('a key', () => {
-  it('has the same order as its numbers', () => {
+  it('sorts in the order of the numbers that it encodes', () => {
     const number = fc.oneof(
       fc.nat(300),
       fc.maxSafeNat().map((n) => n % 2 ** 49),
@@ -94,7 +94,7 @@ describe('a key', () => {
     expect(() => encodeNumber(-1)).toThrow(RangeError);
   });
 
-  it('has the same order as the code units of its name, and differs for each name', () => {
+  it('sorts in the code unit order of its name, and is unique for each name', () => {
     fc.assert(
       fc.property(name, name, fc.nat(1e9), (a, b, batch) => {
         const [keyA, keyB] = [a, b].map((one) => itemKey(versionRange(STORE_TABLE, one), batch)) as [
@@ -135,7 +135,7 @@ describe('a key', () => {
 });
 
 describe('the in-memory engine', () => {
-  it('is a sorted map', () => {
+  it('behaves like a sorted map', () => {
     const key = fc.integer({ min: 0, max: 999 }).map((n) => `k${n}`);
     const put = fc.tuple(
       key,

@@ -4,7 +4,7 @@ import type { ClientResponse } from '../../machines/maelstrom/events.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import { ConflictStoreReplica } from '../../src/replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../src/replica/gossip/items.ts';
-import { Streams } from '../../src/replica/replica.ts';
+import { NodeStreams } from '../../src/replica/replica.ts';
 import { type ActorStep, listen } from '../../src/runtime/chart-actor.ts';
 import type { Timers } from '../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
@@ -108,7 +108,7 @@ export class ReplicaCluster {
    */
   start(name: string, epoch = START_MS + Math.floor(this.schedule.nowMs) + this.#incarnation(name)): void {
     const hasDisk = this.#options.syncMs !== null;
-    const streams = new Streams();
+    const streams = new NodeStreams();
     listen(streams.steps, (step) => this.onStep(name, step));
     listen(streams.notices, ({ text }) => void this.notices.push(text));
     const replica = new ConflictStoreReplica(

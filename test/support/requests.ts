@@ -52,7 +52,7 @@ export class RequestsDriver {
 
   /** Reports the results of operations that this node has applied or served. */
   apply(...results: readonly Result[]): readonly Sent[] {
-    return this.#sending(this.#nowMs, () => this.#requests.takeResults(results, this.#nowMs));
+    return this.#sending(this.#nowMs, () => this.#requests.handleResults(results, this.#nowMs));
   }
 
   /** Reports the latest incarnation of the node whose requests the log has applied, as of `index`. */
@@ -65,7 +65,7 @@ export class RequestsDriver {
   /** Delivers a response of the leader `b`. */
   respond(outcomes: readonly Result[], incarnation = 7): readonly Sent[] {
     const message = { type: 'forward.response', from: 'b', term: 1, incarnation, outcomes } as const;
-    return this.#sending(this.#nowMs, () => this.#requests.takeResponse(message, this.#nowMs));
+    return this.#sending(this.#nowMs, () => this.#requests.handleResponse(message, this.#nowMs));
   }
 
   fail(text: string): void {
@@ -78,7 +78,7 @@ export class RequestsDriver {
     while (this.timeoutMs !== null && this.timeoutMs <= nowMs) {
       const atMs = this.timeoutMs;
       this.timeoutMs = null;
-      sent.push(...this.#sending(atMs, () => this.#requests.checkTimes(atMs)));
+      sent.push(...this.#sending(atMs, () => this.#requests.checkDeadlines(atMs)));
     }
     return sent;
   }

@@ -1,7 +1,7 @@
 import type { ClientOutcome } from '../../machines/operations.ts';
 import type { RaftMessage } from '../../machines/raft/events.ts';
 import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
-import { Streams } from '../../src/replica/replica.ts';
+import { NodeStreams } from '../../src/replica/replica.ts';
 import { listen } from '../../src/runtime/chart-actor.ts';
 import type { Disk, Timers } from '../../src/runtime/ports.ts';
 import { Schedule, type Scheduled } from '../../src/testing/simulator/schedule.ts';
@@ -135,7 +135,7 @@ export class SlowDiskCluster {
   }
 
   #create(name: string, disk: SlowDisk, seed: number): RaftReplica {
-    const streams = new Streams();
+    const streams = new NodeStreams();
     const ports = {
       nowMs: () => this.schedule.nowMs,
       wallMs: () => this.schedule.nowMs,

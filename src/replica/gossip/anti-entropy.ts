@@ -20,30 +20,30 @@ import { type Items, readItem } from './items.ts';
  */
 
 /** A range with at most this many items is sent as a list of item hashes instead of being split into subranges. */
-const MAX_LISTED_RANGE = 16;
+const MAX_ITEMS_TO_LIST = 16;
 /** The maximum number of items in one list. A larger range, possible only if many ids collide, takes several lists. */
 const MAX_LIST_ITEMS = 512;
 /** The approximate size limit of a message. A single larger item is sent in a message of its own. */
 export const MESSAGE_BYTES = 256 * 1024;
 
-const UTF8_WORST = 3;
+const MAX_UTF8_BYTES_PER_UNIT = 3;
 
 /** After this many rounds that did not fit into their messages, a sync continues with the subranges, one by one. */
-const MAX_CUT_ROUNDS = 16;
+const MAX_TRUNCATED_ROUNDS = 16;
 
 /**
  * A comparison of all items with one peer, which takes one round unless the nodes differ widely. When it is complete,
- * each node has all that the other had at its start. It never returns to a finished range, so it also ends while
+ * each node has every item that the other had at its start. It never returns to a finished range, so it also ends while
  * clients write faster than one round can compare.
  */
-export class Sync {
+export class PeerSync {
   /** This node's clock at the start. */
   readonly clock: VersionVector;
   /** The peer's summary at the start; null until its first response. */
-  peer: Summary | null = null;
+  peerSummary: Summary | null = null;
   /** The ranges that remain. The last one is the current one. */
   readonly #ranges: Prefix[] = [''];
-  #cutRounds = 0;
+  #truncatedRounds = 0;
 
   constructor(clock: VersionVector) {
     this.clock = clock;
@@ -58,13 +58,14 @@ export class Sync {
     return this.#ranges.length === 0;
   }
 
-  endRound(isCut: boolean): void {
+  endRound(isTruncated: boolean): void {
     const { range } = this;
-    this.#cutRounds += 1;
-    if (isCut && (this.#cutRounds < MAX_CUT_ROUNDS || range.length === 8)) return;
-    this.#cutRounds = 0;
+    this.#truncatedRounds += 1;
+    if (isTruncated && (this.#truncatedRounds < MAX_TRUNCATED_ROUNDS || range.length === 8)) return;
+    this.#truncatedRounds = 0;
     this.#ranges.pop();
-    if (isCut) this.#ranges.push(...Array.from({ length: 16 }, (_, digit) => range + digit.toString(16)));
+    if (isTruncated)
+      this.#ranges.push(...Array.from({ length: 16 }, (_, digit) => range + digit.toString(16)));
   }
 }
 
@@ -74,27 +75,27 @@ export function startComparison(items: Items, range: Prefix = ''): Findings {
 }
 
 /**
- * Computes the reply to a peer's anti-entropy message. The caller must first merge the items in `asked`.
+ * Computes the reply to a peer's anti-entropy message. The caller must first merge the items in `request`.
  *
  * @param round rotates the order of the ranges, so that a full message does not omit the same items in every round
  */
-export function respond(items: Items, asked: Findings, round: number): Findings {
-  const draft = new Draft(items);
-  for (const id of asked.wants) draft.ship(id);
-  for (const list of asked.lists) compareList(items, list, draft);
-  for (const part of rotate(asked.ranges, round)) compareRange(items, part, round, draft);
-  return draft.findings();
+export function computeReply(items: Items, request: Findings, round: number): Findings {
+  const draft = new MessageDraft(items);
+  for (const id of request.wants) draft.addItem(id);
+  for (const list of request.lists) compareList(items, list, draft);
+  for (const part of rotate(request.ranges, round)) compareRange(items, part, round, draft);
+  return draft.toFindings();
 }
 
 /** Collects the content of one message, up to its size limit. */
-class Draft {
+class MessageDraft {
   readonly #items: Items;
-  readonly #shipped = new Map<string, string>();
-  readonly #wants = new Set<string>();
+  readonly #addedItems = new Map<string, string>();
+  readonly #requestedIds = new Set<string>();
   readonly #ranges: RangeDigests[] = [];
   readonly #lists: RangeList[] = [];
   #bytes = 0;
-  #cut = false;
+  #isTruncated = false;
 
   constructor(items: Items) {
     this.#items = items;
@@ -104,9 +105,9 @@ class Draft {
    * Adds `bytes` to the size of the message and returns true, or returns false if that would exceed `MESSAGE_BYTES`.
    * The first addition always succeeds, so that an oversized item can still be sent.
    */
-  #hasCapacity(bytes: number): boolean {
+  #tryReserve(bytes: number): boolean {
     if (this.#bytes > 0 && this.#bytes + bytes > MESSAGE_BYTES) {
-      this.#cut = true;
+      this.#isTruncated = true;
       return false;
     }
     this.#bytes += bytes;
@@ -114,11 +115,11 @@ class Draft {
   }
 
   /** Adds an item to the message. Returns false if the message is full. */
-  ship(id: string): boolean {
+  addItem(id: string): boolean {
     const text = this.#items.shared.get(id);
-    if (text === null || this.#shipped.has(id)) return true;
-    if (!this.#hasCapacity(itemBytes(id, text))) return false;
-    this.#shipped.set(id, text);
+    if (text === null || this.#addedItems.has(id)) return true;
+    if (!this.#tryReserve(itemBytes(id, text))) return false;
+    this.#addedItems.set(id, text);
     return true;
   }
 
@@ -126,52 +127,57 @@ class Draft {
    * Adds an item and a request for the peer's version of it, or neither if the message is full. If the request could be
    * cut off alone, large items could keep this node from ever receiving the peer's version.
    */
-  exchange(id: string): void {
-    if (!this.ship(id)) return;
+  addItemAndRequest(id: string): void {
+    if (!this.addItem(id)) return;
     this.#bytes += wantBytes(id);
-    this.#wants.add(id);
+    this.#requestedIds.add(id);
   }
 
-  shipAll(range: string): void {
-    for (const [id] of this.#items.shared.entries(range)) if (!this.ship(id)) return;
+  addItemsInRange(range: string): void {
+    for (const [id] of this.#items.shared.entries(range)) if (!this.addItem(id)) return;
   }
 
-  want(id: string): void {
-    if (!this.#wants.has(id) && this.#hasCapacity(wantBytes(id))) this.#wants.add(id);
+  requestItem(id: string): void {
+    if (!this.#requestedIds.has(id) && this.#tryReserve(wantBytes(id))) this.#requestedIds.add(id);
   }
 
-  divide(range: string): void {
-    if (this.#hasCapacity(16 * 19 + 16)) this.#ranges.push([range, this.#items.shared.digests(range)]);
+  addSubrangeDigests(range: string): void {
+    if (this.#tryReserve(16 * 19 + 16)) this.#ranges.push([range, this.#items.shared.digests(range)]);
   }
 
-  list(range: string): void {
-    const all = [...this.#items.shared.entries(range)].sort(([a], [b]) => (a < b ? -1 : 1));
-    for (let at = 0; at === 0 || at < all.length; at += MAX_LIST_ITEMS) {
-      const part = all.slice(at, at + MAX_LIST_ITEMS);
-      const from = at === 0 ? '' : (part[0]?.[0] ?? '');
-      const until = all[at + MAX_LIST_ITEMS]?.[0] ?? null;
+  addHashList(range: string): void {
+    const sortedItems = [...this.#items.shared.entries(range)].sort(([a], [b]) => (a < b ? -1 : 1));
+    for (let offset = 0; offset === 0 || offset < sortedItems.length; offset += MAX_LIST_ITEMS) {
+      const part = sortedItems.slice(offset, offset + MAX_LIST_ITEMS);
+      const from = offset === 0 ? '' : (part[0]?.[0] ?? '');
+      const until = sortedItems[offset + MAX_LIST_ITEMS]?.[0] ?? null;
       const bytes = part.reduce(
         (sum, [id]) => sum + textBytes(id) + 25,
         60 + textBytes(from + (until ?? '')),
       );
-      if (!this.#hasCapacity(bytes)) return;
+      if (!this.#tryReserve(bytes)) return;
       const entries = part.map(([id, text]) => [id, formatLanes(hashItem(id, text))] as const);
       this.#lists.push({ range, from, until, entries });
     }
   }
 
-  findings(): Findings {
+  toFindings(): Findings {
     return {
       ranges: this.#ranges,
       lists: this.#lists,
-      items: [...this.#shipped].map(([id, text]) => readItem(id, text)),
-      wants: [...this.#wants],
-      cut: this.#cut,
+      items: [...this.#addedItems].map(([id, text]) => readItem(id, text)),
+      wants: [...this.#requestedIds],
+      cut: this.#isTruncated,
     };
   }
 }
 
-function compareRange(items: Items, [range, digests]: RangeDigests, round: number, draft: Draft): void {
+function compareRange(
+  items: Items,
+  [range, digests]: RangeDigests,
+  round: number,
+  draft: MessageDraft,
+): void {
   const parts = digests.map((digest, i) => ({
     part: digests.length === 1 ? range : range + i.toString(16),
     digest,
@@ -180,25 +186,25 @@ function compareRange(items: Items, [range, digests]: RangeDigests, round: numbe
     if (items.shared.digest(part) === digest) continue;
     // An empty digest means that the peer has no items in this range. A range is a prefix of an 8-digit hash, so a
     // range with all 8 digits cannot be split further.
-    if (digest === '') draft.shipAll(part);
-    else if (items.shared.count(part) <= MAX_LISTED_RANGE || part.length === 8) draft.list(part);
-    else draft.divide(part);
+    if (digest === '') draft.addItemsInRange(part);
+    else if (items.shared.count(part) <= MAX_ITEMS_TO_LIST || part.length === 8) draft.addHashList(part);
+    else draft.addSubrangeDigests(part);
   }
 }
 
-function compareList(items: Items, { range, from, until, entries }: RangeList, draft: Draft): void {
-  const theirs = new Map(entries);
+function compareList(items: Items, { range, from, until, entries }: RangeList, draft: MessageDraft): void {
+  const peerHashes = new Map(entries);
   for (const [id, text] of items.shared.entries(range)) {
     if (id < from || (until !== null && id >= until)) continue;
-    if (!theirs.has(id)) draft.ship(id);
-    else if (theirs.get(id) !== formatLanes(hashItem(id, text))) draft.exchange(id);
+    if (!peerHashes.has(id)) draft.addItem(id);
+    else if (peerHashes.get(id) !== formatLanes(hashItem(id, text))) draft.addItemAndRequest(id);
   }
-  for (const [id, hash] of entries) if (items.hash(id) !== hash) draft.want(id);
+  for (const [id, hash] of entries) if (items.hash(id) !== hash) draft.requestItem(id);
 }
 
-function rotate<T>(list: readonly T[], by: number): readonly T[] {
-  const at = list.length === 0 ? 0 : by % list.length;
-  return [...list.slice(at), ...list.slice(0, at)];
+function rotate<T>(list: readonly T[], steps: number): readonly T[] {
+  const offset = list.length === 0 ? 0 : steps % list.length;
+  return [...list.slice(offset), ...list.slice(0, offset)];
 }
 
 /** The approximate size of an item in a message. */
@@ -214,9 +220,9 @@ function wantBytes(id: string): number {
 /** Estimates the size of a string as JSON in UTF-8. Quotes and backslashes count twice, because they are escaped. */
 function textBytes(text: string): number {
   let bytes = 0;
-  for (let at = 0; at < text.length; at += 1) {
-    const unit = text.charCodeAt(at);
-    bytes += unit === 0x22 || unit === 0x5c ? 2 : unit < 0x80 ? 1 : UTF8_WORST;
+  for (let offset = 0; offset < text.length; offset += 1) {
+    const unit = text.charCodeAt(offset);
+    bytes += unit === 0x22 || unit === 0x5c ? 2 : unit < 0x80 ? 1 : MAX_UTF8_BYTES_PER_UNIT;
   }
   return bytes;
 }

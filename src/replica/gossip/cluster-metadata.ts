@@ -11,7 +11,7 @@ export function createMetadata(members: readonly string[]): Metadata {
 
 /** The names of the current members, in ascending order. */
 export function listMembers({ memberships }: Pick<Metadata, 'memberships'>): string[] {
-  return memberships.filter(([, changes]) => changes % 2 === 1).map(([name]) => name);
+  return memberships.filter(([, changeCount]) => changeCount % 2 === 1).map(([name]) => name);
 }
 
 /**
@@ -19,20 +19,20 @@ export function listMembers({ memberships }: Pick<Metadata, 'memberships'>): str
  * Hello messages carry all of it, and other messages its digest.
  */
 export class ClusterMetadata {
-  #value: Metadata;
+  #metadata: Metadata;
   #digest: string;
   #members: readonly string[];
   readonly #onChange: (after: Metadata, before: Metadata) => void;
 
   constructor(value: Metadata, onChange: (after: Metadata, before: Metadata) => void) {
-    this.#value = value;
+    this.#metadata = value;
     this.#digest = computeDigest(value);
     this.#members = listMembers(value);
     this.#onChange = onChange;
   }
 
   get value(): Metadata {
-    return this.#value;
+    return this.#metadata;
   }
 
   get digest(): string {
@@ -44,58 +44,61 @@ export class ClusterMetadata {
   }
 
   /** Whether a node is a member or has been one. */
-  knows(node: string): boolean {
-    return this.#value.memberships.some(([name]) => name === node);
+  hasEverBeenMember(node: string): boolean {
+    return this.#metadata.memberships.some(([name]) => name === node);
   }
 
   /** Whether this metadata belongs to another cluster. Two nodes without a cluster id must name the same members. */
   isForeign({ id, memberships }: Metadata): boolean {
-    const own = this.#value;
-    if (id === null && own.id === null) return !sameJson(memberships, own.memberships);
-    return id !== null && own.id !== null && id !== own.id;
+    const ownMetadata = this.#metadata;
+    if (id === null && ownMetadata.id === null) return !sameJson(memberships, ownMetadata.memberships);
+    return id !== null && ownMetadata.id !== null && id !== ownMetadata.id;
   }
 
   /** Merges the metadata of a node of the same cluster. */
   merge(other: Metadata): void {
-    const own = this.#value;
+    const ownMetadata = this.#metadata;
     // A node without a cluster id has its members only from its options, which do not change an existing cluster.
-    const bootstrapped = own.id === null ? other : own;
-    this.#set({
+    const bootstrapped = ownMetadata.id === null ? other : ownMetadata;
+    this.#update({
       id: bootstrapped.id,
-      memberships: own.id === other.id ? join(own.memberships, other.memberships) : bootstrapped.memberships,
-      lineage: mergeLineages(own.lineage, other.lineage),
+      memberships:
+        ownMetadata.id === other.id
+          ? join(ownMetadata.memberships, other.memberships)
+          : bootstrapped.memberships,
+      lineage: mergeLineages(ownMetadata.lineage, other.lineage),
     });
   }
 
   /** Gives a new cluster its id. */
-  found(id: string): void {
-    this.#set({ ...this.#value, id });
+  setClusterId(id: string): void {
+    this.#update({ ...this.#metadata, id });
   }
 
   /** Records the position from which an incarnation of this node continues. */
   addIncarnation(incarnation: string, parent: VectorEntry): void {
-    this.#set({ ...this.#value, lineage: { ...this.#value.lineage, [incarnation]: parent } });
+    this.#update({ ...this.#metadata, lineage: { ...this.#metadata.lineage, [incarnation]: parent } });
   }
 
   /** Adds or removes a member. Repeating a change has no effect. */
   setMember(node: string, isMember: boolean): void {
     if (this.#members.includes(node) === isMember) return;
-    this.#set({ ...this.#value, memberships: increment(this.#value.memberships, node) });
+    this.#update({ ...this.#metadata, memberships: increment(this.#metadata.memberships, node) });
   }
 
-  #set(value: Metadata): void {
+  #update(value: Metadata): void {
     const digest = computeDigest(value);
     if (digest === this.#digest) return;
-    const before = this.#value;
-    this.#value = value;
+    const before = this.#metadata;
+    this.#metadata = value;
     this.#digest = digest;
     this.#members = listMembers(value);
     this.#onChange(value, before);
   }
 }
 
-function mergeLineages(own: Lineage, other: Lineage): Lineage {
-  return Object.keys(other).length === 0 ? own : { ...other, ...own };
+function mergeLineages(ownLineage: Lineage, other: Lineage): Lineage {
+  return Object.keys(other).length === 0 ? ownLineage : { ...other, ...ownLineage };
 }
 
 function computeDigest(value: Metadata): string {

@@ -17,10 +17,10 @@ import { type ActorStep, emit, listen, VirtualActors } from '../../runtime/chart
 import { createStepper } from '../../runtime/step.ts';
 import type { Gossip } from './gossip.ts';
 
-type Lww = typeof lwwRegisterMachine;
-type Siblings = typeof siblingsRegisterMachine;
+type LwwMachine = typeof lwwRegisterMachine;
+type SiblingsMachine = typeof siblingsRegisterMachine;
 /** All registers that run the statechart `M`. A register is addressed by `name`, which is its key as canonical JSON. */
-type Registers<M extends Lww | Siblings> = VirtualActors<
+type Registers<M extends LwwMachine | SiblingsMachine> = VirtualActors<
   M,
   { readonly name: string; readonly event: EventFromLogic<M> }
 >;
@@ -31,14 +31,14 @@ const siblingsStepper = createStepper(siblingsRegisterMachine);
 const noEntry = lwwStepper.start(undefined).snapshot;
 const [liveEntry, deletedEntry] = (['live', 'deleted'] as const).map((value) =>
   lwwStepper.machine.resolveState({ value, context: noEntry.context }),
-) as [SnapshotFrom<Lww>, SnapshotFrom<Lww>];
+) as [SnapshotFrom<LwwMachine>, SnapshotFrom<LwwMachine>];
 const noVersions = siblingsStepper.start(undefined).snapshot;
 const [deletedVersions, settledVersions, conflictedVersions] = (
   ['deleted', 'settled', 'conflicted'] as const
 ).map((value) => siblingsStepper.machine.resolveState({ value, context: noVersions.context })) as [
-  SnapshotFrom<Siblings>,
-  SnapshotFrom<Siblings>,
-  SnapshotFrom<Siblings>,
+  SnapshotFrom<SiblingsMachine>,
+  SnapshotFrom<SiblingsMachine>,
+  SnapshotFrom<SiblingsMachine>,
 ];
 
 /**
@@ -46,45 +46,45 @@ const [deletedVersions, settledVersions, conflictedVersions] = (
  * uses version vectors. A register's statechart is rebuilt from its stored value for each operation.
  */
 export class ConflictRegisters {
-  readonly lww: Registers<Lww>;
-  readonly siblings: Registers<Siblings>;
+  readonly lww: Registers<LwwMachine>;
+  readonly siblings: Registers<SiblingsMachine>;
   readonly #gossip: Gossip;
-  readonly #keepFloor: (floor: number) => void;
+  readonly #persistFloor: (floor: number) => void;
   /** The effects that the latest event produced, one list for each kind of register. */
   #lwwEffects: LwwEffect[] = [];
   #siblingsEffects: SiblingsEffect[] = [];
   #identity: Omit<Owner, 'lineage'>;
   /** The state of the random generator that picks how far the version counter advances after each write. */
-  #random: number;
+  #randomState: number;
 
   /**
    * @param gossip stores each key's value, under the key's canonical JSON
-   * @param keepFloor persists the highest version counter used so far; new writes must use higher ones (owner.ts)
+   * @param persistFloor persists the highest version counter used so far; new writes must use higher ones (owner.ts)
    * @param seed seeds the random gaps between version counters
    */
   constructor(
     gossip: Gossip,
     owner: Omit<Owner, 'lineage'>,
-    keepFloor: (floor: number) => void,
+    persistFloor: (floor: number) => void,
     seed: number,
     steps: Subject<ActorStep>,
   ) {
     this.#gossip = gossip;
-    this.#keepFloor = keepFloor;
+    this.#persistFloor = persistFloor;
     this.#identity = owner;
-    this.#random = seed;
+    this.#randomState = seed;
     this.lww = new VirtualActors(
       lwwStepper,
-      { name: ({ name }) => `lww ${name}`, load: ({ name }) => this.#activateEntry(name) },
+      { name: ({ name }) => `lww ${name}`, load: ({ name }) => this.#loadEntrySnapshot(name) },
       steps,
     );
     this.siblings = new VirtualActors(
       siblingsStepper,
-      { name: ({ name }) => `siblings ${name}`, load: ({ name }) => this.#activateVersions(name) },
+      { name: ({ name }) => `siblings ${name}`, load: ({ name }) => this.#loadVersionsSnapshot(name) },
       steps,
     );
-    listen(this.lww.outlet, ({ cause, effect }) => this.#takeLwwEffect(cause.name, effect));
-    listen(this.siblings.outlet, ({ cause, effect }) => this.#takeSiblingsEffect(cause.name, effect));
+    listen(this.lww.outlet, ({ cause, effect }) => this.#handleLwwEffect(cause.name, effect));
+    listen(this.siblings.outlet, ({ cause, effect }) => this.#handleSiblingsEffect(cause.name, effect));
   }
 
   get #owner(): Owner {
@@ -94,7 +94,7 @@ export class ConflictRegisters {
   /** Issues an event for a last-writer-wins write, from the same sequence as the events of versions. */
   issueEvent(): VectorEntry {
     const event = [ownActor(this.#owner, 1), this.#identity.floor + 1] as const;
-    this.#spend();
+    this.#advanceCounter();
     return event;
   }
 
@@ -117,7 +117,7 @@ export class ConflictRegisters {
    * @returns the version vector of the write
    */
   write(name: string, value: Json, context: VersionVector, client: string): VersionVector {
-    return this.#mint(name, { type: 'version.write', value, context, client, owner: this.#owner });
+    return this.#writeVersion(name, { type: 'version.write', value, context, client, owner: this.#owner });
   }
 
   /**
@@ -125,7 +125,7 @@ export class ConflictRegisters {
    * @returns the version vector of the deletion
    */
   remove(name: string, context: VersionVector, client: string): VersionVector {
-    return this.#mint(name, { type: 'version.delete', context, client, owner: this.#owner });
+    return this.#writeVersion(name, { type: 'version.delete', context, client, owner: this.#owner });
   }
 
   readVersions(name: string): readonly Version[] {
@@ -143,71 +143,73 @@ export class ConflictRegisters {
    * Called when a tombstone is garbage-collected. In a single-node cluster, each key counts its own versions, and that
    * count is lost with the tombstone. So this raises the lower bound for new counters, to keep them from being reused.
    */
-  forget(item: Item): void {
+  onTombstoneRemoved(item: Item): void {
     if (item.kind !== 'vv' || !isAlone(this.#owner)) return;
-    this.#raise(item.versions.reduce((most, { count }) => Math.max(most, count), this.#identity.floor));
+    this.#raiseFloor(
+      item.versions.reduce((highest, { count }) => Math.max(highest, count), this.#identity.floor),
+    );
   }
 
-  #mint(name: string, event: EventFromLogic<Siblings>): VersionVector {
+  #writeVersion(name: string, event: EventFromLogic<SiblingsMachine>): VersionVector {
     const outcome = extractOutcome(this.#stepVersions(name, event));
     invariant(outcome.type === 'versioned', 'a write returns its vector', () => outcome);
     return outcome.vc;
   }
 
   /** Sends an event to a last-writer-wins register, and returns its effects. */
-  #stepEntry(name: string, event: EventFromLogic<Lww>): readonly LwwEffect[] {
+  #stepEntry(name: string, event: EventFromLogic<LwwMachine>): readonly LwwEffect[] {
     this.#lwwEffects = [];
     emit(this.lww.inbox, { name, event });
     return this.#lwwEffects;
   }
 
   /** Sends an event to a register with version vectors, and returns its effects. */
-  #stepVersions(name: string, event: EventFromLogic<Siblings>): readonly SiblingsEffect[] {
+  #stepVersions(name: string, event: EventFromLogic<SiblingsMachine>): readonly SiblingsEffect[] {
     this.#siblingsEffects = [];
     emit(this.siblings.inbox, { name, event });
     return this.#siblingsEffects;
   }
 
-  #takeLwwEffect(name: string, effect: LwwEffect): void {
+  #handleLwwEffect(name: string, effect: LwwEffect): void {
     this.#lwwEffects.push(effect);
-    if (effect.type === 'entry.changed') this.#gossip.keep({ kind: 'lww', name, entry: effect.entry });
+    if (effect.type === 'entry.changed') this.#gossip.storeItem({ kind: 'lww', name, entry: effect.entry });
   }
 
-  #takeSiblingsEffect(name: string, effect: SiblingsEffect): void {
+  #handleSiblingsEffect(name: string, effect: SiblingsEffect): void {
     this.#siblingsEffects.push(effect);
     if (effect.type === 'versions.changed')
-      this.#gossip.keep({ kind: 'vv', name, versions: effect.versions });
-    else if (effect.type === 'number.spent') this.#spend();
+      this.#gossip.storeItem({ kind: 'vv', name, versions: effect.versions });
+    else if (effect.type === 'number.spent') this.#advanceCounter();
   }
 
   /**
    * Called after a write has used a version counter. Raises the node-wide lower bound for new counters, so that the
    * next write gets a higher one. Does nothing in a single-node cluster, where each key counts its own versions.
    */
-  #spend(): void {
+  #advanceCounter(): void {
     if (isAlone(this.#owner)) return;
-    const { floor, random } = raisedFloor(this.#identity.floor, this.#random);
-    this.#raise(floor);
-    this.#random = random;
+    const { floor, random } = raisedFloor(this.#identity.floor, this.#randomState);
+    this.#raiseFloor(floor);
+    this.#randomState = random;
   }
 
-  #raise(floor: number): void {
+  #raiseFloor(floor: number): void {
     if (floor === this.#identity.floor) return;
     this.#identity = { ...this.#identity, floor };
-    this.#keepFloor(floor);
+    this.#persistFloor(floor);
   }
 
-  #activateEntry(name: string): SnapshotFrom<Lww> {
+  #loadEntrySnapshot(name: string): SnapshotFrom<LwwMachine> {
     const entry = this.#gossip.items.entry(name);
     if (entry === null) return noEntry;
     return lwwStepper.at(entry.deleted ? deletedEntry : liveEntry, { entry });
   }
 
-  #activateVersions(name: string): SnapshotFrom<Siblings> {
+  #loadVersionsSnapshot(name: string): SnapshotFrom<SiblingsMachine> {
     const versions = this.#gossip.items.versions(name);
     if (versions === NO_VERSIONS) return noVersions;
-    const alive = read(versions).length;
-    const state = alive === 0 ? deletedVersions : alive === 1 ? settledVersions : conflictedVersions;
+    const liveCount = read(versions).length;
+    const state = liveCount === 0 ? deletedVersions : liveCount === 1 ? settledVersions : conflictedVersions;
     return siblingsStepper.at(state, { versions, vc: null });
   }
 }
@@ -216,11 +218,11 @@ type Effect = LwwEffect | SiblingsEffect;
 type RespondEffect<E extends Effect> = Extract<E, { type: 'respond' }>;
 
 function extractOutcome<E extends Effect>(effects: readonly E[]): RespondEffect<E>['outcome'] {
-  const [response, ...more] = effects.filter(
+  const [response, ...otherResponses] = effects.filter(
     (effect): effect is RespondEffect<E> => effect.type === 'respond',
   );
   invariant(
-    response !== undefined && more.length === 0,
+    response !== undefined && otherResponses.length === 0,
     'a register responds to every request once',
     () => effects,
   );

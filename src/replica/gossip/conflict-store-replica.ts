@@ -11,21 +11,21 @@ import { eventOf, type Versions } from '../../../machines/register/versions.ts';
 import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
-import type { Replica, ReplicaOptions, Streams } from '../replica.ts';
+import type { NodeStreams, Replica, ReplicaOptions } from '../replica.ts';
 import { type ClusterMetadata, createMetadata, listMembers } from './cluster-metadata.ts';
 import { ConflictRegisters } from './conflict-registers.ts';
 import { DeletedWrites } from './deleted-writes.ts';
 import { Gossip } from './gossip.ts';
-import { ItemJournal, readRecords, resumeCounting, type StoreCounters, Timestamps } from './item-journal.ts';
+import { ItemJournal, readRecords, restoreCounters, type StoreCounters, Timestamps } from './item-journal.ts';
 import { buildItemId } from './items.ts';
 import { assessCatchUp, type PeerProgress, type Readiness } from './readiness.ts';
 import { checkContextLimit, checkWriteLimits } from './siblings-limit.ts';
 
 type VersionWrite = { readonly key: Json; readonly value: Json; readonly context: VectorPairs };
-type Written = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
+type WriteReplyType = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
 
 /** A single node never removes a tombstone with a higher counter, because new counters would have to start above it. */
-const MAX_DROPPED_COUNT = 2 ** 40;
+const MAX_DROPPED_COUNTER = 2 ** 40;
 /** How long an anti-entropy round waits for the peer's reply, as a multiple of the gossip interval. */
 const REPLY_TIMEOUT_INTERVALS = 4;
 /** On a network, a round waits at least this long. With a short interval, a busy peer would otherwise never be in time. */
@@ -33,11 +33,11 @@ const MIN_REPLY_TIMEOUT_MS = 2000;
 /** The delay before the first message to a peer. Under Maelstrom, a message to a node that has not started is an error. */
 const START_DELAY_MS = 500;
 /** The maximum number of responses that may wait for a disk sync. Further requests are rejected without being run. */
-const MAX_HELD_BACK = 10_000;
-export const OVERLOADED: ClientOutcome = {
+const MAX_WAITING_RESPONSES = 10_000;
+export const OVERLOADED_ERROR: ClientOutcome = {
   type: 'error',
   code: ERROR.temporarilyUnavailable,
-  text: `${MAX_HELD_BACK} requests are waiting for the disk of this node already; try again later, or ask another node`,
+  text: `${MAX_WAITING_RESPONSES} requests are waiting for the disk of this node already; try again later, or ask another node`,
 };
 
 /** An output of the replica: responses to clients, a message to a peer, or a callback. */
@@ -62,23 +62,23 @@ export class ConflictStoreReplica implements Replica {
   readonly isAlone: boolean;
   readonly #ports: Ports;
   readonly #gossip: Gossip;
-  readonly #queue: PersistFirst<Output>;
+  readonly #outputQueue: PersistFirst<Output>;
   /** Buffers changes for the disk. Null if the node has no disk, in which case outputs are sent without waiting. */
   readonly #journal: ItemJournal | null;
   #onDrained: (() => void) | null = null;
   /** The number of client responses that are waiting for a disk sync. */
-  #heldBack = 0;
+  #waitingResponseCount = 0;
   /** The metadata that survives restarts (node id, epoch, timestamps), as of start-up. This copy is never updated. */
-  readonly #counters: StoreCounters;
-  readonly #id: string;
+  readonly #initialCounters: StoreCounters;
+  readonly #nodeId: string;
   readonly #incarnationId: string;
-  readonly #deleted: DeletedWrites;
-  /** Whether this incarnation has numbered a write. */
+  readonly #deletedWrites: DeletedWrites;
+  /** Whether this incarnation has issued a write event. */
   #hasWritten = false;
   /** Whether this node has ever caught up with its current directory. */
   #isFilled: boolean;
   /** Whether this node has caught up since it started or became a member, and whether its disk says so. */
-  #catchUp: 'open' | 'saving' | 'done' = 'open';
+  #catchUpState: 'open' | 'saving' | 'done' = 'open';
   readonly #registers: ConflictRegisters;
   /** The mode for `kv_read`, `kv_write` and `kv_delete`. The `vv_` operations always use version vectors. */
   #mode: Mode;
@@ -89,45 +89,49 @@ export class ConflictStoreReplica implements Replica {
     cluster: readonly string[],
     ports: Ports,
     options: ReplicaOptions,
-    streams: Streams,
+    streams: NodeStreams,
   ) {
     const { incarnationId, restored, isServed } = options.store;
     this.isAlone = cluster.length === 1 && !isServed;
     this.#ports = ports;
-    this.#queue = new PersistFirst(ports.disk, {
+    this.#outputQueue = new PersistFirst(ports.disk, {
       release: (output) => this.#release(id, output),
       onSync: () => this.endTurn(),
       onFailure: (failure, waiting) => this.#fail(failure, waiting),
     });
-    const counters = resumeCounting(restored ?? null, incarnationId, options.incarnation);
-    this.#counters = counters;
-    this.#journal = restored === undefined ? null : new ItemJournal(this.#queue);
+    const counters = restoreCounters(restored ?? null, incarnationId, options.incarnation);
+    this.#initialCounters = counters;
+    this.#journal = restored === undefined ? null : new ItemJournal(this.#outputQueue);
     this.#mode = options.store.mode;
-    this.#id = id;
+    this.#nodeId = id;
     this.#incarnationId = incarnationId;
     this.#timestamps = new Timestamps(counters);
     this.#isFilled = counters.isFilled;
     this.#gossip = this.#createGossip(cluster, options, streams);
-    this.#journal?.count('epoch', counters.epoch);
+    this.#journal?.recordCounter('epoch', counters.epoch);
     const owner = { node: id, cluster: isServed ? null : cluster, incarnationId, floor: counters.floor };
-    let from: VersionVector = this.#parent === null ? [] : [this.#parent];
-    const keepFloor = (floor: number) => {
-      this.#journal?.count('floor', floor);
-      const to: VersionVector = [[`${id}@${incarnationId}`, floor]];
-      if (this.#tracksEvents) this.#gossip.noteEvent({ from, to });
-      from = to;
+    let previousEvent: VersionVector = this.#parentPosition === null ? [] : [this.#parentPosition];
+    const persistFloor = (floor: number) => {
+      this.#journal?.recordCounter('floor', floor);
+      const latestEvent: VersionVector = [[`${id}@${incarnationId}`, floor]];
+      if (this.#tracksEvents) this.#gossip.recordOwnEvent({ from: previousEvent, to: latestEvent });
+      previousEvent = latestEvent;
     };
-    this.#registers = new ConflictRegisters(this.#gossip, owner, keepFloor, options.seed, streams.steps);
-    this.#deleted = new DeletedWrites(this.#gossip, this.#timestamps, ports.timers, (text) =>
+    this.#registers = new ConflictRegisters(this.#gossip, owner, persistFloor, options.seed, streams.steps);
+    this.#deletedWrites = new DeletedWrites(this.#gossip, this.#timestamps, ports.timers, (text) =>
       emit(streams.notices, { kind: 'deleted keys', text }),
     );
   }
 
-  #createGossip(cluster: readonly string[], options: ReplicaOptions, { steps, notices }: Streams): Gossip {
-    const id = this.#id;
+  #createGossip(
+    cluster: readonly string[],
+    options: ReplicaOptions,
+    { steps, notices }: NodeStreams,
+  ): Gossip {
+    const id = this.#nodeId;
     const { gossipIntervalMs, tombstoneGraceMs, restored, isServed } = options.store;
     const { items, lineage } = readRecords(restored ?? null);
-    const metadata = { ...(this.#counters.cluster ?? createMetadata(cluster)), lineage };
+    const metadata = { ...(this.#initialCounters.cluster ?? createMetadata(cluster)), lineage };
     return new Gossip(
       {
         id,
@@ -139,7 +143,7 @@ export class ConflictStoreReplica implements Replica {
         ),
         graceMs: tombstoneGraceMs,
         seed: options.seed,
-        epoch: this.#counters.epoch,
+        epoch: this.#initialCounters.epoch,
         timers: this.#ports.timers,
         send: (to, body) => this.#send({ to, body }),
         nowMs: this.#ports.nowMs,
@@ -148,20 +152,20 @@ export class ConflictStoreReplica implements Replica {
         mayDrop: (item) => this.#mayDrop(item),
         merge: (item, from) => this.#merge(item, from),
         onChange: (itemId, text, item) => {
-          this.#journal?.note(itemId, text);
+          this.#journal?.recordItem(itemId, text);
           if (this.changes.observed) emit(this.changes, item);
         },
-        onDrop: (item) => this.#forget(item),
-        onEpoch: (epoch) => this.#journal?.count('epoch', epoch),
-        onMetadata: (after, before) => this.#keepMetadata(after, before),
-        onClock: (clock) => this.#journal?.count('clock', clock),
-        onStranger: (name, theirs) => {
-          const text = describeStranger(name, theirs, id, this.#gossip.metadata.value);
+        onDrop: (item) => this.#onTombstoneRemoved(item),
+        onEpoch: (epoch) => this.#journal?.recordCounter('epoch', epoch),
+        onMetadata: (after, before) => this.#persistMetadata(after, before),
+        onClock: (clock) => this.#journal?.recordCounter('clock', clock),
+        onForeignNode: (name, foreignMetadata) => {
+          const text = describeForeignNode(name, foreignMetadata, id, this.#gossip.metadata.value);
           emit(notices, { kind: 'foreign message', text });
         },
         endTurn: () => this.endTurn(),
       },
-      { items, metadata, clock: this.#counters.clock },
+      { items, metadata, clock: this.#initialCounters.clock },
       steps,
     );
   }
@@ -186,46 +190,46 @@ export class ConflictStoreReplica implements Replica {
   }
 
   endTurn(): void {
-    if (this.#catchUp === 'open' && this.#tracksEvents) this.#checkCatchUp();
-    if (this.#queue.hasFailed) return;
+    if (this.#catchUpState === 'open' && this.#tracksEvents) this.#checkCatchUp();
+    if (this.#outputQueue.hasFailed) return;
     this.#gossip.endTurn();
     this.#journal?.endTurn();
-    this.#queue.endTurn();
-    if (this.#queue.isClear) this.#finishDraining();
+    this.#outputQueue.endTurn();
+    if (this.#outputQueue.isClear) this.#finishDraining();
   }
 
   /** Calls `completed` once all pending responses have been sent. This waits only for the disk, never for a peer. */
-  drain(completed: () => void): void {
-    this.#onDrained = completed;
+  drain(onDrained: () => void): void {
+    this.#onDrained = onDrained;
     this.endTurn();
   }
 
   #finishDraining(): void {
-    const completed = this.#onDrained;
+    const onDrained = this.#onDrained;
     this.#onDrained = null;
-    completed?.();
+    onDrained?.();
   }
 
   submit(requests: readonly ClientRequest[]): void {
-    const isFull = this.#heldBack >= MAX_HELD_BACK;
+    const isFull = this.#waitingResponseCount >= MAX_WAITING_RESPONSES;
     const responses = requests.map((request) => ({
       client: request.client,
       msgId: request.msgId,
-      outcome: isFull ? OVERLOADED : this.#operate(request),
+      outcome: isFull ? OVERLOADED_ERROR : this.#executeRequest(request),
       index: null,
     }));
-    this.#heldBack += responses.length;
+    this.#waitingResponseCount += responses.length;
     this.#send({ responses });
   }
 
   /** Sends an output once all changes made so far are durable, because the output may depend on any of them. */
   #send(output: Output): void {
-    this.#queue.put(output, this.#journal?.latestSync ?? 0);
+    this.#outputQueue.put(output, this.#journal?.latestSync ?? 0);
   }
 
   #release(id: string, output: Output): void {
     if ('responses' in output) {
-      this.#heldBack -= output.responses.length;
+      this.#waitingResponseCount -= output.responses.length;
       emit(this.responses, output.responses);
     } else if ('done' in output) output.done();
     else this.#ports.wire.send(id, output.to, output.body);
@@ -245,13 +249,15 @@ export class ConflictStoreReplica implements Replica {
     emit(this.failures, failure);
   }
 
-  /** Whether the node has a directory that an old copy can replace, and peers that this could harm. */
+  /**
+   * Whether the node tracks write events. It must if it has a directory, which an old copy can replace, and has peers.
+   */
   get #tracksEvents(): boolean {
     return this.#journal !== null && !this.isAlone;
   }
 
   /** The number of nodes that share the size limit of a key. A single node that can get peers counts as two. */
-  get #nodes(): number {
+  get #nodeCount(): number {
     return this.isAlone ? 1 : Math.max(2, this.metadata.members.length);
   }
 
@@ -271,10 +277,10 @@ export class ConflictStoreReplica implements Replica {
   /** Whether this node has caught up. Only a node with a disk keeps track of that. */
   get readiness(): Readiness {
     const { members, value } = this.metadata;
-    const { strangers } = this.#gossip;
-    if (!members.includes(this.#id)) return { state: 'outside' };
+    const { foreignNodes: strangers } = this.#gossip;
+    if (!members.includes(this.#nodeId)) return { state: 'outside' };
     if (2 * strangers.length > members.length) return { state: 'foreign', peers: strangers };
-    if (this.#catchUp === 'done') return { state: 'ready' };
+    if (this.#catchUpState === 'done') return { state: 'ready' };
     const readiness = assessCatchUp(this.#isFilled, this.peers);
     if (readiness.state !== 'ready') return readiness;
     // The node still needs the cluster id from the first member, or a sync of its own disk.
@@ -288,15 +294,16 @@ export class ConflictStoreReplica implements Replica {
 
   #checkCatchUp(): void {
     const { metadata } = this;
-    if (!metadata.members.includes(this.#id)) return;
+    if (!metadata.members.includes(this.#nodeId)) return;
     if (assessCatchUp(this.#isFilled, this.peers).state !== 'ready') return;
     // The node has met all members, and none has a cluster id. Only the first may choose one, so that there is only one.
-    if (metadata.value.id === null && metadata.members[0] === this.#id) metadata.found(this.#incarnationId);
+    if (metadata.value.id === null && metadata.members[0] === this.#nodeId)
+      metadata.setClusterId(this.#incarnationId);
     if (metadata.value.id === null) return;
     this.#setFilled(true);
-    this.#catchUp = 'saving';
+    this.#catchUpState = 'saving';
     const done = () => {
-      if (this.#catchUp === 'saving') this.#catchUp = 'done';
+      if (this.#catchUpState === 'saving') this.#catchUpState = 'done';
     };
     this.#send({ done });
   }
@@ -304,31 +311,31 @@ export class ConflictStoreReplica implements Replica {
   #setFilled(isFilled: boolean): void {
     if (isFilled === this.#isFilled) return;
     this.#isFilled = isFilled;
-    this.#journal?.count('isFilled', isFilled);
+    this.#journal?.recordCounter('isFilled', isFilled);
   }
 
-  #keepMetadata(after: Metadata, before: Metadata): void {
-    this.#journal?.noteMetadata(after, before);
-    if (countOf(after.memberships, this.#id) === countOf(before.memberships, this.#id)) return;
+  #persistMetadata(after: Metadata, before: Metadata): void {
+    this.#journal?.recordMetadata(after, before);
+    if (countOf(after.memberships, this.#nodeId) === countOf(before.memberships, this.#nodeId)) return;
     // This node was added or removed. Peers send no writes to a node while it is not a member.
     this.#setFilled(false);
-    this.#catchUp = 'open';
+    this.#catchUpState = 'open';
     this.resync();
   }
 
   /** The position from which this incarnation continues; null if its directory has issued no event. */
-  get #parent(): VectorEntry | null {
-    const { life, floor } = this.#counters;
-    return life === null || floor === 0 ? null : [`${this.#id}@${life}`, floor];
+  get #parentPosition(): VectorEntry | null {
+    const { life, floor } = this.#initialCounters;
+    return life === null || floor === 0 ? null : [`${this.#nodeId}@${life}`, floor];
   }
 
   /** Adds this incarnation to the lineage, before its first event. A start without writes leaves no record. */
   #beginWriting(): void {
     if (this.#hasWritten || !this.#tracksEvents) return;
     this.#hasWritten = true;
-    this.#journal?.count('life', this.#incarnationId);
-    if (this.#parent !== null)
-      this.metadata.addIncarnation(`${this.#id}@${this.#incarnationId}`, this.#parent);
+    this.#journal?.recordCounter('life', this.#incarnationId);
+    if (this.#parentPosition !== null)
+      this.metadata.addIncarnation(`${this.#nodeId}@${this.#incarnationId}`, this.#parentPosition);
   }
 
   /** Returns a key's last-writer-wins entry, or null if it has none. The entry may not be durable yet. */
@@ -352,33 +359,33 @@ export class ConflictStoreReplica implements Replica {
   }
 
   #merge(received: Item, from: string): void {
-    const item = this.#deleted.filter(received, from);
+    const item = this.#deletedWrites.filter(received, from);
     if (item.kind === 'lww') this.#registers.mergeEntry(item.name, item.entry);
     else if (item.kind === 'vv') this.#registers.mergeVersions(item.name, item.versions);
-    if (item !== received) this.#gossip.spread(buildItemId(item));
+    if (item !== received) this.#gossip.pushCorrection(buildItemId(item));
   }
 
   /** Whether this node agrees to the removal of a tombstone that is old enough. */
   #mayDrop(item: Item): boolean {
     if (item.kind === 'lww') return this.#ports.wallMs() / 1000 > item.entry.ts;
-    if (this.isAlone) return item.versions.every(({ count }) => count <= MAX_DROPPED_COUNT);
+    if (this.isAlone) return item.versions.every(({ count }) => count <= MAX_DROPPED_COUNTER);
     // Afterwards only the clock shows that these events were deleted.
     return !this.#tracksEvents || item.versions.every((slot) => this.hasSeen(eventOf(slot)));
   }
 
-  #forget(item: Item): void {
-    this.#journal?.note(buildItemId(item), null);
-    this.#registers.forget(item);
+  #onTombstoneRemoved(item: Item): void {
+    this.#journal?.recordItem(buildItemId(item), null);
+    this.#registers.onTombstoneRemoved(item);
     if (item.kind === 'lww') this.#raiseRemovedTs(item.entry.ts);
   }
 
   #raiseRemovedTs(ts: number | null): void {
     if (ts === null || ts <= (this.#timestamps.removedTs ?? -1)) return;
-    this.#timestamps.remove({ ts });
-    this.#journal?.count('removedTs', ts);
+    this.#timestamps.recordRemoval({ ts });
+    this.#journal?.recordCounter('removedTs', ts);
   }
 
-  #operate({ client, op, bytes }: ClientRequest): ClientOutcome {
+  #executeRequest({ client, op, bytes }: ClientRequest): ClientOutcome {
     switch (op.type) {
       case 'set_mode':
         this.#mode = op.mode;
@@ -386,28 +393,28 @@ export class ConflictStoreReplica implements Replica {
       case 'kv_merge':
         return { type: 'merged', updated: this.#mergeEntries(op.entries) };
       case 'kv_write':
-        if (this.#mode === 'vv') return this.#write('write_ok', client, op, bytes);
-        return this.#put('write_ok', op.key, false, op.value);
+        if (this.#mode === 'vv') return this.#writeVersion('write_ok', client, op, bytes);
+        return this.#putEntry('write_ok', op.key, false, op.value);
       case 'kv_delete':
-        if (this.#mode === 'vv') return this.#remove('kv_delete_ok', client, op.key, op.context);
-        return this.#put('kv_delete_ok', op.key, true, null);
+        if (this.#mode === 'vv') return this.#deleteVersions('kv_delete_ok', client, op.key, op.context);
+        return this.#putEntry('kv_delete_ok', op.key, true, null);
       case 'kv_read':
-        return this.#mode === 'vv' ? this.#siblings('kv_read_ok', op.key) : this.#entry(op.key);
+        return this.#mode === 'vv' ? this.#readSiblings('kv_read_ok', op.key) : this.#readEntry(op.key);
       case 'vv_write':
-        return this.#write('vv_write_ok', client, op, bytes);
+        return this.#writeVersion('vv_write_ok', client, op, bytes);
       case 'vv_delete':
-        return this.#remove('vv_delete_ok', client, op.key, op.context);
+        return this.#deleteVersions('vv_delete_ok', client, op.key, op.context);
       case 'vv_read':
-        return this.#siblings('vv_read_ok', op.key);
+        return this.#readSiblings('vv_read_ok', op.key);
       default:
         throw new Error(`a request of type ${op.type} does not belong to this workload`);
     }
   }
 
-  #put(reply: 'write_ok' | 'kv_delete_ok', key: Json, deleted: boolean, value: Json): ClientOutcome {
+  #putEntry(reply: 'write_ok' | 'kv_delete_ok', key: Json, deleted: boolean, value: Json): ClientOutcome {
     const name = canonical(key);
-    const ts = this.#timestamps.next(this.#ports.wallMs(), () => this.entry(name));
-    this.#journal?.count('lastTs', this.#timestamps.lastTs);
+    const ts = this.#timestamps.issue(this.#ports.wallMs(), () => this.entry(name));
+    this.#journal?.recordCounter('lastTs', this.#timestamps.lastTs);
     if (deleted || !this.#tracksEvents) this.#registers.put(name, { ts, deleted, value });
     else {
       this.#beginWriting();
@@ -416,7 +423,7 @@ export class ConflictStoreReplica implements Replica {
     return { type: 'stamped', reply, ts };
   }
 
-  #entry(key: Json): ClientOutcome {
+  #readEntry(key: Json): ClientOutcome {
     const outcome = this.#registers.readEntry(canonical(key));
     if (outcome.type === 'entry') return { type: 'entry', key, value: outcome.value, ts: outcome.ts };
     return { type: 'error', code: ERROR.keyDoesNotExist, text: 'Key not found' };
@@ -427,39 +434,46 @@ export class ConflictStoreReplica implements Replica {
     return entries.filter(([key, entry]) => this.#registers.mergeEntry(canonical(key), entry)).length;
   }
 
-  #write(
-    reply: Written,
+  #writeVersion(
+    reply: WriteReplyType,
     client: string,
     { key, value, context }: VersionWrite,
     bytes: number,
   ): ClientOutcome {
     const name = canonical(key);
-    const refusal = checkWriteLimits(this.versions(name), bytes, context, this.#nodes);
+    const refusal = checkWriteLimits(this.versions(name), bytes, context, this.#nodeCount);
     if (refusal !== null) return refusal;
     this.#beginWriting();
     return { type: 'versioned', reply, vc: this.#registers.write(name, value, context, client) };
   }
 
-  #remove(reply: Written, client: string, key: Json, context: VectorPairs): ClientOutcome {
+  #deleteVersions(reply: WriteReplyType, client: string, key: Json, context: VectorPairs): ClientOutcome {
     const name = canonical(key);
-    const refusal = checkContextLimit(this.versions(name), context, this.#nodes);
+    const refusal = checkContextLimit(this.versions(name), context, this.#nodeCount);
     if (refusal !== null) return refusal;
     this.#beginWriting();
     const vc = this.#registers.remove(name, context, client);
     return { type: 'versioned', reply, vc };
   }
 
-  #siblings(reply: 'kv_read_ok' | 'vv_read_ok', key: Json): ClientOutcome {
+  #readSiblings(reply: 'kv_read_ok' | 'vv_read_ok', key: Json): ClientOutcome {
     return { type: 'siblings', reply, key, values: this.#registers.readVersions(canonical(key)) };
   }
 }
 
-function describeStranger(name: string, theirs: Metadata, id: string, own: Metadata): string {
+function describeForeignNode(
+  name: string,
+  foreignMetadata: Metadata,
+  id: string,
+  ownMetadata: Metadata,
+): string {
   const describe = (metadata: Metadata) =>
     metadata.id === null
       ? `a new cluster of ${listMembers(metadata).join(', ')}`
       : `the cluster ${metadata.id}`;
   const advice =
-    own.id === null ? 'start both with the same members' : 'check the addresses and data directories of both';
-  return `${name} belongs to ${describe(theirs)}, and ${id} to ${describe(own)}, so they exchange no keys: ${advice}`;
+    ownMetadata.id === null
+      ? 'start both with the same members'
+      : 'check the addresses and data directories of both';
+  return `${name} belongs to ${describe(foreignMetadata)}, and ${id} to ${describe(ownMetadata)}, so they exchange no keys: ${advice}`;
 }

@@ -9,7 +9,7 @@ import type { Timestamps } from './item-journal.ts';
 type ItemOf<Kind> = Extract<Item, { kind: Kind }>;
 
 /** After a warning, further keys are only counted for this long. */
-const REPORT_MS = 1000;
+const WARNING_INTERVAL_MS = 1000;
 
 /**
  * Recognizes deleted writes whose tombstones have been removed. They come from a peer that was restored from an old
@@ -21,7 +21,7 @@ export class DeletedWrites {
   readonly #timers: Timers;
   readonly #warn: (text: string) => void;
   /** For each recent warning, the number of further keys that it concerns. */
-  readonly #counts = new Map<string, number>();
+  readonly #suppressedKeyCounts = new Map<string, number>();
 
   constructor(gossip: Gossip, timestamps: Timestamps, timers: Timers, warn: (text: string) => void) {
     this.#gossip = gossip;
@@ -34,21 +34,21 @@ export class DeletedWrites {
   filter(item: Item, from: string): Item {
     const filtered = item.kind === 'lww' ? this.#filterEntry(item, from) : this.#filterVersions(item);
     if (filtered !== item)
-      this.#report(`${from} had values that were deleted earlier, and they stay deleted`, item);
+      this.#warnThrottled(`${from} had values that were deleted earlier, and they stay deleted`, item);
     return filtered;
   }
 
   #filterVersions(item: ItemOf<'vv'>): Item {
     const { clock, items, metadata } = this.#gossip;
-    const seen = item.versions.filter((slot) => slot.version !== null && clock.hasSeen(eventOf(slot)));
-    if (seen.length === 0) return item;
-    const merged = merge(items.versions(item.name), seen, metadata.value.lineage);
+    const seenSlots = item.versions.filter((slot) => slot.version !== null && clock.hasSeen(eventOf(slot)));
+    if (seenSlots.length === 0) return item;
+    const merged = merge(items.versions(item.name), seenSlots, metadata.value.lineage);
     // A merge keeps a slot of its second argument only if the first knows nothing of that event.
-    const deleted = new Set(seen.filter((slot) => merged.includes(slot)));
-    if (deleted.size === 0) return item;
+    const deletedSlots = new Set(seenSlots.filter((slot) => merged.includes(slot)));
+    if (deletedSlots.size === 0) return item;
     return {
       ...item,
-      versions: item.versions.map((slot) => (deleted.has(slot) ? { ...slot, version: null } : slot)),
+      versions: item.versions.map((slot) => (deletedSlots.has(slot) ? { ...slot, version: null } : slot)),
     };
   }
 
@@ -57,13 +57,13 @@ export class DeletedWrites {
     const { name, entry } = item;
     if (entry.event === undefined) return item;
     if (clock.hasSeen(entry.event)) {
-      const own = items.entry(name);
-      if (own !== null && compareEntries(entry, own) <= 0) return item;
+      const ownEntry = items.entry(name);
+      if (ownEntry !== null && compareEntries(entry, ownEntry) <= 0) return item;
       return { ...item, entry: { ts: entry.ts, deleted: true, value: null } };
     }
     // The clock never includes the last writes of a lost disk. This may be the only copy of such a write, so it stays.
     if (entry.ts <= (this.#timestamps.removedTs ?? -1) && items.entry(name) === null) {
-      this.#report(
+      this.#warnThrottled(
         `${from} had values that are older than a removed tombstone, and may have been deleted before`,
         item,
       );
@@ -71,15 +71,15 @@ export class DeletedWrites {
     return item;
   }
 
-  #report(text: string, { name }: Item): void {
-    const count = this.#counts.get(text);
-    this.#counts.set(text, count === undefined ? 0 : count + 1);
+  #warnThrottled(text: string, { name }: Item): void {
+    const count = this.#suppressedKeyCounts.get(text);
+    this.#suppressedKeyCounts.set(text, count === undefined ? 0 : count + 1);
     if (count !== undefined) return;
     this.#warn(`${text}: the key ${name}`);
-    this.#timers.set(text, REPORT_MS, () => {
-      const more = this.#counts.get(text) ?? 0;
-      if (more > 0) this.#warn(`${text}: ${counted(more, 'more key')}`);
-      this.#counts.delete(text);
+    this.#timers.set(text, WARNING_INTERVAL_MS, () => {
+      const suppressedCount = this.#suppressedKeyCounts.get(text) ?? 0;
+      if (suppressedCount > 0) this.#warn(`${text}: ${counted(suppressedCount, 'more key')}`);
+      this.#suppressedKeyCounts.delete(text);
     });
   }
 }

@@ -15,23 +15,23 @@ const SEPARATOR = 0x10000;
 
 /** Hashes an item's id and serialized text. */
 export function hashItem(id: string, text: string): Lanes {
-  let a = 0xdeadbeef;
-  let b = 0x41c6ce57;
-  for (let at = 0; at < id.length; at += 1) {
-    const unit = id.charCodeAt(at);
-    a = Math.imul(a ^ unit, 2654435761);
-    b = Math.imul(b ^ unit, 1597334677);
+  let laneA = 0xdeadbeef;
+  let laneB = 0x41c6ce57;
+  for (let index = 0; index < id.length; index += 1) {
+    const unit = id.charCodeAt(index);
+    laneA = Math.imul(laneA ^ unit, 2654435761);
+    laneB = Math.imul(laneB ^ unit, 1597334677);
   }
-  a = Math.imul(a ^ SEPARATOR, 2654435761);
-  b = Math.imul(b ^ SEPARATOR, 1597334677);
-  for (let at = 0; at < text.length; at += 1) {
-    const unit = text.charCodeAt(at);
-    a = Math.imul(a ^ unit, 2654435761);
-    b = Math.imul(b ^ unit, 1597334677);
+  laneA = Math.imul(laneA ^ SEPARATOR, 2654435761);
+  laneB = Math.imul(laneB ^ SEPARATOR, 1597334677);
+  for (let index = 0; index < text.length; index += 1) {
+    const unit = text.charCodeAt(index);
+    laneA = Math.imul(laneA ^ unit, 2654435761);
+    laneB = Math.imul(laneB ^ unit, 1597334677);
   }
-  a = Math.imul(a ^ (a >>> 16), 2246822507) ^ Math.imul(b ^ (b >>> 13), 3266489909);
-  b = Math.imul(b ^ (b >>> 16), 2246822507) ^ Math.imul(a ^ (a >>> 13), 3266489909);
-  return [b | 0, a | 0];
+  laneA = Math.imul(laneA ^ (laneA >>> 16), 2246822507) ^ Math.imul(laneB ^ (laneB >>> 13), 3266489909);
+  laneB = Math.imul(laneB ^ (laneB >>> 16), 2246822507) ^ Math.imul(laneA ^ (laneA >>> 13), 3266489909);
+  return [laneB | 0, laneA | 0];
 }
 
 /** Hashes an id to its 32-bit position in the trie. The highest four bits select the child of the root. */
@@ -46,10 +46,10 @@ export function formatLanes([high, low]: Lanes): string {
 }
 
 /** A lookup table from bytes to hexadecimal, because `toString(16)` is slow for 32-bit numbers. */
-const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+const HEX_BY_BYTE = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
 function formatLane(lane: number): string {
-  return `${HEX[lane >>> 24]}${HEX[(lane >>> 16) & 255]}${HEX[(lane >>> 8) & 255]}${HEX[lane & 255]}`;
+  return `${HEX_BY_BYTE[lane >>> 24]}${HEX_BY_BYTE[(lane >>> 16) & 255]}${HEX_BY_BYTE[(lane >>> 8) & 255]}${HEX_BY_BYTE[lane & 255]}`;
 }
 
 /**
@@ -62,11 +62,11 @@ function formatLane(lane: number): string {
 
 /** A leaf with more items than this splits into 16 children. A branch that shrinks to half as many becomes a leaf. */
 const MAX_LEAF_ITEMS = 32;
-const JOIN_AT = MAX_LEAF_ITEMS / 2;
+const MAX_ITEMS_TO_JOIN = MAX_LEAF_ITEMS / 2;
 /** Each item takes three slots of a leaf's array: its position, its id and its text. */
-const WIDTH = 3;
-const ID = 1;
-const TEXT = 2;
+const SLOTS_PER_ITEM = 3;
+const ID_SLOT = 1;
+const TEXT_SLOT = 2;
 /** A position has eight hexadecimal digits, one for each level of the trie. */
 const MAX_DEPTH = 8;
 
@@ -89,10 +89,10 @@ type Branch = {
 type TrieNode = Leaf | Branch;
 
 /** The amounts that an insertion or removal adds to the digest and the item count of each ancestor node. */
-type Delta = { high: number; low: number; count: number };
+type DigestDelta = { high: number; low: number; count: number };
 
 /** One item with its position in the trie. */
-type Entry = readonly [position: number, id: string, text: string];
+type TrieEntry = readonly [position: number, id: string, text: string];
 
 export class DigestTrie {
   #root: TrieNode | null = null;
@@ -109,13 +109,13 @@ export class DigestTrie {
       node = node.children[extractDigit(position, depth)] ?? null;
     }
     if (node === null) return null;
-    const at = findSlot(node, position, id);
-    return at < 0 ? null : textAt(node, at);
+    const index = findSlot(node, position, id);
+    return index < 0 ? null : textAt(node, index);
   }
 
   set(id: string, text: string): void {
     const delta = { high: 0, low: 0, count: 0 };
-    add(delta, hashItem(id, text), 1);
+    addHash(delta, hashItem(id, text), 1);
     this.#root = put(this.#root, 0, [hashPosition(id), id, text], delta);
   }
 
@@ -128,64 +128,65 @@ export class DigestTrie {
    * digits, or '' if the range is empty.
    */
   digest(range: string): string {
-    const node = this.#find(range);
-    if (node !== null && isWhole(node)) return formatDigest(node.node);
-    return formatSum(this.#within(range));
+    const node = this.#findRangeNode(range);
+    if (node !== null && isExactMatch(node)) return formatDigest(node.node);
+    return formatSum(this.#entriesInRange(range));
   }
 
   /** Returns the digests of the 16 subranges formed by appending one hex digit to the prefix `range`. */
   digests(range: string): readonly string[] {
-    const found = this.#find(range);
-    if (found !== null && isWhole(found) && !found.node.isLeaf) return found.node.children.map(formatDigest);
-    const parts: Entry[][] = Array.from({ length: 16 }, () => []);
-    for (const entry of this.#within(range)) parts[extractDigit(entry[0], range.length)]?.push(entry);
+    const lookup = this.#findRangeNode(range);
+    if (lookup !== null && isExactMatch(lookup) && !lookup.node.isLeaf)
+      return lookup.node.children.map(formatDigest);
+    const parts: TrieEntry[][] = Array.from({ length: 16 }, () => []);
+    for (const entry of this.#entriesInRange(range)) parts[extractDigit(entry[0], range.length)]?.push(entry);
     return parts.map(formatSum);
   }
 
   /** Returns the number of items whose position starts with the hex prefix `range`. */
   count(range: string): number {
-    const found = this.#find(range);
-    if (found === null) return 0;
-    return isWhole(found) ? countItems(found.node) : [...this.#within(range)].length;
+    const lookup = this.#findRangeNode(range);
+    if (lookup === null) return 0;
+    return isExactMatch(lookup) ? countItems(lookup.node) : [...this.#entriesInRange(range)].length;
   }
 
   /** Yields the items whose position starts with the hex prefix `range`, in no particular order. */
   *entries(range = ''): Iterable<readonly [id: string, text: string]> {
-    for (const [, id, text] of this.#within(range)) yield [id, text];
+    for (const [, id, text] of this.#entriesInRange(range)) yield [id, text];
   }
 
   /** Finds the trie node of a range, or the leaf whose wider range contains it; null if there is neither. */
-  #find(range: string): Found | null {
+  #findRangeNode(range: string): RangeLookup | null {
     let node = this.#root;
-    let rest = range;
-    while (node !== null && !node.isLeaf && rest !== '') {
-      node = node.children[Number.parseInt(rest.charAt(0), 16)] ?? null;
-      rest = rest.slice(1);
+    let remainingDigits = range;
+    while (node !== null && !node.isLeaf && remainingDigits !== '') {
+      node = node.children[Number.parseInt(remainingDigits.charAt(0), 16)] ?? null;
+      remainingDigits = remainingDigits.slice(1);
     }
-    return node === null ? null : { node, rest };
+    return node === null ? null : { node, remainingDigits };
   }
 
-  *#within(range: string): Iterable<Entry> {
-    const found = this.#find(range);
-    if (found === null) return;
-    if (isWhole(found)) {
-      yield* walkEntries(found.node);
+  *#entriesInRange(range: string): Iterable<TrieEntry> {
+    const lookup = this.#findRangeNode(range);
+    if (lookup === null) return;
+    if (isExactMatch(lookup)) {
+      yield* walkEntries(lookup.node);
       return;
     }
-    const above = 32 - 4 * range.length;
+    const shiftBits = 32 - 4 * range.length;
     const prefix = Number.parseInt(range, 16);
-    for (const entry of walkEntries(found.node)) if (entry[0] >>> above === prefix) yield entry;
+    for (const entry of walkEntries(lookup.node)) if (entry[0] >>> shiftBits === prefix) yield entry;
   }
 }
 
 /**
- * The result of looking up a hex prefix. `rest` holds the digits left over if the lookup reached a leaf early, and is
- * empty if `node` matches the prefix exactly.
+ * The result of looking up a hex prefix. `remainingDigits` holds the digits left over if the lookup reached a leaf
+ * early, and is empty if `node` matches the prefix exactly.
  */
-type Found = { readonly node: TrieNode; readonly rest: string };
+type RangeLookup = { readonly node: TrieNode; readonly remainingDigits: string };
 
-function isWhole({ rest }: Found): boolean {
-  return rest === '';
+function isExactMatch({ remainingDigits }: RangeLookup): boolean {
+  return remainingDigits === '';
 }
 
 function extractDigit(position: number, depth: number): number {
@@ -194,43 +195,43 @@ function extractDigit(position: number, depth: number): number {
 
 function countItems(node: TrieNode | null): number {
   if (node === null) return 0;
-  return node.isLeaf ? node.slots.length / WIDTH : node.count;
+  return node.isLeaf ? node.slots.length / SLOTS_PER_ITEM : node.count;
 }
 
 /** Returns the index of an item's first slot; -1 if the item is not in this leaf. */
 function findSlot({ slots }: Leaf, position: number, id: string): number {
-  for (let at = 0; at < slots.length; at += WIDTH) {
-    if (slots[at] === position && slots[at + ID] === id) return at;
+  for (let index = 0; index < slots.length; index += SLOTS_PER_ITEM) {
+    if (slots[index] === position && slots[index + ID_SLOT] === id) return index;
   }
   return -1;
 }
 
-function textAt({ slots }: Leaf, at: number): string {
-  return slots[at + TEXT] as string;
+function textAt({ slots }: Leaf, index: number): string {
+  return slots[index + TEXT_SLOT] as string;
 }
 
 /** Inserts or replaces an item. `delta` starts as the new item's hash; the hash of a replaced item is subtracted. */
-function put(node: TrieNode | null, depth: number, entry: Entry, delta: Delta): TrieNode {
+function put(node: TrieNode | null, depth: number, entry: TrieEntry, delta: DigestDelta): TrieNode {
   if (node === null) return createLeaf([entry]);
   if (node.isLeaf) {
     putIntoLeaf(node, entry, delta);
-    return countItems(node) > MAX_LEAF_ITEMS && depth < MAX_DEPTH ? divide(node, depth) : node;
+    return countItems(node) > MAX_LEAF_ITEMS && depth < MAX_DEPTH ? splitLeaf(node, depth) : node;
   }
   const digit = extractDigit(entry[0], depth);
   node.children[digit] = put(node.children[digit] ?? null, depth + 1, entry, delta);
-  change(node, delta);
+  applyDelta(node, delta);
   return node;
 }
 
-function putIntoLeaf(leaf: Leaf, [position, id, text]: Entry, delta: Delta): void {
-  const at = findSlot(leaf, position, id);
-  if (at < 0) {
+function putIntoLeaf(leaf: Leaf, [position, id, text]: TrieEntry, delta: DigestDelta): void {
+  const index = findSlot(leaf, position, id);
+  if (index < 0) {
     leaf.slots.push(position, id, text);
   } else {
-    add(delta, hashItem(id, textAt(leaf, at)), -1);
-    leaf.slots[at + TEXT] = text;
+    addHash(delta, hashItem(id, textAt(leaf, index)), -1);
+    leaf.slots[index + TEXT_SLOT] = text;
   }
-  change(leaf, delta);
+  applyDelta(leaf, delta);
 }
 
 /** Removes an item from the subtree at `node`. Returns the new subtree, or null if it is now empty. */
@@ -239,48 +240,48 @@ function remove(
   depth: number,
   position: number,
   id: string,
-  delta: Delta,
+  delta: DigestDelta,
 ): TrieNode | null {
   if (node === null) return null;
   if (node.isLeaf) {
-    const at = findSlot(node, position, id);
-    if (at < 0) return node;
-    add(delta, hashItem(id, textAt(node, at)), -1);
-    node.slots.splice(at, WIDTH);
-    change(node, delta);
+    const index = findSlot(node, position, id);
+    if (index < 0) return node;
+    addHash(delta, hashItem(id, textAt(node, index)), -1);
+    node.slots.splice(index, SLOTS_PER_ITEM);
+    applyDelta(node, delta);
     return node.slots.length === 0 ? null : node;
   }
   const digit = extractDigit(position, depth);
   node.children[digit] = remove(node.children[digit] ?? null, depth + 1, position, id, delta);
-  change(node, delta);
-  return node.count > JOIN_AT ? node : createLeaf([...walkEntries(node)]);
+  applyDelta(node, delta);
+  return node.count > MAX_ITEMS_TO_JOIN ? node : createLeaf([...walkEntries(node)]);
 }
 
-function add(delta: Delta, [high, low]: Lanes, sign: 1 | -1): void {
+function addHash(delta: DigestDelta, [high, low]: Lanes, sign: 1 | -1): void {
   delta.high = (delta.high + sign * high) | 0;
   delta.low = (delta.low + sign * low) | 0;
   delta.count += sign;
 }
 
-function change(node: TrieNode, { high, low, count }: Delta): void {
+function applyDelta(node: TrieNode, { high, low, count }: DigestDelta): void {
   node.high = (node.high + high) | 0;
   node.low = (node.low + low) | 0;
   if (!node.isLeaf) node.count += count;
 }
 
-function createLeaf(entries: readonly Entry[]): Leaf {
+function createLeaf(entries: readonly TrieEntry[]): Leaf {
   const [high, low] = sumHashes(entries);
   return { isLeaf: true, high, low, slots: entries.flat() };
 }
 
-function divide(leaf: Leaf, depth: number): Branch {
-  const parts: Entry[][] = Array.from({ length: 16 }, () => []);
+function splitLeaf(leaf: Leaf, depth: number): Branch {
+  const parts: TrieEntry[][] = Array.from({ length: 16 }, () => []);
   for (const entry of walkEntries(leaf)) parts[extractDigit(entry[0], depth)]?.push(entry);
   const children = parts.map((part) => {
     if (part.length === 0) return null;
     // If too many items fall into the same child, split that child as well, down to `MAX_DEPTH`.
     const child = createLeaf(part);
-    return part.length > MAX_LEAF_ITEMS && depth + 1 < MAX_DEPTH ? divide(child, depth + 1) : child;
+    return part.length > MAX_LEAF_ITEMS && depth + 1 < MAX_DEPTH ? splitLeaf(child, depth + 1) : child;
   });
   const { high, low } = leaf;
   const branch: Branch = { isLeaf: false, high, low, count: countItems(leaf), children };
@@ -288,25 +289,25 @@ function divide(leaf: Leaf, depth: number): Branch {
   return branch;
 }
 
-function* walkEntries(node: TrieNode | null): Iterable<Entry> {
+function* walkEntries(node: TrieNode | null): Iterable<TrieEntry> {
   if (node === null) return;
   if (node.isLeaf) {
     const { slots } = node;
-    for (let at = 0; at < slots.length; at += WIDTH) {
-      yield [slots[at] as number, slots[at + ID] as string, slots[at + TEXT] as string];
+    for (let index = 0; index < slots.length; index += SLOTS_PER_ITEM) {
+      yield [slots[index] as number, slots[index + ID_SLOT] as string, slots[index + TEXT_SLOT] as string];
     }
   } else {
     for (const child of node.children) yield* walkEntries(child);
   }
 }
 
-function sumHashes(entries: Iterable<Entry>): Lanes {
+function sumHashes(entries: Iterable<TrieEntry>): Lanes {
   let high = 0;
   let low = 0;
   for (const [, id, text] of entries) {
-    const [h, l] = hashItem(id, text);
-    high = (high + h) | 0;
-    low = (low + l) | 0;
+    const [itemHigh, itemLow] = hashItem(id, text);
+    high = (high + itemHigh) | 0;
+    low = (low + itemLow) | 0;
   }
   return [high, low];
 }
@@ -315,7 +316,7 @@ function formatDigest(node: TrieNode | null): string {
   return countItems(node) === 0 || node === null ? '' : formatLanes([node.high, node.low]);
 }
 
-function formatSum(entries: Iterable<Entry>): string {
-  const all = [...entries];
-  return all.length === 0 ? '' : formatLanes(sumHashes(all));
+function formatSum(entries: Iterable<TrieEntry>): string {
+  const entryList = [...entries];
+  return entryList.length === 0 ? '' : formatLanes(sumHashes(entryList));
 }

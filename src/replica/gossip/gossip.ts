@@ -15,11 +15,11 @@ import { type Json, sameJson } from '../../../machines/json.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
-import { itemBytes, MESSAGE_BYTES, respond, Sync, startComparison } from './anti-entropy.ts';
+import { computeReply, itemBytes, MESSAGE_BYTES, PeerSync, startComparison } from './anti-entropy.ts';
 import { ClusterMetadata } from './cluster-metadata.ts';
 import { hashPosition } from './digest-trie.ts';
 import { buildItemId, type Items, isTombstone, isTombstoneText, readItem, serializeItem } from './items.ts';
-import { chooseEpochAfter, Link } from './link.ts';
+import { chooseEpochAfter, PeerLink } from './link.ts';
 import { NodeClock } from './node-clock.ts';
 import type { PeerProgress } from './readiness.ts';
 import { Tombstones } from './tombstones.ts';
@@ -27,9 +27,9 @@ import { Tombstones } from './tombstones.ts';
 const stepper = createStepper(gossipMachine);
 
 /** A peer is unreachable if it has sent nothing for this long, or for two reply timeouts if that is longer. */
-const SILENCE_MS = 5000;
+const UNREACHABLE_AFTER_MS = 5000;
 /** How long a node that has just started waits for the first message of a peer. */
-const FIRST_CONTACT_MS = 1500;
+const FIRST_CONTACT_TIMEOUT_MS = 1500;
 
 /** The settings and callbacks that `Gossip` needs from its replica. */
 export type GossipHost = {
@@ -52,11 +52,13 @@ export type GossipHost = {
   nowMs(): number;
   /** The parts of this node's summary that its replica keeps. */
   summarize(): Omit<Summary, 'clock' | 'size'>;
-  /** Called when this node has merged all that a peer had at the time of this summary. */
+  /** Called when this node has merged every item that a peer had at the time of this summary. */
   onSync(summary: Summary): void;
   /** Whether this node agrees to the removal of a tombstone that is old enough. */
   mayDrop(item: Item): boolean;
-  /** Merges an item received from a peer into the local state. Must call `Gossip.keep` if that changes the item. */
+  /**
+   * Merges an item received from a peer into the local state. Must call `Gossip.storeItem` if that changes the item.
+   */
   merge(item: Item, from: string): void;
   /** Called when an item changes, with its new serialized text. */
   onChange(id: string, text: string, item: Item): void;
@@ -68,30 +70,30 @@ export type GossipHost = {
   onMetadata(after: Metadata, before: Metadata): void;
   onClock(clock: VersionVector): void;
   /** Called once for each start of a node of another cluster that contacts this one. */
-  onStranger(name: string, metadata: Metadata): void;
+  onForeignNode(name: string, metadata: Metadata): void;
   /** Flushes pending messages and disk writes. Called after a timer has fired. */
   endTurn(): void;
 };
 
 /** The state with which a node starts. */
-type Stored = { readonly items: Items; readonly metadata: Metadata; readonly clock: VersionVector };
+type InitialState = { readonly items: Items; readonly metadata: Metadata; readonly clock: VersionVector };
 
 type Peer = {
   readonly name: string;
-  readonly link: Link;
+  readonly link: PeerLink;
   readonly actor: ChartActor<typeof gossipMachine>;
   /** The epoch (restart number) of every node, as last reported by this peer. */
-  view: readonly number[];
+  epochView: readonly number[];
   /** The digest of the metadata that this node last merged from the peer. */
   mergedDigest: string | null;
-  /** When its latest message was accepted; null before the first. */
-  heardMs: number | null;
-  /** Its latest events that have arrived in pushes without a gap. */
-  pushed: Span | null;
+  /** The time at which the peer's latest message was accepted; null before the first. */
+  lastHeardMs: number | null;
+  /** The span of the peer's latest events that have arrived in pushes without a gap. */
+  pushedSpan: Span | null;
   /** The sync that is in progress. */
-  sync: Sync | null;
+  sync: PeerSync | null;
   /** Whether this node needs a complete sync as soon as possible. */
-  isUrgent: boolean;
+  needsUrgentSync: boolean;
   synced: PeerProgress['synced'];
   size: number;
 };
@@ -108,42 +110,42 @@ export class Gossip {
    * The number of messages ignored because they were stale, came from an unknown node, or were sent by or to a node
    * before its last restart.
    */
-  passedOver = 0;
+  ignoredMessageCount = 0;
   readonly #host: GossipHost;
   readonly #steps: Subject<ActorStep>;
   /** The other members, and the nodes outside the membership that have contacted this one. */
   readonly #peers = new Map<string, Peer>();
   /** The nodes of other clusters that have contacted this one. */
-  readonly #strangers = new Map<string, { readonly epoch: number; heardMs: number }>();
+  readonly #foreignNodes = new Map<string, { readonly epoch: number; heardMs: number }>();
   #startedMs = 0;
   readonly #tombstones: Tombstones;
   /** The items changed locally since the last `endTurn`, keyed by id. `endTurn` pushes them to the peers. */
-  readonly #changed = new Map<string, Item>();
-  /** How many items of peers this node has corrected with `spread`. */
-  #corrections = 0;
-  /** The latest events of this node whose items are all in `#changed`. */
-  #issued: Span | null = null;
+  readonly #changedItems = new Map<string, Item>();
+  /** The number of items from peers that this node has corrected with `pushCorrection`. */
+  #correctionCount = 0;
+  /** The latest events of this node whose items are all in `#changedItems`. */
+  #issuedSpan: Span | null = null;
   #epoch: number;
   /** True while merging items from a peer. Changes made by a merge are not pushed on to other peers. */
   #isMerging = false;
-  #sweeps = false;
+  #isSweepScheduled = false;
   /** True once the disk has failed. The node then stops gossiping. */
-  #stopped = false;
+  #isStopped = false;
 
-  constructor(host: GossipHost, stored: Stored, steps: Subject<ActorStep>) {
+  constructor(host: GossipHost, initialState: InitialState, steps: Subject<ActorStep>) {
     this.#host = host;
     this.#steps = steps;
     this.#epoch = host.epoch;
-    this.items = stored.items;
-    this.metadata = new ClusterMetadata(stored.metadata, (after, before) =>
+    this.items = initialState.items;
+    this.metadata = new ClusterMetadata(initialState.metadata, (after, before) =>
       this.#applyMetadata(after, before),
     );
-    this.clock = new NodeClock(stored.clock, this.metadata, host.onClock);
+    this.clock = new NodeClock(initialState.clock, this.metadata, host.onClock);
     this.#tombstones = new Tombstones({
       items: this.items,
       graceMs: host.graceMs,
       nowMs: host.nowMs,
-      isPast: host.mayDrop,
+      mayDrop: host.mayDrop,
       onDrop: host.onDrop,
       onStep: (step) => {
         if (steps.observed) emit(steps, step);
@@ -157,7 +159,7 @@ export class Gossip {
 
   /** Stops all periodic gossip and tombstone collection. */
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
   }
 
   start(): void {
@@ -171,31 +173,34 @@ export class Gossip {
     for (const peer of this.#peers.values()) {
       peer.sync = null;
       peer.synced = null;
-      peer.isUrgent = true;
-      this.#hurry(peer);
+      peer.needsUrgentSync = true;
+      this.#startUrgentRound(peer);
     }
   }
 
   /** The state of the exchange with each other member. */
   get progress(): PeerProgress[] {
     return this.#otherMembers.map((name) => {
-      const { heardMs, synced, size } = this.#peers.get(name) as Peer;
+      const { lastHeardMs: heardMs, synced, size } = this.#peers.get(name) as Peer;
       return { name, contact: this.#assessContact(heardMs), synced, size };
     });
   }
 
   /** The nodes of other clusters that have contacted this one recently. */
-  get strangers(): string[] {
-    const recent = [...this.#strangers].filter(
+  get foreignNodes(): string[] {
+    const recentNodes = [...this.#foreignNodes].filter(
       ([, { heardMs }]) => this.#assessContact(heardMs) === 'reachable',
     );
-    return recent.map(([name]) => name);
+    return recentNodes.map(([name]) => name);
   }
 
   #assessContact(heardMs: number | null): PeerProgress['contact'] {
     const { nowMs, replyTimeoutMs } = this.#host;
-    if (heardMs === null) return nowMs() - this.#startedMs < FIRST_CONTACT_MS ? 'unknown' : 'unreachable';
-    return nowMs() - heardMs < Math.max(SILENCE_MS, 2 * replyTimeoutMs) ? 'reachable' : 'unreachable';
+    if (heardMs === null)
+      return nowMs() - this.#startedMs < FIRST_CONTACT_TIMEOUT_MS ? 'unknown' : 'unreachable';
+    return nowMs() - heardMs < Math.max(UNREACHABLE_AFTER_MS, 2 * replyTimeoutMs)
+      ? 'reachable'
+      : 'unreachable';
   }
 
   get #otherMembers(): string[] {
@@ -205,7 +210,7 @@ export class Gossip {
   #applyMetadata(after: Metadata, before: Metadata): void {
     if (!sameJson(after.memberships, before.memberships)) this.#applyMembers();
     this.#host.onMetadata(after, before);
-    for (const peer of this.#peers.values()) if (peer.link.theirEpoch > 0) this.#greet(peer);
+    for (const peer of this.#peers.values()) if (peer.link.peerEpoch > 0) this.#sendHello(peer);
   }
 
   #applyMembers(): void {
@@ -218,19 +223,19 @@ export class Gossip {
     const { id, seed, intervalMs, startDelayMs, replyTimeoutMs } = this.#host;
     const peer: Peer = {
       name,
-      link: new Link(),
+      link: new PeerLink(),
       actor: new ChartActor(`gossip ${name}`, stepper, this.#steps),
-      view: [],
+      epochView: [],
       mergedDigest: null,
-      heardMs: null,
-      pushed: null,
+      lastHeardMs: null,
+      pushedSpan: null,
       sync: null,
-      isUrgent: false,
+      needsUrgentSync: false,
       synced: null,
       size: 0,
     };
     this.#peers.set(name, peer);
-    listen(peer.actor.outlet, (effect) => this.#carryOut(peer, effect));
+    listen(peer.actor.outlet, (effect) => this.#executeEffect(peer, effect));
     peer.actor.start({
       intervalMs,
       startDelayMs,
@@ -247,17 +252,20 @@ export class Gossip {
   #replicatesTo({ name, synced }: Peer): boolean {
     const { members } = this.metadata;
     const { id } = this.#host;
-    return members.includes(name) && (members.includes(id) || (this.metadata.knows(id) && synced === null));
+    return (
+      members.includes(name) &&
+      (members.includes(id) || (this.metadata.hasEverBeenMember(id) && synced === null))
+    );
   }
 
-  #hurry(peer: Peer): void {
+  #startUrgentRound(peer: Peer): void {
     const isIdle = () => peer.actor.snapshot.matches({ acquainted: 'idle' });
-    if (peer.isUrgent && this.#replicatesTo(peer) && isIdle())
+    if (peer.needsUrgentSync && this.#replicatesTo(peer) && isIdle())
       peer.actor.inbox.next({ type: 'round.requested' });
   }
 
   /** Stores a changed item. */
-  keep(item: Item): void {
+  storeItem(item: Item): void {
     const id = buildItemId(item);
     const text = serializeItem(item);
     this.items.set(id, text);
@@ -265,130 +273,133 @@ export class Gossip {
     this.#tombstones.track(id, isTombstone(item));
     this.#scheduleSweep();
     // If a merge changes an item that is already queued for pushing, push the merged version.
-    const isOwn = !this.#isMerging || this.#changed.has(id);
-    if (isOwn && this.#peers.size > 0) this.#changed.set(id, item);
+    const isOwn = !this.#isMerging || this.#changedItems.has(id);
+    if (isOwn && this.#peers.size > 0) this.#changedItems.set(id, item);
   }
 
   /** Records that this node has issued an event. The next push tells the peers, so that their clocks include it at once. */
-  noteEvent({ from, to }: Span): void {
+  recordOwnEvent({ from, to }: Span): void {
     this.clock.advance(to);
     // The changes of a merge are not pushed, nor are those of a node without peers.
     const isPushed = !this.#isMerging && this.#peers.size > 0;
-    this.#issued = isPushed ? { from: this.#issued?.from ?? from, to } : null;
+    this.#issuedSpan = isPushed ? { from: this.#issuedSpan?.from ?? from, to } : null;
   }
 
   /** Pushes an item that a merge has changed, as if the change were this node's own. */
-  spread(id: string): void {
-    this.#corrections += 1;
-    this.#changed.set(id, readItem(id, this.items.text(id) as string));
+  pushCorrection(id: string): void {
+    this.#correctionCount += 1;
+    this.#changedItems.set(id, readItem(id, this.items.text(id) as string));
   }
 
   /** Pushes the items changed locally since the last call to every peer that this node has heard from. */
   endTurn(): void {
-    if (this.#changed.size === 0) return;
-    const chunks = this.#chunks(this.#changed);
-    this.#changed.clear();
-    // One of several messages may be lost.
-    if (chunks.length > 1) this.#issued = null;
+    if (this.#changedItems.size === 0) return;
+    const chunks = this.#splitIntoMessages(this.#changedItems);
+    this.#changedItems.clear();
+    // One of several messages may be lost, so none of them may claim the whole span of events.
+    if (chunks.length > 1) this.#issuedSpan = null;
     for (const peer of this.#peers.values()) {
       if (!this.#replicatesTo(peer)) continue;
       for (const items of chunks) peer.actor.inbox.next({ type: 'items.changed', items });
     }
-    this.#issued = null;
+    this.#issuedSpan = null;
   }
 
-  #chunks(items: Iterable<readonly [id: string, item: Item]>): Item[][] {
+  #splitIntoMessages(items: Iterable<readonly [id: string, item: Item]>): Item[][] {
     const chunks: Item[][] = [];
-    let capacity = 0;
+    let remainingBytes = 0;
     for (const [id, item] of items) {
       const bytes = itemBytes(id, this.items.text(id) ?? '');
-      if (bytes > capacity) {
+      if (bytes > remainingBytes) {
         chunks.push([]);
-        capacity = MESSAGE_BYTES;
+        remainingBytes = MESSAGE_BYTES;
       }
-      capacity -= bytes;
+      remainingBytes -= bytes;
       chunks.at(-1)?.push(item);
     }
     return chunks;
   }
 
   deliver(message: GossipMessage): void {
-    const peer = this.#admit(message);
+    const peer = this.#identifySender(message);
     if (peer === null) {
-      this.passedOver += 1;
+      this.ignoredMessageCount += 1;
       return;
     }
-    const { taken, isNewIncarnation, needsHello, outlivedBy } = peer.link.receive(message, this.#epoch);
-    if (outlivedBy !== null) this.#raiseEpoch(outlivedBy);
-    if (outlivedBy !== null || isNewIncarnation) {
-      this.#tombstones.startOver();
+    const { isAccepted, isNewIncarnation, needsHello, higherOwnEpoch } = peer.link.receive(
+      message,
+      this.#epoch,
+    );
+    if (higherOwnEpoch !== null) this.#raiseEpoch(higherOwnEpoch);
+    if (higherOwnEpoch !== null || isNewIncarnation) {
+      this.#tombstones.restartAll();
       this.#scheduleSweep();
     }
     if (isNewIncarnation) {
       peer.sync = null;
       peer.actor.inbox.next({ type: 'peer.met' });
     }
-    if (taken || isNewIncarnation) peer.heardMs = this.#host.nowMs();
-    if (needsHello) this.#greet(peer);
-    if (taken) this.#take(peer, message);
-    else this.passedOver += 1;
-    if (taken) this.#hurry(peer);
+    if (isAccepted || isNewIncarnation) peer.lastHeardMs = this.#host.nowMs();
+    if (needsHello) this.#sendHello(peer);
+    if (isAccepted) this.#handleMessage(peer, message);
+    else this.ignoredMessageCount += 1;
+    if (isAccepted) this.#startUrgentRound(peer);
   }
 
   /** Returns the sender of a message, or null unless it is known to belong to this cluster. */
-  #admit(message: GossipMessage): Peer | null {
+  #identifySender(message: GossipMessage): Peer | null {
     const { from, epoch, digest } = message;
     if (from === this.#host.id) return null;
     const peer = this.#peers.get(from);
-    const stranger = this.#strangers.get(from);
-    if (stranger?.epoch === epoch) stranger.heardMs = this.#host.nowMs();
-    if (message.type === 'gossip.hello' && epoch > 0) return this.#admitHello(message);
+    const foreignNode = this.#foreignNodes.get(from);
+    if (foreignNode?.epoch === epoch) foreignNode.heardMs = this.#host.nowMs();
+    if (message.type === 'gossip.hello' && epoch > 0) return this.#identifyHelloSender(message);
     const isMerged = digest === this.metadata.digest || digest === peer?.mergedDigest;
     if (peer !== undefined && isMerged) return peer;
-    this.#greet(peer ?? { name: from, link: new Link() });
+    this.#sendHello(peer ?? { name: from, link: new PeerLink() });
     return null;
   }
 
-  #admitHello({ from, epoch, metadata }: MessageOf<'gossip.hello'>): Peer | null {
+  #identifyHelloSender({ from, epoch, metadata }: MessageOf<'gossip.hello'>): Peer | null {
     if (!this.metadata.isForeign(metadata)) {
-      this.#strangers.delete(from);
+      this.#foreignNodes.delete(from);
       return this.#peers.get(from) ?? this.#addPeer(from);
     }
-    // Respond only once, or two strangers would respond to each other forever.
-    if (this.#strangers.get(from)?.epoch === epoch) return null;
-    this.#strangers.set(from, { epoch, heardMs: this.#host.nowMs() });
-    this.#host.onStranger(from, metadata);
-    this.#greet({ name: from, link: new Link() });
+    // Respond only once, or two nodes of different clusters would respond to each other forever.
+    if (this.#foreignNodes.get(from)?.epoch === epoch) return null;
+    this.#foreignNodes.set(from, { epoch, heardMs: this.#host.nowMs() });
+    this.#host.onForeignNode(from, metadata);
+    this.#sendHello({ name: from, link: new PeerLink() });
     return null;
   }
 
-  #greet(peer: Pick<Peer, 'name' | 'link'>): void {
+  #sendHello(peer: Pick<Peer, 'name' | 'link'>): void {
     this.#send(peer, { type: 'gossip.hello', metadata: this.metadata.value });
   }
 
-  #takeHello(peer: Peer, { metadata, digest }: MessageOf<'gossip.hello'>): void {
-    const before = this.metadata.digest;
+  #handleHello(peer: Peer, { metadata, digest }: MessageOf<'gossip.hello'>): void {
+    const previousDigest = this.metadata.digest;
     peer.mergedDigest = digest;
-    if (digest === before) return;
+    if (digest === previousDigest) return;
     this.metadata.merge(metadata);
     // A change has been sent to all peers already.
-    if (this.metadata.digest === before) this.#greet(peer);
+    if (this.metadata.digest === previousDigest) this.#sendHello(peer);
   }
 
-  #raiseEpoch(above: number): void {
-    this.#epoch = chooseEpochAfter(above, `${this.#host.seed} ${this.#host.epoch}`);
+  #raiseEpoch(knownEpoch: number): void {
+    this.#epoch = chooseEpochAfter(knownEpoch, `${this.#host.seed} ${this.#host.epoch}`);
     this.#host.onEpoch(this.#epoch);
   }
 
-  #take(peer: Peer, message: GossipMessage): void {
+  #handleMessage(peer: Peer, message: GossipMessage): void {
     switch (message.type) {
       case 'gossip.hello':
-        return this.#takeHello(peer, message);
+        return this.#handleHello(peer, message);
       case 'gossip.synced':
         return this.clock.advance(message.clock);
       case 'gossip.push':
         this.#merge(message);
-        if (message.span !== undefined) this.#takeSpan(peer, message.span);
+        if (message.span !== undefined) this.#handleSpan(peer, message.span);
         return;
       case 'gossip.compare': {
         const { round, step } = message;
@@ -396,28 +407,28 @@ export class Gossip {
         return peer.actor.inbox.next({ type: 'step.asked', round, step, response: found });
       }
       case 'gossip.differ':
-        return this.#takeResponse(peer, message);
+        return this.#handleResponse(peer, message);
       case 'gossip.tell': {
-        if (!isSameView(message.view, this.#view())) return;
-        const refused = this.#tombstones.take(peer.name, message.statements);
+        if (!isSameView(message.view, this.#listEpochs())) return;
+        const refused = this.#tombstones.handleStatements(peer.name, message.statements);
         return this.#send(peer, { type: 'gossip.told', number: message.number, refused });
       }
       case 'gossip.told':
-        return this.#tombstones.outbox(peer.name).acknowledge(message.number, message.refused);
+        return this.#tombstones.queueFor(peer.name).acknowledge(message.number, message.refused);
     }
   }
 
-  /** After a gap, the clock waits until a sync has closed it. */
-  #takeSpan(peer: Peer, span: Span): void {
-    const { pushed } = peer;
-    const isNext = pushed !== null && sameJson(pushed.to, span.from);
-    peer.pushed = isNext ? { from: pushed.from, to: span.to } : span;
-    if (this.clock.covers(this.clock.vector, peer.pushed.from)) this.clock.advance(span.to);
+  /** Advances the clock by the events of a push. After a gap, it does not advance until a sync has closed the gap. */
+  #handleSpan(peer: Peer, span: Span): void {
+    const { pushedSpan } = peer;
+    const isContiguous = pushedSpan !== null && sameJson(pushedSpan.to, span.from);
+    peer.pushedSpan = isContiguous ? { from: pushedSpan.from, to: span.to } : span;
+    if (this.clock.covers(this.clock.vector, peer.pushedSpan.from)) this.clock.advance(span.to);
   }
 
-  #takeResponse(peer: Peer, message: MessageOf<'gossip.differ'>): void {
-    peer.view = message.view;
-    this.#takeSummary(peer, message);
+  #handleResponse(peer: Peer, message: MessageOf<'gossip.differ'>): void {
+    peer.epochView = message.view;
+    this.#handleSummary(peer, message);
     const { round, step, cut } = message;
     const { found, received } = this.#compare(message);
     peer.actor.inbox.next({ type: 'step.replied', round, step, response: found, received, cut });
@@ -425,25 +436,28 @@ export class Gossip {
 
   /** Merges the items of one step of a round, and computes the next step. */
   #compare(message: MessageOf<'gossip.compare' | 'gossip.differ'>): { found: Findings; received: number } {
-    const corrections = this.#corrections;
+    const previousCorrectionCount = this.#correctionCount;
     const received = this.#merge(message);
-    const found = respond(this.items, message, message.round);
+    const found = computeReply(this.items, message, message.round);
     // The push of a correction may be lost, so the sync needs another round.
-    return { found: { ...found, cut: found.cut || this.#corrections > corrections }, received };
+    return {
+      found: { ...found, cut: found.cut || this.#correctionCount > previousCorrectionCount },
+      received,
+    };
   }
 
-  #takeSummary(peer: Peer, { round, summary }: MessageOf<'gossip.differ'>): void {
+  #handleSummary(peer: Peer, { round, summary }: MessageOf<'gossip.differ'>): void {
     const { sync } = peer;
     peer.size = summary.size;
     if (sync === null || round !== peer.actor.snapshot.context.round) return;
-    sync.peer ??= summary;
+    sync.peerSummary ??= summary;
     // A peer whose clock has gone back has lost data, so the ranges that are finished prove nothing.
-    if (!this.clock.covers(summary.clock, sync.peer.clock)) peer.sync = null;
+    if (!this.clock.covers(summary.clock, sync.peerSummary.clock)) peer.sync = null;
   }
 
   #openRound(peer: Peer, round: number): void {
     if (!this.#replicatesTo(peer)) return;
-    peer.sync ??= new Sync(this.clock.vector);
+    peer.sync ??= new PeerSync(this.clock.vector);
     this.#send(peer, {
       type: 'gossip.compare',
       round,
@@ -452,45 +466,46 @@ export class Gossip {
     });
   }
 
-  #endRound(peer: Peer, isCut: boolean): void {
+  #endRound(peer: Peer, isTruncated: boolean): void {
     const { sync } = peer;
-    if (sync === null || sync.peer === null) return;
-    sync.endRound(isCut);
-    peer.isUrgent = !sync.isComplete;
+    if (sync === null || sync.peerSummary === null) return;
+    sync.endRound(isTruncated);
+    peer.needsUrgentSync = !sync.isComplete;
     if (!sync.isComplete) return;
     peer.sync = null;
-    if (peer.synced !== 'filled') peer.synced = sync.peer.isFilled ? 'filled' : 'unfilled';
-    this.clock.advance(sync.peer.clock);
-    this.#host.onSync(sync.peer);
-    if (!this.clock.covers(sync.peer.clock, sync.clock))
+    if (peer.synced !== 'filled') peer.synced = sync.peerSummary.isFilled ? 'filled' : 'unfilled';
+    this.clock.advance(sync.peerSummary.clock);
+    this.#host.onSync(sync.peerSummary);
+    if (!this.clock.covers(sync.peerSummary.clock, sync.clock))
       this.#send(peer, { type: 'gossip.synced', clock: sync.clock });
   }
 
   /** Merges the items in a peer's message, and returns the number of local items that changed. */
   #merge({ items, from }: Pick<MessageOf<'gossip.push'>, 'items' | 'from'>): number {
-    let changed = 0;
+    let changedCount = 0;
     this.#isMerging = true;
     for (const item of items) {
       const id = buildItemId(item);
       const before = this.items.text(id);
       this.#host.merge(item, from);
-      if (this.items.text(id) !== before) changed += 1;
-      else if (this.items.isAside(id) && serializeItem(item) !== before) this.#tombstones.doubt(id);
+      if (this.items.text(id) !== before) changedCount += 1;
+      else if (this.items.isSetAside(id) && serializeItem(item) !== before)
+        this.#tombstones.restartCollection(id);
     }
     this.#isMerging = false;
-    return changed;
+    return changedCount;
   }
 
-  #carryOut(peer: Peer, effect: GossipEffect): void {
+  #executeEffect(peer: Peer, effect: GossipEffect): void {
     switch (effect.type) {
       case 'hello':
-        if (this.metadata.members.includes(peer.name)) this.#greet(peer);
+        if (this.metadata.members.includes(peer.name)) this.#sendHello(peer);
         return;
       case 'push':
         return this.#send(peer, {
           type: 'gossip.push',
           items: effect.items,
-          ...(this.#issued && { span: this.#issued }),
+          ...(this.#issuedSpan && { span: this.#issuedSpan }),
         });
       case 'open':
         return this.#openRound(peer, effect.round);
@@ -507,16 +522,16 @@ export class Gossip {
           type: 'gossip.differ',
           round,
           step,
-          view: this.#view(),
+          view: this.#listEpochs(),
           summary,
           ...findings,
         });
       }
       case 'tell':
-        return this.#tell(peer);
+        return this.#announceTombstones(peer);
       case 'timer.set':
         return this.#host.timers.set(`gossip ${peer.name} ${effect.timer}`, effect.ms, () => {
-          if (this.#stopped) return;
+          if (this.#isStopped) return;
           peer.actor.inbox.next({ type: `${effect.timer}.timeout` });
           this.#host.endTurn();
         });
@@ -529,34 +544,34 @@ export class Gossip {
    * Sends a peer the next batch of tombstone announcements ("I have this tombstone"). Does nothing until this node and
    * the peer agree on the epoch (restart number) of every node in the cluster.
    */
-  #tell(peer: Peer): void {
-    const view = this.#view();
-    if (!isComplete(view) || !isSameView(view, peer.view)) return;
-    const batch = this.#tombstones.outbox(peer.name).next();
+  #announceTombstones(peer: Peer): void {
+    const view = this.#listEpochs();
+    if (!areAllEpochsKnown(view) || !isSameView(view, peer.epochView)) return;
+    const batch = this.#tombstones.queueFor(peer.name).nextBatch();
     if (batch === null) return;
     peer.link.raiseFence();
     this.#send(peer, { type: 'gossip.tell', view, ...batch });
   }
 
   #send({ name, link }: Pick<Peer, 'name' | 'link'>, content: Content): void {
-    const body = { ...link.fields(this.#epoch), digest: this.metadata.digest, ...content };
+    const body = { ...link.headerFields(this.#epoch), digest: this.metadata.digest, ...content };
     this.#host.send(name, body as { readonly [name: string]: Json });
   }
 
   /** Returns the latest known epoch (restart number) of every node, ordered by node name; 0 if it is unknown. */
-  #view(): readonly number[] {
+  #listEpochs(): readonly number[] {
     const { id } = this.#host;
     return this.metadata.members.map((name) =>
-      name === id ? this.#epoch : (this.#peers.get(name)?.link.theirEpoch ?? 0),
+      name === id ? this.#epoch : (this.#peers.get(name)?.link.peerEpoch ?? 0),
     );
   }
 
   #scheduleSweep(): void {
-    if (this.#sweeps || !this.#tombstones.needsSweep) return;
-    this.#sweeps = true;
+    if (this.#isSweepScheduled || !this.#tombstones.needsSweep) return;
+    this.#isSweepScheduled = true;
     this.#host.timers.set('gossip sweep', this.#host.intervalMs, () => {
-      this.#sweeps = false;
-      if (this.#stopped) return;
+      this.#isSweepScheduled = false;
+      if (this.#isStopped) return;
       this.#tombstones.sweep();
       this.#scheduleSweep();
       this.#host.endTurn();
@@ -564,7 +579,7 @@ export class Gossip {
   }
 }
 
-function isComplete(view: readonly number[]): boolean {
+function areAllEpochsKnown(view: readonly number[]): boolean {
   return view.every((epoch) => epoch > 0);
 }
 

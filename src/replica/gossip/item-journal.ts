@@ -29,21 +29,21 @@ export type StoreCounters = {
   readonly isFilled: boolean;
 };
 
-/** Starts the id of a record of the lineage. The lineage is no counter, because every batch rewrites all counters. */
-const INCARNATION = 'i';
+/** The prefix of lineage records. The lineage is not stored as a counter, because every batch rewrites all counters. */
+const LINEAGE_ID_PREFIX = 'i';
 
 type StoreWrite = Extract<DiskWrite, { type: 'store' }>;
 
 /** Buffers changes to items and counters, and writes them to disk as one batch when `endTurn` is called. */
 export class ItemJournal {
-  readonly #queue: PersistFirst<unknown>;
+  readonly #outputQueue: PersistFirst<unknown>;
   readonly #changes = new Map<string, string | null>();
   #counters: { [name: string]: Json } = {};
-  #isOpen = false;
+  #hasBufferedChanges = false;
   #latestSync = 0;
 
   constructor(queue: PersistFirst<unknown>) {
-    this.#queue = queue;
+    this.#outputQueue = queue;
   }
 
   /**
@@ -58,37 +58,38 @@ export class ItemJournal {
    * Records a changed item.
    * @param text null for a deleted item
    */
-  note(id: string, text: string | null): void {
-    this.#open();
+  recordItem(id: string, text: string | null): void {
+    this.#markBuffered();
     this.#changes.set(id, text);
   }
 
-  count<N extends keyof StoreCounters>(name: N, value: StoreCounters[N]): void {
-    this.#open();
+  recordCounter<N extends keyof StoreCounters>(name: N, value: StoreCounters[N]): void {
+    this.#markBuffered();
     this.#counters[name] = value;
   }
 
   /** Records the parts of the cluster's metadata that have changed. */
-  noteMetadata({ id, memberships, lineage }: Metadata, before: Metadata): void {
-    if (id !== null) this.count('cluster', { id, memberships });
+  recordMetadata({ id, memberships, lineage }: Metadata, before: Metadata): void {
+    if (id !== null) this.recordCounter('cluster', { id, memberships });
     for (const [name, parent] of Object.entries(lineage)) {
-      if (!Object.hasOwn(before.lineage, name)) this.note(INCARNATION + name, JSON.stringify(parent));
+      if (!Object.hasOwn(before.lineage, name))
+        this.recordItem(LINEAGE_ID_PREFIX + name, JSON.stringify(parent));
     }
   }
 
   /** Writes the buffered changes to disk, if there are any. */
   endTurn(): void {
-    if (!this.#isOpen) return;
+    if (!this.#hasBufferedChanges) return;
     const write: StoreWrite = { type: 'store', changes: [...this.#changes], counters: this.#counters };
     this.#changes.clear();
     this.#counters = {};
-    this.#isOpen = false;
-    this.#queue.write(write);
+    this.#hasBufferedChanges = false;
+    this.#outputQueue.write(write);
   }
 
-  #open(): void {
-    this.#latestSync = this.#queue.nextSync;
-    this.#isOpen = true;
+  #markBuffered(): void {
+    this.#latestSync = this.#outputQueue.nextSync;
+    this.#hasBufferedChanges = true;
   }
 }
 
@@ -97,7 +98,7 @@ export function readRecords(restored: Restored['store']): { items: Items; lineag
   const items = new Items();
   const parents: [string, VectorEntry][] = [];
   for (const [id, text] of restored?.items ?? []) {
-    if (id.startsWith(INCARNATION)) parents.push([id.slice(1), JSON.parse(text) as VectorEntry]);
+    if (id.startsWith(LINEAGE_ID_PREFIX)) parents.push([id.slice(1), JSON.parse(text) as VectorEntry]);
     else items.set(id, text);
   }
   return { items, lineage: parents.length === 0 ? NO_LINEAGE : Object.fromEntries(parents) };
@@ -110,7 +111,7 @@ export function readRecords(restored: Restored['store']): { items: Items; lineag
  * @param incarnationId the random name of this start
  * @param incarnation a number that increases on every start; the new epoch is at least this high
  */
-export function resumeCounting(
+export function restoreCounters(
   restored: Restored['store'],
   incarnationId: string,
   incarnation: number,
@@ -133,7 +134,7 @@ export function resumeCounting(
 }
 
 /** If the wall clock jumps back by more than this many seconds, its earlier readings are assumed to have been wrong. */
-const WRONG_CLOCK_S = 60;
+const WRONG_CLOCK_SECONDS = 60;
 
 /**
  * Issues timestamps for this node's writes, in seconds since 1970, based on the wall clock. Timestamps strictly
@@ -151,7 +152,7 @@ export class Timestamps {
   #removedTs: number | null;
   /**
    * The latest timestamp taken from the wall clock. It normally equals `#lastTs`. If the clock jumps back by more than
-   * `WRONG_CLOCK_S` seconds, this value follows the clock down, whereas `#lastTs` never decreases.
+   * `WRONG_CLOCK_SECONDS` seconds, this value follows the clock down, whereas `#lastTs` never decreases.
    */
   #clockTs: number | null;
 
@@ -172,14 +173,14 @@ export class Timestamps {
   /**
    * Returns the timestamp for a new write. It is higher than that of any earlier write by this node to the same key.
    * @param nowMs the wall-clock time, in milliseconds since 1970
-   * @param held returns the key's current entry; called only after the clock has jumped far back
+   * @param readCurrentEntry returns the key's current entry; called only after the clock has jumped far back
    */
-  next(nowMs: number, held: () => LwwEntry | null): number {
-    const wasWrong = this.#clockTs !== null && this.#clockTs - nowMs / 1000 > WRONG_CLOCK_S;
-    this.#clockTs = nextTimestamp(nowMs, wasWrong ? null : this.#clockTs);
+  issue(nowMs: number, readCurrentEntry: () => LwwEntry | null): number {
+    const wasClockWrong = this.#clockTs !== null && this.#clockTs - nowMs / 1000 > WRONG_CLOCK_SECONDS;
+    this.#clockTs = nextTimestamp(nowMs, wasClockWrong ? null : this.#clockTs);
     let ts = this.#clockTs;
     if (this.#lastTs !== null && ts <= this.#lastTs) {
-      const earlierTs = held()?.ts ?? this.#removedTs;
+      const earlierTs = readCurrentEntry()?.ts ?? this.#removedTs;
       if (earlierTs !== null) ts = Math.max(ts, nextTimestamp(nowMs, Math.min(earlierTs, this.#lastTs)));
     }
     this.#lastTs = Math.max(ts, this.#lastTs ?? 0);
@@ -187,7 +188,7 @@ export class Timestamps {
   }
 
   /** Records that a tombstone was garbage-collected, so that later writes to its key still get higher timestamps. */
-  remove({ ts }: Pick<LwwEntry, 'ts'>): void {
+  recordRemoval({ ts }: Pick<LwwEntry, 'ts'>): void {
     this.#removedTs = Math.max(ts, this.#removedTs ?? 0);
   }
 }

@@ -73,10 +73,10 @@ export function readVersions(text: string): Versions {
 export class Items {
   /** The items that take part in anti-entropy with other nodes. */
   readonly shared = new DigestTrie();
-  readonly #aside = new Map<string, string>();
+  readonly #setAsideItems = new Map<string, string>();
 
   get size(): number {
-    return this.shared.size + this.#aside.size;
+    return this.shared.size + this.#setAsideItems.size;
   }
 
   entry(name: string): LwwEntry | null {
@@ -91,7 +91,7 @@ export class Items {
 
   /** Returns an item's serialized text, or null if this node does not have the item. */
   text(id: string): string | null {
-    return this.shared.get(id) ?? this.#aside.get(id) ?? null;
+    return this.shared.get(id) ?? this.#setAsideItems.get(id) ?? null;
   }
 
   /** Returns an item's hash as 16 hexadecimal digits, or null if this node does not have the item. */
@@ -101,28 +101,28 @@ export class Items {
   }
 
   set(id: string, text: string): void {
-    this.#aside.delete(id);
+    this.#setAsideItems.delete(id);
     this.shared.set(id, text);
   }
 
-  isAside(id: string): boolean {
-    return this.#aside.has(id);
+  isSetAside(id: string): boolean {
+    return this.#setAsideItems.has(id);
   }
 
   setAside(id: string): void {
     const text = this.shared.get(id);
     if (text === null) return;
     this.shared.delete(id);
-    this.#aside.set(id, text);
+    this.#setAsideItems.set(id, text);
   }
 
   putBack(id: string): void {
-    const text = this.#aside.get(id);
+    const text = this.#setAsideItems.get(id);
     if (text !== undefined) this.set(id, text);
   }
 
   delete(id: string): void {
-    this.#aside.delete(id);
+    this.#setAsideItems.delete(id);
     this.shared.delete(id);
   }
 
@@ -136,7 +136,7 @@ export class Items {
   /** Yields all items in no particular order, including tombstones that are about to be removed. */
   *[Symbol.iterator](): Iterator<Item> {
     for (const [id, text] of this.shared.entries()) yield readItem(id, text);
-    for (const [id, text] of this.#aside) yield readItem(id, text);
+    for (const [id, text] of this.#setAsideItems) yield readItem(id, text);
   }
 }
 

@@ -6,16 +6,16 @@ const MAX_EPOCH_GAP = 2 ** 20;
 /**
  * Returns an epoch above an earlier one. The gap is random, because two starts can continue from the same epoch: that
  * of a copied directory, or of a peer that has missed the first start.
- * @param start a text that differs for each start
+ * @param startId a text that differs for each start
  */
-export function chooseEpochAfter(epoch: number, start: string): number {
-  return epoch + 1 + ((hash(0, start) >>> 0) % MAX_EPOCH_GAP);
+export function chooseEpochAfter(epoch: number, startId: string): number {
+  return epoch + 1 + ((hash(0, startId) >>> 0) % MAX_EPOCH_GAP);
 }
 
-/** The decision of `Link.receive` about an incoming message. */
-export type Arrival = {
+/** The decision of `PeerLink.receive` about an incoming message. */
+export type ReceiveDecision = {
   /** True if the node should process the message; false if it is stale. */
-  readonly taken: boolean;
+  readonly isAccepted: boolean;
   /** True for the first message received from the peer since the peer last started. */
   readonly isNewIncarnation: boolean;
   /**
@@ -27,7 +27,7 @@ export type Arrival = {
    * The epoch that the peer has on record for this node, if higher than the node's own; otherwise null. The node must
    * then raise its epoch above this value.
    */
-  readonly outlivedBy: number | null;
+  readonly higherOwnEpoch: number | null;
 };
 
 /**
@@ -39,23 +39,23 @@ export type Arrival = {
  * Each run of a node has an epoch, normally the wall-clock time at start-up. If the clock was set back, the new epoch
  * can be lower than an earlier one. A peer that knows the earlier epoch reports it, and the node then raises its own.
  */
-export class Link {
+export class PeerLink {
   /** The peer's latest known epoch; 0 until its first message arrives. */
-  #theirEpoch = 0;
+  #peerEpoch = 0;
   /**
    * The highest fence number (see `raiseFence`) received from the peer since the peer last started. Messages with a
    * lower fence number are rejected.
    */
-  #theirFence = 0;
-  #fence = 0;
+  #peerFence = 0;
+  #ownFence = 0;
 
-  get theirEpoch(): number {
-    return this.#theirEpoch;
+  get peerEpoch(): number {
+    return this.#peerEpoch;
   }
 
   /** Returns the header fields that this node adds to every message to the peer. */
-  fields(epoch: number): Omit<LinkFields, 'from' | 'digest'> {
-    return { epoch, to: this.#theirEpoch, fence: this.#fence };
+  headerFields(epoch: number): Omit<LinkFields, 'from' | 'digest'> {
+    return { epoch, to: this.#peerEpoch, fence: this.#ownFence };
   }
 
   /**
@@ -63,23 +63,24 @@ export class Link {
    * messages. Called before sending tombstone announcements.
    */
   raiseFence(): void {
-    this.#fence += 1;
+    this.#ownFence += 1;
   }
 
   /** Decides whether an incoming message is current or stale. `epoch` is this node's own epoch. */
-  receive(message: LinkFields, epoch: number): Arrival {
-    const outlivedBy = message.to > epoch ? message.to : null;
-    if (message.epoch < this.#theirEpoch) {
-      return { taken: false, isNewIncarnation: false, needsHello: true, outlivedBy };
+  receive(message: LinkFields, epoch: number): ReceiveDecision {
+    const higherOwnEpoch = message.to > epoch ? message.to : null;
+    if (message.epoch < this.#peerEpoch) {
+      return { isAccepted: false, isNewIncarnation: false, needsHello: true, higherOwnEpoch };
     }
-    const isNewIncarnation = message.epoch > this.#theirEpoch;
+    const isNewIncarnation = message.epoch > this.#peerEpoch;
     if (isNewIncarnation) {
-      this.#theirEpoch = message.epoch;
-      this.#theirFence = 0;
+      this.#peerEpoch = message.epoch;
+      this.#peerFence = 0;
     }
-    if (message.to !== epoch) return { taken: false, isNewIncarnation, needsHello: true, outlivedBy };
-    const taken = message.fence >= this.#theirFence;
-    if (taken) this.#theirFence = message.fence;
-    return { taken, isNewIncarnation, needsHello: false, outlivedBy };
+    if (message.to !== epoch)
+      return { isAccepted: false, isNewIncarnation, needsHello: true, higherOwnEpoch };
+    const isAccepted = message.fence >= this.#peerFence;
+    if (isAccepted) this.#peerFence = message.fence;
+    return { isAccepted, isNewIncarnation, needsHello: false, higherOwnEpoch };
   }
 }

@@ -1,4 +1,4 @@
-/** What a node knows of another member. */
+/** The state of this node's exchange with another member. */
 export type PeerProgress = {
   readonly name: string;
   /** Whether the peer has sent a message recently. `unknown` while a node that has just started waits for the first. */
@@ -33,12 +33,15 @@ export type Readiness =
  * @param isFilled whether the node has ever caught up with its current directory
  */
 export function assessCatchUp(isFilled: boolean, peers: readonly PeerProgress[]): Readiness {
-  const unsynced = peers.filter(({ synced }) => synced === null);
-  const sources = unsynced.filter(({ contact }) => contact !== 'unreachable');
-  if (sources.length > 0) {
-    const total = Math.max(...sources.map(({ size }) => size));
-    return { state: 'syncing', peers: sources.map(({ name }) => name), total };
+  const unsyncedPeers = peers.filter(({ synced }) => synced === null);
+  const pendingPeers = unsyncedPeers.filter(({ contact }) => contact !== 'unreachable');
+  if (pendingPeers.length > 0) {
+    const total = Math.max(...pendingPeers.map(({ size }) => size));
+    return { state: 'syncing', peers: pendingPeers.map(({ name }) => name), total };
   }
-  const hasEvidence = isFilled || unsynced.length === 0 || peers.some(({ synced }) => synced === 'filled');
-  return hasEvidence ? { state: 'ready' } : { state: 'waiting', peers: unsynced.map(({ name }) => name) };
+  const hasEvidence =
+    isFilled || unsyncedPeers.length === 0 || peers.some(({ synced }) => synced === 'filled');
+  return hasEvidence
+    ? { state: 'ready' }
+    : { state: 'waiting', peers: unsyncedPeers.map(({ name }) => name) };
 }

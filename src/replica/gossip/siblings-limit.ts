@@ -28,15 +28,15 @@ export const VERSIONS_LIMIT_BYTES = 16 * 1024 * 1024 - 64 * 1024;
 export const MAX_ACTORS = 1000;
 
 /**
- * `checkWriteLimits` does not measure a key's size if the write request is at most `SMALL_BYTES` long and the key has
+ * `checkWriteLimits` does not measure a key's size if the write request is at most `SMALL_WRITE_BYTES` long and the key has
  * at most `FEW_VERSIONS` versions.
  */
-const SMALL_BYTES = 16 * 1024;
+const SMALL_WRITE_BYTES = 16 * 1024;
 const FEW_VERSIONS = 64;
 
 const utf8 = new TextEncoder();
 
-const ADVICE = 'read the key, and write with the context of that read';
+const CONTEXT_ADVICE = 'read the key, and write with the context of that read';
 
 type Refusal = Extract<ClientOutcome, { type: 'error' }>;
 
@@ -46,13 +46,17 @@ type Refusal = Extract<ClientOutcome, { type: 'error' }>;
  *
  * @returns the error for the client; null if the context is acceptable
  */
-export function checkContextLimit(versions: Versions, context: VersionVector, nodes: number): Refusal | null {
+export function checkContextLimit(
+  versions: Versions,
+  context: VersionVector,
+  nodeCount: number,
+): Refusal | null {
   // A single-node cluster needs no check, because owner.ts already limits which writers it accepts from a context.
-  if (nodes === 1 || versions.length + context.length <= MAX_ACTORS) return null;
-  const known = new Set(versions.map(({ actor }) => actor));
-  const unknown = context.filter(([actor]) => !known.has(actor)).length;
-  if (unknown === 0 || known.size + unknown <= MAX_ACTORS) return null;
-  const text = `"context" names ${unknown} actors that this node does not know, and the key has ${known.size}; the limit is ${MAX_ACTORS}; ${ADVICE}`;
+  if (nodeCount === 1 || versions.length + context.length <= MAX_ACTORS) return null;
+  const knownActors = new Set(versions.map(({ actor }) => actor));
+  const unknownCount = context.filter(([actor]) => !knownActors.has(actor)).length;
+  if (unknownCount === 0 || knownActors.size + unknownCount <= MAX_ACTORS) return null;
+  const text = `"context" names ${unknownCount} actors that this node does not know, and the key has ${knownActors.size}; the limit is ${MAX_ACTORS}; ${CONTEXT_ADVICE}`;
   return { type: 'error', code: ERROR.temporarilyUnavailable, text };
 }
 
@@ -61,36 +65,36 @@ export function checkContextLimit(versions: Versions, context: VersionVector, no
  *
  * @param bytes the size of the request
  * @param context the causal context of the write. The write replaces the siblings that it covers
- * @param nodes the number of nodes in the cluster
+ * @param nodeCount the number of nodes in the cluster
  * @returns the error for the client; null if the write fits
  */
 export function checkWriteLimits(
   versions: Versions,
   bytes: number,
   context: VersionVector,
-  nodes: number,
+  nodeCount: number,
 ): Refusal | null {
-  const refusal = checkContextLimit(versions, context, nodes);
+  const refusal = checkContextLimit(versions, context, nodeCount);
   if (refusal !== null) return refusal;
-  const seen = new Map(context);
-  const isKept = ({ actor, count }: Versions[number]): boolean => count > (seen.get(actor) ?? 0);
-  const alive = versions.length < MAX_SIBLINGS ? 0 : read(versions).length;
+  const contextCounts = new Map(context);
+  const isKept = ({ actor, count }: Versions[number]): boolean => count > (contextCounts.get(actor) ?? 0);
+  const liveCount = versions.length < MAX_SIBLINGS ? 0 : read(versions).length;
   // Allow a write that replaces a version, so that clients can shrink a key that a partition has pushed over the limit.
-  if (alive >= MAX_SIBLINGS && versions.every((slot) => slot.version === null || isKept(slot))) {
-    const text = `the key has ${alive} versions that "context" does not cover; the limit is ${MAX_SIBLINGS}; ${ADVICE}`;
+  if (liveCount >= MAX_SIBLINGS && versions.every((slot) => slot.version === null || isKept(slot))) {
+    const text = `the key has ${liveCount} versions that "context" does not cover; the limit is ${MAX_SIBLINGS}; ${CONTEXT_ADVICE}`;
     return { type: 'error', code: ERROR.temporarilyUnavailable, text };
   }
   // Skip the size check for small writes, and in a single-node cluster, which never sends versions in a message.
-  if (nodes === 1 || (bytes <= SMALL_BYTES && versions.length <= FEW_VERSIONS)) return null;
-  const limit = Math.floor(VERSIONS_LIMIT_BYTES / nodes);
+  if (nodeCount === 1 || (bytes <= SMALL_WRITE_BYTES && versions.length <= FEW_VERSIONS)) return null;
+  const limit = Math.floor(VERSIONS_LIMIT_BYTES / nodeCount);
   if (bytes > limit) {
-    const text = `the write takes ${bytes} bytes; in a cluster of ${nodes} nodes the limit is ${limit}`;
+    const text = `the write takes ${bytes} bytes; in a cluster of ${nodeCount} nodes the limit is ${limit}`;
     return { type: 'error', code: ERROR.malformedRequest, text };
   }
-  const kept = versions.filter(isKept);
-  const taken = utf8.encode(JSON.stringify(kept)).length;
-  if (taken + bytes <= limit) return null;
-  const beside = `the key keeps ${kept.length} versions that "context" does not cover, of ${taken} bytes`;
-  const text = `${beside}; with this write of ${bytes} bytes they exceed the limit of ${limit}; ${ADVICE}`;
+  const keptVersions = versions.filter(isKept);
+  const keptBytes = utf8.encode(JSON.stringify(keptVersions)).length;
+  if (keptBytes + bytes <= limit) return null;
+  const keptDescription = `the key keeps ${keptVersions.length} versions that "context" does not cover, of ${keptBytes} bytes`;
+  const text = `${keptDescription}; with this write of ${bytes} bytes they exceed the limit of ${limit}; ${CONTEXT_ADVICE}`;
   return { type: 'error', code: ERROR.temporarilyUnavailable, text };
 }

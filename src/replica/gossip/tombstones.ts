@@ -19,33 +19,33 @@ const MAX_BATCH_CHARACTERS = 64 * 1024;
  * The tombstone announcements ("I have this tombstone", "all nodes have it") that one peer has not acknowledged yet.
  * Only the latest announcement for each tombstone is kept.
  */
-class Outbox {
-  readonly #waiting = new Map<string, Statement>();
-  #batch: readonly Statement[] = [];
-  #number = 0;
+class AnnouncementQueue {
+  readonly #pendingStatements = new Map<string, Statement>();
+  #sentBatch: readonly Statement[] = [];
+  #batchNumber = 0;
 
   put(id: string, hash: string, stage: Stage): void {
     // Move the entry to the end of the queue, so that an entry the peer keeps rejecting cannot block the others.
-    this.#waiting.delete(id);
-    this.#waiting.set(id, [id, hash, stage]);
+    this.#pendingStatements.delete(id);
+    this.#pendingStatements.set(id, [id, hash, stage]);
   }
 
   delete(id: string): void {
-    this.#waiting.delete(id);
+    this.#pendingStatements.delete(id);
   }
 
   clear(): void {
-    this.#waiting.clear();
+    this.#pendingStatements.clear();
   }
 
   /**
    * Returns the next batch to send, or null if the queue is empty. Once a new batch is returned, acknowledgements of
    * earlier batches are ignored.
    */
-  next(): { readonly number: number; readonly statements: readonly Statement[] } | null {
+  nextBatch(): { readonly number: number; readonly statements: readonly Statement[] } | null {
     const statements: Statement[] = [];
     let characters = 0;
-    for (const statement of this.#waiting.values()) {
+    for (const statement of this.#pendingStatements.values()) {
       characters += statement[0].length;
       if (
         statements.length === MAX_BATCH_STATEMENTS ||
@@ -55,29 +55,29 @@ class Outbox {
       statements.push(statement);
     }
     if (statements.length === 0) return null;
-    this.#number += 1;
-    this.#batch = statements;
-    return { number: this.#number, statements };
+    this.#batchNumber += 1;
+    this.#sentBatch = statements;
+    return { number: this.#batchNumber, statements };
   }
 
   /** Handles the peer's acknowledgement of batch `number`: dequeues its entries, and requeues those in `refused`. */
   acknowledge(number: number, refused: readonly string[]): void {
-    if (number !== this.#number) return;
-    const again = new Set(refused);
-    for (const statement of this.#batch) {
+    if (number !== this.#batchNumber) return;
+    const refusedIds = new Set(refused);
+    for (const statement of this.#sentBatch) {
       const [id, hash, stage] = statement;
-      if (this.#waiting.get(id) !== statement) continue;
-      if (again.has(id)) this.put(id, hash, stage);
-      else this.#waiting.delete(id);
+      if (this.#pendingStatements.get(id) !== statement) continue;
+      if (refusedIds.has(id)) this.put(id, hash, stage);
+      else this.#pendingStatements.delete(id);
     }
-    this.#batch = [];
+    this.#sentBatch = [];
   }
 }
 
 const stepper = createStepper(tombstoneMachine);
 
 /** The maximum number of tombstones that one call to `sweep` checks. The rest wait for the next call. */
-const MAX_SWEPT = 4096;
+const MAX_TOMBSTONES_PER_SWEEP = 4096;
 
 /** The settings and callbacks that `Tombstones` needs from `Gossip`. */
 type TombstonesHost = {
@@ -86,53 +86,57 @@ type TombstonesHost = {
   readonly graceMs: number;
   nowMs(): number;
   /** Reports whether this node no longer needs the tombstone for its own future writes, or to recognize old ones. */
-  isPast(item: Item): boolean;
+  mayDrop(item: Item): boolean;
   /** Called after a tombstone was removed. */
   onDrop(item: Item): void;
   onStep(step: ActorStep): void;
 };
 
-type State = 'held' | 'ripe' | 'condemned';
+type TombstoneState = 'held' | 'ripe' | 'condemned';
 /** The saved state of one tombstone's statechart. It is first saved when the statechart receives an event. */
-type Record = { readonly value: State; readonly context: TombstoneContext };
+type SavedTombstone = { readonly value: TombstoneState; readonly context: TombstoneContext };
 
-const snapshotOf = (value: State) =>
+const snapshotOf = (value: TombstoneState) =>
   stepper.machine.resolveState({ value, context: stepper.start({ peers: [] }).snapshot.context });
-const SNAPSHOTS = { held: snapshotOf('held'), ripe: snapshotOf('ripe'), condemned: snapshotOf('condemned') };
+const SNAPSHOTS_BY_STATE = {
+  held: snapshotOf('held'),
+  ripe: snapshotOf('ripe'),
+  condemned: snapshotOf('condemned'),
+};
 
 /**
  * Garbage-collects a node's tombstones. Each tombstone runs its own statechart; tombstone.machine.ts has the protocol.
  */
 export class Tombstones {
   readonly #host: TombstonesHost;
-  #fresh = stepper.start({ peers: [] }).snapshot;
-  #outboxes: ReadonlyMap<string, Outbox> = new Map();
+  #initialSnapshot = stepper.start({ peers: [] }).snapshot;
+  #queuesByPeer: ReadonlyMap<string, AnnouncementQueue> = new Map();
   /** Maps the id of each tombstone in its grace period to the time at which that period began. Ordered oldest first. */
-  readonly #ageing = new Map<string, number>();
-  readonly #records = new Map<string, Record>();
-  /** The tombstones that `startOver` has left for later. Each starts over before it takes any other event. */
-  readonly #outdated = new Set<string>();
+  readonly #graceStartMsById = new Map<string, number>();
+  readonly #savedStates = new Map<string, SavedTombstone>();
+  /** The tombstones that `restartAll` has left for later. Each is restarted before it handles any other event. */
+  readonly #idsToRestart = new Set<string>();
 
   constructor(host: TombstonesHost) {
     this.#host = host;
   }
 
-  /** Sets the other members, all of which must agree to a removal. The agreements so far are void. */
+  /** Sets the other members, all of which must agree to a removal. Earlier agreements are discarded. */
   setPeers(peers: readonly string[]): void {
-    this.#fresh = stepper.start({ peers }).snapshot;
-    this.#outboxes = new Map(peers.map((peer) => [peer, this.outbox(peer)]));
-    for (const [id, { value }] of this.#records)
-      this.#records.set(id, { value, context: this.#fresh.context });
-    this.startOver();
+    this.#initialSnapshot = stepper.start({ peers }).snapshot;
+    this.#queuesByPeer = new Map(peers.map((peer) => [peer, this.queueFor(peer)]));
+    for (const [id, { value }] of this.#savedStates)
+      this.#savedStates.set(id, { value, context: this.#initialSnapshot.context });
+    this.restartAll();
   }
 
   get needsSweep(): boolean {
-    return this.#ageing.size > 0 || this.#outdated.size > 0;
+    return this.#graceStartMsById.size > 0 || this.#idsToRestart.size > 0;
   }
 
   /** Returns the queue of tombstone announcements that `peer` has not acknowledged yet. */
-  outbox(peer: string): Outbox {
-    return this.#outboxes.get(peer) ?? new Outbox();
+  queueFor(peer: string): AnnouncementQueue {
+    return this.#queuesByPeer.get(peer) ?? new AnnouncementQueue();
   }
 
   /**
@@ -140,27 +144,27 @@ export class Tombstones {
    * grace period if the item is now a tombstone.
    */
   track(id: string, isTombstone: boolean): void {
-    this.#records.delete(id);
-    this.#outdated.delete(id);
-    for (const outbox of this.#outboxes.values()) outbox.delete(id);
-    this.#ageing.delete(id);
-    if (isTombstone) this.#ageing.set(id, this.#host.nowMs());
+    this.#savedStates.delete(id);
+    this.#idsToRestart.delete(id);
+    for (const queue of this.#queuesByPeer.values()) queue.delete(id);
+    this.#graceStartMsById.delete(id);
+    if (isTombstone) this.#graceStartMsById.set(id, this.#host.nowMs());
   }
 
   /** Starts the removal of tombstones whose grace period has passed. */
   sweep(): void {
-    const { graceMs, items, isPast } = this.#host;
+    const { graceMs, items, mayDrop } = this.#host;
     const nowMs = this.#host.nowMs();
-    this.#restartSome();
-    let looked = 0;
-    for (const [id, sinceMs] of this.#ageing) {
-      if (sinceMs + graceMs > nowMs || looked === MAX_SWEPT) break;
-      looked += 1;
-      this.#ageing.delete(id);
+    this.#restartNextBatch();
+    let checkedCount = 0;
+    for (const [id, sinceMs] of this.#graceStartMsById) {
+      if (sinceMs + graceMs > nowMs || checkedCount === MAX_TOMBSTONES_PER_SWEEP) break;
+      checkedCount += 1;
+      this.#graceStartMsById.delete(id);
       const text = items.text(id);
       if (text === null) continue;
-      if (isPast(readItem(id, text))) this.#step(id, { type: 'ripened' });
-      else this.#ageing.set(id, nowMs);
+      if (mayDrop(readItem(id, text))) this.#step(id, { type: 'ripened' });
+      else this.#graceStartMsById.set(id, nowMs);
     }
   }
 
@@ -168,14 +172,14 @@ export class Tombstones {
    * Records a peer's announcements of how far it has got in garbage-collecting each tombstone.
    * @returns the ids of the announcements rejected because this node does not have the same tombstone
    */
-  take(from: string, statements: readonly Statement[]): string[] {
+  handleStatements(from: string, statements: readonly Statement[]): string[] {
     const { items } = this.#host;
     const refused: string[] = [];
     for (const [id, hash, stage] of statements) {
-      const own = items.hash(id);
-      if (own === hash) {
+      const ownHash = items.hash(id);
+      if (ownHash === hash) {
         this.#step(id, { type: 'stated', from, stage });
-      } else if (own !== null || stage === 'ripe') {
+      } else if (ownHash !== null || stage === 'ripe') {
         refused.push(id);
       }
       // Otherwise the peer is ready to remove a tombstone that this node has already removed, so there is nothing to
@@ -188,48 +192,48 @@ export class Tombstones {
    * Restarts garbage collection of a tombstone. Called when a peer sends a write that the tombstone deleted, which
    * shows that the peer does not have the tombstone.
    */
-  doubt(id: string): void {
+  restartCollection(id: string): void {
     this.#step(id, { type: 'doubted' });
-    this.#ageing.set(id, this.#host.nowMs());
+    this.#graceStartMsById.set(id, this.#host.nowMs());
   }
 
   /** Restarts garbage collection of all tombstones. Called when any node restarts, as it may have lost its progress. */
-  startOver(): void {
-    for (const outbox of this.#outboxes.values()) outbox.clear();
-    for (const [id, { value }] of this.#records) {
+  restartAll(): void {
+    for (const queue of this.#queuesByPeer.values()) queue.clear();
+    for (const [id, { value }] of this.#savedStates) {
       // A condemned tombstone must take part in the next comparison. While a node is away, all others stay ripe.
       if (value === 'condemned') this.#restart(id);
-      else this.#outdated.add(id);
+      else this.#idsToRestart.add(id);
     }
-    this.#restartSome();
+    this.#restartNextBatch();
   }
 
-  #restartSome(): void {
-    let left = MAX_SWEPT;
-    for (const id of this.#outdated) {
+  #restartNextBatch(): void {
+    let remaining = MAX_TOMBSTONES_PER_SWEEP;
+    for (const id of this.#idsToRestart) {
       this.#restart(id);
-      left -= 1;
-      if (left === 0) return;
+      remaining -= 1;
+      if (remaining === 0) return;
     }
   }
 
   #restart(id: string): void {
-    const wasRipe = this.#records.get(id)?.value !== 'held';
-    this.#outdated.delete(id);
+    const wasRipe = this.#savedStates.get(id)?.value !== 'held';
+    this.#idsToRestart.delete(id);
     this.#step(id, { type: 'doubted' });
     if (wasRipe) this.#step(id, { type: 'ripened' });
   }
 
   #step(id: string, event: EventFromLogic<typeof tombstoneMachine>): void {
-    if (this.#outdated.has(id)) {
+    if (this.#idsToRestart.has(id)) {
       this.#restart(id);
       // A node without peers has dropped it at once.
-      if (!this.#records.has(id)) return;
+      if (!this.#savedStates.has(id)) return;
     }
-    const { snapshot, effects } = stepper.step(this.#activate(id), event);
+    const { snapshot, effects } = stepper.step(this.#loadSnapshot(id), event);
     const { context, value } = snapshot;
-    if (snapshot.status === 'done') this.#records.delete(id);
-    else this.#records.set(id, { value: value as State, context });
+    if (snapshot.status === 'done') this.#savedStates.delete(id);
+    else this.#savedStates.set(id, { value: value as TombstoneState, context });
     this.#host.onStep({
       actor: `tombstone ${id}`,
       chart: tombstoneMachine.id,
@@ -238,23 +242,25 @@ export class Tombstones {
       snapshot,
       effects,
     });
-    for (const effect of effects) this.#carryOut(id, effect);
+    for (const effect of effects) this.#executeEffect(id, effect);
   }
 
-  #activate(id: string): SnapshotFrom<typeof tombstoneMachine> {
-    const record = this.#records.get(id);
-    return record === undefined ? this.#fresh : stepper.at(SNAPSHOTS[record.value], record.context);
+  #loadSnapshot(id: string): SnapshotFrom<typeof tombstoneMachine> {
+    const savedState = this.#savedStates.get(id);
+    return savedState === undefined
+      ? this.#initialSnapshot
+      : stepper.at(SNAPSHOTS_BY_STATE[savedState.value], savedState.context);
   }
 
-  #carryOut(id: string, effect: TombstoneEffect): void {
+  #executeEffect(id: string, effect: TombstoneEffect): void {
     const { items } = this.#host;
     switch (effect.type) {
       case 'state':
-        return this.#state(id, effect.stage);
+        return this.#announce(id, effect.stage);
       case 'set.aside':
         return items.setAside(id);
       case 'put.back':
-        for (const outbox of this.#outboxes.values()) outbox.delete(id);
+        for (const queue of this.#queuesByPeer.values()) queue.delete(id);
         return items.putBack(id);
       case 'drop': {
         const text = items.text(id);
@@ -264,9 +270,9 @@ export class Tombstones {
     }
   }
 
-  #state(id: string, stage: Stage): void {
+  #announce(id: string, stage: Stage): void {
     const hash = this.#host.items.hash(id);
     if (hash === null) return;
-    for (const outbox of this.#outboxes.values()) outbox.put(id, hash, stage);
+    for (const queue of this.#queuesByPeer.values()) queue.put(id, hash, stage);
   }
 }

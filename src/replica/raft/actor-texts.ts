@@ -10,32 +10,32 @@ import type { StateItems } from './state-items.ts';
  * stored as a full copy (its base) plus one delta, so a step rewrites only the delta. A view can have several numbered
  * bases, because history steps refer to older ones. `details` has only one base.
  */
-export const BASES = 'bases/';
-export const DETAILS = 'details/';
+export const BASES_PREFIX = 'bases/';
+export const DETAILS_PREFIX = 'details/';
 
 /** A `details` text up to this length is stored whole. It is not part of the history, so a delta would save little. */
-const SHORT_DETAILS = 2000;
+const MAX_SHORT_DETAILS_LENGTH = 2000;
 
 /**
  * A text stored as a delta from a base text. `delta` is null if the text equals the base. `weight` is the total size of
  * all deltas written for this base; once it reaches the text's size, a new base is written.
  */
-export type BasedText = readonly [weight: number, delta: TextDelta | null];
+export type DeltaEncodedText = readonly [weight: number, delta: TextDelta | null];
 
 /** How an actor's `view` and `details` are stored: as a delta, or whole in the actor's item if the field is null. */
-export type Texts = {
+export type TextEncodings = {
   /** The view's stored base texts are numbered from `firstBase` to `nextBase - 1`. The current view uses the last. */
   readonly firstBase: number;
   readonly nextBase: number;
-  readonly view: BasedText | null;
-  readonly details: BasedText | null;
+  readonly view: DeltaEncodedText | null;
+  readonly details: DeltaEncodedText | null;
 };
 
 /** A text as its base and a delta whose checksum has been verified. It shares the base with the cache. */
 export type VerifiedDelta = { readonly base: string; readonly delta: TextDelta };
 
 /** An actor's row together with its deltas. In `row`, a text that is stored as a delta may be empty. */
-export type SplitRow = { readonly row: ActorRow; readonly texts: Texts };
+export type SplitRow = { readonly row: ActorRow; readonly texts: TextEncodings };
 
 /** The full row after a change, and how its texts are stored. `viewDelta` is set if the view was rebuilt from a base. */
 export type WrittenRow = SplitRow & { readonly viewDelta: VerifiedDelta | undefined };
@@ -47,12 +47,12 @@ type BaseItem = readonly [revision: number, text: string];
 /** An actor's `view` or `details` after a change. `isNewBase` means that it must be stored as a new base text. */
 type NextText = {
   readonly text: string;
-  readonly based: BasedText | null;
+  readonly encoding: DeltaEncodedText | null;
   readonly isNewBase: boolean;
-  readonly verified?: VerifiedDelta;
+  readonly verifiedDelta?: VerifiedDelta;
 };
 
-const NO_TEXTS: Texts = { firstBase: 0, nextBase: 0, view: null, details: null };
+const NO_TEXTS: TextEncodings = { firstBase: 0, nextBase: 0, view: null, details: null };
 
 /** Returns the row for storing in the actor's item, with the delta-encoded texts replaced by empty strings. */
 export function splitRow({ row, texts }: SplitRow): ActorRow {
@@ -66,13 +66,14 @@ export function joinRow(items: BaseReader, name: string, { row, texts }: SplitRo
   return {
     ...row,
     view: texts.view === null ? row.view : readView(items, name, texts.nextBase - 1, texts.view[1]),
-    details: texts.details === null ? row.details : rebuild(items, DETAILS + name, texts.details[1]),
+    details:
+      texts.details === null ? row.details : rebuildText(items, DETAILS_PREFIX + name, texts.details[1]),
   };
 }
 
 /** Rebuilds an actor's view by applying `delta` to the base text with the number `base`. */
 export function readView(items: BaseReader, name: string, base: number, delta: TextDelta | null): JsonText {
-  return rebuild(items, baseName(name, base), delta) as JsonText;
+  return rebuildText(items, baseItemNameOf(name, base), delta) as JsonText;
 }
 
 /**
@@ -86,59 +87,82 @@ export function writeTexts(
   before: SplitRow | null,
   revision: number,
 ): WrittenRow {
-  const old = before?.texts ?? NO_TEXTS;
-  const advance = (field: 'view' | 'details', base: string, short: number, isCounted: boolean): NextText => {
-    const own = delta?.[field] ?? null;
-    const based = old[field];
-    if (own === null || based === null) {
-      const text = own === null ? row[field] : patch(items, name, before?.row[field] ?? '', own);
-      return { text, based: text.length > short ? [0, null] : null, isNewBase: text.length > short };
+  const oldTexts = before?.texts ?? NO_TEXTS;
+  const computeNextText = (
+    field: 'view' | 'details',
+    baseItemName: string,
+    maxShortLength: number,
+    addsWeight: boolean,
+  ): NextText => {
+    const newDelta = delta?.[field] ?? null;
+    const oldEncoding = oldTexts[field];
+    if (newDelta === null || oldEncoding === null) {
+      const text =
+        newDelta === null ? row[field] : applyVerifiedDelta(items, name, before?.row[field] ?? '', newDelta);
+      return {
+        text,
+        encoding: text.length > maxShortLength ? [0, null] : null,
+        isNewBase: text.length > maxShortLength,
+      };
     }
-    const composed = based[1] === null ? own : composeDeltas(based[1], own);
-    const weight = based[0] + (isCounted ? measureDelta(composed) : 0);
-    const verified = { base: readBase(items, base), delta: composed };
-    const text = patch(items, base, verified.base, composed);
-    return { text, based: [weight, composed], isNewBase: false, verified };
+    const composedDelta = oldEncoding[1] === null ? newDelta : composeDeltas(oldEncoding[1], newDelta);
+    const weight = oldEncoding[0] + (addsWeight ? measureDelta(composedDelta) : 0);
+    const verifiedDelta = { base: readBase(items, baseItemName), delta: composedDelta };
+    const text = applyVerifiedDelta(items, baseItemName, verifiedDelta.base, composedDelta);
+    return { text, encoding: [weight, composedDelta], isNewBase: false, verifiedDelta };
   };
   // Count a view's delta towards a new base only in a history step, because only those steps delete old bases.
-  const view = advance('view', baseName(name, old.nextBase - 1), SHORT_TEXT, step !== undefined);
-  const details = advance('details', DETAILS + name, SHORT_DETAILS, true);
-  if (view.isNewBase) items.add(baseName(name, old.nextBase), [revision, view.text], { isCached: true });
-  if (details.isNewBase) items.set(DETAILS + name, [revision, details.text]);
-  else if (details.based === null && old.details !== null) items.set(DETAILS + name, undefined);
-  const nextBase = old.nextBase + (view.isNewBase ? 1 : 0);
+  const view = computeNextText(
+    'view',
+    baseItemNameOf(name, oldTexts.nextBase - 1),
+    SHORT_TEXT,
+    step !== undefined,
+  );
+  const details = computeNextText('details', DETAILS_PREFIX + name, MAX_SHORT_DETAILS_LENGTH, true);
+  if (view.isNewBase)
+    items.add(baseItemNameOf(name, oldTexts.nextBase), [revision, view.text], { isCached: true });
+  if (details.isNewBase) items.set(DETAILS_PREFIX + name, [revision, details.text]);
+  else if (details.encoding === null && oldTexts.details !== null)
+    items.set(DETAILS_PREFIX + name, undefined);
+  const nextBase = oldTexts.nextBase + (view.isNewBase ? 1 : 0);
   return {
     row: { ...row, view: view.text as JsonText, details: details.text },
-    texts: { firstBase: old.firstBase, nextBase, view: view.based, details: details.based },
-    viewDelta: view.verified,
+    texts: { firstBase: oldTexts.firstBase, nextBase, view: view.encoding, details: details.encoding },
+    viewDelta: view.verifiedDelta,
   };
 }
 
 /** Returns the number of the view's current base text or, if it has none, of the next one to be written. */
-export function presentBase({ nextBase, view }: Texts): number {
+export function currentBaseNumber({ nextBase, view }: TextEncodings): number {
   return view === null ? nextBase : nextBase - 1;
 }
 
 /** Deletes the view's base texts that are numbered below `firstBase`. */
-export function trimBases(items: StateItems, name: string, texts: Texts, firstBase: number): Texts {
+export function trimBases(
+  items: StateItems,
+  name: string,
+  texts: TextEncodings,
+  firstBase: number,
+): TextEncodings {
   if (firstBase <= texts.firstBase) return texts;
-  for (let base = texts.firstBase; base < firstBase; base += 1) items.set(baseName(name, base), undefined);
+  for (let base = texts.firstBase; base < firstBase; base += 1)
+    items.set(baseItemNameOf(name, base), undefined);
   return { ...texts, firstBase };
 }
 
-export function* deleteTexts(items: StateItems, name: string, texts: Texts): Sliced {
+export function* deleteTexts(items: StateItems, name: string, texts: TextEncodings): Sliced {
   for (let base = texts.firstBase; base < texts.nextBase; base += 1) {
-    items.set(baseName(name, base), undefined);
+    items.set(baseItemNameOf(name, base), undefined);
     yield 1;
   }
-  if (texts.details !== null) items.set(DETAILS + name, undefined);
+  if (texts.details !== null) items.set(DETAILS_PREFIX + name, undefined);
 }
 
 /**
  * Removes a text's delta from a change if the deltas stored for its base have outgrown the text. The text is then
  * stored as a new base. Returns `change` itself if nothing is removed.
  */
-export function dropHeavyDeltas(change: ActorChange, texts: Texts): ActorChange {
+export function dropHeavyDeltas(change: ActorChange, texts: TextEncodings): ActorChange {
   const { row, delta } = change;
   if (row == null || delta === undefined) return change;
   const view = (texts.view?.[0] ?? 0) < row.view.length ? delta.view : null;
@@ -146,19 +170,21 @@ export function dropHeavyDeltas(change: ActorChange, texts: Texts): ActorChange 
   return view === delta.view && details === delta.details ? change : { ...change, delta: { view, details } };
 }
 
-function rebuild(items: BaseReader, base: string, delta: TextDelta | null): string {
-  const text = readBase(items, base);
-  return delta === null ? text : patch(items, base, text, delta);
+function rebuildText(items: BaseReader, baseItemName: string, delta: TextDelta | null): string {
+  const text = readBase(items, baseItemName);
+  return delta === null ? text : applyVerifiedDelta(items, baseItemName, text, delta);
 }
 
-function readBase(items: BaseReader, base: string): string {
-  const item = items.get<BaseItem>(base);
+function readBase(items: BaseReader, baseItemName: string): string {
+  const item = items.get<BaseItem>(baseItemName);
   if (item === undefined)
-    throw items.reportCorruption(createCorruptionError(`the item ${JSON.stringify(base)} is missing`));
+    throw items.reportCorruption(
+      createCorruptionError(`the item ${JSON.stringify(baseItemName)} is missing`),
+    );
   return item[1];
 }
 
-function patch(items: BaseReader, name: string, before: string, delta: TextDelta): string {
+function applyVerifiedDelta(items: BaseReader, name: string, before: string, delta: TextDelta): string {
   const text = applyDelta(before, delta);
   if (text !== null) return text;
   throw items.reportCorruption(
@@ -166,6 +192,6 @@ function patch(items: BaseReader, name: string, before: string, delta: TextDelta
   );
 }
 
-function baseName(name: string, base: number): string {
-  return `${BASES}${name}/${base}`;
+function baseItemNameOf(name: string, base: number): string {
+  return `${BASES_PREFIX}${name}/${base}`;
 }

@@ -11,16 +11,16 @@ import { estimateSize, isCorruption, unlessCorrupt } from './state-items.ts';
 import type { ReplicatedState } from './state-machine.ts';
 
 /** When a checkpoint is loaded, this many bytes are verified up front. The rest is verified in the background. */
-const VERIFIED_BYTES = 4 * 1024 * 1024;
+const EAGERLY_VERIFIED_BYTES = 4 * 1024 * 1024;
 
-/** While a snapshot is read, memory holds the key of each replaced record, and about so many bytes more. */
+/** While a snapshot is read, memory holds the key of each replaced record, and about this many additional bytes. */
 const PINNED_RECORD_BYTES = 100;
 
 /** The callbacks that `AppliedState` needs from its replica. */
 type AppliedStateHost = {
-  /** The memory that an open snapshot may take, before its transfer starts again with the latest one. Default: any. */
+  /** The memory that an open snapshot may pin before its transfer restarts with the latest one. Default: unlimited. */
   readonly maxPinnedBytes?: number;
-  /** Called when the checkpoint at `index`, with so many items, has become durable. */
+  /** Called when the checkpoint at `index` has become durable, with the number of its items. */
   onCheckpoint(index: number, items: number): void;
   /** Flushes pending messages and writes. Called after an asynchronous disk callback. */
   endTurn(): void;
@@ -29,15 +29,22 @@ type AppliedStateHost = {
 };
 
 /** How much of a snapshot a leader has sent to one follower. */
-export type SentSnapshot = { readonly items: number; readonly totalItems: number; readonly bytes: number };
+export type SnapshotProgress = {
+  readonly items: number;
+  readonly totalItems: number;
+  readonly bytes: number;
+};
 
 type AppliedEntries = {
   readonly entries: Entry[];
   readonly results: Result[];
-  /** The part of the cost that watches have caused. A restart does not repeat it, so it calls for no checkpoint. */
+  /**
+   * The part of the cost that watches have caused. A restart does not repeat it, so it does not count towards the next
+   * checkpoint.
+   */
   watchCost: number;
 };
-type Chunk = Pick<SnapshotRequest, 'after' | 'items' | 'next'>;
+type SnapshotChunk = Pick<SnapshotRequest, 'after' | 'items' | 'next'>;
 
 /** A snapshot chunk without data, sent as a heartbeat. The follower replies with the last key it has received. */
 const EMPTY_CHUNK = { after: '', items: [], next: '' } as const;
@@ -47,8 +54,8 @@ const EMPTY_CHUNK = { after: '', items: [], next: '' } as const;
  */
 const MAX_EMPTY_CHUNKS = 25;
 /**
- * Each chunk takes a round trip and a sync, in which busy clients write about one message. To outrun them, a state
- * with more than `items` is sent in chunks of that many, up to the size of several messages.
+ * Each chunk takes a round trip and a sync, in which busy clients write about one message. So that the transfer catches
+ * up, a state with more than `items` items is sent in chunks of up to `messages` messages.
  */
 const LARGE_CHUNK = { items: 1000, messages: 4 } as const;
 
@@ -58,30 +65,35 @@ const LARGE_CHUNK = { items: 1000, messages: 4 } as const;
  */
 export class AppliedState {
   readonly state: ReplicatedState;
-  /** A checkpoint has begun, and is not durable yet. */
+  /** Whether a checkpoint has begun and is not durable yet. */
   isCheckpointing = false;
   /** The size of the entries that were applied since the latest checkpoint began. */
   appliedBytes = 0;
-  /** The entry whose application has begun and not ended. */
-  applying: Entry | null = null;
+  /** The entry that is being applied; null between entries. */
+  currentEntry: Entry | null = null;
   readonly #disk: Disk;
   readonly #host: AppliedStateHost;
   /**
    * Maps each follower that is receiving a snapshot to its reader. The reader stays open for the whole transfer, so all
    * chunks come from the same checkpoint even if the leader writes a newer one in the meantime.
    */
-  readonly #readers = new Map<string, { readonly reader: SnapshotReader; pinnedBytes: number }>();
+  readonly #readersByFollower = new Map<string, { readonly reader: SnapshotReader; pinnedBytes: number }>();
   /**
    * The snapshot transfer to each follower: the position of the last new chunk, the progress including that chunk, and
    * the number of empty chunks sent since that chunk was last transmitted.
    */
-  readonly #sent = new Map<
+  readonly #transfersByFollower = new Map<
     string,
-    { readonly index: number; readonly after: string | null; readonly progress: SentSnapshot; empty: number }
+    {
+      readonly index: number;
+      readonly after: string | null;
+      readonly progress: SnapshotProgress;
+      emptyChunkCount: number;
+    }
   >();
   /** The index of the checkpoint that the state was last restored from; 0 for none. */
   #restoredIndex = 0;
-  #applied: AppliedEntries = { entries: [], results: [], watchCost: 0 };
+  #unreportedEntries: AppliedEntries = { entries: [], results: [], watchCost: 0 };
 
   constructor(state: ReplicatedState, disk: Disk, host: AppliedStateHost) {
     this.state = state;
@@ -91,50 +103,50 @@ export class AppliedState {
   }
 
   /** The number of followers to which a snapshot is being sent. */
-  get openReaders(): number {
-    return this.#readers.size;
+  get openReaderCount(): number {
+    return this.#readersByFollower.size;
   }
 
   /**
    * Applies committed entries. `takeApplied` returns their results.
-   * @param admit called before each entry, until it returns true
+   * @param mayApply called before each entry, until it returns true
    */
-  *apply(firstIndex: number, entries: readonly Entry[], admit?: (entry: Entry) => boolean): Sliced {
+  *apply(firstIndex: number, entries: readonly Entry[], mayApply?: (entry: Entry) => boolean): Sliced {
     // Skip entries that are already part of a snapshot that was installed while they were waiting.
     if (firstIndex + entries.length - 1 <= this.#restoredIndex) return;
     let index = firstIndex;
     for (const entry of entries) {
       const watchCost = this.state.keys.watches.takeCost();
-      this.#applied.watchCost += watchCost;
+      this.#unreportedEntries.watchCost += watchCost;
       yield 1 + watchCost;
-      while (admit?.(entry) === false) yield BLOCKED;
-      this.applying = entry;
+      while (mayApply?.(entry) === false) yield BLOCKED;
+      this.currentEntry = entry;
       const result = yield* this.#applyAtomically(index, entry);
-      this.applying = null;
+      this.currentEntry = null;
       this.appliedBytes += entry.bytes;
-      this.#applied.entries.push(entry);
-      if (result !== null) this.#applied.results.push(result);
+      this.#unreportedEntries.entries.push(entry);
+      if (result !== null) this.#unreportedEntries.results.push(result);
       index += 1;
     }
   }
 
   *#applyAtomically(index: number, entry: Entry): Sliced<Result | null> {
     const { items, keys } = this.state;
-    const { publications } = items;
+    const { publicationCount: publications } = items;
     const { revision } = keys.history;
     const work = this.state.applyEntry(index, entry);
     for (let step = work.next(); ; step = work.next()) {
       if (step.done) return step.value;
-      const isHidden = items.publications === publications && keys.history.revision === revision;
-      invariant(isHidden, 'an entry never pauses once its writes are visible', () => ({ index }));
+      const areWritesHidden = items.publicationCount === publications && keys.history.revision === revision;
+      invariant(areWritesHidden, 'an entry never pauses once its writes are visible', () => ({ index }));
       yield step.value;
     }
   }
 
   /** Returns the entries that were applied since the last call, and the results of their requests. */
   takeApplied(): AppliedEntries {
-    const applied = this.#applied;
-    this.#applied = { entries: [], results: [], watchCost: 0 };
+    const applied = this.#unreportedEntries;
+    this.#unreportedEntries = { entries: [], results: [], watchCost: 0 };
     return applied;
   }
 
@@ -145,36 +157,37 @@ export class AppliedState {
       appliedIndex,
       checkpoint,
     }));
-    let isLate = false;
+    let isAsyncCallback = false;
     this.isCheckpointing = true;
     this.appliedBytes = 0;
     const changes = this.state.takeChanges();
-    this.#limitReaders(changes);
+    this.#limitPinnedMemory(changes);
     this.#disk.checkpoint(checkpoint, changes, (failure) => {
       if (failure !== null) return this.#host.onFailure(failure);
       const reader = this.#disk.openSnapshot();
       // A newer snapshot from the leader may have replaced this checkpoint on disk. If so, `restore` will load the
       // snapshot.
-      if (reader?.checkpoint.index === checkpoint.index) this.state.items.settle(reader);
+      if (reader?.checkpoint.index === checkpoint.index) this.state.items.switchToCheckpoint(reader);
       else reader?.close();
-      this.state.keys.deleted.settle();
+      this.state.keys.deletedBytes.markSaved();
       this.isCheckpointing = false;
       this.#host.onCheckpoint(checkpoint.index, reader?.count ?? 0);
-      if (isLate) this.#host.endTurn();
+      if (isAsyncCallback) this.#host.endTurn();
     });
-    isLate = true;
+    isAsyncCallback = true;
   }
 
-  #limitReaders(changes: readonly StateChange[]): void {
-    for (const [to, open] of this.#readers) {
-      // The limit is checked one checkpoint late, so that a single large one ends no transfer.
-      if (open.pinnedBytes > (this.#host.maxPinnedBytes ?? Number.POSITIVE_INFINITY)) this.endChunks(to);
+  #limitPinnedMemory(changes: readonly StateChange[]): void {
+    for (const [follower, openReader] of this.#readersByFollower) {
+      // The limit is checked one checkpoint late, so that a single large checkpoint does not end a transfer.
+      if (openReader.pinnedBytes > (this.#host.maxPinnedBytes ?? Number.POSITIVE_INFINITY))
+        this.endTransfer(follower);
       for (const { name, isNew } of changes)
-        if (!isNew) open.pinnedBytes += PINNED_RECORD_BYTES + name.length;
+        if (!isNew) openReader.pinnedBytes += PINNED_RECORD_BYTES + name.length;
     }
   }
 
-  /** Reads the evicted ones of these entries from the disk. Returns null if the disk has failed. */
+  /** Replaces the evicted entries among these with those on the disk. Returns null if the disk has failed. */
   loadEntries(firstIndex: number, entries: readonly Entry[]): readonly Entry[] | null {
     return this.#catchCorruption(() => loadEntries(this.#disk, firstIndex, entries));
   }
@@ -190,7 +203,7 @@ export class AppliedState {
         'the disk holds what was installed',
         () => ({ checkpoint, holds: reader?.checkpoint }),
       );
-      reader.read(null, VERIFIED_BYTES);
+      reader.read(null, EAGERLY_VERIFIED_BYTES);
       unlessCorrupt(() => this.state.restore(reader));
       this.appliedBytes = 0;
       this.#restoredIndex = reader.checkpoint.index;
@@ -198,67 +211,79 @@ export class AppliedState {
   }
 
   /**
-   * Reads the next snapshot chunk for the follower `to`, starting after the key `after`.
+   * Reads the next snapshot chunk for a follower, starting after the key `after`.
    *
    * To save bandwidth, a retransmitted chunk is cut to `REPEATED_BYTES`. This is safe because the follower's response
    * says where to continue. An item above that size is retransmitted less often, with empty chunks in between.
    * @returns null if a newer checkpoint has replaced this one, or if the disk has failed (see `onFailure`)
    */
-  chunk(to: string, checkpoint: Checkpoint, after: string | null, maxBytes: number): Chunk | null {
+  readNextChunk(
+    follower: string,
+    checkpoint: Checkpoint,
+    after: string | null,
+    maxBytes: number,
+  ): SnapshotChunk | null {
     return this.#catchCorruption(() => {
-      const reader = this.#openReader(to, checkpoint);
+      const reader = this.#openReader(follower, checkpoint);
       if (reader === null) return null;
-      const sent = this.#sent.get(to);
+      const transfer = this.#transfersByFollower.get(follower);
       // If a transfer of this checkpoint is already in progress, treat a request for its first chunk as a retransmission.
       // Raft restarts the transfer when a follower is silent, but the follower may just be busy receiving a large item.
-      if (sent?.index !== checkpoint.index || (after !== null && after !== sent.after)) {
+      if (transfer?.index !== checkpoint.index || (after !== null && after !== transfer.after)) {
         const { items, next } = readChunk(reader, after, maxBytes);
-        const before = sent?.index === checkpoint.index ? sent.progress : { items: 0, bytes: 0 };
+        const previousProgress =
+          transfer?.index === checkpoint.index ? transfer.progress : { items: 0, bytes: 0 };
         const progress = {
-          items: Math.min(reader.count, before.items + items.length),
+          items: Math.min(reader.count, previousProgress.items + items.length),
           totalItems: reader.count,
-          bytes: before.bytes + estimateSize(items),
+          bytes: previousProgress.bytes + estimateSize(items),
         };
-        this.#sent.set(to, { index: checkpoint.index, after, progress, empty: 0 });
+        this.#transfersByFollower.set(follower, {
+          index: checkpoint.index,
+          after,
+          progress,
+          emptyChunkCount: 0,
+        });
         return { after, items, next };
       }
-      const copy = reader.read(after, Math.min(maxBytes, REPEATED_BYTES));
-      const heartbeats = Math.floor(estimateSize(copy.items[0]?.[1] ?? null) / REPEATED_BYTES);
-      const isDue = sent.empty >= Math.min(heartbeats, MAX_EMPTY_CHUNKS);
-      sent.empty = isDue ? 0 : sent.empty + 1;
-      return isDue ? { after, ...copy } : EMPTY_CHUNK;
+      const repeatedChunk = reader.read(after, Math.min(maxBytes, REPEATED_BYTES));
+      const heartbeats = Math.floor(estimateSize(repeatedChunk.items[0]?.[1] ?? null) / REPEATED_BYTES);
+      const isDue = transfer.emptyChunkCount >= Math.min(heartbeats, MAX_EMPTY_CHUNKS);
+      transfer.emptyChunkCount = isDue ? 0 : transfer.emptyChunkCount + 1;
+      return isDue ? { after, ...repeatedChunk } : EMPTY_CHUNK;
     });
   }
 
   /** Returns the progress of the latest snapshot transfer to a follower, or null if there was none. */
-  sentTo(follower: string): SentSnapshot | null {
-    return this.#sent.get(follower)?.progress ?? null;
+  snapshotProgressOf(follower: string): SnapshotProgress | null {
+    return this.#transfersByFollower.get(follower)?.progress ?? null;
   }
 
-  #openReader(to: string, checkpoint: Checkpoint): SnapshotReader | null {
-    const open = this.#readers.get(to)?.reader;
-    if (open !== undefined && isSame(open.checkpoint, checkpoint)) return open;
-    this.endChunks(to);
+  #openReader(follower: string, checkpoint: Checkpoint): SnapshotReader | null {
+    const existingReader = this.#readersByFollower.get(follower)?.reader;
+    if (existingReader !== undefined && isSameCheckpoint(existingReader.checkpoint, checkpoint))
+      return existingReader;
+    this.endTransfer(follower);
     const reader = this.#disk.openSnapshot();
     if (reader === null) return null;
-    if (!isSame(reader.checkpoint, checkpoint)) {
+    if (!isSameCheckpoint(reader.checkpoint, checkpoint)) {
       reader.close();
       return null;
     }
-    this.#readers.set(to, { reader, pinnedBytes: 0 });
+    this.#readersByFollower.set(follower, { reader, pinnedBytes: 0 });
     return reader;
   }
 
   /** Closes the snapshot reader for a follower that needs no more chunks. */
-  endChunks(to: string): void {
-    this.#readers.get(to)?.reader.close();
-    this.#readers.delete(to);
+  endTransfer(follower: string): void {
+    this.#readersByFollower.get(follower)?.reader.close();
+    this.#readersByFollower.delete(follower);
   }
 
   /** Closes the snapshot readers for all followers. */
-  endAllChunks(): void {
-    for (const to of [...this.#readers.keys()]) this.endChunks(to);
-    this.#sent.clear();
+  endAllTransfers(): void {
+    for (const follower of [...this.#readersByFollower.keys()]) this.endTransfer(follower);
+    this.#transfersByFollower.clear();
   }
 
   /** Runs a disk read. If the data is corrupt, reports a disk failure, which stops the node, and returns null. */
@@ -286,12 +311,16 @@ export function loadEntries(disk: Disk, firstIndex: number, entries: readonly En
   });
 }
 
-function readChunk(reader: SnapshotReader, after: string | null, messageBytes: number): Omit<Chunk, 'after'> {
+function readChunk(
+  reader: SnapshotReader,
+  after: string | null,
+  messageBytes: number,
+): Omit<SnapshotChunk, 'after'> {
   const parts = reader.count > LARGE_CHUNK.items ? LARGE_CHUNK.messages : 1;
   let chunk = reader.read(after, messageBytes);
   for (let part = 1; part < parts; part += 1) {
     if (chunk.next === null || chunk.items.length >= LARGE_CHUNK.items) break;
-    // Only a part with a single item can be larger than a message. It travels alone.
+    // Only a part with a single item can be larger than a message. It is sent in a chunk of its own.
     if (chunk.items.length === 1) break;
     const { items, next } = reader.read(chunk.next, messageBytes);
     if (items.length === 1) break;
@@ -301,6 +330,6 @@ function readChunk(reader: SnapshotReader, after: string | null, messageBytes: n
 }
 
 /** Checkpoints with the same index and term are equal, because they come from the same log. */
-function isSame(a: Checkpoint, b: Checkpoint): boolean {
+function isSameCheckpoint(a: Checkpoint, b: Checkpoint): boolean {
   return a.index === b.index && a.term === b.term;
 }

@@ -2,12 +2,12 @@ import type { Timers } from '../../runtime/ports.ts';
 import { advance, SLICE_COST, SLICE_MS, type Sliced } from '../../util/sliced.ts';
 import { unlessCorrupt } from './state-items.ts';
 
-/** More time than an ordinary entry takes, even on a busy machine. */
-const ENTRY_MS = 1;
+/** An upper bound for the time that an ordinary entry takes, even on a busy machine. */
+const MAX_MS_PER_ENTRY = 1;
 
-/** What a task yields instead of a cost while it waits for the disk. It continues after `BLOCKED_MS`. */
+/** A task yields this instead of a cost while it waits for the disk. It is resumed after `BLOCKED_RETRY_MS`. */
 export const BLOCKED = Number.POSITIVE_INFINITY;
-const BLOCKED_MS = 20;
+const BLOCKED_RETRY_MS = 20;
 
 type ApplyQueueHost = {
   readonly timers: Timers;
@@ -27,13 +27,13 @@ export class ApplyQueue {
   readonly #sliceCost: number;
   readonly #tasks: Sliced[] = [];
   #state: 'idle' | 'running' | 'paused' | 'blocked' | 'stopped' = 'idle';
-  /** What is left of the current slice, or during a pause the size of the next one. */
-  #budget: number;
+  /** The cost that is left in the current slice. During a pause, it is the size of the next slice. */
+  #remainingBudget: number;
 
   constructor(host: ApplyQueueHost, sliceCost = SLICE_COST) {
     this.#host = host;
     this.#sliceCost = sliceCost;
-    this.#budget = sliceCost;
+    this.#remainingBudget = sliceCost;
   }
 
   get isIdle(): boolean {
@@ -45,53 +45,54 @@ export class ApplyQueue {
   }
 
   /**
-   * @param entries the number of log entries in the task. During a pause they lengthen the next slice, so that a slow
+   * @param entryCount the number of log entries in the task. During a pause they lengthen the next slice, so that a slow
    *   follower does not accept entries faster than it applies them
    */
-  add(task: Sliced, entries = 0): void {
+  add(task: Sliced, entryCount = 0): void {
     this.#tasks.push(task);
-    if (this.#state === 'paused') this.#budget += entries;
+    if (this.#state === 'paused') this.#remainingBudget += entryCount;
     if (this.#state === 'idle') this.#runSlice();
   }
 
   /** Adds a task that needs no pause. */
-  addShort(run: () => void): void {
+  addCallback(run: () => void): void {
     this.add(asSliced(run));
   }
 
   endTurn(): void {
-    if (this.isIdle) this.#budget = this.#sliceCost;
+    if (this.isIdle) this.#remainingBudget = this.#sliceCost;
   }
 
-  /** Abandons all tasks for good. An unfinished entry stays invisible. */
+  /** Abandons all tasks permanently. The writes of an unfinished entry stay invisible. */
   stop(): void {
     this.#state = 'stopped';
     this.#host.timers.clear('apply');
   }
 
-  #runSlice(isLate?: () => boolean): void {
+  #runSlice(isPastDeadline?: () => boolean): void {
     this.#state = 'running';
     while (this.#state === 'running') {
       const [task] = this.#tasks;
       if (task === undefined) this.#state = 'idle';
-      else if (this.#budget <= 0) this.#pause('paused');
-      else unlessCorrupt(() => this.#advance(task, isLate));
+      else if (this.#remainingBudget <= 0) this.#pause('paused');
+      else unlessCorrupt(() => this.#advanceTask(task, isPastDeadline));
     }
   }
 
-  #advance(task: Sliced, isLate?: () => boolean): void {
-    const { done, cost } = advance(task, this.#budget, isLate);
+  #advanceTask(task: Sliced, isPastDeadline?: () => boolean): void {
+    const { done, cost } = advance(task, this.#remainingBudget, isPastDeadline);
     if (done) this.#tasks.shift();
-    this.#budget = done ? this.#budget - cost : 0;
+    this.#remainingBudget = done ? this.#remainingBudget - cost : 0;
     this.#host.onProgress(cost === BLOCKED ? 0 : cost);
     if (cost === BLOCKED && this.#state === 'running') this.#pause('blocked');
   }
 
   #pause(state: 'paused' | 'blocked'): void {
     this.#state = state;
-    this.#budget = this.#sliceCost;
-    this.#host.timers.set('apply', state === 'blocked' ? BLOCKED_MS : 0, () => {
-      const endMs = this.#host.nowMs() + SLICE_MS + ENTRY_MS * (this.#budget - this.#sliceCost);
+    this.#remainingBudget = this.#sliceCost;
+    this.#host.timers.set('apply', state === 'blocked' ? BLOCKED_RETRY_MS : 0, () => {
+      const endMs =
+        this.#host.nowMs() + SLICE_MS + MAX_MS_PER_ENTRY * (this.#remainingBudget - this.#sliceCost);
       this.#runSlice(() => this.#host.nowMs() >= endMs);
       this.#host.endTurn();
     });

@@ -3,12 +3,12 @@ import type { RecoveryOperation } from '../../../machines/operations.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
 import type { ActorTables } from './actor-tables.ts';
 import { skipRevisions } from './backup.ts';
-import { type KeyItem, STRING_KEYS } from './keys/key-items.ts';
+import { type KeyItem, STRING_KEY_PREFIX } from './keys/key-items.ts';
 import { nameOfKey } from './keys/key-registers.ts';
 import type { StateItems } from './state-items.ts';
 
 /** The last revision that the lost cluster is known to share, and how far the latest recovery has moved later ones. */
-const RECOVERY = 'recovery';
+const RECOVERY_ITEM = 'recovery';
 type RecoveryItem = readonly [confirmed: number, jump: number];
 
 /**
@@ -16,19 +16,19 @@ type RecoveryItem = readonly [confirmed: number, jump: number];
  *
  * The lost nodes may have had a longer log, so the indexes jump. They may also have had other entries in place of the
  * survivor's uncommitted ones, so the keys and actors that those have changed get new indexes.
- * @param unconfirmed the survivor's entries after its checkpoint. Its disk does not say which of them were committed
+ * @param unconfirmedEntries the survivor's entries after its checkpoint. Its disk does not say which of them were committed
  */
-export function planRecovery(unconfirmed: readonly Entry[], wallMs: number): RecoveryOperation[] {
+export function planRecovery(unconfirmedEntries: readonly Entry[], wallMs: number): RecoveryOperation[] {
   const keys = new Set<string>();
   const actors = new Set<string>();
-  for (const { op } of unconfirmed) {
+  for (const { op } of unconfirmedEntries) {
     if (op?.type === 'write' || op?.type === 'cas') keys.add(nameOfKey(op.key));
     if (op?.type === 'txn')
-      for (const step of listSteps(op)) if (step.type === 'put') keys.add(STRING_KEYS + step.key);
+      for (const step of listSteps(op)) if (step.type === 'put') keys.add(STRING_KEY_PREFIX + step.key);
     if (op?.type === 'commit') actors.add(op.name);
   }
   return [
-    { type: 'recovery', action: 'skip', wallMs: Math.floor(wallMs), unconfirmed: unconfirmed.length },
+    { type: 'recovery', action: 'skip', wallMs: Math.floor(wallMs), unconfirmed: unconfirmedEntries.length },
     ...Array.from(keys, (name) => ({ type: 'recovery', action: 'renumberKey', name }) as const),
     ...Array.from(actors, (name) => ({ type: 'recovery', action: 'renumberActor', name }) as const),
   ];
@@ -43,8 +43,8 @@ export function applyRecovery(
 ): void {
   switch (op.action) {
     case 'skip': {
-      const jump = skipRevisions(items, revision, op.wallMs) - revision;
-      return items.set(RECOVERY, [revision - 1 - op.unconfirmed, jump] satisfies RecoveryItem);
+      const revisionJump = skipRevisions(items, revision, op.wallMs) - revision;
+      return items.set(RECOVERY_ITEM, [revision - 1 - op.unconfirmed, revisionJump] satisfies RecoveryItem);
     }
     case 'renumberActor':
       return tables.renumber(op.name, revision);
@@ -57,7 +57,7 @@ function renumberKey(items: StateItems, name: string, revision: number): void {
   const item = items.get<KeyItem>(name);
   if (item === undefined) return;
   const [, value, created, ...rest] = item;
-  const [confirmed, jump] = items.get<RecoveryItem>(RECOVERY) ?? [revision, 0];
+  const [confirmedRevision, revisionJump] = items.get<RecoveryItem>(RECOVERY_ITEM) ?? [revision, 0];
   // All create revisions move by the same amount, because their order is the queue of a lock.
-  items.set(name, [revision, value, created > confirmed ? created + jump : created, ...rest]);
+  items.set(name, [revision, value, created > confirmedRevision ? created + revisionJump : created, ...rest]);
 }

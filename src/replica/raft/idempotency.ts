@@ -22,10 +22,10 @@ import {
 } from '../../wire/idempotency.ts';
 import { isDeletedSince } from './actor-tables.ts';
 import { hasKeyedMessage } from './outbox-tables.ts';
-import { type FrozenItems, hasItem, type StateItems, walk } from './state-items.ts';
+import { type FrozenItems, hasItem, type StateItems, walkItems } from './state-items.ts';
 
 /** The idempotency records of one client. */
-type Client = {
+type ClientRecords = {
   /** The log index of this client's most recently applied request. */
   index: number;
   /** The client has acknowledged the responses to all requests numbered below this, so their results are dropped. */
@@ -38,10 +38,10 @@ type Client = {
   readonly isNew: boolean;
 };
 type ClientItem = readonly [index: number, ackedBelow: number, results: EncodedResults, lastMinute: number];
-type ClientRecord = Extract<BackupRecord, { requests: string }>;
+type ClientBackupRecord = Extract<BackupRecord, { requests: string }>;
 type RecordOptions = {
   readonly retentionMs?: number | undefined;
-  /** The caller knows that the key has no record. That saves a search of the disk. */
+  /** True if the caller knows that the key has no record, which saves a disk read. */
   readonly isNewKey?: boolean | undefined;
 };
 
@@ -50,19 +50,19 @@ type ClockItem = readonly [index: number, minute: number];
 type ExpiryItem = readonly [index: number, clientIds: readonly string[]];
 
 /** The key prefix under which each client's idempotency records are stored. */
-export const REQUESTS = 'once/';
+export const REQUESTS_PREFIX = 'once/';
 /**
  * The key prefix of the expiry index: `expiry/MINUTE/GROUP` lists the clients whose records expire after that minute. A
  * sweep reads only the entries that are due. A client that has been active since then moves to its new expiry minute.
  */
-export const EXPIRY = 'expiry/';
+export const EXPIRY_PREFIX = 'expiry/';
 /** The new clients of this many log entries share one entry of the expiry index, because each item costs a disk write. */
-const EXPIRY_GROUP = 32;
+const ENTRIES_PER_EXPIRY_GROUP = 32;
 const MINUTE_DIGITS = 9;
-const CLOCK = 'minutes';
+const EXPIRY_CLOCK_ITEM = 'minutes';
 const MINUTE_MS = 60_000;
-/** About the maximum number of clients that one `expire_keys` log entry deletes. Later entries delete the rest. */
-export const SWEPT_CLIENTS = 500;
+/** The approximate limit for the clients that one `expire_keys` log entry deletes. Later entries delete the rest. */
+export const MAX_SWEPT_CLIENTS = 500;
 
 /**
  * The results of requests that have an idempotency key. A retry is not applied again: it gets the stored result. The
@@ -71,14 +71,14 @@ export const SWEPT_CLIENTS = 500;
 export class IdempotencyRecords {
   readonly #items: StateItems;
   /** The clients changed since the last `flush`, by client id. Buffering avoids rewriting a client on every request. */
-  readonly #changed = new Map<string, Client>();
+  readonly #changedClients = new Map<string, ClientRecords>();
 
   constructor(items: StateItems) {
     this.#items = items;
   }
 
   *isEmpty(): Sliced<boolean> {
-    return this.#changed.size === 0 && !(yield* hasItem(this.#items, REQUESTS));
+    return this.#changedClients.size === 0 && !(yield* hasItem(this.#items, REQUESTS_PREFIX));
   }
 
   /** The current minute of the expiry clock. */
@@ -88,7 +88,7 @@ export class IdempotencyRecords {
 
   /** Whether expired records are left for `forget` to delete. */
   *isSweeping(): Sliced<boolean> {
-    return (yield* this.#listDue(this.minute, 1)).length > 0;
+    return (yield* this.#listDueEntries(this.minute, 1)).length > 0;
   }
 
   /**
@@ -124,7 +124,7 @@ export class IdempotencyRecords {
 
   /** Reports whether a client, or a key that its caller chose, has a record. */
   has(clientId: string): boolean {
-    return this.#changed.has(clientId) || this.#items.get(REQUESTS + clientId) !== undefined;
+    return this.#changedClients.has(clientId) || this.#items.get(REQUESTS_PREFIX + clientId) !== undefined;
   }
 
   /**
@@ -134,9 +134,9 @@ export class IdempotencyRecords {
   find({ clientId, number }: IdempotencyKey): StoredResult | 'expired' | null {
     if (!this.has(clientId)) return null;
     const { results, ackedBelow } = this.#readClient(clientId);
-    const found = results.get(number);
-    if (found === undefined) return number < ackedBelow ? 'expired' : null;
-    if (!isOverflowed(found)) return readResult(this.#items, found);
+    const encodedResult = results.get(number);
+    if (encodedResult === undefined) return number < ackedBelow ? 'expired' : null;
+    if (!isOverflowed(encodedResult)) return readResult(this.#items, encodedResult);
     const overflow = this.#readClient(overflowName(clientId, number)).results.get(number);
     return overflow === undefined ? 'expired' : readResult(this.#items, overflow);
   }
@@ -153,10 +153,10 @@ export class IdempotencyRecords {
     const { results } = client;
     client.index = index;
     client.lastMinute = computeLastMinute(this.#items, retentionMs);
-    if (client.isNew && !this.#changed.has(clientId))
+    if (client.isNew && !this.#changedClients.has(clientId))
       addExpiry(
         this.#items,
-        expiryName(client.lastMinute, Math.floor(index / EXPIRY_GROUP)),
+        expiryName(client.lastMinute, Math.floor(index / ENTRIES_PER_EXPIRY_GROUP)),
         index,
         clientId,
       );
@@ -170,7 +170,7 @@ export class IdempotencyRecords {
     else {
       results.set(number, encodeResult({ index, outcome: OVERFLOWED, hash: requestHash }));
       const name = overflowName(clientId, number);
-      const isNew = this.#items.get(REQUESTS + name) === undefined;
+      const isNew = this.#items.get(REQUESTS_PREFIX + name) === undefined;
       this.#writeClient(name, {
         ...client,
         ackedBelow: 0,
@@ -178,23 +178,23 @@ export class IdempotencyRecords {
         isNew,
       });
     }
-    const drop = (earlier: number) => {
-      if (isOverflowed(results.get(earlier) as EncodedResult))
-        this.#items.set(REQUESTS + overflowName(clientId, earlier), undefined);
-      results.delete(earlier);
+    const dropResult = (earlierNumber: number) => {
+      if (isOverflowed(results.get(earlierNumber) as EncodedResult))
+        this.#items.set(REQUESTS_PREFIX + overflowName(clientId, earlierNumber), undefined);
+      results.delete(earlierNumber);
     };
     if (results.size > MAX_RESULTS) {
-      const oldest = results.keys().next().value as number;
-      drop(oldest);
-      client.ackedBelow = Math.max(client.ackedBelow, oldest + 1);
+      const oldestNumber = results.keys().next().value as number;
+      dropResult(oldestNumber);
+      client.ackedBelow = Math.max(client.ackedBelow, oldestNumber + 1);
     }
     if (ackedBelow > client.ackedBelow) {
       client.ackedBelow = ackedBelow;
-      for (const earlier of results.keys()) if (earlier < ackedBelow) drop(earlier);
+      for (const earlierNumber of results.keys()) if (earlierNumber < ackedBelow) dropResult(earlierNumber);
     }
     // Write a caller-chosen key at once. It has only one result, and flushing thousands of them would stall the node.
     if (isPlainKey(key)) this.#writeClient(clientId, client);
-    else this.#changed.set(clientId, client);
+    else this.#changedClients.set(clientId, client);
   }
 
   /**
@@ -202,7 +202,7 @@ export class IdempotencyRecords {
    * records. The leader measures each minute with a timer instead of reading the wall clock, so a wrong wall clock or a
    * restart cannot expire a record early.
    */
-  *forget(nextMinute: number, index: number): Sliced {
+  *expireRecords(nextMinute: number, index: number): Sliced {
     this.flush();
     yield* this.#items.isolate(this.#sweep(nextMinute, index));
   }
@@ -210,66 +210,69 @@ export class IdempotencyRecords {
   *#sweep(nextMinute: number, index: number): Sliced {
     const items = this.#items;
     const minute = Math.max(nextMinute, readMinute(items));
-    items.set(CLOCK, [index, minute] satisfies ClockItem);
-    const hasKeyed = yield* hasKeyedMessage(items);
-    for (const [name, [sinceIndex, clientIds]] of yield* this.#listDue(minute, SWEPT_CLIENTS)) {
+    items.set(EXPIRY_CLOCK_ITEM, [index, minute] satisfies ClockItem);
+    const hasKeyedMessages = yield* hasKeyedMessage(items);
+    for (const [name, [sinceIndex, clientIds]] of yield* this.#listDueEntries(minute, MAX_SWEPT_CLIENTS)) {
       const group = name.slice(name.lastIndexOf('/') + 1);
       items.set(name, undefined);
       for (const clientId of clientIds) {
-        const [, , results = [], lastMinute = 0] = items.peek<ClientItem>(REQUESTS + clientId) ?? [];
-        // A key lasts while a duplicate of its event is in the outbox.
-        if (lastMinute >= minute || (hasKeyed && (yield* hasKeyedMessage(items, clientId)))) {
+        const [, , results = [], lastMinute = 0] = items.peek<ClientItem>(REQUESTS_PREFIX + clientId) ?? [];
+        // A key is kept while a duplicate of its event is in the outbox.
+        if (lastMinute >= minute || (hasKeyedMessages && (yield* hasKeyedMessage(items, clientId)))) {
           addExpiry(items, expiryName(Math.max(lastMinute, minute), group), sinceIndex, clientId);
           continue;
         }
-        items.set(REQUESTS + clientId, undefined);
+        items.set(REQUESTS_PREFIX + clientId, undefined);
         for (const [number, result] of results)
-          if (isOverflowed(result)) items.set(REQUESTS + overflowName(clientId, number), undefined);
+          if (isOverflowed(result)) items.set(REQUESTS_PREFIX + overflowName(clientId, number), undefined);
       }
     }
   }
 
   /** Writes the buffered client records to the replicated state. */
   flush(): void {
-    for (const [clientId, client] of this.#changed) this.#writeClient(clientId, client);
-    this.#changed.clear();
+    for (const [clientId, client] of this.#changedClients) this.#writeClient(clientId, client);
+    this.#changedClients.clear();
   }
 
-  #readClient(clientId: string): Client {
-    const changed = this.#changed.get(clientId);
-    if (changed !== undefined) return changed;
-    const item = this.#items.peek<ClientItem>(REQUESTS + clientId);
+  #readClient(clientId: string): ClientRecords {
+    const bufferedClient = this.#changedClients.get(clientId);
+    if (bufferedClient !== undefined) return bufferedClient;
+    const item = this.#items.peek<ClientItem>(REQUESTS_PREFIX + clientId);
     if (item === undefined) return createClient();
     const [index, ackedBelow, results, lastMinute] = item;
     return { index, ackedBelow, results: new TransientMap(results), lastMinute, isNew: false };
   }
 
-  #writeClient(clientId: string, { index, ackedBelow, results, lastMinute, isNew }: Client): void {
+  #writeClient(clientId: string, { index, ackedBelow, results, lastMinute, isNew }: ClientRecords): void {
     const item: ClientItem = [index, ackedBelow, [...results.entries()], lastMinute];
-    this.#items[isNew ? 'add' : 'set'](REQUESTS + clientId, item as unknown as Json, {
+    this.#items[isNew ? 'add' : 'set'](REQUESTS_PREFIX + clientId, item as unknown as Json, {
       asText: results.size === 1,
     });
   }
 
-  /** Lists the due entries of the expiry index, until they have `clients` clients together. */
-  *#listDue(minute: number, clients: number): Sliced<(readonly [name: string, entry: ExpiryItem])[]> {
-    const end = expiryName(minute, '');
-    const due: (readonly [string, ExpiryItem])[] = [];
-    let left = clients;
-    for (const [name, entry] of walk<ExpiryItem>(this.#items, EXPIRY)) {
-      if (name >= end || left <= 0) break;
+  /** Lists the due entries of the expiry index, until they contain `maxClients` clients in total. */
+  *#listDueEntries(
+    minute: number,
+    maxClients: number,
+  ): Sliced<(readonly [name: string, entry: ExpiryItem])[]> {
+    const endName = expiryName(minute, '');
+    const dueEntries: (readonly [string, ExpiryItem])[] = [];
+    let remainingClients = maxClients;
+    for (const [name, entry] of walkItems<ExpiryItem>(this.#items, EXPIRY_PREFIX)) {
+      if (name >= endName || remainingClients <= 0) break;
       yield 1;
       if (entry === undefined) continue;
-      due.push([name, entry]);
-      left -= entry[1].length;
+      dueEntries.push([name, entry]);
+      remainingClients -= entry[1].length;
     }
-    return due;
+    return dueEntries;
   }
 }
 
 /** Returns a function that converts a client's stored idempotency records to a backup record. */
-export function createRecordEncoder(items: FrozenItems): (name: string, item: Json) => ClientRecord {
-  const clock = items.get(CLOCK);
+export function createRecordEncoder(items: FrozenItems): (name: string, item: Json) => ClientBackupRecord {
+  const clock = items.get(EXPIRY_CLOCK_ITEM);
   const [, minute = 0] = (clock ?? []) as Partial<ClockItem>;
   return (name, item) => {
     const [, floor, stored, lastMinute] = item as unknown as ClientItem;
@@ -277,7 +280,7 @@ export function createRecordEncoder(items: FrozenItems): (name: string, item: Js
       ([number, result]) => [number, encodeResult(readResult(items, result))] as Json,
     );
     const retentionMs = Math.max(0, lastMinute - minute) * MINUTE_MS;
-    return { requests: name.slice(REQUESTS.length), floor, results, retentionMs };
+    return { requests: name.slice(REQUESTS_PREFIX.length), floor, results, retentionMs };
   };
 }
 
@@ -287,12 +290,12 @@ export function createRecordEncoder(items: FrozenItems): (name: string, item: Js
  */
 export function loadClientRecord(
   items: StateItems,
-  { requests: clientId, floor, results, retentionMs = RETENTION_MS.internal }: ClientRecord,
+  { requests: clientId, floor, results, retentionMs = RETENTION_MS.internal }: ClientBackupRecord,
   index: number,
   position: number,
 ): void {
   const lastMinute = computeLastMinute(items, retentionMs);
-  items.set(REQUESTS + clientId, [index, floor, results, lastMinute]);
+  items.set(REQUESTS_PREFIX + clientId, [index, floor, results, lastMinute]);
   items.set(expiryName(lastMinute, `${index}.${position}`), [index, [clientId]] satisfies ExpiryItem);
 }
 
@@ -304,12 +307,12 @@ function readResult(items: Pick<FrozenItems, 'get'>, encoded: EncodedResult): St
   return { index, outcome: outcome.type === 'error' ? ERASED.refusal : ERASED.step, hash: result.hash };
 }
 
-function createClient(): Client {
+function createClient(): ClientRecords {
   return { index: 0, ackedBelow: 0, results: new TransientMap(), lastMinute: 0, isNew: true };
 }
 
 function readMinute(items: StateItems): number {
-  return items.get<ClockItem>(CLOCK)?.[1] ?? 0;
+  return items.get<ClockItem>(EXPIRY_CLOCK_ITEM)?.[1] ?? 0;
 }
 
 function computeLastMinute(items: StateItems, retentionMs: number): number {
@@ -323,5 +326,5 @@ function addExpiry(items: StateItems, name: string, index: number, clientId: str
 }
 
 function expiryName(minute: number, group: number | string): string {
-  return `${EXPIRY}${String(minute).padStart(MINUTE_DIGITS, '0')}/${group}`;
+  return `${EXPIRY_PREFIX}${String(minute).padStart(MINUTE_DIGITS, '0')}/${group}`;
 }

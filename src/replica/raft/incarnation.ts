@@ -8,50 +8,51 @@ import { hash } from '../../util/hash.ts';
  * incarnation only if that one names its predecessor (see `Origins`).
  */
 export class Incarnation {
-  readonly #first: number;
-  #current: number;
+  readonly #firstIncarnation: number;
+  #currentIncarnation: number;
   /** The incarnation that the current one replaces; null if no earlier one is known from the log. */
-  #previous: number | null = null;
+  #previousIncarnation: number | null = null;
   /** True once a request from the current incarnation has been applied. */
   #isInLog = false;
   /** The highest log index passed to `follow`. Calls with a lower index are ignored. */
-  #index = 0;
+  #latestLogIndex = 0;
 
   /** @param first the initial incarnation number, which must be unique to this process; see `firstIncarnation` */
   constructor(first: number) {
-    this.#first = first;
-    this.#current = first;
+    this.#firstIncarnation = first;
+    this.#currentIncarnation = first;
   }
 
   /** Reports whether the given incarnation number belongs to this process. */
   includes(incarnation: number): boolean {
-    return incarnation >= this.#first && incarnation <= this.#current;
+    return incarnation >= this.#firstIncarnation && incarnation <= this.#currentIncarnation;
   }
 
   /**
-   * Records that `latest` is this node's most recently applied incarnation as of log index `index`. If that is neither
-   * the current incarnation nor its predecessor, the state machine would reject our requests, so a new incarnation
-   * starts.
-   * @param latest null if no request from this node has been applied
+   * Records that `appliedIncarnation` is this node's most recently applied incarnation as of log index `index`. If that
+   * is neither the current incarnation nor its predecessor, the state machine would reject our requests, so a new
+   * incarnation starts.
+   * @param appliedIncarnation null if no request from this node has been applied
    * @returns true if a new incarnation has started, in which case the caller must resend its pending requests
    */
-  follow(latest: number | null, index: number): boolean {
-    if (latest === null || index < this.#index) return false;
-    this.#index = index;
-    if (latest === this.#current) this.#isInLog = true;
+  observeApplied(appliedIncarnation: number | null, index: number): boolean {
+    if (appliedIncarnation === null || index < this.#latestLogIndex) return false;
+    this.#latestLogIndex = index;
+    if (appliedIncarnation === this.#currentIncarnation) this.#isInLog = true;
     // Once our incarnation has been applied, any other one belongs to a newer process with the same node name, and we
-    // must not compete with it. If `latest` is still our predecessor, our requests will be accepted as they are.
-    if (this.#isInLog || latest === this.#previous) return false;
-    this.#current += 1;
-    this.#previous = latest;
+    // must not compete with it. If `appliedIncarnation` is still our predecessor, our requests will be accepted as they
+    // are.
+    if (this.#isInLog || appliedIncarnation === this.#previousIncarnation) return false;
+    this.#currentIncarnation += 1;
+    this.#previousIncarnation = appliedIncarnation;
     return true;
   }
 
   /** Returns the sender information to attach to new requests. All requests numbered below `floor` are finished. */
-  origin(node: string, floor: number): Origin {
-    const incarnation = this.#current;
-    if (this.#isInLog || this.#previous === null) return { node, incarnation, floor };
-    return { node, incarnation, floor, previous: this.#previous };
+  createOrigin(node: string, floor: number): Origin {
+    const incarnation = this.#currentIncarnation;
+    if (this.#isInLog || this.#previousIncarnation === null) return { node, incarnation, floor };
+    return { node, incarnation, floor, previous: this.#previousIncarnation };
   }
 }
 
@@ -75,21 +76,21 @@ export function firstIncarnation({
 /**
  * Checks the incarnation of a node that has forwarded requests. Returns a refusal to send back if the state machine
  * would reject the requests, and null otherwise.
- * @param latest the sender's most recently applied incarnation as of log index `index`; null if there is none
+ * @param appliedIncarnation the sender's most recently applied incarnation as of log index `index`; null if there is none
  */
 export function checkIncarnation(
   { term, entries }: ForwardRequest,
-  latest: number | null,
+  appliedIncarnation: number | null,
   index: number,
 ): Omit<ForwardRefusal, 'from'> | null {
   const origin = entries[0]?.origin;
-  if (origin == null || latest === null) return null;
-  if (latest === origin.incarnation || latest === origin.previous) return null;
-  return { type: 'forward.refusal', term, incarnation: latest, index };
+  if (origin == null || appliedIncarnation === null) return null;
+  if (appliedIncarnation === origin.incarnation || appliedIncarnation === origin.previous) return null;
+  return { type: 'forward.refusal', term, incarnation: appliedIncarnation, index };
 }
 
 /** The subset of a node's options that the Raft statechart needs. */
-type Options = Pick<RaftInput, 'seed'> & {
+type RaftInputOptions = Pick<RaftInput, 'seed'> & {
   readonly incarnation?: number | undefined;
   readonly nonce?: number | undefined;
   readonly isNew?: boolean | undefined;
@@ -101,10 +102,10 @@ type Options = Pick<RaftInput, 'seed'> & {
  * Builds the input for the Raft statechart.
  * @param seed may be the same on all nodes, because the node's id is mixed into it
  */
-export function raftInput(
+export function createRaftInput(
   id: string,
   voters: readonly string[],
-  { seed, nonce = seed, incarnation, isNew, restored, settings }: Options,
+  { seed, nonce = seed, incarnation, isNew, restored, settings }: RaftInputOptions,
 ): RaftInput {
   return {
     id,

@@ -21,9 +21,12 @@ const MAX_SILENCE_MS = 2000;
 /** After this long, a large request counts as lost, even if the leader still responds to other kinds of request. */
 const MAX_IN_FLIGHT_MS = 10_000;
 
-const NEVER = Number.NEGATIVE_INFINITY;
+const NEVER_MS = Number.NEGATIVE_INFINITY;
 
-type InFlight = Pick<RequestContext, 'kind'> & { readonly bytes: number; readonly forwardedMs: number };
+type InFlightRequest = Pick<RequestContext, 'kind'> & {
+  readonly bytes: number;
+  readonly forwardedMs: number;
+};
 
 /**
  * Tracks the requests that this node has forwarded to the current leader, to detect lost ones and to limit the bytes in
@@ -35,40 +38,42 @@ type InFlight = Pick<RequestContext, 'kind'> & { readonly bytes: number; readonl
 export class LeaderLink {
   readonly #settings: LeaderLinkSettings;
   /** The time at which this node learned of the current leader. */
-  #sinceMs = 0;
+  #leaderSinceMs = 0;
   /** The time of the leader's most recent response. */
-  #responseMs = 0;
+  #lastResponseMs = 0;
   /** For each request kind: when this node forwarded the latest request to which the leader has responded. */
-  #completed = { read: NEVER, write: NEVER, admin: NEVER };
+  #latestCompletedMsByKind = { read: NEVER_MS, write: NEVER_MS, admin: NEVER_MS };
   /**
    * The large requests awaiting the leader's response, keyed by request number. This includes requests that have
    * already timed out on this node.
    */
-  readonly #inFlight = new Map<number, InFlight>();
+  readonly #largeRequestsInFlight = new Map<number, InFlightRequest>();
 
   constructor(settings: LeaderLinkSettings) {
     this.#settings = settings;
   }
 
   /** Resets the tracking for a new leader, which has not received any requests yet. */
-  change(nowMs: number): void {
-    this.#sinceMs = nowMs;
-    this.#responseMs = nowMs;
-    this.#inFlight.clear();
+  resetForNewLeader(nowMs: number): void {
+    this.#leaderSinceMs = nowMs;
+    this.#lastResponseMs = nowMs;
+    this.#largeRequestsInFlight.clear();
   }
 
   /**
    * Records a response from the leader. The requests that it completes no longer count towards `maxForwardedBytes`, even
    * if they have already timed out on this node.
    */
-  takeResponse(outcomes: readonly ForwardedOutcome[], nowMs: number): void {
-    this.#responseMs = nowMs;
-    if (this.#inFlight.size > 0) for (const { number } of outcomes) this.#inFlight.delete(number);
+  recordResponse(outcomes: readonly ForwardedOutcome[], nowMs: number): void {
+    this.#lastResponseMs = nowMs;
+    if (this.#largeRequestsInFlight.size > 0)
+      for (const { number } of outcomes) this.#largeRequestsInFlight.delete(number);
   }
 
   /** Records that the leader has responded to at least one request in this batch. */
-  noteResponse({ kind, forwardedMs }: RequestContext): void {
-    if (forwardedMs !== null && forwardedMs > this.#completed[kind]) this.#completed[kind] = forwardedMs;
+  recordCompletion({ kind, forwardedMs }: RequestContext): void {
+    if (forwardedMs !== null && forwardedMs > this.#latestCompletedMsByKind[kind])
+      this.#latestCompletedMsByKind[kind] = forwardedMs;
   }
 
   /**
@@ -78,16 +83,16 @@ export class LeaderLink {
    * response, or if the leader has gone silent. Otherwise the leader is just busy, and a retry would add to its load. A
    * read that got a stale result also counts as lost.
    */
-  hasLost(context: RequestContext, nowMs: number): boolean {
+  seemsLost(context: RequestContext, nowMs: number): boolean {
     const { kind, forwardedMs } = context;
-    const timeoutMs = this.#settings.retryMs * (largeBytes(context) > 0 ? 2 : 1);
+    const timeoutMs = this.#settings.retryMs * (largeRequestBytes(context) > 0 ? 2 : 1);
     if (forwardedMs === null || forwardedMs + timeoutMs > nowMs) return false;
-    return this.#hasLaterResponse({ kind, forwardedMs }) || this.#responseMs + timeoutMs <= nowMs;
+    return this.#hasLaterResponse({ kind, forwardedMs }) || this.#lastResponseMs + timeoutMs <= nowMs;
   }
 
   /** Reports whether the leader has responded to a request of this kind forwarded at or after `forwardedMs`. */
-  #hasLaterResponse({ kind, forwardedMs }: Pick<InFlight, 'kind' | 'forwardedMs'>): boolean {
-    return forwardedMs <= this.#completed[kind];
+  #hasLaterResponse({ kind, forwardedMs }: Pick<InFlightRequest, 'kind' | 'forwardedMs'>): boolean {
+    return forwardedMs <= this.#latestCompletedMsByKind[kind];
   }
 
   /**
@@ -95,34 +100,36 @@ export class LeaderLink {
    * leader responds to it.
    */
   reserveBytes(context: RequestContext, nowMs: number): boolean {
-    const bytes = largeBytes(context);
-    if (this.#responseMs + MAX_SILENCE_MS <= nowMs) this.#inFlight.clear();
-    let sum = 0;
-    for (const [number, one] of this.#inFlight) {
+    const bytes = largeRequestBytes(context);
+    if (this.#lastResponseMs + MAX_SILENCE_MS <= nowMs) this.#largeRequestsInFlight.clear();
+    let inFlightBytes = 0;
+    for (const [number, request] of this.#largeRequestsInFlight) {
       // Stop counting lost requests as in flight. A lost request that has timed out is never retried, so no response
-      // would ever remove it from `#inFlight`.
-      const isLost = one.forwardedMs + 2 * this.#settings.retryMs <= nowMs && this.#hasLaterResponse(one);
-      if (isLost || one.forwardedMs + MAX_IN_FLIGHT_MS <= nowMs) this.#inFlight.delete(number);
-      else sum += one.bytes;
+      // would ever remove it from `#largeRequestsInFlight`.
+      const isLost =
+        request.forwardedMs + 2 * this.#settings.retryMs <= nowMs && this.#hasLaterResponse(request);
+      if (isLost || request.forwardedMs + MAX_IN_FLIGHT_MS <= nowMs)
+        this.#largeRequestsInFlight.delete(number);
+      else inFlightBytes += request.bytes;
     }
-    if (sum > 0 && sum + bytes > this.#settings.maxForwardedBytes) return false;
-    this.#inFlight.set(context.first, { kind: context.kind, bytes, forwardedMs: nowMs });
+    if (inFlightBytes > 0 && inFlightBytes + bytes > this.#settings.maxForwardedBytes) return false;
+    this.#largeRequestsInFlight.set(context.first, { kind: context.kind, bytes, forwardedMs: nowMs });
     return true;
   }
 
   /** Reports whether this batch of requests has been forwarded to the current leader. */
   wasForwarded({ forwardedMs }: RequestContext): boolean {
-    return forwardedMs !== null && forwardedMs >= this.#sinceMs;
+    return forwardedMs !== null && forwardedMs >= this.#leaderSinceMs;
   }
 
   /** Reports whether a large request has been queued so long that the leader is unlikely to meet its deadline. */
-  isTooLate({ sinceMs }: RequestContext, nowMs: number): boolean {
-    return Math.max(sinceMs, this.#sinceMs) + this.#settings.maxWaitMs <= nowMs;
+  hasWaitedTooLong({ sinceMs }: RequestContext, nowMs: number): boolean {
+    return Math.max(sinceMs, this.#leaderSinceMs) + this.#settings.maxWaitMs <= nowMs;
   }
 }
 
 /** Returns the size in bytes if the batch is a single large request, and 0 if it consists of small requests. */
-export function largeBytes({ requests }: RequestContext): number {
-  const one = requests[0];
-  return one != null && isLarge(one) ? one.bytes : 0;
+export function largeRequestBytes({ requests }: RequestContext): number {
+  const request = requests[0];
+  return request != null && isLarge(request) ? request.bytes : 0;
 }

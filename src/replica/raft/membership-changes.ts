@@ -1,14 +1,14 @@
 /** The body of an admin request or reply. Which fields it has depends on `type`. */
-export type Body = { readonly type: string; readonly [name: string]: unknown };
+export type AdminBody = { readonly type: string; readonly [name: string]: unknown };
 
-export type Transport = {
+export type AdminTransport = {
   /**
    * Sends a request and waits for the reply.
    * @param to the id of the destination node, or null for any node
    * @returns the reply body, or null if the request timed out or the node does not exist
    * @throws AdminError if the connection is closed
    */
-  request(to: string | null, body: Body): Promise<Body | null>;
+  request(to: string | null, body: AdminBody): Promise<AdminBody | null>;
   /** Monotonic time in milliseconds. */
   nowMs(): number;
   sleep(ms: number): Promise<void>;
@@ -58,19 +58,22 @@ const PERMANENT_CODES: readonly unknown[] = [10, 14];
 /**
  * Fetches the membership from the leader, trying the given nodes in order until one succeeds.
  * @param nodes the nodes to ask; a null element means any node
- * @param local if true, fetch the queried node's local view instead, which may be stale
+ * @param isLocal if true, fetch the queried node's local view instead, which may be stale
  * @returns the membership, or the last error message if every node failed
  * @throws AdminError if a node returns a non-retryable error
  */
 export async function fetchMembers(
-  transport: Transport,
+  transport: AdminTransport,
   nodes: readonly (string | null)[] = [null],
-  local = false,
+  isLocal = false,
 ): Promise<Members | string> {
   let problem = 'no node responded';
   for (const node of nodes) {
-    const reply = await transport.request(node, local ? { type: 'members', local } : { type: 'members' });
-    if (reply?.type === 'members_ok') return parseMembers(reply, !local);
+    const reply = await transport.request(
+      node,
+      isLocal ? { type: 'members', local: isLocal } : { type: 'members' },
+    );
+    if (reply?.type === 'members_ok') return parseMembers(reply, !isLocal);
     if (typeof reply?.text === 'string') problem = reply.text;
     if (PERMANENT_CODES.includes(reply?.code)) throw new AdminError(Number(reply?.code), problem);
   }
@@ -82,7 +85,7 @@ export function listMembers({ voters, outgoing, learners }: Members): string[] {
   return [...new Set([...voters, ...outgoing, ...learners])].sort();
 }
 
-function parseMembers(reply: Body, isConfirmed: boolean): Members {
+function parseMembers(reply: AdminBody, isConfirmed: boolean): Members {
   const { voters, outgoing, learners, leader, index, match, recovering, unreachable } =
     reply as unknown as Members;
   const members = { voters, outgoing, learners, leader, index, match, isConfirmed };
@@ -108,7 +111,7 @@ export type ChangeOptions = {
   readonly signal?: AbortSignal;
 };
 
-export type Change = {
+export type MembershipChange = {
   /** The nodes to add as voters. Each joins as a learner, and is promoted once it has caught up with the log. */
   readonly add?: readonly string[];
   /** The nodes to add as learners, which replicate the log but do not vote. */
@@ -131,20 +134,20 @@ const TRANSIENT_CODES: readonly unknown[] = [...REFUSAL_CODES, TIMEOUT, CRASH];
  * @throws AdminError if the change is rejected or times out. Its message says whether it may still take effect
  */
 export async function changeMembers(
-  transport: Transport,
-  change: Change,
+  transport: AdminTransport,
+  change: MembershipChange,
   options: ChangeOptions = {},
 ): Promise<Members> {
-  const attempts = new Attempts(transport, options);
+  const retryLoop = new RetryLoop(transport, options);
   for (;;) {
     const members = await readMembers(transport, options.nodes ?? [null], change);
     if (typeof members === 'string') {
-      await attempts.pause(members);
+      await retryLoop.pause(members);
       continue;
     }
     const step = nextStep(members, change);
     if (step === null) return members;
-    await attempts.pause(typeof step === 'string' ? step : await attempts.send(step));
+    await retryLoop.pause(typeof step === 'string' ? step : await retryLoop.send(step));
   }
 }
 
@@ -153,27 +156,27 @@ export async function changeMembers(
  * @throws AdminError if the transfer is rejected or times out. Its message says whether it may still take effect
  */
 export async function transferLeadership(
-  transport: Transport,
+  transport: AdminTransport,
   to: string,
   options: ChangeOptions = {},
 ): Promise<void> {
-  const attempts = new Attempts(transport, options);
+  const retryLoop = new RetryLoop(transport, options);
   for (;;) {
-    const problem = await attempts.send({ type: 'transfer_leadership', to });
+    const problem = await retryLoop.send({ type: 'transfer_leadership', to });
     if (problem === null) return;
-    await attempts.pause(problem);
+    await retryLoop.pause(problem);
   }
 }
 
 /** Sends the requests of one operation until its deadline, and tracks what they may have changed. */
-class Attempts {
-  readonly #transport: Transport;
+class RetryLoop {
+  readonly #transport: AdminTransport;
   readonly #options: ChangeOptions;
   readonly #startMs: number;
   /** The requests that were accepted, or whose outcome is unknown. */
-  readonly #unrefused: Body[] = [];
+  readonly #possiblyAppliedRequests: AdminBody[] = [];
 
-  constructor(transport: Transport, options: ChangeOptions) {
+  constructor(transport: AdminTransport, options: ChangeOptions) {
     this.#transport = transport;
     this.#options = options;
     this.#startMs = transport.nowMs();
@@ -184,10 +187,10 @@ class Attempts {
    * @returns null on success, or an error message if the request should be retried
    * @throws AdminError if the error is not retryable
    */
-  async send(step: Body): Promise<string | null> {
+  async send(step: AdminBody): Promise<string | null> {
     for (const node of this.#options.nodes ?? [null]) {
       const reply = await this.#transport.request(node, step);
-      if (!REFUSAL_CODES.includes(reply?.code)) this.#unrefused.push(step);
+      if (!REFUSAL_CODES.includes(reply?.code)) this.#possiblyAppliedRequests.push(step);
       if (reply === null) continue;
       if (reply.type === `${step.type}_ok`) return null;
       const problem = String(reply.text ?? `unexpected reply of type ${reply.type}`);
@@ -204,22 +207,23 @@ class Attempts {
   async pause(problem: string | null): Promise<void> {
     const { deadlineMs = 60_000, pollMs = 100, signal, tell } = this.#options;
     if (problem !== null) tell?.(problem);
-    if (signal?.aborted) throw this.#giveUp('cancelled before the change was complete');
+    if (signal?.aborted) throw this.#createGiveUpError('cancelled before the change was complete');
     if (this.#transport.nowMs() + pollMs > this.#startMs + deadlineMs) {
-      // The node's verdict covers only the last attempt.
-      const why = problem === null ? '' : ` (${problem.replace(/; the operation did not happen$/, '')})`;
-      throw this.#giveUp(`not complete within ${deadlineMs} ms${why}`);
+      // Removes the node's claim that nothing happened, because it covers only the last attempt.
+      const lastProblem =
+        problem === null ? '' : ` (${problem.replace(/; the operation did not happen$/, '')})`;
+      throw this.#createGiveUpError(`not complete within ${deadlineMs} ms${lastProblem}`);
     }
     await this.#transport.sleep(pollMs);
   }
 
-  #giveUp(reason: string): AdminError {
-    if (this.#unrefused.length === 0)
+  #createGiveUpError(reason: string): AdminError {
+    if (this.#possiblyAppliedRequests.length === 0)
       return new AdminError(UNAVAILABLE, `${reason}; this command has changed nothing`);
-    const addsLearners = (step: Body) => 'learners' in step;
+    const addsLearners = (step: AdminBody) => 'learners' in step;
     const parts = [reason];
-    if (!this.#unrefused.every(addsLearners)) parts.push('the change may still happen');
-    if (this.#unrefused.some(addsLearners))
+    if (!this.#possiblyAppliedRequests.every(addsLearners)) parts.push('the change may still happen');
+    if (this.#possiblyAppliedRequests.some(addsLearners))
       parts.push('the new nodes may already be learners: repeat the command, or remove them');
     return new AdminError(TIMEOUT, parts.join('; '));
   }
@@ -231,35 +235,38 @@ class Attempts {
  * instead, provided that it shows the removal as complete.
  */
 async function readMembers(
-  transport: Transport,
+  transport: AdminTransport,
   nodes: readonly (string | null)[],
-  change: Change,
+  change: MembershipChange,
 ): Promise<Members | string> {
   const members = await fetchMembers(transport, nodes);
   if (typeof members !== 'string') return members;
-  const local = await fetchMembers(transport, nodes, true);
-  if (typeof local === 'string' || (change.remove ?? []).length === 0) return members;
-  return nextStep(local, change) === null ? local : members;
+  const localView = await fetchMembers(transport, nodes, true);
+  if (typeof localView === 'string' || (change.remove ?? []).length === 0) return members;
+  return nextStep(localView, change) === null ? localView : members;
 }
 
 /**
  * Returns the next request needed to complete a membership change. Returns a message instead if the caller must wait,
  * or null if the change is complete.
  */
-function nextStep(members: Members, { add = [], learners = [], remove = [] }: Change): Body | string | null {
+function nextStep(
+  members: Members,
+  { add = [], learners = [], remove = [] }: MembershipChange,
+): AdminBody | string | null {
   const { voters, outgoing, index } = members;
   if (outgoing.length > 0) {
-    return `a change is in progress, from ${list(outgoing)} to ${list(voters)} (index ${index})`;
+    return `a change is in progress, from ${formatNodes(outgoing)} to ${formatNodes(voters)} (index ${index})`;
   }
-  const all = listMembers(members);
-  const unknown = [...add, ...learners].filter((node) => !all.includes(node));
-  if (unknown.length > 0) return { type: 'change_members', learners: unknown, if_index: index };
-  const promoted = add.filter((node) => !voters.includes(node));
-  const leaving = remove.filter((node) => all.includes(node));
-  if (promoted.length === 0 && leaving.length === 0) return null;
-  return { type: 'change_members', add: promoted, remove: leaving, if_index: index };
+  const allMembers = listMembers(members);
+  const newNodes = [...add, ...learners].filter((node) => !allMembers.includes(node));
+  if (newNodes.length > 0) return { type: 'change_members', learners: newNodes, if_index: index };
+  const promotedNodes = add.filter((node) => !voters.includes(node));
+  const leavingNodes = remove.filter((node) => allMembers.includes(node));
+  if (promotedNodes.length === 0 && leavingNodes.length === 0) return null;
+  return { type: 'change_members', add: promotedNodes, remove: leavingNodes, if_index: index };
 }
 
-function list(nodes: readonly string[]): string {
+function formatNodes(nodes: readonly string[]): string {
   return nodes.join(', ');
 }

@@ -2,12 +2,12 @@ import type { Json } from '../../../machines/json.ts';
 import type { Origin } from '../../../machines/raft/events.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 
-type Requests = {
+type OriginRecord = {
   incarnation: number;
   /** The sending node has finished all requests numbered below this, and will never resend them. */
   floor: number;
   /** The set of applied request numbers that are at or above `floor`. */
-  readonly applied: TransientMap<number, true>;
+  readonly appliedNumbers: TransientMap<number, true>;
 };
 
 /**
@@ -18,9 +18,9 @@ type Requests = {
  * floor below which all its requests are finished, and lower numbers are forgotten.
  */
 export class Origins {
-  readonly #byNode = new Map<string, Requests>();
+  readonly #recordsByNode = new Map<string, OriginRecord>();
   /** The nodes whose records have changed since the last call to `takeChanges`. */
-  readonly #changed = new Set<string>();
+  readonly #changedNodes = new Set<string>();
 
   /**
    * Records a request, and returns true if it should be applied. Returns false for a duplicate, or for a request from a
@@ -29,17 +29,21 @@ export class Origins {
    * @param number the sequence number that the sending node gave the request
    */
   admit({ node, incarnation, floor, previous }: Origin, number: number): boolean {
-    const requests = this.#byNode.get(node);
-    if (requests?.incarnation !== incarnation) {
-      if (requests !== undefined && requests.incarnation !== previous) return false;
-      this.#changed.add(node);
-      this.#byNode.set(node, { incarnation, floor, applied: new TransientMap([[number, true]]) });
+    const record = this.#recordsByNode.get(node);
+    if (record?.incarnation !== incarnation) {
+      if (record !== undefined && record.incarnation !== previous) return false;
+      this.#changedNodes.add(node);
+      this.#recordsByNode.set(node, {
+        incarnation,
+        floor,
+        appliedNumbers: new TransientMap([[number, true]]),
+      });
       return true;
     }
-    if (number < requests.floor || requests.applied.has(number)) return false;
-    this.#changed.add(node);
-    requests.applied.set(number, true);
-    if (floor > requests.floor) forgetBelow(requests, floor);
+    if (number < record.floor || record.appliedNumbers.has(number)) return false;
+    this.#changedNodes.add(node);
+    record.appliedNumbers.set(number, true);
+    if (floor > record.floor) forgetBelow(record, floor);
     return true;
   }
 
@@ -48,46 +52,47 @@ export class Origins {
    * The numbers are sorted, so that equal records serialize identically.
    */
   takeChanges(): (readonly [node: string, value: Json])[] {
-    const changes = [...this.#changed]
+    const changes = [...this.#changedNodes]
       .sort()
-      .map((node) => [node, encodeRequests(this.#byNode.get(node) as Requests)] as const);
-    this.#changed.clear();
+      .map((node) => [node, encodeRecord(this.#recordsByNode.get(node) as OriginRecord)] as const);
+    this.#changedNodes.clear();
     return changes;
   }
 
   /** Restores one node's record from a value that `takeChanges` returned. */
   restore(node: string, value: Json): void {
-    const [incarnation, floor, applied] = value as readonly [number, number, readonly number[]];
-    this.#byNode.set(node, {
+    const [incarnation, floor, appliedNumbers] = value as readonly [number, number, readonly number[]];
+    this.#recordsByNode.set(node, {
       incarnation,
       floor,
-      applied: new TransientMap(applied.map((one) => [one, true])),
+      appliedNumbers: new TransientMap(appliedNumbers.map((number) => [number, true])),
     });
   }
 
   /** Returns the incarnation (run number) of the node's most recently applied request, or null if there is none. */
   incarnationOf(node: string): number | null {
-    return this.#byNode.get(node)?.incarnation ?? null;
+    return this.#recordsByNode.get(node)?.incarnation ?? null;
   }
 
   /** The total number of request numbers remembered for deduplication. */
   get size(): number {
     let size = 0;
-    for (const requests of this.#byNode.values()) size += requests.applied.size;
+    for (const record of this.#recordsByNode.values()) size += record.appliedNumbers.size;
     return size;
   }
 }
 
-function encodeRequests({ incarnation, floor, applied }: Requests): Json {
-  return [incarnation, floor, [...applied.keys()].sort((a, b) => a - b)];
+function encodeRecord({ incarnation, floor, appliedNumbers }: OriginRecord): Json {
+  return [incarnation, floor, [...appliedNumbers.keys()].sort((a, b) => a - b)];
 }
 
-function forgetBelow(requests: Requests, floor: number): void {
+function forgetBelow(record: OriginRecord, floor: number): void {
   // Iterate over whichever is smaller: the remembered requests, or the numbers between the old and the new floor.
-  if (floor - requests.floor > requests.applied.size) {
-    for (const number of requests.applied.keys()) if (number < floor) requests.applied.delete(number);
+  if (floor - record.floor > record.appliedNumbers.size) {
+    for (const number of record.appliedNumbers.keys())
+      if (number < floor) record.appliedNumbers.delete(number);
   } else {
-    for (let number = requests.floor; number < floor; number += 1) requests.applied.delete(number);
+    for (let number = record.floor; number < floor; number += 1) record.appliedNumbers.delete(number);
   }
-  requests.floor = floor;
+  record.floor = floor;
 }

@@ -9,8 +9,8 @@ import type { Sliced } from '../../util/sliced.ts';
 import type { BackupRecord } from '../../wire/backup.ts';
 import { keyOfMessage } from '../../wire/idempotency.ts';
 import { timeField } from '../../wire/stored-actors.ts';
-import { sortable } from './keys/key-registers.ts';
-import { hasItem, type ItemReader, type StateItems, takeExisting, walk } from './state-items.ts';
+import { toSortable } from './keys/key-registers.ts';
+import { hasItem, type ItemReader, type StateItems, takeExisting, walkItems } from './state-items.ts';
 
 /**
  * The key layout for the messages between actors in the replicated state. `order` is the revision of the message's
@@ -26,12 +26,18 @@ import { hasItem, type ItemReader, type StateItems, takeExisting, walk } from '.
  *
  * The last four are indexes. They let the leader count, page and discard messages without reading their events.
  */
-export const OUTBOX = 'outbox/';
-const WAITING = 'waiting/';
-const DEAD_LETTERS = 'dead-letters/';
-const KEYED = 'keyed/';
-const MAILBOXES = 'mailboxes/';
-export const OUTBOX_PREFIXES = [OUTBOX, WAITING, DEAD_LETTERS, KEYED, MAILBOXES];
+export const OUTBOX_PREFIX = 'outbox/';
+const WAITING_PREFIX = 'waiting/';
+const DEAD_LETTERS_PREFIX = 'dead-letters/';
+const KEYED_PREFIX = 'keyed/';
+const MAILBOXES_PREFIX = 'mailboxes/';
+export const OUTBOX_PREFIXES = [
+  OUTBOX_PREFIX,
+  WAITING_PREFIX,
+  DEAD_LETTERS_PREFIX,
+  KEYED_PREFIX,
+  MAILBOXES_PREFIX,
+];
 
 type MessageItem = readonly [revision: number, readonly [position: number, OutboxMessage]];
 type IndexItem = readonly [number, id: string];
@@ -55,22 +61,25 @@ export class OutboxTables {
     for (const id of kept) {
       const item = this.#remove(id);
       if (item === undefined) continue;
-      const [sentAt, [position, message]] = item;
-      this.#insert([sentAt, [position, { ...message, isDeadLetter: true, ...(isRefused && { isRefused }) }]]);
+      const [sentRevision, [position, message]] = item;
+      this.#insert([
+        sentRevision,
+        [position, { ...message, isDeadLetter: true, ...(isRefused && { isRefused }) }],
+      ]);
     }
     for (const [position, message] of sent.entries()) this.#insert([revision, [position, message]]);
   }
 
   /** Imports one record from a backup. */
-  load({ message, index, place }: MessageRecord): void {
+  importRecord({ message, index, place }: MessageRecord): void {
     this.#remove(message.id);
     this.#insert([index, [place, message]]);
   }
 
   /** Returns the message counts of each receiver that has messages in the outbox. */
-  *mailboxes(): Sliced<readonly MailboxCounts[]> {
+  *listMailboxes(): Sliced<readonly MailboxCounts[]> {
     const mailboxes: MailboxCounts[] = [];
-    for (const [, item] of walk<MailboxItem>(this.#items, MAILBOXES)) {
+    for (const [, item] of walkItems<MailboxItem>(this.#items, MAILBOXES_PREFIX)) {
       if (item !== undefined) mailboxes.push(decodeCounts(item));
       yield 1;
     }
@@ -82,39 +91,41 @@ export class OutboxTables {
   }
 
   /** Removes the dead letters of a receiver, or all its messages. The caller must hide the writes until the end. */
-  *discard(to: string, which: NonNullable<ActorChange['discarded']>): Sliced {
+  *discard(to: string, scope: NonNullable<ActorChange['discarded']>): Sliced {
     const items = this.#items;
-    for (const index of which === 'all' ? [DEAD_LETTERS, WAITING] : [DEAD_LETTERS]) {
-      for (const [name, item] of walk<IndexItem>(items, prefixOf(index, to))) {
+    for (const indexPrefix of scope === 'all'
+      ? [DEAD_LETTERS_PREFIX, WAITING_PREFIX]
+      : [DEAD_LETTERS_PREFIX]) {
+      for (const [name, item] of walkItems<IndexItem>(items, receiverPrefixOf(indexPrefix, to))) {
         yield 2;
         if (item === undefined) continue;
-        items.set(OUTBOX + item[1], undefined);
+        items.set(OUTBOX_PREFIX + item[1], undefined);
         items.set(name, undefined);
       }
     }
-    for (const [name, item] of walk<IndexItem>(items, keyPrefixOf(to))) {
+    for (const [name, item] of walkItems<IndexItem>(items, keyPrefixOf(to))) {
       yield 2;
-      if (item !== undefined && items.get(OUTBOX + item[1]) === undefined) items.set(name, undefined);
+      if (item !== undefined && items.get(OUTBOX_PREFIX + item[1]) === undefined) items.set(name, undefined);
     }
-    const { waiting, characters } = which === 'all' ? { waiting: 0, characters: 0 } : this.countsOf(to);
+    const { waiting, characters } = scope === 'all' ? { waiting: 0, characters: 0 } : this.countsOf(to);
     this.#putCounts({ to, waiting, characters, deadLetters: 0 });
   }
 
   #insert(item: MessageItem): void {
     const [, [, message]] = item;
-    this.#items.add(OUTBOX + message.id, item);
-    this.#items.add(indexName(item), [0, message.id]);
+    this.#items.add(OUTBOX_PREFIX + message.id, item);
+    this.#items.add(indexItemName(item), [0, message.id]);
     this.#indexKey(message, [0, message.id]);
-    this.#count(message, 1);
+    this.#addToCounts(message, 1);
   }
 
   #remove(id: string): MessageItem | undefined {
-    const item = this.#items.get<MessageItem>(OUTBOX + id);
+    const item = this.#items.get<MessageItem>(OUTBOX_PREFIX + id);
     if (item === undefined) return undefined;
-    this.#items.set(OUTBOX + id, undefined);
-    this.#items.set(indexName(item), undefined);
+    this.#items.set(OUTBOX_PREFIX + id, undefined);
+    this.#items.set(indexItemName(item), undefined);
     this.#indexKey(item[1][1], undefined);
-    this.#count(item[1][1], -1);
+    this.#addToCounts(item[1][1], -1);
     return item;
   }
 
@@ -123,18 +134,18 @@ export class OutboxTables {
     if (key !== null) this.#items.set(keyPrefixOf(key.clientId) + message.id, entry);
   }
 
-  #count({ to, event, isDeadLetter }: OutboxMessage, by: 1 | -1): void {
+  #addToCounts({ to, event, isDeadLetter }: OutboxMessage, difference: 1 | -1): void {
     const counts = { ...this.countsOf(to) };
-    if (isDeadLetter) counts.deadLetters += by;
+    if (isDeadLetter) counts.deadLetters += difference;
     else {
-      counts.waiting += by;
-      counts.characters += by * event.length;
+      counts.waiting += difference;
+      counts.characters += difference * event.length;
     }
     this.#putCounts(counts);
   }
 
   #putCounts({ to, waiting, characters, deadLetters }: MailboxCounts): void {
-    const name = prefixOf(MAILBOXES, to);
+    const name = receiverPrefixOf(MAILBOXES_PREFIX, to);
     const exists = this.#items.get(name) !== undefined;
     if (waiting + deadLetters > 0)
       this.#items[exists ? 'set' : 'add'](name, [0, [to, waiting, characters, deadLetters]]);
@@ -156,40 +167,41 @@ export class OutboxView {
 
   /** Lists the messages after the id `after`, sorted by id. Null stands for a removed one, so the caller can pause. */
   *list(after: string | null): Iterable<OutboxMessage | null> {
-    const from = after === null ? OUTBOX : `${OUTBOX}${after}\0`;
-    for (const [, item] of walk<MessageItem>(this.#items, OUTBOX, from)) yield item?.[1][1] ?? null;
+    const from = after === null ? OUTBOX_PREFIX : `${OUTBOX_PREFIX}${after}\0`;
+    for (const [, item] of walkItems<MessageItem>(this.#items, OUTBOX_PREFIX, from))
+      yield item?.[1][1] ?? null;
   }
 
   /** Returns one receiver's oldest messages or dead letters, up to the query's limits on count and size. */
   *read({ to, isDeadLetter, after, limit, characters }: MessageQuery): Sliced<readonly OutboxMessage[]> {
-    const previous = after === null ? undefined : this.#items.get<MessageItem>(OUTBOX + after);
-    const prefix = prefixOf(isDeadLetter ? DEAD_LETTERS : WAITING, to);
-    const from = previous === undefined ? prefix : `${prefix}${orderOf(previous)}\0`;
-    const page = yield* takeExisting(walk<IndexItem>(this.#items, prefix, from), limit);
+    const previous = after === null ? undefined : this.#items.get<MessageItem>(OUTBOX_PREFIX + after);
+    const prefix = receiverPrefixOf(isDeadLetter ? DEAD_LETTERS_PREFIX : WAITING_PREFIX, to);
+    const from = previous === undefined ? prefix : `${prefix}${sortKeyOf(previous)}\0`;
+    const page = yield* takeExisting(walkItems<IndexItem>(this.#items, prefix, from), limit);
     const messages: OutboxMessage[] = [];
-    let size = 0;
+    let totalCharacters = 0;
     for (const [, [, id]] of page) {
-      if (size >= characters) break;
-      const [, [, message]] = this.#items.get<MessageItem>(OUTBOX + id) as MessageItem;
+      if (totalCharacters >= characters) break;
+      const [, [, message]] = this.#items.get<MessageItem>(OUTBOX_PREFIX + id) as MessageItem;
       messages.push(message);
-      size += message.event.length;
+      totalCharacters += message.event.length;
     }
     return messages;
   }
 }
 
 function readCounts(items: ItemReader, to: string): MailboxCounts {
-  return decodeCounts(items.get<MailboxItem>(prefixOf(MAILBOXES, to)) ?? [0, [to, 0, 0, 0]]);
+  return decodeCounts(items.get<MailboxItem>(receiverPrefixOf(MAILBOXES_PREFIX, to)) ?? [0, [to, 0, 0, 0]]);
 }
 
 /** Whether a message has this idempotency key, or any key. Such messages come from a backup of PostgreSQL. */
 export function hasKeyedMessage(items: StateItems, clientId?: string): Sliced<boolean> {
-  return hasItem(items, clientId === undefined ? KEYED : keyPrefixOf(clientId));
+  return hasItem(items, clientId === undefined ? KEYED_PREFIX : keyPrefixOf(clientId));
 }
 
 /** A client id is the receiver, a line break and the key. So the receiver alone gives the prefix of all its keys. */
 function keyPrefixOf(clientId: string): string {
-  return `${KEYED}${sortable(clientId)}\n`;
+  return `${KEYED_PREFIX}${toSortable(clientId)}\n`;
 }
 
 /** Converts a stored outbox message to a backup record. */
@@ -199,17 +211,17 @@ export function toMessageRecord(item: Json): MessageRecord {
 }
 
 /** Builds a receiver's key prefix. It includes the name's length, so that `a/b` does not match the keys of `a/b/c`. */
-function prefixOf(index: string, to: string): string {
-  return `${index}${to.length}/${sortable(to)}/`;
+function receiverPrefixOf(indexPrefix: string, to: string): string {
+  return `${indexPrefix}${to.length}/${toSortable(to)}/`;
 }
 
-function orderOf([revision, [position]]: MessageItem): string {
+function sortKeyOf([revision, [position]]: MessageItem): string {
   return timeField(revision) + timeField(position);
 }
 
-function indexName(item: MessageItem): string {
+function indexItemName(item: MessageItem): string {
   const [, [, { to, isDeadLetter }]] = item;
-  return prefixOf(isDeadLetter ? DEAD_LETTERS : WAITING, to) + orderOf(item);
+  return receiverPrefixOf(isDeadLetter ? DEAD_LETTERS_PREFIX : WAITING_PREFIX, to) + sortKeyOf(item);
 }
 
 function decodeCounts([, [to, waiting, characters, deadLetters]]: MailboxItem): MailboxCounts {

@@ -19,7 +19,7 @@ import { createStepper } from '../../runtime/step.ts';
 export const raftStepper = createStepper(raftMachine);
 
 /** An effect of the Raft statechart that the replica must execute. `RaftCore` handles disk writes itself. */
-export type RaftTask = Exclude<Released, { type: 'log.durable' }>;
+export type RaftTask = Exclude<ReleasedEffect, { type: 'log.durable' }>;
 
 /** The callbacks that `RaftCore` needs from its replica. */
 type RaftCoreHost = {
@@ -37,31 +37,31 @@ type RaftCoreHost = {
  */
 export class RaftCore {
   readonly actor: ChartActor<typeof raftMachine>;
-  readonly #id: string;
-  readonly #outlet: Outlet;
+  readonly #nodeId: string;
+  readonly #effectRouter: EffectRouter;
   readonly #host: RaftCoreHost;
   /** True if the statechart has received an event since the last call to `endTurn`. */
-  #isOpen = false;
+  #isTurnOpen = false;
 
   constructor(id: string, disk: Disk, host: RaftCoreHost, steps?: Subject<ActorStep>, stepper = raftStepper) {
-    this.#id = id;
+    this.#nodeId = id;
     this.#host = host;
     this.actor = new ChartActor('raft', stepper, steps);
-    this.#outlet = new Outlet(disk, {
+    this.#effectRouter = new EffectRouter(disk, {
       release: (effect) => this.#release(effect),
       onSync: () => host.onSync(),
       onFailure: (failure) => host.onFailure(failure),
     });
-    listen(this.actor.outlet, (effect) => this.#outlet.take(effect));
+    listen(this.actor.outlet, (effect) => this.#effectRouter.route(effect));
   }
 
   /** True if no effect is waiting for a disk sync. */
-  get isClear(): boolean {
-    return this.#outlet.isClear;
+  get hasNoWaitingEffects(): boolean {
+    return this.#effectRouter.hasNoWaitingEffects;
   }
 
   get isTermDurable(): boolean {
-    return this.#outlet.isTermDurable;
+    return this.#effectRouter.isTermDurable;
   }
 
   start(input: RaftInput): void {
@@ -69,9 +69,9 @@ export class RaftCore {
   }
 
   /** Sends an event to the Raft statechart. Does nothing if the disk has failed. */
-  tell(event: RaftEvent): void {
-    if (this.#outlet.hasFailed) return;
-    this.#isOpen = true;
+  send(event: RaftEvent): void {
+    if (this.#effectRouter.hasFailed) return;
+    this.#isTurnOpen = true;
     this.actor.inbox.next(event);
   }
 
@@ -79,15 +79,15 @@ export class RaftCore {
   receive(message: RaftMessage): void {
     let event = triage(this.actor.snapshot.context.term, message, false);
     if (event?.type === 'term.seen') {
-      this.tell(event);
+      this.send(event);
       event = triage(this.actor.snapshot.context.term, message, true);
     }
-    if (event !== null) this.tell(event);
+    if (event !== null) this.send(event);
   }
 
   /** Forces the next call to `endTurn` to do its work even if no event has arrived. */
   openTurn(): void {
-    this.#isOpen = true;
+    this.#isTurnOpen = true;
   }
 
   /**
@@ -95,34 +95,36 @@ export class RaftCore {
    * Call it until it returns false, because executing the turn's effects may produce further events.
    */
   endTurn(): boolean {
-    if (!this.#isOpen || this.#outlet.hasFailed) return false;
-    this.#isOpen = false;
+    if (!this.#isTurnOpen || this.#effectRouter.hasFailed) return false;
+    this.#isTurnOpen = false;
     this.actor.inbox.next({ type: 'turn.ended' });
-    this.#outlet.endTurn();
+    this.#effectRouter.endTurn();
     return true;
   }
 
   /** Stops Raft after another component has detected a disk failure. */
   fail(failure: DiskFailure): void {
-    this.#outlet.fail(failure);
+    this.#effectRouter.fail(failure);
   }
 
-  #release(effect: Released): void {
+  #release(effect: ReleasedEffect): void {
     if (effect.type !== 'log.durable') return this.#host.release(effect);
     // Only the leader needs `log.durable`, to count its own log towards the commit quorum.
-    if (this.actor.snapshot.context.leader === this.#id) this.tell(effect);
+    if (this.actor.snapshot.context.leader === this.#nodeId) this.send(effect);
   }
 }
 
 /** The types of the Raft effects that write to disk. */
-type Written = 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install';
+type DiskWriteType = 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install';
 /**
- * What `Outlet` passes on: every Raft effect except disk writes, and the `log.durable` event, which tells Raft how much
- * of its log is on disk.
+ * The effects that `EffectRouter` passes on: every Raft effect except disk writes, and the `log.durable` event, which
+ * tells Raft how much of its log is on disk.
  */
-export type Released = Exclude<RaftEffect, { type: Written }> | EventOf<RaftEvent, 'log.durable'>;
+export type ReleasedEffect = Exclude<RaftEffect, { type: DiskWriteType }> | EventOf<RaftEvent, 'log.durable'>;
 
-/** While so many effects wait for the disk, further messages that would wait are dropped. Raft tolerates their loss. */
+/**
+ * While this many effects wait for the disk, further messages that would wait are dropped. Raft tolerates their loss.
+ */
 const MAX_WAITING_EFFECTS = 4096;
 
 type Acknowledgement = {
@@ -133,11 +135,11 @@ type Acknowledgement = {
 
 /**
  * Routes the effects of the Raft statechart: writes go to the disk, and all other effects go to the host. Each effect
- * is held back only until the writes it depends on are durable. `#dependsOn` defines those dependencies.
+ * is held back only until the writes it depends on are durable. `#requiredSyncOf` defines those dependencies.
  */
-export class Outlet {
-  readonly #queue: PersistFirst<Released>;
-  readonly #host: PersistFirstHost<Released>;
+export class EffectRouter {
+  readonly #effectQueue: PersistFirst<ReleasedEffect>;
+  readonly #host: PersistFirstHost<ReleasedEffect>;
   /**
    * `#voteSync`, `#logSync` and `#snapshotSync` hold the sequence number of the disk sync that makes the latest vote,
    * log entry or snapshot durable. Each is 0 before the first such write.
@@ -148,13 +150,13 @@ export class Outlet {
   #logSync = 0;
   #snapshotSync = 0;
   /** The last successful `append.response` sent to the leader. */
-  #sent: Acknowledgement | null = null;
+  #lastAcknowledgement: Acknowledgement | null = null;
   /** A successful `append.response` that the leader needs before the disk sync completes; see `#sendUrgentResponse`. */
-  #urgent: Acknowledgement | null = null;
+  #urgentAcknowledgement: Acknowledgement | null = null;
 
-  constructor(disk: Disk, host: PersistFirstHost<Released>) {
+  constructor(disk: Disk, host: PersistFirstHost<ReleasedEffect>) {
     this.#host = host;
-    this.#queue = new PersistFirst(disk, {
+    this.#effectQueue = new PersistFirst(disk, {
       release: (effect) => this.#release(effect),
       onSync: () => host.onSync(),
       onFailure: (failure, waiting) => host.onFailure(failure, waiting),
@@ -162,63 +164,63 @@ export class Outlet {
   }
 
   /** True if no effect is waiting for a disk sync. */
-  get isClear(): boolean {
-    return this.#queue.isClear;
+  get hasNoWaitingEffects(): boolean {
+    return this.#effectQueue.isClear;
   }
 
   get isTermDurable(): boolean {
-    return this.#queue.isDurable(this.#voteSync);
+    return this.#effectQueue.isDurable(this.#voteSync);
   }
 
   /** True once the disk has failed. No further effects are passed to the host after that. */
   get hasFailed(): boolean {
-    return this.#queue.hasFailed;
+    return this.#effectQueue.hasFailed;
   }
 
-  take(effect: RaftEffect): void {
+  route(effect: RaftEffect): void {
     switch (effect.type) {
       case 'persist': {
-        const sync = this.#queue.write(effect);
+        const sync = this.#effectQueue.write(effect);
         if (effect.hardState !== null) this.#voteSync = sync;
         this.#firstVoteSync ||= this.#voteSync;
-        const last = effect.log?.entries.at(-1);
-        if (effect.log === null || last === undefined) return;
+        const lastEntry = effect.log?.entries.at(-1);
+        if (effect.log === null || lastEntry === undefined) return;
         this.#logSync = sync;
         const index = effect.log.from + effect.log.entries.length - 1;
-        return this.#queue.put({ type: 'log.durable', index, term: last.term }, sync);
+        return this.#effectQueue.put({ type: 'log.durable', index, term: lastEntry.term }, sync);
       }
       case 'snapshot.stage':
-        this.#snapshotSync = this.#queue.write(effect);
+        this.#snapshotSync = this.#effectQueue.write(effect);
         return;
       case 'snapshot.install':
-        this.#snapshotSync = this.#queue.write(effect);
+        this.#snapshotSync = this.#effectQueue.write(effect);
         // The snapshot replaces the log, too.
         this.#logSync = this.#snapshotSync;
         return;
       case 'compact':
-        this.#queue.write(effect);
+        this.#effectQueue.write(effect);
         return;
       case 'timer.set':
       case 'timer.clear':
         // Timers send nothing to other nodes, so they do not wait for the disk.
-        if (!this.#queue.hasFailed) this.#host.release(effect);
+        if (!this.#effectQueue.hasFailed) this.#host.release(effect);
         return;
       default:
-        if (isAcknowledgement(effect)) this.#noteUrgent(effect);
+        if (isAcknowledgement(effect)) this.#markIfUrgent(effect);
         if (effect.type === 'send' && this.#wouldOverflow(effect)) return;
-        return this.#queue.put(effect, this.#dependsOn(effect));
+        return this.#effectQueue.put(effect, this.#requiredSyncOf(effect));
     }
   }
 
   /** Syncs the writes of the current batch of events to disk. Effects that depend on them run after the sync. */
   endTurn(): void {
-    this.#queue.endTurn();
+    this.#effectQueue.endTurn();
     this.#sendUrgentResponse();
   }
 
   /** Called when another component has detected a disk failure. From then on, no Raft effect is executed. */
   fail(failure: DiskFailure): void {
-    this.#queue.fail(failure);
+    this.#effectQueue.fail(failure);
   }
 
   /**
@@ -227,7 +229,7 @@ export class Outlet {
    * Almost every effect waits for the latest term and vote to be durable. A node that lost them in a crash could vote
    * twice in one term, or become leader of the same term twice.
    */
-  #dependsOn(effect: Exclude<Released, { type: 'log.durable' }>): number {
+  #requiredSyncOf(effect: Exclude<ReleasedEffect, { type: 'log.durable' }>): number {
     if (effect.type === 'leader.changed') {
       // Forwarding requests to a new leader is not a vote, so it need not wait for the new term to be durable. The
       // first term is the exception: after a restart, a stored term is the only sign that this node may have responded
@@ -265,14 +267,17 @@ export class Outlet {
     }
   }
 
-  #wouldOverflow(effect: Extract<Released, { type: 'send' }>): boolean {
-    return this.#queue.size >= MAX_WAITING_EFFECTS && !this.#queue.isDurable(this.#dependsOn(effect));
+  #wouldOverflow(effect: Extract<ReleasedEffect, { type: 'send' }>): boolean {
+    return (
+      this.#effectQueue.size >= MAX_WAITING_EFFECTS &&
+      !this.#effectQueue.isDurable(this.#requiredSyncOf(effect))
+    );
   }
 
-  #release(effect: Released): void {
+  #release(effect: ReleasedEffect): void {
     if (isAcknowledgement(effect)) {
-      this.#sent = effect;
-      if (this.#urgent === effect) this.#urgent = null;
+      this.#lastAcknowledgement = effect;
+      if (this.#urgentAcknowledgement === effect) this.#urgentAcknowledgement = null;
     }
     this.#host.release(effect);
   }
@@ -281,11 +286,12 @@ export class Outlet {
    * Marks an `append.response` as urgent if it confirms reads, acknowledges a heartbeat, or is the first in its term.
    * Any other response only acknowledges new entries, and can wait for the disk sync.
    */
-  #noteUrgent(effect: Acknowledgement): void {
-    const isOfNewEntries = this.#logSync === this.#queue.nextSync;
+  #markIfUrgent(effect: Acknowledgement): void {
+    const acknowledgesNewEntries = this.#logSync === this.#effectQueue.nextSync;
     const { term, round } = effect.message;
-    const sent = this.#sent?.message;
-    if (!isOfNewEntries || sent?.term !== term || round > sent.round) this.#urgent = effect;
+    const lastSent = this.#lastAcknowledgement?.message;
+    if (!acknowledgesNewEntries || lastSent?.term !== term || round > lastSent.round)
+      this.#urgentAcknowledgement = effect;
   }
 
   /**
@@ -296,20 +302,20 @@ export class Outlet {
    * alive. Without it, the leader would step down whenever the first write takes longer than an election timeout.
    */
   #sendUrgentResponse(): void {
-    const urgent = this.#urgent;
-    const sent = this.#sent;
-    this.#urgent = null;
-    if (urgent === null || this.#queue.hasFailed) return;
-    if (sent?.message.term === urgent.message.term) {
+    const urgent = this.#urgentAcknowledgement;
+    const lastSent = this.#lastAcknowledgement;
+    this.#urgentAcknowledgement = null;
+    if (urgent === null || this.#effectQueue.hasFailed) return;
+    if (lastSent?.message.term === urgent.message.term) {
       // Copy only the index from the previous response. The other fields must be current, because this node may since
       // have found that it lost log entries, and must report that.
-      return this.#release({ ...urgent, message: { ...urgent.message, index: sent.message.index } });
+      return this.#release({ ...urgent, message: { ...urgent.message, index: lastSent.message.index } });
     }
-    if (!this.#queue.isDurable(this.#voteSync)) return;
+    if (!this.#effectQueue.isDurable(this.#voteSync)) return;
     this.#release({ ...urgent, message: { ...urgent.message, success: false, index: 0 } });
   }
 }
 
-function isAcknowledgement(effect: Released): effect is Acknowledgement {
+function isAcknowledgement(effect: ReleasedEffect): effect is Acknowledgement {
   return effect.type === 'send' && effect.message.type === 'append.response' && effect.message.success;
 }

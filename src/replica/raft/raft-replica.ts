@@ -23,11 +23,11 @@ import { adminEventOf } from '../../../machines/requests/forwarding.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import type { Sliced } from '../../util/sliced.ts';
-import { impossibleNotice, lossNotices, recoveryHint, recoveryNotice } from '../notices.ts';
-import type { ReplicaOptions, Streams } from '../replica.ts';
-import { AppliedState, type SentSnapshot } from './applied-state.ts';
+import { impossibleMessageNotice, logLossNotices, recoveryHint, recoveryNotice } from '../notices.ts';
+import type { NodeStreams, ReplicaOptions } from '../replica.ts';
+import { AppliedState, type SnapshotProgress } from './applied-state.ts';
 import { ApplyQueue, BLOCKED } from './apply-queue.ts';
-import { checkIncarnation, firstIncarnation, hasEarlierIncarnation, raftInput } from './incarnation.ts';
+import { checkIncarnation, createRaftInput, firstIncarnation, hasEarlierIncarnation } from './incarnation.ts';
 import { RaftCore, type RaftTask } from './raft-core.ts';
 import { ReadGate } from './read-gate.ts';
 import { Readers, type ReadRequest } from './readers.ts';
@@ -44,10 +44,12 @@ const MAX_READERS = 10_000;
 const CHECKPOINT_RETRY_MS = 50;
 /** Work of this cost, as in a small transaction, counts as one entry towards the next checkpoint. */
 const COST_PER_ENTRY = 3;
-/** The most log between two checkpoints, as a share of the heap. Its changes take many times as much memory. */
-const UNSAVED_SHARE = 1 / 64;
+/**
+ * The limit for the log between two checkpoints, as a share of the heap. Its changes take many times as much memory.
+ */
+const MAX_UNSAVED_HEAP_SHARE = 1 / 64;
 /** The share of the heap that a snapshot may pin while a follower receives it. */
-const PINNED_SHARE = 1 / 16;
+const MAX_PINNED_HEAP_SHARE = 1 / 16;
 
 /**
  * A replica that uses Raft. It connects the Raft statechart to pending client requests, waiting reads, and the
@@ -67,47 +69,47 @@ export class RaftReplica {
   readonly readGate: ReadGate;
   readonly readers: Readers;
   readonly requests: Requests;
-  readonly #id: string;
+  readonly #nodeId: string;
   readonly #ports: Ports;
-  readonly #streams: Streams;
-  readonly #core: RaftCore;
-  readonly #state: AppliedState;
-  readonly #queue: ApplyQueue;
+  readonly #streams: NodeStreams;
+  readonly #raftCore: RaftCore;
+  readonly #appliedState: AppliedState;
+  readonly #applyQueue: ApplyQueue;
   readonly #findDeletionLimit: ReplicaOptions['findDeletionLimit'];
   readonly #hasSpaceForCheckpoint: () => boolean;
   readonly #measureFreeBytes: () => number;
   readonly #heapBytes: number;
-  readonly #input: RaftInput;
+  readonly #raftInput: RaftInput;
   #hasEarlierIncarnation: boolean;
   /** True once the disk has failed. The replica then ignores all input. */
-  #stopped = false;
-  /** What the entries since the latest checkpoint have cost beyond the one unit each that Raft counts. */
+  #isStopped = false;
+  /** The cost of the entries since the latest checkpoint, beyond the one unit per entry that Raft counts. */
   #extraCost = 0;
-  /** The index at which that cost has last called for a checkpoint. */
-  #costlyIndex = 0;
-  /** The next checkpoint is to free space, so it keeps no log for followers that are down. */
+  /** The index at which `#extraCost` last triggered a checkpoint. */
+  #costlyWorkIndex = 0;
+  /** Whether the next checkpoint is meant to free space. It then keeps no log for followers that are down. */
   #isFreeingSpace = false;
   #onDrained: (() => void) | null = null;
   /** The cached clock reading for the current batch of input; null until `#nowMs` is first called for that batch. */
-  #turnMs: number | null = null;
+  #turnTimeMs: number | null = null;
   /**
    * Output buffered until the current batch of input ends: `#readResponses` holds responses produced locally, and
-   * `#redirects` holds read-your-writes reads to forward to the leader.
+   * `#redirectedReads` holds read-your-writes reads to forward to the leader.
    */
   #readResponses: ClientResponse[] = [];
-  #redirects: Submission[] = [];
+  #redirectedReads: Submission[] = [];
 
   constructor(
     id: string,
     voters: readonly string[],
     ports: Ports,
     options: ReplicaOptions,
-    streams: Streams,
+    streams: NodeStreams,
   ) {
-    this.#id = id;
+    this.#nodeId = id;
     const { steps } = streams;
     // A joining node belongs to no cluster until a leader adds it.
-    this.#input = raftInput(id, options.joins === true ? [] : voters, options);
+    this.#raftInput = createRaftInput(id, options.joins === true ? [] : voters, options);
     this.#ports = ports;
     this.#streams = streams;
     // A joining node may replace an earlier node with the same name, which may have responded to clients.
@@ -116,21 +118,21 @@ export class RaftReplica {
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
     this.state = new ReplicatedState(
       steps,
-      membershipOf(this.#input.voters),
+      membershipOf(this.#raftInput.voters),
       options.historyBytes,
       options.heapBytes,
     );
     this.#heapBytes = options.heapBytes ?? Number.POSITIVE_INFINITY;
     this.#hasSpaceForCheckpoint = options.hasSpaceForCheckpoint ?? (() => true);
     this.#measureFreeBytes = options.measureFreeBytes ?? (() => Number.MAX_SAFE_INTEGER);
-    this.#state = new AppliedState(this.state, ports.disk, {
-      maxPinnedBytes: PINNED_SHARE * this.#heapBytes,
+    this.#appliedState = new AppliedState(this.state, ports.disk, {
+      maxPinnedBytes: MAX_PINNED_HEAP_SHARE * this.#heapBytes,
       onCheckpoint: (index, items) => this.#reportCheckpoint(index, items),
       endTurn: () => this.endTurn(),
-      onFailure: (failure) => this.#core.fail(failure),
+      onFailure: (failure) => this.#raftCore.fail(failure),
     });
     this.#findDeletionLimit = options.findDeletionLimit;
-    this.#queue = new ApplyQueue(
+    this.#applyQueue = new ApplyQueue(
       {
         timers: ports.timers,
         nowMs: () => ports.nowMs(),
@@ -148,20 +150,20 @@ export class RaftReplica {
         timers: ports.timers,
         nowMs: () => this.#nowMs(),
         appliedIndex: () => this.state.revision,
-        leads: () => this.raft.snapshot.matches('leader'),
+        isLeader: () => this.raft.snapshot.matches('leader'),
         obstacle: () => this.readGate.obstacle,
-        serve: (key) => unlessCorrupt(() => this.state.serve(key)),
-        redirect: (submission) => this.#redirects.push(submission),
+        serve: (key) => unlessCorrupt(() => this.state.readLocal(key)),
+        redirect: (submission) => this.#redirectedReads.push(submission),
         endTurn: () => this.endTurn(),
         respond: (response) => this.#readResponses.push(response),
       },
       steps,
     );
-    this.#core = new RaftCore(
+    this.#raftCore = new RaftCore(
       id,
       ports.disk,
       {
-        release: (effect) => this.#carryOut(effect),
+        release: (effect) => this.#executeEffect(effect),
         onSync: () => this.endTurn(),
         onFailure: (failure) => this.#fail(failure),
       },
@@ -183,45 +185,46 @@ export class RaftReplica {
   }
 
   get raft(): RaftCore['actor'] {
-    return this.#core.actor;
+    return this.#raftCore.actor;
   }
 
   /** True if this node is currently the only member of the cluster. */
   get isAlone(): boolean {
     // Check this first: if the disk failed during start-up, the Raft actor never started and has no snapshot.
-    if (this.#stopped) return false;
+    if (this.#isStopped) return false;
     const { peers, membership } = this.raft.snapshot.context;
     return peers.length === 0 && membership.voters.length > 0;
   }
 
   /** True while work on the replicated state takes more than one turn. Waiting for the disk does not count. */
   get isApplying(): boolean {
-    return !this.#queue.isIdle && !this.#queue.isBlocked;
+    return !this.#applyQueue.isIdle && !this.#applyQueue.isBlocked;
   }
 
-  /** True while a restart would repeat much work, such as a large deletion. A checkpoint is then on its way. */
+  /** True while a restart would repeat much work, such as a large deletion. A checkpoint has then been requested. */
   get hasUnsavedWork(): boolean {
     return (
-      !this.#stopped && (this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0) < this.#costlyIndex
+      !this.#isStopped &&
+      (this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0) < this.#costlyWorkIndex
     );
   }
 
   /** The size of the entries that were applied since the latest checkpoint began. */
   get unsavedBytes(): number {
-    return this.#state.appliedBytes;
+    return this.#appliedState.appliedBytes;
   }
 
   /** Returns the progress of the latest snapshot transfer to a follower, or null if there was none. */
-  sentTo(follower: string): SentSnapshot | null {
-    return this.#state.sentTo(follower);
+  snapshotProgressOf(follower: string): SnapshotProgress | null {
+    return this.#appliedState.snapshotProgressOf(follower);
   }
 
   start(): void {
-    const { restored } = this.#input;
-    if (restored?.checkpoint != null) this.#state.restore(restored.checkpoint);
-    if (this.#stopped) return;
+    const { restored } = this.#raftInput;
+    if (restored?.checkpoint != null) this.#appliedState.restore(restored.checkpoint);
+    if (this.#isStopped) return;
     this.#followIncarnation();
-    this.#core.start(this.#input);
+    this.#raftCore.start(this.#raftInput);
     this.endTurn();
   }
 
@@ -249,13 +252,13 @@ export class RaftReplica {
     if (op.lastWriteIndex !== null) return this.readers.begin(request, op.lastWriteIndex, true);
     // The session's token tells how much the client has seen. A restart loses all sessions, so afterwards a missing
     // session does not prove that the client has seen nothing.
-    const isTokenComplete = !this.#hasEarlierIncarnation || this.sessions.knows(client);
+    const isTokenComplete = !this.#hasEarlierIncarnation || this.sessions.hasSession(client);
     this.readers.begin(request, this.sessions.tokenOf(client), isTokenComplete);
   }
 
   deliver(messages: readonly PeerMessage[]): void {
-    if (this.#stopped) return;
-    for (const message of messages) this.#take(message);
+    if (this.#isStopped) return;
+    for (const message of messages) this.#handleMessage(message);
   }
 
   /**
@@ -264,22 +267,22 @@ export class RaftReplica {
    * @returns false if nothing was appended, because this node is not the leader of `term` or is transferring leadership
    */
   append(term: number, entries: readonly Entry[]): boolean {
-    if (this.#stopped) return false;
-    const before = lastIndex(this.raft.snapshot.context.log);
-    this.#core.tell({ type: 'requests.proposed', from: this.#id, term, entries, reads: [] });
-    return lastIndex(this.raft.snapshot.context.log) > before;
+    if (this.#isStopped) return false;
+    const previousLastIndex = lastIndex(this.raft.snapshot.context.log);
+    this.#raftCore.send({ type: 'requests.proposed', from: this.#nodeId, term, entries, reads: [] });
+    return lastIndex(this.raft.snapshot.context.log) > previousLastIndex;
   }
 
   /** Requests a checkpoint to free space. A leader starts it at once, and a follower at the leader's next message. */
   requestCheckpoint(): void {
     this.#isFreeingSpace = true;
-    this.#core.tell({ type: 'checkpoint.requested' });
+    this.#raftCore.send({ type: 'checkpoint.requested' });
     this.endTurn();
   }
 
   /** Starts a leadership transfer to the node `to`, if this node is the leader. */
   transferLeadership(to: string): void {
-    this.#core.tell({ type: 'transfer.requested', to });
+    this.#raftCore.send({ type: 'transfer.requested', to });
     this.endTurn();
   }
 
@@ -287,49 +290,50 @@ export class RaftReplica {
    * Ends the current batch of input: flushes its messages and disk writes, and repeats while that causes new events.
    */
   endTurn(): void {
-    if (this.#stopped) return;
-    this.#settleReads();
-    while (this.#core.endTurn()) this.#settleReads();
-    this.#turnMs = null;
-    this.#queue.endTurn();
-    if (this.#core.isClear && this.#queue.isIdle) this.#finishDraining();
+    if (this.#isStopped) return;
+    this.#flushReads();
+    while (this.#raftCore.endTurn()) this.#flushReads();
+    this.#turnTimeMs = null;
+    this.#applyQueue.endTurn();
+    if (this.#raftCore.hasNoWaitingEffects && this.#applyQueue.isIdle) this.#finishDraining();
   }
 
   /** Calls back when the node has responded to every request that can finish without further messages. */
-  drain(completed: () => void): void {
-    this.#onDrained = completed;
-    this.#core.openTurn();
+  drain(onDrained: () => void): void {
+    this.#onDrained = onDrained;
+    this.#raftCore.openTurn();
     this.endTurn();
   }
 
   #finishDraining(): void {
-    const completed = this.#onDrained;
+    const onDrained = this.#onDrained;
     this.#onDrained = null;
-    if (completed === null) return;
+    if (onDrained === null) return;
     // In a single-node cluster, no peer message can complete the remaining requests, so time them out now.
     if (this.isAlone) {
-      this.requests.checkTimes(Number.MAX_SAFE_INTEGER);
-      this.#settleReads();
+      this.requests.checkDeadlines(Number.MAX_SAFE_INTEGER);
+      this.#flushReads();
     }
-    this.readers.end();
-    this.#state.endAllChunks();
-    completed();
+    this.readers.endAll();
+    this.#appliedState.endAllTransfers();
+    onDrained();
   }
 
   #respond(responses: readonly ClientResponse[]): void {
-    for (const { client, index } of responses) if (index !== null) this.sessions.show(client, index);
+    for (const { client, index } of responses)
+      if (index !== null) this.sessions.recordShownIndex(client, index);
     emit(this.responses, responses);
   }
 
   /** Stops the replica permanently, as if its disk had failed. `text` tells the operator why, and what to do. */
   halt(text: string): void {
-    this.#core.fail({ kind: 'corrupt', text });
+    this.#raftCore.fail({ kind: 'corrupt', text });
   }
 
   /** Returns the current time. The value is cached, so that all events in one batch of input see the same time. */
   #nowMs(): number {
-    this.#turnMs ??= this.#ports.nowMs();
-    return this.#turnMs;
+    this.#turnTimeMs ??= this.#ports.nowMs();
+    return this.#turnTimeMs;
   }
 
   /**
@@ -337,58 +341,58 @@ export class RaftReplica {
    * response; those nodes retry them with the next leader.
    */
   #fail(failure: DiskFailure): void {
-    this.#stopped = true;
-    this.#queue.stop();
-    this.#state.endAllChunks();
-    this.#redirects = [];
+    this.#isStopped = true;
+    this.#applyQueue.stop();
+    this.#appliedState.endAllTransfers();
+    this.#redirectedReads = [];
     this.requests.fail(failure.text);
-    this.readers.fail(failure.text);
-    this.#settleReads();
+    this.readers.failAll(failure.text);
+    this.#flushReads();
     emit(this.failures, failure);
   }
 
-  #take(message: PeerMessage): void {
+  #handleMessage(message: PeerMessage): void {
     if (message.type === 'forward.request') {
       const { state } = this;
       const refusal = checkIncarnation(message, state.incarnationOf(message.from), state.appliedIndex);
-      if (refusal !== null && message.from !== this.#id) this.#send(message.from, refusal);
+      if (refusal !== null && message.from !== this.#nodeId) this.#send(message.from, refusal);
       const { term, actors, entries, reads } = message;
       if (actors !== undefined) emit(this.ownerRequests, { term, requests: actors });
       if (actors !== undefined && entries.length + reads.length === 0) return;
-      const stamped = unlessCorrupt(() => entries.map((entry) => this.#stamp(entry))) ?? [];
-      return this.#core.tell({
+      const stampedEntries = unlessCorrupt(() => entries.map((entry) => this.#addStamps(entry))) ?? [];
+      return this.#raftCore.send({
         type: 'requests.proposed',
         from: message.from,
         term,
-        entries: stamped,
+        entries: stampedEntries,
         reads,
       });
     }
     if (message.type === 'forward.refusal') {
       return this.requests.followIncarnation(message.incarnation, message.index, this.#nowMs());
     }
-    if (message.type === 'admin.request') return this.#core.tell(adminEventOf(message));
-    if (message.type === 'forward.response') return this.requests.takeResponse(message, this.#nowMs());
+    if (message.type === 'admin.request') return this.#raftCore.send(adminEventOf(message));
+    if (message.type === 'forward.response') return this.requests.handleResponse(message, this.#nowMs());
     const reason = impossibility(this.raft.snapshot.context, message);
-    if (reason !== null) return emit(this.#streams.notices, impossibleNotice(message, reason));
-    this.#core.receive(message);
+    if (reason !== null) return emit(this.#streams.notices, impossibleMessageNotice(message, reason));
+    this.#raftCore.receive(message);
     if (message.type !== 'append.request') return;
-    const wasClosed = this.readGate.obstacle !== null;
+    const wasGateClosed = this.readGate.obstacle !== null;
     this.readGate.followLeader(message);
-    if (wasClosed) this.readers.advance(this.state.revision);
+    if (wasGateClosed) this.readers.advance(this.state.revision);
   }
 
   /** Adds the leader's `Stamps` to an entry that it is about to append. */
-  #stamp(entry: Entry): Entry {
+  #addStamps(entry: Entry): Entry {
     const { op } = entry;
     if (op === null) return entry;
     const { clock } = this.state.keys.leases;
-    const isTimed =
+    const needsLeaseTime =
       (op.type === 'lease' || op.type === 'renew_leases') && clock.term === this.raft.snapshot.context.term;
     const deletionLimit = canDelete(op) ? this.#findDeletionLimit?.() : undefined;
-    if (!isTimed && deletionLimit === undefined) return entry;
+    if (!needsLeaseTime && deletionLimit === undefined) return entry;
     const stamps: Stamps = {
-      ...(isTimed && { nowMs: clock.read() }),
+      ...(needsLeaseTime && { nowMs: clock.read() }),
       ...(deletionLimit !== undefined && { deletionLimit }),
     };
     return { ...entry, op: { ...op, ...stamps } };
@@ -400,31 +404,31 @@ export class RaftReplica {
    */
   #followIncarnation(): void {
     const { state } = this;
-    this.requests.followIncarnation(state.incarnationOf(this.#id), state.appliedIndex, this.#nowMs());
+    this.requests.followIncarnation(state.incarnationOf(this.#nodeId), state.appliedIndex, this.#nowMs());
   }
 
-  /** Sends the buffered read responses to clients, and forwards the reads buffered in `#redirects` to the leader. */
-  #settleReads(): void {
+  /** Sends the buffered read responses to clients, and forwards the reads buffered in `#redirectedReads` to the leader. */
+  #flushReads(): void {
     if (this.#readResponses.length > 0) {
       const responses = this.#readResponses;
       this.#readResponses = [];
       this.#respond(responses);
     }
-    if (this.#redirects.length > 0) {
-      const requests = this.#redirects;
-      this.#redirects = [];
+    if (this.#redirectedReads.length > 0) {
+      const requests = this.#redirectedReads;
+      this.#redirectedReads = [];
       this.requests.submit(requests, this.#nowMs());
     }
   }
 
   *#takeCheckpoint(checkpoint: Checkpoint): Sliced {
-    // `#admit` may have begun one.
-    while (this.#state.isCheckpointing) yield BLOCKED;
+    // `#mayApply` may have begun a checkpoint already.
+    while (this.#appliedState.isCheckpointing) yield BLOCKED;
     this.#extraCost = 0;
-    if (this.#hasSpaceForCheckpoint()) return this.#state.checkpoint(checkpoint);
+    if (this.#hasSpaceForCheckpoint()) return this.#appliedState.checkpoint(checkpoint);
     // Without the delay, a leader would start the next checkpoint in the same turn.
     this.#ports.timers.set('checkpoint', CHECKPOINT_RETRY_MS, () => {
-      this.#core.tell({ type: 'checkpoint.skipped', index: checkpoint.index });
+      this.#raftCore.send({ type: 'checkpoint.skipped', index: checkpoint.index });
       this.endTurn();
     });
   }
@@ -433,21 +437,21 @@ export class RaftReplica {
    * Holds an entry back until a checkpoint has freed the memory of earlier ones. Raft's own checkpoints are at the
    * commit index, which may be many large deletions ahead on a node that was down.
    */
-  readonly #admit = ({ op }: Entry): boolean => {
+  readonly #mayApply = ({ op }: Entry): boolean => {
     const { keys, appliedIndex: index, appliedTerm: term, membership } = this.state;
-    const fitsWrites = this.#state.appliedBytes <= UNSAVED_SHARE * this.#heapBytes;
-    if (op === null || (fitsWrites && keys.deleted.fitsHeap(op as Stamps))) return true;
-    if (this.#state.isCheckpointing) return false;
+    const writesFitHeap = this.#appliedState.appliedBytes <= MAX_UNSAVED_HEAP_SHARE * this.#heapBytes;
+    if (op === null || (writesFitHeap && keys.deletedBytes.fitsHeap(op as Stamps))) return true;
+    if (this.#appliedState.isCheckpointing) return false;
     const hasLaterSnapshot = (this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0) >= index;
     if (hasLaterSnapshot || !this.#hasSpaceForCheckpoint()) return true;
-    this.#state.checkpoint({ index, term, membership });
+    this.#appliedState.checkpoint({ index, term, membership });
     return false;
   };
 
   #reportCheckpoint(index: number, items: number): void {
-    // A checkpoint of `#admit` has replaced the one that Raft would send as a snapshot, so Raft needs a new one.
+    // A checkpoint of `#mayApply` has replaced the one that Raft would send as a snapshot, so Raft needs a new one.
     if (index !== this.raft.snapshot.context.snapshots.checkpointing?.index)
-      return this.#core.tell({ type: 'checkpoint.requested' });
+      return this.#raftCore.send({ type: 'checkpoint.requested' });
     const event = {
       type: 'checkpoint.durable',
       index,
@@ -455,10 +459,10 @@ export class RaftReplica {
       ...(this.#ports.disk.readEntry && { freeBytes: this.#measureFreeBytes() }),
     } as const;
     this.#isFreeingSpace = false;
-    this.#core.tell(event);
+    this.#raftCore.send(event);
   }
 
-  #carryOut(effect: RaftTask): void {
+  #executeEffect(effect: RaftTask): void {
     switch (effect.type) {
       case 'send':
         return this.#sendMessage(effect);
@@ -467,34 +471,36 @@ export class RaftReplica {
       case 'timer.clear':
         return this.#ports.timers.clear(effect.timer);
       case 'apply':
-        return this.#queue.add(
-          this.#state.apply(effect.firstIndex, effect.entries, this.#admit),
+        return this.#applyQueue.add(
+          this.#appliedState.apply(effect.firstIndex, effect.entries, this.#mayApply),
           effect.entries.length,
         );
       case 'checkpoint':
-        return this.#queue.add(this.#takeCheckpoint(effect.checkpoint));
+        return this.#applyQueue.add(this.#takeCheckpoint(effect.checkpoint));
       case 'snapshot.send':
-        return this.#sendChunk(effect);
+        return this.#sendSnapshotChunk(effect);
       case 'snapshot.end':
-        return this.#state.endChunks(effect.to);
+        return this.#appliedState.endTransfer(effect.to);
       case 'state.restore':
-        return this.#queue.addShort(() => this.#restore(effect.checkpoint));
+        return this.#applyQueue.addCallback(() => this.#restore(effect.checkpoint));
       case 'reads.confirmed': {
         const { context } = this.raft.snapshot;
-        return this.#queue.addShort(() => this.report(this.state.read(effect.index, effect.reads, context)));
+        return this.#applyQueue.addCallback(() =>
+          this.reportResults(this.state.read(effect.index, effect.reads, context)),
+        );
       }
       case 'request.settled':
-        return this.report([effect]);
+        return this.reportResults([effect]);
       case 'recovery':
         return emit(this.#streams.notices, recoveryNotice(effect.node, effect.isOver));
       case 'leader.changed':
-        if (effect.leader === this.#id) this.readGate.followLeader({ term: effect.term, commitIndex: 0 });
-        else this.#state.endAllChunks();
+        if (effect.leader === this.#nodeId) this.readGate.followLeader({ term: effect.term, commitIndex: 0 });
+        else this.#appliedState.endAllTransfers();
         this.requests.changeLeader(effect.leader, effect.term, this.#nowMs());
         if (isRecovering(this.raft.snapshot.context)) this.#hasEarlierIncarnation ||= effect.leader !== null;
-        for (const notice of lossNotices(this.raft.snapshot.context)) emit(this.#streams.notices, notice);
+        for (const notice of logLossNotices(this.raft.snapshot.context)) emit(this.#streams.notices, notice);
         return emit(this.#streams.leaderChanges, {
-          node: this.#id,
+          node: this.#nodeId,
           leader: effect.leader,
           term: effect.term,
         });
@@ -502,72 +508,78 @@ export class RaftReplica {
   }
 
   #restore(checkpoint: Checkpoint): void {
-    this.#state.restore(checkpoint);
+    this.#appliedState.restore(checkpoint);
     this.#followIncarnation();
     emit(this.#streams.applied, { index: this.state.appliedIndex, entries: [] });
   }
 
-  /** Responds to the entries that the queue has applied, and counts their cost towards the next checkpoint. */
+  /**
+   * Reports the results of the entries that the queue has applied, and counts their cost towards the next checkpoint.
+   */
   #reportApplied(cost: number): void {
-    const { entries, results, watchCost } = this.#state.takeApplied();
+    const { entries, results, watchCost } = this.#appliedState.takeApplied();
     this.#extraCost += cost - watchCost - entries.length;
     if (entries.length === 0) return;
     const index = this.state.appliedIndex;
-    this.report(results);
+    this.reportResults(results);
     this.#followIncarnation();
     emit(this.#streams.applied, { index, entries });
     if (this.#extraCost < COST_PER_ENTRY * this.raft.snapshot.context.settings.checkpointEntries) return;
     this.#extraCost = 0;
-    this.#costlyIndex = index;
-    this.#core.tell({ type: 'checkpoint.requested' });
+    this.#costlyWorkIndex = index;
+    this.#raftCore.send({ type: 'checkpoint.requested' });
   }
 
   #sendMessage({ to, message }: Extract<RaftEffect, { type: 'send' }>): void {
     if (message.type !== 'append.request' || !message.entries.some(isEvicted)) return this.#send(to, message);
-    const entries = this.#state.loadEntries(message.prevIndex + 1, message.entries);
+    const entries = this.#appliedState.loadEntries(message.prevIndex + 1, message.entries);
     if (entries !== null) this.#send(to, { ...message, entries });
   }
 
-  #sendChunk(effect: Extract<RaftEffect, { type: 'snapshot.send' }>): void {
+  #sendSnapshotChunk(effect: Extract<RaftEffect, { type: 'snapshot.send' }>): void {
     const { to, term, round, checkpoint, after } = effect;
     const { maxMessageBytes } = this.raft.snapshot.context.settings;
-    const chunk = this.#state.chunk(to, checkpoint, after, maxMessageBytes);
-    if (chunk === null) return this.#core.tell({ type: 'snapshot.unavailable', to });
+    const chunk = this.#appliedState.readNextChunk(to, checkpoint, after, maxMessageBytes);
+    if (chunk === null) return this.#raftCore.send({ type: 'snapshot.unavailable', to });
     this.#send(to, { type: 'snapshot.request', term, round, checkpoint, ...chunk });
   }
 
   /** Sends requests to the leader, or results back to a follower. A message to this node itself is handled directly. */
   #forward(to: string, message: Parameters<RequestsHost['send']>[1]): void {
-    if (to === this.#id) return this.#take({ ...message, from: to });
+    if (to === this.#nodeId) return this.#handleMessage({ ...message, from: to });
     // A sole voter leads before its term is durable, and may finish queued work then. The response counts as lost.
-    if (message.type === 'forward.response' && !this.#core.isTermDurable) return;
+    if (message.type === 'forward.response' && !this.#raftCore.isTermDurable) return;
     if (message.type !== 'forward.request') return this.#send(to, message);
     const reads = markForwarded(this.raft.snapshot.context, message.term, message.reads);
     this.#send(to, reads === message.reads ? message : { ...message, reads });
   }
 
   #send(to: string, body: Parameters<Ports['wire']['send']>[2]): void {
-    this.#ports.wire.send(this.#id, to, body);
+    this.#ports.wire.send(this.#nodeId, to, body);
   }
 
   #setTimer(timer: Extract<RaftEffect, { type: 'timer.set' }>['timer'], ms: number): void {
     const event: RaftEvent = { type: `${timer}.timeout` };
     // Fire a zero timeout immediately, without setting a timer.
-    if (ms === 0) return this.#core.tell(event);
+    if (ms === 0) return this.#raftCore.send(event);
     this.#ports.timers.set(timer, ms, () => {
-      this.#core.tell(event);
+      this.#raftCore.send(event);
       this.endTurn();
     });
   }
 
   /** Delivers results to the waiting clients. The result of a forwarded request goes to the node that forwarded it. */
-  report(results: readonly Result[]): void {
-    if (results.length > 0) this.requests.takeResults(results, this.#nowMs());
+  reportResults(results: readonly Result[]): void {
+    if (results.length > 0) this.requests.handleResults(results, this.#nowMs());
   }
 
   #checkRequests(): void {
-    if (this.#stopped) return;
-    this.requests.checkTimes(this.#nowMs(), recoveryHint(this.raft.snapshot.context), this.#state.applying);
+    if (this.#isStopped) return;
+    this.requests.checkDeadlines(
+      this.#nowMs(),
+      recoveryHint(this.raft.snapshot.context),
+      this.#appliedState.currentEntry,
+    );
     this.endTurn();
   }
 }

@@ -6,11 +6,11 @@ import type { ReplicatedState } from './state-machine.ts';
 
 /** Why a node may not serve reads from its own state. */
 export type ReadObstacle =
-  /** It was removed, or is not added yet. */
+  /** The node was removed, or has not been added yet. */
   | 'notMember'
-  /** It has started with an empty disk, and is receiving the data. */
+  /** The node has started with an empty disk, and is receiving the data. */
   | 'recovering'
-  /** It has not caught up since it started. Until then it has only the state of its last checkpoint. */
+  /** The node has not caught up since it started. Until then it has only the state of its last checkpoint. */
   | 'starting'
   /** The cluster has loaded a part of a backup. */
   | 'restoring';
@@ -22,7 +22,7 @@ export const READ_REFUSALS = {
 } as const;
 
 /** The term of a leader, and its commit index. */
-type Position = { readonly term: number; readonly commitIndex: number };
+type LeaderPosition = { readonly term: number; readonly commitIndex: number };
 
 /**
  * Decides whether a node may serve reads without asking the leader. A session's token alone does not decide that: a
@@ -32,40 +32,47 @@ type Position = { readonly term: number; readonly commitIndex: number };
  */
 export class ReadGate {
   readonly #state: ReplicatedState;
-  readonly #context: () => RaftContext;
-  /** What the node must have applied. It is fixed at the first contact, so that further writes cannot postpone it. */
-  #target: Position | 'unknown' | 'removed' = 'unknown';
+  readonly #getRaftContext: () => RaftContext;
+  /**
+   * The position that the node must have applied. It is fixed at the first contact, so that further writes cannot
+   * postpone it.
+   */
+  #catchUpTarget: LeaderPosition | 'unknown' | 'removed' = 'unknown';
 
-  constructor(state: ReplicatedState, context: () => RaftContext) {
+  constructor(state: ReplicatedState, getRaftContext: () => RaftContext) {
     this.#state = state;
-    this.#context = context;
+    this.#getRaftContext = getRaftContext;
   }
 
-  /** Null if the gate is open. */
+  /** The reason why the gate is closed; null if it is open. */
   get obstacle(): ReadObstacle | null {
-    const context = this.#context();
-    const target = this.#target;
+    const context = this.#getRaftContext();
+    const target = this.#catchUpTarget;
     if (target === 'removed' || !isMember(context.membership, context.settings.id)) return 'notMember';
     if (isRecovering(context)) return 'recovering';
     if (target === 'unknown' || !this.#hasApplied(target)) return 'starting';
     return this.#state.isRestoring ? 'restoring' : null;
   }
 
-  /** Call it after Raft has handled a leader's `append.request`, and when this node is elected. */
-  followLeader({ term, commitIndex }: Position): void {
-    const context = this.#context();
+  /** Records a leader's position. Call it after Raft has handled an `append.request`, and when this node is elected. */
+  followLeader({ term, commitIndex }: LeaderPosition): void {
+    const context = this.#getRaftContext();
     if (term !== context.term) return;
-    if (isRecovering(context) || !isMember(context.membership, context.settings.id)) this.#target = 'unknown';
-    else if (typeof this.#target === 'string') this.#target = { term, commitIndex };
+    if (isRecovering(context) || !isMember(context.membership, context.settings.id))
+      this.#catchUpTarget = 'unknown';
+    else if (typeof this.#catchUpTarget === 'string') this.#catchUpTarget = { term, commitIndex };
   }
 
-  /** Closes the gate until a leader calls again. A node that has missed its removal cannot learn of it from its log. */
+  /**
+   * Closes the gate until a leader contacts this node again. A node that has missed its removal cannot learn of it from
+   * its log.
+   */
   markRemoved(): void {
-    if (this.#context().leader === null) this.#target = 'removed';
+    if (this.#getRaftContext().leader === null) this.#catchUpTarget = 'removed';
   }
 
-  #hasApplied({ term, commitIndex }: Position): boolean {
-    const { log } = this.#context();
+  #hasApplied({ term, commitIndex }: LeaderPosition): boolean {
+    const { log } = this.#getRaftContext();
     const { appliedIndex } = this.#state;
     if (appliedIndex < commitIndex || appliedIndex < log.base.index) return false;
     // A new leader's commit index may be far behind until it has committed an entry of its own term (paper section 8).

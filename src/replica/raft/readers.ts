@@ -23,7 +23,7 @@ const stepper = createStepper(rywReadMachine);
  * The shared initial snapshot for all reads. Copying it is several times cheaper than starting the statechart each
  * time.
  */
-const beginning = stepper.start({
+const initialSnapshot = stepper.start({
   id: '',
   key: null,
   token: 0,
@@ -49,11 +49,11 @@ type ReadersHost = {
   readonly timers: Timers;
   nowMs(): number;
   appliedIndex(): number;
-  leads(): boolean;
+  isLeader(): boolean;
   /** Why this node may not serve reads from its own state now; null if it may. */
   obstacle(): ReadObstacle | null;
   /**
-   * Reads a key from the local state. Returns null if the data on disk is corrupt. In that case, `Readers.fail` has
+   * Reads a key from the local state. Returns null if the data on disk is corrupt. In that case, `Readers.failAll` has
    * already sent the client an error.
    */
   serve(key: Json): Extract<Outcome, { type: 'read_ok' }> | null;
@@ -70,8 +70,8 @@ type Reader = { readonly actor: ChartActor<typeof rywReadMachine>; readonly requ
 export class Readers {
   readonly #host: ReadersHost;
   readonly #steps: Subject<ActorStep>;
-  readonly #waiting = new Map<number, Reader>();
-  #nextNumber = 1;
+  readonly #waitingReaders = new Map<number, Reader>();
+  #nextReaderNumber = 1;
 
   constructor(host: ReadersHost, steps: Subject<ActorStep>) {
     this.#host = host;
@@ -80,30 +80,30 @@ export class Readers {
 
   /** The number of reads that are waiting. */
   get size(): number {
-    return this.#waiting.size;
+    return this.#waitingReaders.size;
   }
 
   /**
    * Starts a read.
    * @param token the minimum log index that the result must reflect
-   * @param remembers true if `token` is known to cover everything that the client has seen from this node
+   * @param isTokenComplete true if `token` is known to cover everything that the client has seen from this node
    */
-  begin(request: ReadRequest, token: number, remembers: boolean): void {
+  begin(request: ReadRequest, token: number, isTokenComplete: boolean): void {
     const { id, waitMs, maxReaders } = this.#host;
     const obstacle = this.#host.obstacle();
     if (obstacle === 'notMember') return this.#refuse(request, `${id} ${READ_REFUSALS.notMember}`);
-    if (this.#waiting.size >= maxReaders) {
+    if (this.#waitingReaders.size >= maxReaders) {
       const text = `${maxReaders} reads are waiting at this node already; try again later, or ask another node`;
       return this.#refuse(request, text);
     }
-    const number = this.#nextNumber;
-    this.#nextNumber += 1;
-    const actor = new ChartActor(`ryw-read ${number}`, stepper, this.#steps);
-    this.#waiting.set(number, { actor, request });
-    listen(actor.outlet, (effect) => this.#carryOut(number, request, effect));
+    const readerNumber = this.#nextReaderNumber;
+    this.#nextReaderNumber += 1;
+    const actor = new ChartActor(`ryw-read ${readerNumber}`, stepper, this.#steps);
+    this.#waitingReaders.set(readerNumber, { actor, request });
+    listen(actor.outlet, (effect) => this.#executeEffect(readerNumber, request, effect));
     const { key, preferFollower } = request.op;
     actor.resume(
-      stepper.at(beginning, {
+      stepper.at(initialSnapshot, {
         id,
         key,
         token,
@@ -111,14 +111,14 @@ export class Readers {
         sinceMs: this.#host.nowMs(),
         waitMs,
         appliedIndex: obstacle === null ? this.#host.appliedIndex() : BELOW_EVERY_TOKEN,
-        leads: this.#host.leads(),
+        leads: this.#host.isLeader(),
         // A recovery can take minutes, so the read goes to the leader without waiting.
-        remembers: remembers && obstacle !== 'recovering',
+        remembers: isTokenComplete && obstacle !== 'recovering',
         outcome: null,
         waitedMs: 0,
       }),
     );
-    this.#tell(number, { type: 'read.began' });
+    this.#sendEvent(readerNumber, { type: 'read.began' });
   }
 
   /**
@@ -126,68 +126,80 @@ export class Readers {
    * one.
    */
   advance(index: number): void {
-    if (this.#waiting.size === 0 || this.#host.obstacle() !== null) return;
-    for (const [number, { actor }] of this.#waiting) {
+    if (this.#waitingReaders.size === 0 || this.#host.obstacle() !== null) return;
+    for (const [readerNumber, { actor }] of this.#waitingReaders) {
       if (actor.snapshot.context.token > index) continue;
-      this.#tell(number, { type: 'applied', index, nowMs: this.#host.nowMs() });
+      this.#sendEvent(readerNumber, { type: 'applied', index, nowMs: this.#host.nowMs() });
     }
   }
 
-  changeLeader(leads: boolean): void {
-    for (const number of [...this.#waiting.keys()]) this.#tell(number, { type: 'leader.changed', leads });
+  changeLeader(isLeader: boolean): void {
+    for (const readerNumber of [...this.#waitingReaders.keys()])
+      this.#sendEvent(readerNumber, { type: 'leader.changed', leads: isLeader });
   }
 
   /** Completes a read that was forwarded to the leader, using the leader's result. */
   settle({ reader, outcome, index, servedBy }: SettledRead): void {
-    this.#tell(reader, { type: 'leader.responded', outcome, index, servedBy, nowMs: this.#host.nowMs() });
+    this.#sendEvent(reader, {
+      type: 'leader.responded',
+      outcome,
+      index,
+      servedBy,
+      nowMs: this.#host.nowMs(),
+    });
   }
 
   /** Fails all waiting reads, with `text` as the error message. */
-  fail(text: string): void {
-    for (const { request } of this.#waiting.values()) this.#refuse(request, text);
-    this.end();
+  failAll(text: string): void {
+    for (const { request } of this.#waitingReaders.values()) this.#refuse(request, text);
+    this.endAll();
   }
 
   /** Ends all waiting reads. Called when the node shuts down and will apply no more log entries. */
-  end(): void {
-    for (const number of [...this.#waiting.keys()]) this.#tell(number, { type: 'input.ended' });
+  endAll(): void {
+    for (const readerNumber of [...this.#waitingReaders.keys()])
+      this.#sendEvent(readerNumber, { type: 'input.ended' });
   }
 
-  #tell(number: number, event: Parameters<ChartActor<typeof rywReadMachine>['inbox']['next']>[0]): void {
-    const reader = this.#waiting.get(number);
+  #sendEvent(
+    readerNumber: number,
+    event: Parameters<ChartActor<typeof rywReadMachine>['inbox']['next']>[0],
+  ): void {
+    const reader = this.#waitingReaders.get(readerNumber);
     if (reader === undefined) return;
     reader.actor.inbox.next(event);
-    this.#forgetEnded(number);
+    this.#removeIfDone(readerNumber);
   }
 
-  #forgetEnded(number: number): void {
-    if (this.#waiting.get(number)?.actor.snapshot.status === 'done') this.#waiting.delete(number);
+  #removeIfDone(readerNumber: number): void {
+    if (this.#waitingReaders.get(readerNumber)?.actor.snapshot.status === 'done')
+      this.#waitingReaders.delete(readerNumber);
   }
 
-  #carryOut(number: number, request: ReadRequest, effect: RywReadEffect): void {
+  #executeEffect(readerNumber: number, request: ReadRequest, effect: RywReadEffect): void {
     const { id, timers } = this.#host;
-    const timer = `ryw-read ${number}`;
+    const timerName = `ryw-read ${readerNumber}`;
     switch (effect.type) {
       case 'timer.set':
-        return timers.set(timer, effect.ms, () => {
-          this.#tell(number, { type: 'wait.timeout' });
+        return timers.set(timerName, effect.ms, () => {
+          this.#sendEvent(readerNumber, { type: 'wait.timeout' });
           this.#host.endTurn();
         });
       case 'timer.clear':
-        return timers.clear(timer);
+        return timers.clear(timerName);
       case 'serve': {
         const index = this.#host.appliedIndex();
-        const served = { servedBy: id, index, waitedMs: effect.waitedMs, reason: null };
+        const servedFields = { servedBy: id, index, waitedMs: effect.waitedMs, reason: null };
         const value = this.#host.serve(effect.key);
         return value === null
           ? undefined
-          : this.#respond(request, { ...value, type: 'ryw_read_ok', ...served });
+          : this.#respond(request, { ...value, type: 'ryw_read_ok', ...servedFields });
       }
       case 'redirect': {
         const { key, minIndex, sinceMs } = effect;
         const { client, msgId, bytes } = request;
         const op = { type: 'read', key } as const;
-        return this.#host.redirect({ client, msgId, bytes, op, reader: number, sinceMs, minIndex });
+        return this.#host.redirect({ client, msgId, bytes, op, reader: readerNumber, sinceMs, minIndex });
       }
       case 'respond':
         return this.#respond(request, effect.outcome);

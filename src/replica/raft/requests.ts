@@ -22,13 +22,13 @@ import { inOrder, transfersTo } from '../../../machines/requests/responses.ts';
 import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { Incarnation } from './incarnation.ts';
-import { LeaderLink, type LeaderLinkSettings, largeBytes } from './leader-link.ts';
+import { LeaderLink, type LeaderLinkSettings, largeRequestBytes } from './leader-link.ts';
 
-type Snapshot = SnapshotFrom<typeof requestMachine>;
+type RequestSnapshot = SnapshotFrom<typeof requestMachine>;
 
 const stepper = createStepper(requestMachine);
 /** The shared initial snapshot for all requests. Copying it is several times cheaper than starting the statechart. */
-const arrived = stepper.start({
+const initialSnapshot = stepper.start({
   first: 1,
   requests: [
     {
@@ -57,7 +57,7 @@ export type RequestsSettings = LeaderLinkSettings & {
   readonly maxMessageBytes: number;
 };
 
-const LIMITS = {
+const DEFAULT_LIMITS = {
   deadlineMs: 880,
   retryMs: 300,
   maxWaitMs: 700,
@@ -69,7 +69,7 @@ const LIMITS = {
 
 /** The callbacks that `Requests` needs from its replica. */
 export type RequestsHost = {
-  /** Schedules a call to `checkTimes` in `ms` milliseconds, replacing any call scheduled earlier. */
+  /** Schedules a call to `checkDeadlines` in `ms` milliseconds, replacing any call scheduled earlier. */
   setTimer(ms: number): void;
   respond(responses: readonly ClientResponse[]): void;
   /** Delivers the leader's result for a read-your-writes read that was redirected to the leader. */
@@ -91,22 +91,22 @@ export class Requests {
   readonly #settings: RequestsSettings;
   readonly #steps: Subject<ActorStep> | undefined;
   /** One statechart snapshot for each batch that still has pending requests, ordered by request number. */
-  #open: readonly Snapshot[] = [];
-  #nextNumber = 1;
+  #pendingBatches: readonly RequestSnapshot[] = [];
+  #nextRequestNumber = 1;
   /** The total size in bytes of all pending large requests. */
-  #largeBytes = 0;
+  #pendingLargeBytes = 0;
   #leader: string | null = null;
-  readonly #link: LeaderLink;
+  readonly #leaderLink: LeaderLink;
   /** The current leader's term or, if there is no leader, the latest known term. */
   #term = 0;
   readonly #incarnation: Incarnation;
   /** The time at which the timer will fire; null if it is not set. */
-  #timeoutMs: number | null = null;
+  #timerDueMs: number | null = null;
   /** This field and the next three buffer the effects emitted by the request statecharts until they are executed. */
-  #responses: (readonly ClientResponse[])[] = [];
-  #reads: SettledRead[] = [];
-  #forwards: RequestContext[] = [];
-  #postponed: Submission[] = [];
+  #bufferedResponses: (readonly ClientResponse[])[] = [];
+  #settledReads: SettledRead[] = [];
+  #batchesToForward: RequestContext[] = [];
+  #postponedReads: Submission[] = [];
 
   /** @param steps receives every statechart transition, for tracing */
   constructor(
@@ -115,9 +115,9 @@ export class Requests {
     steps?: Subject<ActorStep>,
   ) {
     this.#host = host;
-    this.#settings = { ...LIMITS, ...settings };
+    this.#settings = { ...DEFAULT_LIMITS, ...settings };
     this.#incarnation = new Incarnation(settings.incarnation);
-    this.#link = new LeaderLink(this.#settings);
+    this.#leaderLink = new LeaderLink(this.#settings);
     this.#steps = steps;
   }
 
@@ -128,31 +128,33 @@ export class Requests {
 
   /** The number of requests that are still waiting for a response. */
   get size(): number {
-    return this.#open.reduce((sum, { context }) => sum + context.open, 0);
+    return this.#pendingBatches.reduce((sum, { context }) => sum + context.open, 0);
   }
 
   /** Accepts a batch of client requests, and forwards them if a leader is known. */
   submit(requests: readonly Submission[], nowMs: number): void {
     const { maxOpen, maxOpenBytes } = this.#settings;
-    const refused = beyondLimits(requests, maxOpen - this.size, maxOpenBytes - this.#largeBytes);
+    const refused = beyondLimits(requests, maxOpen - this.size, maxOpenBytes - this.#pendingLargeBytes);
     const accepted = refused.size === 0 ? requests : requests.filter((request) => !refused.has(request));
-    const started = groupsOf(accepted).map((group) => this.#start(group));
-    const forwarded =
+    const startedBatches = groupsOf(accepted).map((group) => this.#startBatch(group));
+    const newBatches =
       this.#leader === null
-        ? started
-        : started.map((snapshot) =>
-            largeBytes(snapshot.context) > 0
+        ? startedBatches
+        : startedBatches.map((snapshot) =>
+            largeRequestBytes(snapshot.context) > 0
               ? snapshot
               : this.#step(snapshot, { type: 'forward.due', nowMs }),
           );
-    this.#open = this.#open.length === 0 ? forwarded : this.#open.concat(forwarded);
-    for (const group of groupsOf([...refused])) this.#step(this.#start(group), this.#queueFull());
-    this.#forwardLarge(nowMs);
-    this.#setTimer(forwarded, nowMs);
-    this.#carryOut();
+    this.#pendingBatches =
+      this.#pendingBatches.length === 0 ? newBatches : this.#pendingBatches.concat(newBatches);
+    for (const group of groupsOf([...refused]))
+      this.#step(this.#startBatch(group), this.#createQueueFullEvent());
+    this.#forwardLargeRequests(nowMs);
+    this.#setTimer(newBatches, nowMs);
+    this.#executeEffects();
   }
 
-  #queueFull(): RequestEvent {
+  #createQueueFullEvent(): RequestEvent {
     const text = 'too many requests are waiting at this node; try again later, or ask another node';
     return { type: 'queue.full', text };
   }
@@ -162,79 +164,82 @@ export class Requests {
     this.#leader = leader;
     this.#term = term;
     if (leader === null) return;
-    this.#link.change(nowMs);
+    this.#leaderLink.resetForNewLeader(nowMs);
     // Any pending request to transfer leadership to the new leader has now succeeded.
     this.#stepAll((context) => {
       const outcomes = transfersTo(leader, context);
       return outcomes.length === 0 ? null : { type: 'outcomes.received', outcomes, servedBy: leader };
     });
-    this.#stepAll((context) => (largeBytes(context) > 0 ? null : { type: 'forward.due', nowMs }));
-    this.#forwardLarge(nowMs);
-    this.#carryOut();
+    this.#stepAll((context) => (largeRequestBytes(context) > 0 ? null : { type: 'forward.due', nowMs }));
+    this.#forwardLargeRequests(nowMs);
+    this.#executeEffects();
   }
 
   /**
-   * Records that `latest` is the incarnation (run) of this node that last had a request applied, as of log index
-   * `index`. If this process does not know that incarnation, it starts a new one and forwards all pending writes again.
+   * Records that `appliedIncarnation` is the incarnation (run) of this node that last had a request applied, as of log
+   * index `index`. If this process does not know that incarnation, it starts a new one and forwards all pending writes
+   * again.
    */
-  followIncarnation(latest: number | null, index: number, nowMs: number): void {
-    const isNew = this.#incarnation.follow(latest, index);
-    if (!isNew || this.#leader === null || this.#open.length === 0) return;
-    this.#link.change(nowMs);
+  followIncarnation(appliedIncarnation: number | null, index: number, nowMs: number): void {
+    const isNewIncarnation = this.#incarnation.observeApplied(appliedIncarnation, index);
+    if (!isNewIncarnation || this.#leader === null || this.#pendingBatches.length === 0) return;
+    this.#leaderLink.resetForNewLeader(nowMs);
     this.#stepAll((context) => {
-      return context.kind === 'write' && largeBytes(context) === 0 ? { type: 'forward.due', nowMs } : null;
+      return context.kind === 'write' && largeRequestBytes(context) === 0
+        ? { type: 'forward.due', nowMs }
+        : null;
     });
-    this.#forwardLarge(nowMs);
-    this.#carryOut();
+    this.#forwardLargeRequests(nowMs);
+    this.#executeEffects();
   }
 
   /**
    * Handles the results of operations executed on this node. Results of the node's own requests go to its clients. If
    * this node is the leader, it sends the other results to the nodes that forwarded the requests.
    */
-  takeResults(results: readonly Result[], nowMs: number): void {
+  handleResults(results: readonly Result[], nowMs: number): void {
     const { id, maxMessageBytes } = this.#settings;
     const isOwn = ({ origin }: Result) =>
       origin.node === id && this.#incarnation.includes(origin.incarnation);
-    const own = results.every(isOwn) ? results : results.filter(isOwn);
-    this.#settle(own, id, nowMs);
-    if (this.#leader !== id || own.length === results.length) return;
-    const others = results.filter(({ origin }) => origin.node !== id);
-    for (const { to, message } of outcomeMessages(others, this.#term, maxMessageBytes)) {
+    const ownResults = results.every(isOwn) ? results : results.filter(isOwn);
+    this.#deliverOutcomes(ownResults, id, nowMs);
+    if (this.#leader !== id || ownResults.length === results.length) return;
+    const forwardedResults = results.filter(({ origin }) => origin.node !== id);
+    for (const { to, message } of outcomeMessages(forwardedResults, this.#term, maxMessageBytes)) {
       this.#host.send(to, message);
     }
   }
 
   /** Handles the leader's response to forwarded requests. Ignores responses meant for an earlier run of this node. */
-  takeResponse({ from, term, incarnation, outcomes }: ForwardResponse, nowMs: number): void {
+  handleResponse({ from, term, incarnation, outcomes }: ForwardResponse, nowMs: number): void {
     if (!this.#incarnation.includes(incarnation)) return;
     // Ignore "temporarily unavailable" errors from an old leader. They are not in the log, so a newer leader may still
     // apply the request.
     const isBinding = ({ outcome }: ForwardedOutcome) =>
       outcome.type !== 'error' || outcome.code !== ERROR.temporarilyUnavailable;
-    this.#settle(term >= this.#term ? outcomes : outcomes.filter(isBinding), from, nowMs);
+    this.#deliverOutcomes(term >= this.#term ? outcomes : outcomes.filter(isBinding), from, nowMs);
   }
 
   /**
    * Times out requests that are past their deadline, and forwards lost requests again.
    * @param hint a possible cause, appended to the timeout error message
-   * @param applying the entry that this node has begun to apply. Its request gets a result, however long that takes
+   * @param currentEntry the entry that this node has begun to apply. Its request gets a result, however long that takes
    */
-  checkTimes(nowMs: number, hint = '', applying: Entry | null = null): void {
+  checkDeadlines(nowMs: number, hint = '', currentEntry: Entry | null = null): void {
     const { deadlineMs } = this.#settings;
     const leader = this.#leader;
-    const who = leader === null ? 'no leader was found' : `the leader ${leader} did not confirm it`;
-    const text = `${who} within ${deadlineMs} ms${hint}`;
-    this.#timeoutMs = null;
+    const problem = leader === null ? 'no leader was found' : `the leader ${leader} did not confirm it`;
+    const text = `${problem} within ${deadlineMs} ms${hint}`;
+    this.#timerDueMs = null;
     this.#stepAll((context) => {
-      if (applying !== null && this.#hasProposed(context, applying)) return null;
+      if (currentEntry !== null && this.#hasProposed(context, currentEntry)) return null;
       if (context.sinceMs + deadlineMs <= nowMs) return { type: 'deadline.passed', text };
-      const isDue = leader !== null && this.#link.hasLost(context, nowMs);
+      const isDue = leader !== null && this.#leaderLink.seemsLost(context, nowMs);
       return isDue ? { type: 'forward.due', nowMs } : null;
     });
-    this.#forwardLarge(nowMs);
-    this.#setTimer(this.#open, nowMs);
-    this.#carryOut();
+    this.#forwardLargeRequests(nowMs);
+    this.#setTimer(this.#pendingBatches, nowMs);
+    this.#executeEffects();
   }
 
   #hasProposed({ first, requests }: RequestContext, { origin, number }: Entry): boolean {
@@ -245,126 +250,139 @@ export class Requests {
   /** Fails all pending requests because this node has stopped. `text` is the error message. */
   fail(text: string): void {
     this.#stepAll(() => ({ type: 'node.failed', text }));
-    this.#carryOut();
+    this.#executeEffects();
   }
 
   /** Forwards queued large requests in order, until the limit on bytes in flight is reached. */
-  #forwardLarge(nowMs: number): void {
-    if (this.#largeBytes === 0 || this.#leader === null) return;
+  #forwardLargeRequests(nowMs: number): void {
+    if (this.#pendingLargeBytes === 0 || this.#leader === null) return;
     let hasCapacity = true;
     this.#stepAll((context) => {
-      if (!hasCapacity || largeBytes(context) === 0 || this.#link.wasForwarded(context)) return null;
-      if (context.forwardedMs === null && this.#link.isTooLate(context, nowMs)) return this.#queueFull();
-      hasCapacity = this.#link.reserveBytes(context, nowMs);
+      if (!hasCapacity || largeRequestBytes(context) === 0 || this.#leaderLink.wasForwarded(context))
+        return null;
+      if (context.forwardedMs === null && this.#leaderLink.hasWaitedTooLong(context, nowMs))
+        return this.#createQueueFullEvent();
+      hasCapacity = this.#leaderLink.reserveBytes(context, nowMs);
       return hasCapacity ? { type: 'forward.due', nowMs } : null;
     });
   }
 
-  #settle(unordered: readonly ForwardedOutcome[], servedBy: string, nowMs: number): void {
-    this.#link.takeResponse(unordered, nowMs);
-    if (this.#open.length === 0) return;
-    const outcomes = inOrder(unordered);
-    let next = 0;
+  #deliverOutcomes(unorderedOutcomes: readonly ForwardedOutcome[], servedBy: string, nowMs: number): void {
+    this.#leaderLink.recordResponse(unorderedOutcomes, nowMs);
+    if (this.#pendingBatches.length === 0) return;
+    const outcomes = inOrder(unorderedOutcomes);
+    let outcomeIndex = 0;
     this.#stepAll((context) => {
       const { first, requests } = context;
-      const end = first + requests.length;
-      while (next < outcomes.length && (outcomes[next] as ForwardedOutcome).number < first) next += 1;
-      const from = next;
-      while (next < outcomes.length && (outcomes[next] as ForwardedOutcome).number < end) next += 1;
-      if (from === next) return null;
-      this.#link.noteResponse(context);
-      const own = next - from === outcomes.length ? outcomes : outcomes.slice(from, next);
-      return { type: 'outcomes.received', outcomes: own, servedBy };
+      const endNumber = first + requests.length;
+      while (outcomeIndex < outcomes.length && (outcomes[outcomeIndex] as ForwardedOutcome).number < first)
+        outcomeIndex += 1;
+      const startIndex = outcomeIndex;
+      while (
+        outcomeIndex < outcomes.length &&
+        (outcomes[outcomeIndex] as ForwardedOutcome).number < endNumber
+      )
+        outcomeIndex += 1;
+      if (startIndex === outcomeIndex) return null;
+      this.#leaderLink.recordCompletion(context);
+      const batchOutcomes =
+        outcomeIndex - startIndex === outcomes.length ? outcomes : outcomes.slice(startIndex, outcomeIndex);
+      return { type: 'outcomes.received', outcomes: batchOutcomes, servedBy };
     });
-    if (this.#postponed.length > 0) {
-      this.#open = this.#open.concat(this.#postponed.map((read) => this.#start([read])));
-      this.#postponed = [];
+    if (this.#postponedReads.length > 0) {
+      this.#pendingBatches = this.#pendingBatches.concat(
+        this.#postponedReads.map((read) => this.#startBatch([read])),
+      );
+      this.#postponedReads = [];
     }
-    this.#forwardLarge(nowMs);
-    this.#carryOut();
+    this.#forwardLargeRequests(nowMs);
+    this.#executeEffects();
   }
 
   /** Gives each request of a batch a sequence number, and creates the statechart that tracks the batch. */
-  #start(requests: readonly Submission[]): Snapshot {
-    const input = { first: this.#nextNumber, requests };
-    this.#nextNumber += requests.length;
-    const snapshot = stepper.at(arrived, createRequestContext({ input }));
-    this.#largeBytes += largeBytes(snapshot.context);
-    this.#report({ type: 'started' }, null, snapshot, []);
+  #startBatch(requests: readonly Submission[]): RequestSnapshot {
+    const input = { first: this.#nextRequestNumber, requests };
+    this.#nextRequestNumber += requests.length;
+    const snapshot = stepper.at(initialSnapshot, createRequestContext({ input }));
+    this.#pendingLargeBytes += largeRequestBytes(snapshot.context);
+    this.#traceStep({ type: 'started' }, null, snapshot, []);
     return snapshot;
   }
 
   /** Sends each pending batch the event that `eventFor` returns for it, if any, and drops the batches that finish. */
   #stepAll(eventFor: (context: RequestContext) => RequestEvent | null): void {
-    const open: Snapshot[] = [];
-    for (const before of this.#open) {
+    const pendingBatches: RequestSnapshot[] = [];
+    for (const before of this.#pendingBatches) {
       const event = eventFor(before.context);
       const after = event === null ? before : this.#step(before, event);
-      if (after.status === 'active') open.push(after);
+      if (after.status === 'active') pendingBatches.push(after);
     }
-    this.#open = open;
+    this.#pendingBatches = pendingBatches;
   }
 
-  #step(before: Snapshot, event: RequestEvent): Snapshot {
+  #step(before: RequestSnapshot, event: RequestEvent): RequestSnapshot {
     const { snapshot, effects } = stepper.step(before, event);
-    this.#report(event, before, snapshot, effects);
-    if (snapshot.status !== 'active') this.#largeBytes -= largeBytes(before.context);
+    this.#traceStep(event, before, snapshot, effects);
+    if (snapshot.status !== 'active') this.#pendingLargeBytes -= largeRequestBytes(before.context);
     for (const effect of effects) {
-      if (effect.type === 'forward') this.#forwards.push(snapshot.context);
-      else if (effect.type === 'respond') this.#responses.push(effect.responses);
-      else if (effect.type === 'reads.postponed') this.#postponed.push(...effect.reads);
-      else this.#reads.push(...effect.reads);
+      if (effect.type === 'forward') this.#batchesToForward.push(snapshot.context);
+      else if (effect.type === 'respond') this.#bufferedResponses.push(effect.responses);
+      else if (effect.type === 'reads.postponed') this.#postponedReads.push(...effect.reads);
+      else this.#settledReads.push(...effect.reads);
     }
     return snapshot;
   }
 
   /** Executes the buffered effects of all request statecharts. The host callbacks may re-enter this class. */
-  #carryOut(): void {
+  #executeEffects(): void {
     const leader = this.#leader;
-    const [responses, reads, messages] = [this.#responses, this.#reads, this.#messages()];
-    if (responses.length > 0) this.#responses = [];
-    if (reads.length > 0) this.#reads = [];
+    const [responses, reads, messages] = [this.#bufferedResponses, this.#settledReads, this.#takeMessages()];
+    if (responses.length > 0) this.#bufferedResponses = [];
+    if (reads.length > 0) this.#settledReads = [];
     for (const read of reads) this.#host.settleRead(read);
-    const [first, ...more] = responses;
-    if (first !== undefined) this.#host.respond(more.length === 0 ? first : responses.flat());
+    const [first, ...otherResponses] = responses;
+    if (first !== undefined) this.#host.respond(otherResponses.length === 0 ? first : responses.flat());
     if (leader !== null) for (const message of messages) this.#host.send(leader, message);
   }
 
   /** Builds the messages that carry the buffered requests to the leader, and clears the buffer. */
-  #messages(): ReturnType<typeof requestMessages> {
-    if (this.#forwards.length === 0) return [];
+  #takeMessages(): ReturnType<typeof requestMessages> {
+    if (this.#batchesToForward.length === 0) return [];
     // Send small requests first, so that they do not wait behind large ones.
-    const isSmall = (context: RequestContext) => largeBytes(context) === 0;
-    const [small, large] = [this.#forwards.filter(isSmall), this.#forwards.filter((one) => !isSmall(one))];
-    this.#forwards = [];
+    const isSmall = (context: RequestContext) => largeRequestBytes(context) === 0;
+    const [small, large] = [
+      this.#batchesToForward.filter(isSmall),
+      this.#batchesToForward.filter((batch) => !isSmall(batch)),
+    ];
+    this.#batchesToForward = [];
     const { id, maxMessageBytes, incarnation } = this.#settings;
     // Compute `floor`: all requests numbered below it are finished and will never be forwarded again.
-    const oldest = this.#open[0]?.context;
+    const oldestBatch = this.#pendingBatches[0]?.context;
     const floor =
-      oldest === undefined
-        ? this.#nextNumber
-        : oldest.first + oldest.requests.findIndex((request) => request !== null);
-    const origin = this.#incarnation.origin(id, floor);
-    return [small, large].flatMap((some) =>
-      requestMessages(some, this.#term, origin, maxMessageBytes, incarnation),
+      oldestBatch === undefined
+        ? this.#nextRequestNumber
+        : oldestBatch.first + oldestBatch.requests.findIndex((request) => request !== null);
+    const origin = this.#incarnation.createOrigin(id, floor);
+    return [small, large].flatMap((batches) =>
+      requestMessages(batches, this.#term, origin, maxMessageBytes, incarnation),
     );
   }
 
   /** Sets the timer for the next deadline or retry of these requests, unless it is already set to fire sooner. */
-  #setTimer(snapshots: readonly Snapshot[], nowMs: number): void {
+  #setTimer(snapshots: readonly RequestSnapshot[], nowMs: number): void {
     if (snapshots.length === 0) return;
     const { deadlineMs, retryMs } = this.#settings;
     const sinceMs = snapshots.reduce((first, { context }) => Math.min(first, context.sinceMs), nowMs);
     const ms = Math.max(1, Math.min(retryMs, sinceMs + deadlineMs - nowMs));
-    if (this.#timeoutMs !== null && this.#timeoutMs <= nowMs + ms) return;
-    this.#timeoutMs = nowMs + ms;
+    if (this.#timerDueMs !== null && this.#timerDueMs <= nowMs + ms) return;
+    this.#timerDueMs = nowMs + ms;
     this.#host.setTimer(ms);
   }
 
-  #report(
+  #traceStep(
     event: ActorStep['event'],
-    before: Snapshot | null,
-    snapshot: Snapshot,
+    before: RequestSnapshot | null,
+    snapshot: RequestSnapshot,
     effects: ActorStep['effects'],
   ): void {
     if (!this.#steps?.observed) return;

@@ -5,8 +5,8 @@ import { type ActorStep, emit, listen, VirtualActors } from '../../runtime/chart
 import { createStepper } from '../../runtime/step.ts';
 
 const sessionStepper = createStepper(sessionMachine);
-const fresh = sessionStepper.start(undefined).snapshot;
-const tracking: SnapshotFrom<typeof sessionMachine> = sessionStepper.machine.resolveState({
+const freshSnapshot = sessionStepper.start(undefined).snapshot;
+const trackingSnapshot: SnapshotFrom<typeof sessionMachine> = sessionStepper.machine.resolveState({
   value: 'tracking',
   context: { shownIndex: 0 },
 });
@@ -31,9 +31,9 @@ export class Sessions {
   >;
   readonly #capacity: number;
   /** Maps each client name to the highest index returned to that client. Ordered least recently used first. */
-  readonly #shown = new Map<string, number>();
-  #latest: string | null = null;
-  #forgottenIndex = 0;
+  readonly #shownIndexByClient = new Map<string, number>();
+  #mostRecentClient: string | null = null;
+  #highestEvictedIndex = 0;
 
   /**
    * @param capacity the maximum number of sessions; with 0, all clients share a single index
@@ -43,60 +43,62 @@ export class Sessions {
     this.#capacity = capacity;
     this.actors = new VirtualActors(
       sessionStepper,
-      { name: ({ client }) => `session ${client}`, load: ({ client }) => this.#load(client) },
+      { name: ({ client }) => `session ${client}`, load: ({ client }) => this.#loadSnapshot(client) },
       steps,
     );
-    listen(this.actors.outlet, ({ cause, effect }) => this.#shown.set(cause.client, effect.index));
+    listen(this.actors.outlet, ({ cause, effect }) =>
+      this.#shownIndexByClient.set(cause.client, effect.index),
+    );
   }
 
   /** The number of client sessions currently stored. */
   get size(): number {
-    return this.#shown.size;
+    return this.#shownIndexByClient.size;
   }
 
   /** Reports whether this node has a session for the client. */
-  knows(client: string): boolean {
-    return this.#shown.has(client);
+  hasSession(client: string): boolean {
+    return this.#shownIndexByClient.has(client);
   }
 
   /** Returns the minimum log index that a read by this client must reflect. */
   tokenOf(client: string): number {
-    return this.#shown.get(client) ?? this.#forgottenIndex;
+    return this.#shownIndexByClient.get(client) ?? this.#highestEvictedIndex;
   }
 
   /** Records that the client is being sent a response that reflects log index `index`. */
-  show(client: string, index: number): void {
+  recordShownIndex(client: string, index: number): void {
     if (this.#capacity === 0 || client.length > MAX_NAME_LENGTH) {
-      this.#forgottenIndex = Math.max(this.#forgottenIndex, index);
+      this.#highestEvictedIndex = Math.max(this.#highestEvictedIndex, index);
       return;
     }
-    this.#touch(client);
+    this.#markRecentlyUsed(client);
     const event: SessionEvent = { type: 'index.shown', index };
     emit(this.actors.inbox, { client, event });
-    if (this.#shown.size > this.#capacity) this.#forgetOne();
+    if (this.#shownIndexByClient.size > this.#capacity) this.#evictOldest();
   }
 
   /**
    * Marks the client's session as the most recently used. A new session starts at the highest index of any evicted
    * session, because this client may have been evicted earlier.
    */
-  #touch(client: string): void {
-    if (client === this.#latest) return;
+  #markRecentlyUsed(client: string): void {
+    if (client === this.#mostRecentClient) return;
     const token = this.tokenOf(client);
-    this.#latest = client;
-    this.#shown.delete(client);
-    this.#shown.set(client, token);
+    this.#mostRecentClient = client;
+    this.#shownIndexByClient.delete(client);
+    this.#shownIndexByClient.set(client, token);
   }
 
-  #load(client: string): typeof tracking {
+  #loadSnapshot(client: string): typeof trackingSnapshot {
     const shownIndex = this.tokenOf(client);
-    return shownIndex === 0 ? fresh : sessionStepper.at(tracking, { shownIndex });
+    return shownIndex === 0 ? freshSnapshot : sessionStepper.at(trackingSnapshot, { shownIndex });
   }
 
-  #forgetOne(): void {
-    for (const [client, index] of this.#shown) {
-      this.#shown.delete(client);
-      this.#forgottenIndex = Math.max(this.#forgottenIndex, index);
+  #evictOldest(): void {
+    for (const [client, index] of this.#shownIndexByClient) {
+      this.#shownIndexByClient.delete(client);
+      this.#highestEvictedIndex = Math.max(this.#highestEvictedIndex, index);
       return;
     }
   }

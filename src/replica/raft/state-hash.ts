@@ -2,16 +2,24 @@ import { crc32, fmix32 } from '../../util/hash.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { pack } from '../../wire/packing.ts';
 import { ACTOR_PREFIXES } from './actor-tables.ts';
-import { CONTENTS, OTHER_KEYS, STRING_KEYS } from './keys/key-items.ts';
-import { LEASE_INDEXES, LEASES } from './keys/leases.ts';
-import { SPANS } from './keys/spans.ts';
+import { CONTENT_PREFIX, JSON_KEY_PREFIX, STRING_KEY_PREFIX } from './keys/key-items.ts';
+import { LEASE_INDEXES, LEASE_PREFIX } from './keys/leases.ts';
+import { SPAN_PREFIX } from './keys/spans.ts';
 import type { FrozenItems } from './state-items.ts';
 
 /**
- * Keys, leases and actors, with their indexes. The other items are buffered until a checkpoint, or contain error
- * messages, which may differ between versions.
+ * The hash covers keys, leases and actors, with their indexes. The other items are buffered until a checkpoint, or
+ * contain error messages, which may differ between versions.
  */
-const HASHED = [STRING_KEYS, CONTENTS, OTHER_KEYS, SPANS, LEASES, ...LEASE_INDEXES, ...ACTOR_PREFIXES];
+const HASHED_PREFIXES = [
+  STRING_KEY_PREFIX,
+  CONTENT_PREFIX,
+  JSON_KEY_PREFIX,
+  SPAN_PREFIX,
+  LEASE_PREFIX,
+  ...LEASE_INDEXES,
+  ...ACTOR_PREFIXES,
+];
 
 /**
  * Verifies all items, and returns a hash of 32 bits that all nodes share at one index. It is a sum, so it does not depend
@@ -22,7 +30,7 @@ export function* hashState(items: FrozenItems): Sliced<number> {
   let sum = 0;
   for (const chunk of items.readAll()) {
     for (const [name, value] of chunk)
-      if (HASHED.some((prefix) => name.startsWith(prefix)))
+      if (HASHED_PREFIXES.some((prefix) => name.startsWith(prefix)))
         sum = (sum + fmix32(crc32(pack([name, value])))) >>> 0;
     yield chunk.length;
   }

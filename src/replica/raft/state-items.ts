@@ -16,18 +16,23 @@ import { merged, type SortedMap, sortedMap } from '../../util/sorted-map.ts';
 /** The approximate capacity of the read cache, in characters. Beyond it, the least recently used items are evicted. */
 export const CACHE_CHARACTERS = 64 * 1024 * 1024;
 /** The approximate overhead of a cache entry, in addition to its name and its value. */
-const ENTRY_CHARACTERS = 350;
+const CACHE_ENTRY_OVERHEAD = 350;
 /**
  * The number of already checkpointed changes that each write moves into the read cache. Moving all changes of a
  * checkpoint at once would stall the node.
  */
-const MOVED_ITEMS = 4;
+const ITEMS_MOVED_PER_WRITE = 4;
 /** If more changes than this are left to move at the next checkpoint, the cache is cleared instead. */
 const MAX_MOVED_AT_ONCE = 20_000;
 
-type Change = { readonly name: string; value: Json | undefined; readonly isNew: boolean; isText: boolean };
+type ItemChange = {
+  readonly name: string;
+  value: Json | undefined;
+  readonly isNew: boolean;
+  isText: boolean;
+};
 
-/** How memory holds a written item. Reads return the same value either way. */
+/** Options for how a written item is held in memory. Reads return the same value either way. */
 type WriteOptions = {
   /**
    * Holds the value as JSON text, which each read parses. A full garbage collection visits every object, so this
@@ -41,37 +46,37 @@ type WriteOptions = {
 /**
  * The changes made between two checkpoints. They are sorted on insertion, because one big sort would stall the node.
  */
-class Layer {
-  readonly changes = new Map<string, Change>();
-  readonly sorted = sortedMap<Change>();
-  /** How many clones of `sorted` are in use. They share its changes. */
-  clones = 0;
+class ChangeLayer {
+  readonly changes = new Map<string, ItemChange>();
+  readonly sortedChanges = sortedMap<ItemChange>();
+  /** The number of clones of `sortedChanges` that are in use. They share its change objects. */
+  cloneCount = 0;
 
-  add(change: Change): void {
+  add(change: ItemChange): void {
     this.changes.set(change.name, change);
-    this.sorted.set(change.name, change);
+    this.sortedChanges.set(change.name, change);
   }
 
-  /** Gives a change another value. Without clones, that needs no search in the tree. */
-  replace(change: Change, value: Json | undefined, isText: boolean): void {
-    if (this.clones > 0) return this.add({ ...change, value, isText });
+  /** Replaces the value of a change. If there are no clones, this needs no search in the tree. */
+  replace(change: ItemChange, value: Json | undefined, isText: boolean): void {
+    if (this.cloneCount > 0) return this.add({ ...change, value, isText });
     change.value = value;
     change.isText = isText;
   }
 
   delete(name: string): void {
     this.changes.delete(name);
-    this.sorted.delete(name);
+    this.sortedChanges.delete(name);
   }
 }
 
 /** A checkpoint that stays open until the live state and all frozen views have released it. */
-type SharedCheckpoint = { readonly reader: SnapshotReader; users: number };
+type SharedCheckpoint = { readonly reader: SnapshotReader; referenceCount: number };
 
-function release(checkpoint: SharedCheckpoint | null): void {
+function releaseCheckpoint(checkpoint: SharedCheckpoint | null): void {
   if (checkpoint === null) return;
-  checkpoint.users -= 1;
-  if (checkpoint.users === 0) checkpoint.reader.close();
+  checkpoint.referenceCount -= 1;
+  if (checkpoint.referenceCount === 0) checkpoint.reader.close();
 }
 
 /**
@@ -83,51 +88,51 @@ function release(checkpoint: SharedCheckpoint | null): void {
  */
 export class StateItems {
   onCorruption: (failure: DiskFailure) => void = () => {};
-  /** How often `isolate` has made writes visible. */
-  publications = 0;
+  /** The number of times that `isolate` has made writes visible. */
+  publicationCount = 0;
   #checkpoint: SharedCheckpoint | null = null;
-  /** Increases whenever readers may see other items. */
+  /** Increases whenever the items that readers see may have changed. */
   #version = 0;
   /** The changes since the checkpoint, newest layer first. The older layers are being written to the disk. */
-  #layers: [Layer, ...Layer[]] = [new Layer()];
+  #layers: [ChangeLayer, ...ChangeLayer[]] = [new ChangeLayer()];
   /** While `isolate` pauses: the newest layer without the writes of the unfinished work. */
-  #visible: SortedMap<Change> | null = null;
+  #visibleChanges: SortedMap<ItemChange> | null = null;
   /** Changes that are already in the checkpoint but have not been moved to the cache yet, keyed by item name. */
-  #settled = new Map<string, Change>();
-  #unmoved = this.#settled.values();
+  #checkpointedChanges = new Map<string, ItemChange>();
+  #checkpointedIterator = this.#checkpointedChanges.values();
   /** Caches reads of the checkpoint, including those of items that do not exist. */
   readonly #cache: LRUCache<string, StateChange>;
 
   constructor(cacheCharacters = CACHE_CHARACTERS) {
     this.#cache = new LRUCache({
       maxSize: cacheCharacters,
-      sizeCalculation: ({ name, value }) => ENTRY_CHARACTERS + name.length + estimateSize(value),
+      sizeCalculation: ({ name, value }) => CACHE_ENTRY_OVERHEAD + name.length + estimateSize(value),
     });
   }
 
   /** The value of an item; undefined if it does not exist. The caller must not modify it. */
   get<T = Json>(name: string): T | undefined {
-    return this.#visible === null ? this.getLatest<T>(name) : this.peek<T>(name);
+    return this.#visibleChanges === null ? this.getLatest<T>(name) : this.peek<T>(name);
   }
 
   /** Like `get`, but it also sees the writes that `isolate` hides. */
   getLatest<T = Json>(name: string): T | undefined {
-    const known = this.#findChange(name) ?? this.#cache.get(name);
-    if (known !== undefined) return readChangedValue(known) as T | undefined;
-    const value = this.#read(this.#checkpoint, name);
+    const change = this.#findChange(name) ?? this.#cache.get(name);
+    if (change !== undefined) return readChangedValue(change) as T | undefined;
+    const value = this.#readFromCheckpoint(this.#checkpoint, name);
     this.#cache.set(name, { name, value });
     return value as T | undefined;
   }
 
   /** Like `get`, for an item that is seldom read twice. It leaves the cache as it is. */
   peek<T = Json>(name: string): T | undefined {
-    const known =
-      this.#visible === null
+    const change =
+      this.#visibleChanges === null
         ? (this.#findChange(name) ?? this.#cache.peek(name))
-        : findChange(this.#listVisible(), name);
-    return (known === undefined ? this.#read(this.#checkpoint, name) : readChangedValue(known)) as
-      | T
-      | undefined;
+        : findChange(this.#listVisibleLayers(), name);
+    return (
+      change === undefined ? this.#readFromCheckpoint(this.#checkpoint, name) : readChangedValue(change)
+    ) as T | undefined;
   }
 
   /** Writes an item, or deletes it if `value` is undefined. */
@@ -147,26 +152,26 @@ export class StateItems {
    * iterating synchronously, and must not change any item until then.
    */
   scan<T = Json>(prefix: string): Generator<readonly [name: string, value: T]> {
-    return existing(this.scanWithRemovals<T>(prefix, prefix));
+    return withoutRemovals(this.scanWithRemovals<T>(prefix, prefix));
   }
 
   /** Like `scan`, from the name `from` on. It also yields the removed items that it passes. */
   scanWithRemovals<T = Json>(prefix: string, from: string): Iterable<ScannedItem<T>> {
-    return this.#scan(this.#listVisible(), this.#checkpoint, prefix, from);
+    return this.#scan(this.#listVisibleLayers(), this.#checkpoint, prefix, from);
   }
 
   /** Returns a point-in-time view of all items, which later writes do not affect. This takes constant time. */
   freeze(): FrozenItems {
-    const layers = this.#listVisible().map((layer) => layer.clone());
+    const layers = this.#listVisibleLayers().map((layer) => layer.clone());
     const checkpoint = this.#checkpoint;
     const version = this.#version;
-    const [newest] = this.#layers;
-    newest.clones += 1;
-    if (checkpoint !== null) checkpoint.users += 1;
+    const [newestLayer] = this.#layers;
+    newestLayer.cloneCount += 1;
+    if (checkpoint !== null) checkpoint.referenceCount += 1;
     let isClosed = false;
     const read = <T>(name: string) => {
       const change = findChange(layers, name);
-      return (change === undefined ? this.#read(checkpoint, name) : readChangedValue(change)) as
+      return (change === undefined ? this.#readFromCheckpoint(checkpoint, name) : readChangedValue(change)) as
         | T
         | undefined;
     };
@@ -180,59 +185,59 @@ export class StateItems {
       close: () => {
         invariant(!isClosed, 'a frozen view is closed once');
         isClosed = true;
-        newest.clones -= 1;
-        release(checkpoint);
+        newestLayer.cloneCount -= 1;
+        releaseCheckpoint(checkpoint);
       },
     };
   }
 
   /** Runs work whose writes all become visible at its end. No checkpoint may begin before that. */
   *isolate(work: Sliced): Sliced {
-    const [newest] = this.#layers;
-    const visible = newest.sorted.clone();
-    newest.clones += 1;
+    const [newestLayer] = this.#layers;
+    const visibleChanges = newestLayer.sortedChanges.clone();
+    newestLayer.cloneCount += 1;
     try {
       for (const cost of work) {
-        this.#visible = visible;
+        this.#visibleChanges = visibleChanges;
         yield cost;
-        this.#visible = null;
+        this.#visibleChanges = null;
         this.#version += 1;
       }
     } catch (error) {
-      this.#visible = visible;
+      this.#visibleChanges = visibleChanges;
       throw error;
     }
-    newest.clones -= 1;
-    this.publications += 1;
+    newestLayer.cloneCount -= 1;
+    this.publicationCount += 1;
   }
 
   /** Returns the changes since the last call, to be written to a checkpoint. They stay in memory until `settle`. */
   takeChanges(): readonly StateChange[] {
-    invariant(this.#visible === null, 'no checkpoint begins within an entry');
-    const [{ sorted }] = this.#layers;
-    this.#layers.unshift(new Layer());
+    invariant(this.#visibleChanges === null, 'no checkpoint begins within an entry');
+    const [{ sortedChanges }] = this.#layers;
+    this.#layers.unshift(new ChangeLayer());
     // Sorted order lets the storage engine write each disk page only once.
-    return sorted.valuesArray();
+    return sortedChanges.valuesArray();
   }
 
   /** Switches to a new checkpoint, which contains all changes that `takeChanges` has returned. */
-  settle(checkpoint: SnapshotReader): void {
+  switchToCheckpoint(checkpoint: SnapshotReader): void {
     for (const { changes } of this.#layers.splice(1).reverse()) {
-      if (this.#settled.size > MAX_MOVED_AT_ONCE) this.#cache.clear();
-      else this.#move(MAX_MOVED_AT_ONCE);
-      [this.#settled, this.#unmoved] = [changes, changes.values()];
+      if (this.#checkpointedChanges.size > MAX_MOVED_AT_ONCE) this.#cache.clear();
+      else this.#moveToCache(MAX_MOVED_AT_ONCE);
+      [this.#checkpointedChanges, this.#checkpointedIterator] = [changes, changes.values()];
     }
-    release(this.#checkpoint);
-    this.#checkpoint = { reader: checkpoint, users: 1 };
+    releaseCheckpoint(this.#checkpoint);
+    this.#checkpoint = { reader: checkpoint, referenceCount: 1 };
   }
 
   /** Discards all in-memory changes, and replaces the items with those in the checkpoint. */
   reset(checkpoint: SnapshotReader): void {
     this.#version += 1;
-    this.#layers = [new Layer()];
-    this.#settled.clear();
+    this.#layers = [new ChangeLayer()];
+    this.#checkpointedChanges.clear();
     this.#cache.clear();
-    this.settle(checkpoint);
+    this.switchToCheckpoint(checkpoint);
   }
 
   /** Calls `onCorruption` if the error signals corrupt data, and returns the error. */
@@ -241,22 +246,22 @@ export class StateItems {
     return error;
   }
 
-  #listVisible(): SortedMap<Change>[] {
-    const layers = this.#layers.map(({ sorted }) => sorted);
-    if (this.#visible !== null) layers[0] = this.#visible;
+  #listVisibleLayers(): SortedMap<ItemChange>[] {
+    const layers = this.#layers.map(({ sortedChanges }) => sortedChanges);
+    if (this.#visibleChanges !== null) layers[0] = this.#visibleChanges;
     return layers;
   }
 
-  #findChange(name: string): Change | undefined {
+  #findChange(name: string): ItemChange | undefined {
     for (const { changes } of this.#layers) {
       const change = changes.get(name);
       if (change !== undefined) return change;
     }
-    return this.#settled.get(name);
+    return this.#checkpointedChanges.get(name);
   }
 
   *#scan<T>(
-    layers: readonly SortedMap<Change>[],
+    layers: readonly SortedMap<ItemChange>[],
     checkpoint: SharedCheckpoint | null,
     prefix: string,
     from: string,
@@ -270,7 +275,7 @@ export class StateItems {
   }
 
   *#readAll(
-    layers: readonly SortedMap<Change>[],
+    layers: readonly SortedMap<ItemChange>[],
     checkpoint: SharedCheckpoint | null,
   ): Iterable<readonly StateItem[]> {
     try {
@@ -281,11 +286,11 @@ export class StateItems {
     }
     const changes: ScannedItem[] = [];
     for (const change of this.#scan<Json>(layers, null, '', ''))
-      if (changes.push(change) === READ_AHEAD.maxItems) yield [...existing(changes.splice(0))];
-    yield [...existing(changes)];
+      if (changes.push(change) === READ_AHEAD.maxItems) yield [...withoutRemovals(changes.splice(0))];
+    yield [...withoutRemovals(changes)];
   }
 
-  #read(checkpoint: SharedCheckpoint | null, name: string): Json | undefined {
+  #readFromCheckpoint(checkpoint: SharedCheckpoint | null, name: string): Json | undefined {
     try {
       return checkpoint?.reader.get(name);
     } catch (error) {
@@ -293,9 +298,9 @@ export class StateItems {
     }
   }
 
-  #put(name: string, given: Json | undefined, isNew: boolean, options?: WriteOptions): void {
-    const isText = options?.asText === true && given !== undefined;
-    const value = isText ? JSON.stringify(given) : given;
+  #put(name: string, newValue: Json | undefined, isNew: boolean, options?: WriteOptions): void {
+    const isText = options?.asText === true && newValue !== undefined;
+    const value = isText ? JSON.stringify(newValue) : newValue;
     const [layer] = this.#layers;
     const change = layer.changes.get(name);
     this.#version += 1;
@@ -305,18 +310,18 @@ export class StateItems {
       this.#cache.delete(name);
     } else layer.replace(change, value, isText);
     // This write does not belong to the paused work.
-    this.#visible?.set(name, { name, value, isNew, isText });
+    this.#visibleChanges?.set(name, { name, value, isNew, isText });
     if (isNew && options?.isCached) this.#cache.set(name, { name, value, isNew, isText });
     // The cache may say that the item does not exist. Such a read is no reason to cache the item later.
     else if (isNew) this.#cache.delete(name);
-    this.#move(MOVED_ITEMS);
+    this.#moveToCache(ITEMS_MOVED_PER_WRITE);
   }
 
-  #move(count: number): void {
-    for (let left = count; left > 0 && this.#settled.size > 0; left -= 1) {
-      const change = this.#unmoved.next().value as Change;
+  #moveToCache(count: number): void {
+    for (let remaining = count; remaining > 0 && this.#checkpointedChanges.size > 0; remaining -= 1) {
+      const change = this.#checkpointedIterator.next().value as ItemChange;
       const { name, value, isNew } = change;
-      this.#settled.delete(name);
+      this.#checkpointedChanges.delete(name);
       if (value === undefined) this.#cache.delete(name);
       // Do not cache new items that were never read. They are mostly index entries and history steps, which are seldom
       // read later.
@@ -331,23 +336,31 @@ export type ItemReader = Pick<StateItems, 'get' | 'peek' | 'scanWithRemovals' | 
 /** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called, which must happen once. */
 export type FrozenItems = ItemReader & Pick<SnapshotReader, 'readAll' | 'close'>;
 
-/** `walk` reads ahead by so many items, or about so many bytes. Most callers want only a few. */
+/** `walk` first reads `firstItems` ahead, because most callers want only a few, and then up to the other limits. */
 const READ_AHEAD = { firstItems: 4, maxItems: 256, bytes: 256 * 1024 } as const;
 
 /** Like `scanWithRemovals`, but keeps no cursor open. So the caller may pause between any two items. */
-export function* walk<T = Json>(items: ItemReader, prefix: string, from = prefix): Iterable<ScannedItem<T>> {
+export function* walkItems<T = Json>(
+  items: ItemReader,
+  prefix: string,
+  from = prefix,
+): Iterable<ScannedItem<T>> {
   let limit: number = READ_AHEAD.firstItems;
-  for (let next: string | null = from; next !== null; limit = Math.min(4 * limit, READ_AHEAD.maxItems)) {
+  for (
+    let nextName: string | null = from;
+    nextName !== null;
+    limit = Math.min(4 * limit, READ_AHEAD.maxItems)
+  ) {
     const batch: ScannedItem[] = [];
-    const found = items.scanWithRemovals(prefix, next) as Iterable<ScannedItem>;
-    const start: string = next;
+    const scannedItems = items.scanWithRemovals(prefix, nextName) as Iterable<ScannedItem>;
+    const start: string = nextName;
     let bytes = 0;
-    next = null;
-    for (const item of found) {
+    nextName = null;
+    for (const item of scannedItems) {
       bytes += item[0].length + estimateSize(item[1]);
       if (batch.push(item) < limit && bytes < READ_AHEAD.bytes) continue;
-      const last = batch.findLast((one) => one !== STILL_SORTING);
-      next = last === undefined ? start : `${last[0]}\0`;
+      const last = batch.findLast((candidate) => candidate !== STILL_SORTING);
+      nextName = last === undefined ? start : `${last[0]}\0`;
       break;
     }
     yield* batch as ScannedItem<T>[];
@@ -359,16 +372,16 @@ export function* takeExisting<T>(
   items: Iterable<ScannedItem<T>>,
   limit: number,
 ): Sliced<(readonly [name: string, value: T])[]> {
-  const taken: (readonly [string, T])[] = [];
+  const existingItems: (readonly [string, T])[] = [];
   for (const [name, value] of items) {
     if (value === undefined) yield 1;
-    else if (taken.push([name, value]) >= limit) break;
+    else if (existingItems.push([name, value]) >= limit) break;
   }
-  return taken;
+  return existingItems;
 }
 
 export function* hasItem(items: ItemReader, prefix: string): Sliced<boolean> {
-  return (yield* takeExisting(walk(items, prefix), 1)).length > 0;
+  return (yield* takeExisting(walkItems(items, prefix), 1)).length > 0;
 }
 
 /**
@@ -389,18 +402,18 @@ export function unlessCorrupt<R>(read: () => R): R | null {
   }
 }
 
-function* scanLayer(layer: SortedMap<Change>, prefix: string, from: string): Iterable<ScannedItem> {
+function* scanLayer(layer: SortedMap<ItemChange>, prefix: string, from: string): Iterable<ScannedItem> {
   for (const [name, change] of layer.entries(from)) {
     if (!name.startsWith(prefix)) return;
     yield [name, readChangedValue(change)];
   }
 }
 
-function findChange(layers: readonly SortedMap<Change>[], name: string): Change | undefined {
+function findChange(layers: readonly SortedMap<ItemChange>[], name: string): ItemChange | undefined {
   return layers.find((changes) => changes.has(name))?.get(name);
 }
 
-function* existing<T>(items: Iterable<ScannedItem<T>>): Generator<readonly [name: string, value: T]> {
+function* withoutRemovals<T>(items: Iterable<ScannedItem<T>>): Generator<readonly [name: string, value: T]> {
   for (const item of items) if (item[1] !== undefined) yield item as readonly [string, T];
 }
 

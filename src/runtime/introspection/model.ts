@@ -8,11 +8,11 @@ import { checkXStateVersion } from './machines.ts';
 /** A machine, and what its drawings and pages say about it. */
 export type Subject = {
   readonly machine: AnyStateMachine;
-  /** The name of its files. Without it, the machine's id. */
+  /** The name of its files. Default: the machine's id. */
   readonly name?: string;
-  /** Without it, the name. */
+  /** Default: the name. */
   readonly title?: string;
-  /** Without it, the machine's description. */
+  /** Default: the machine's description. */
   readonly purpose?: string;
   /** The works that it implements, each with its section and a short summary. */
   readonly sources?: readonly string[];

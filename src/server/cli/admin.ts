@@ -14,13 +14,13 @@ import { readHttpAddress } from '../../host/http-address.ts';
 import { requestJson } from '../../host/request-json.ts';
 import {
   AdminError,
-  type Change,
+  type AdminTransport,
   type ChangeOptions,
   changeMembers,
   fetchMembers,
   listMembers,
   type Members,
-  type Transport,
+  type MembershipChange,
   transferLeadership,
 } from '../../replica/raft/membership-changes.ts';
 import { formatBytes } from '../../util/format.ts';
@@ -133,7 +133,7 @@ function recoverOptions(
  * Turns the names on the command line into a change.
  * @throws UsageError when there are too few or too many names, or one appears twice
  */
-function changeOf(action: Action, names: readonly string[], asLearners: boolean): Change {
+function changeOf(action: Action, names: readonly string[], asLearners: boolean): MembershipChange {
   const expected = {
     init: [0, 0],
     compact: [0, 0],
@@ -253,7 +253,7 @@ function describe(response: NodeResponse): string {
   return `Compacted the node's files from ${formatBytes(response.beforeBytes)} to ${formatBytes(response.afterBytes)}.`;
 }
 
-async function carryOut(options: AdminOptions, transport: Transport): Promise<Members> {
+async function carryOut(options: AdminOptions, transport: AdminTransport): Promise<Members> {
   const { action, change, to, timeoutMs } = options;
   const how: ChangeOptions = { deadlineMs: timeoutMs, tell: progress() };
   if (action === 'remove' || action === 'replace') await refuseNonMembers(transport, change.remove ?? []);
@@ -263,7 +263,7 @@ async function carryOut(options: AdminOptions, transport: Transport): Promise<Me
 }
 
 /** Refuses names that are no members. Otherwise a typing error would look like a node that is removed already. */
-async function refuseNonMembers(transport: Transport, names: readonly string[]): Promise<void> {
+async function refuseNonMembers(transport: AdminTransport, names: readonly string[]): Promise<void> {
   const members = await fetchMembers(transport);
   if (typeof members === 'string') return;
   const all = listMembers(members);
@@ -272,7 +272,7 @@ async function refuseNonMembers(transport: Transport, names: readonly string[]):
   throw new AdminError(14, `${unknown} is not a member; the members are ${all.join(', ')}`);
 }
 
-async function membersNow(transport: Transport, { isLocal, timeoutMs }: AdminOptions): Promise<Members> {
+async function membersNow(transport: AdminTransport, { isLocal, timeoutMs }: AdminOptions): Promise<Members> {
   const endMs = transport.nowMs() + timeoutMs;
   for (;;) {
     const members = await fetchMembers(transport, [null], isLocal);

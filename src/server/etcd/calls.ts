@@ -130,7 +130,7 @@ export class Calls {
   }
 
   runInSlices<T>(work: Sliced<T>): Promise<T> {
-    return this.member.node.keys.reads.run(work);
+    return this.member.node.keys.readSlicer.run(work);
   }
 
   /** Serves a streaming call until one side ends it. */

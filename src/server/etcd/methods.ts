@@ -5,7 +5,7 @@ import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
 import { type Step, type StepResult, transactionOf } from '../../../machines/keys/transactions.ts';
 import { membersOf } from '../../../machines/raft/membership.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
-import { limitBytes, type NamePage } from '../../replica/raft/keys/leases.ts';
+import { createByteBudget, type NamePage } from '../../replica/raft/keys/leases.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { bytesToText } from '../../wire/key-bytes.ts';
 import { readInSlices } from '../routes/raft-requests.ts';
@@ -196,7 +196,10 @@ async function describeLease(member: Member, { ID, keys: withKeys }: pb.LeaseTim
   await member.awaitReadable(true);
   const { remainingMs, ttlMs } = found.outcome;
   const keys = withKeys
-    ? await listAll(member, member.node.keys.leases.listKeys(String(ID), limitBytes(MAX_RESPONSE_BYTES)))
+    ? await listAll(
+        member,
+        member.node.keys.leases.listKeys(String(ID), createByteBudget(MAX_RESPONSE_BYTES)),
+      )
     : [];
   return encodeLease(
     member.header(),
@@ -231,7 +234,7 @@ function toSeconds(ms: number): bigint {
 
 async function listLeases(member: Member) {
   await member.awaitReadable(false);
-  const ids = await listAll(member, member.node.keys.leases.list(limitBytes(MAX_RESPONSE_BYTES)));
+  const ids = await listAll(member, member.node.keys.leases.list(createByteBudget(MAX_RESPONSE_BYTES)));
   return encodeLeases(member.header(), ids);
 }
 

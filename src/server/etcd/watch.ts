@@ -170,7 +170,7 @@ class Watches {
     for (const change of changes) {
       watcher.revision = change.revision;
       if (filters.includes(change.current === null ? NODELETE : NOPUT)) continue;
-      const event = shareEvent(change, prevKv && change.revision > this.#keys.history.compacted);
+      const event = shareEvent(change, prevKv && change.revision > this.#keys.history.compactedRevision);
       watcher.events.push(event);
       watcher.isIdle = false;
       this.#gatheredBytes += event.length;

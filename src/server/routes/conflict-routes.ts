@@ -3,7 +3,7 @@ import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { StoreOperation } from '../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { read } from '../../../machines/register/versions.ts';
-import { OVERLOADED } from '../../replica/gossip/conflict-store-replica.ts';
+import { OVERLOADED_ERROR } from '../../replica/gossip/conflict-store-replica.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';
 import { takePage } from '../actors/actor-service.ts';
 import { parseBody } from '../actors/model/bodies.ts';
@@ -183,7 +183,7 @@ async function change(node: ConflictNode, op: StoreOperation & { readonly key: s
   if (outcome.type === 'stamped') return { ts: outcome.ts };
   if (outcome.type === 'versioned') return { context: node.encodeContext(op.key, outcome.vc) };
   const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;
-  if (!isRefused || outcome === OVERLOADED || node.failure !== null) throw failure(outcome);
+  if (!isRefused || outcome === OVERLOADED_ERROR || node.failure !== null) throw failure(outcome);
   // The write was rejected because the key has too many siblings. Do not return 503, because a retry would fail too.
   throw operationFailed({ code: ERROR.abort, text: outcome.text });
 }

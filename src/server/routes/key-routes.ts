@@ -13,7 +13,7 @@ import {
   ERROR,
   type WriteOperation,
 } from '../../../machines/operations.ts';
-import { sizeOf } from '../../replica/raft/keys/key-items.ts';
+import { valueSizeOf } from '../../replica/raft/keys/key-items.ts';
 import type { KeyView } from '../../replica/raft/keys/key-view.ts';
 import { costOf } from '../../util/sliced.ts';
 import { bytesToText, textToBytes } from '../../wire/key-bytes.ts';
@@ -205,7 +205,7 @@ async function list(
     let characters = 0;
     let last: string | null = null;
     for (const [key, item] of keys.walk(range, at ?? revision)) {
-      yield costOf(key.length + sizeOf(item));
+      yield costOf(key.length + valueSizeOf(item));
       if (item === undefined) continue;
       if (texts.length === limit || characters > PAGE_CHARACTERS) return { revision, texts, next: last };
       const state = keys.load(key, item);

@@ -3,7 +3,7 @@ import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/keys/lease.machine.ts
 import type { Bytes } from '../../../machines/keys/values.ts';
 import { ERROR, type LeaseOperation } from '../../../machines/operations.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
-import { limitBytes } from '../../replica/raft/keys/leases.ts';
+import { createByteBudget } from '../../replica/raft/keys/leases.ts';
 import { bytesToText } from '../../wire/key-bytes.ts';
 import { inBrief, isCount, isFields } from '../../wire/values.ts';
 import { parseBody } from '../actors/model/bodies.ts';
@@ -39,7 +39,7 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
     limit = Number.POSITIVE_INFINITY,
   ) => {
     await awaitReadable(node, null);
-    const hasCapacity = limitBytes(PAGE_BYTES);
+    const hasCapacity = createByteBudget(PAGE_BYTES);
     let count = 0;
     const fits = (key: Bytes) => {
       count += 1;

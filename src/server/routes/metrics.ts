@@ -127,7 +127,7 @@ export function createMetricHelpers(registry: Registry) {
 export function addRaftMetrics(registry: Registry, node: ServedNode, streams: () => number): void {
   const { actors, notices, measurements } = node;
   const { gauge, latencies } = createMetricHelpers(registry);
-  const counts = (type: string) => node.keys.reads.run(actors.counts(type));
+  const counts = (type: string) => node.keys.readSlicer.run(actors.counts(type));
   addActorMetrics(registry, {
     types: actors.types,
     executor: node.executor,

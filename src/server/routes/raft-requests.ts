@@ -2,7 +2,7 @@ import type { FastifyRequest } from 'fastify';
 import { listSteps, type Transaction } from '../../../machines/keys/transactions.ts';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
-import { RESTORING } from '../../replica/raft/backup.ts';
+import { RESTORING_ERROR } from '../../replica/raft/backup.ts';
 import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { scopeToTarget } from '../../wire/idempotency.ts';
@@ -83,11 +83,11 @@ export async function awaitReadable(node: ReadNode, seen: number | null): Promis
  * @throws HttpError 503 if a restore has begun while the read waited for its turn
  */
 export function readInSlices<T>(node: ServedNode, work: Sliced<T>): Promise<T> {
-  return node.keys.reads.run(unlessRestoring(node, work));
+  return node.keys.readSlicer.run(unlessRestoring(node, work));
 }
 
 export function* unlessRestoring<T>(node: ServedNode, work: Sliced<T>): Sliced<T> {
-  if (node.status().isRestoring) throw failure(RESTORING);
+  if (node.status().isRestoring) throw failure(RESTORING_ERROR);
   return yield* work;
 }
 
@@ -105,5 +105,5 @@ async function latestIndex(node: ReadNode): Promise<number> {
 async function catchUp(node: ReadNode, index: number): Promise<void> {
   if (node.status().revision < index && !(await node.reaches(index, CATCH_UP_MS)))
     throw unavailable(`this node has not reached index ${index} yet`);
-  if (node.status().isRestoring) throw failure(RESTORING);
+  if (node.status().isRestoring) throw failure(RESTORING_ERROR);
 }

@@ -1,7 +1,7 @@
 import type { Json } from '../../../machines/json.ts';
 import type { NodeMessage } from '../../../machines/maelstrom/events.ts';
 import type { Line } from '../../host/lines.ts';
-import type { Streams } from '../../replica/replica.ts';
+import type { NodeStreams } from '../../replica/replica.ts';
 import { emit } from '../../runtime/chart-actor.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import { decode, decodeMessage } from '../../wire/codec.ts';
@@ -19,10 +19,10 @@ export class PeerWire {
   readonly #id: string;
   readonly #transport: PeerTransport;
   readonly #protocol: Protocol;
-  readonly #streams: Streams;
+  readonly #streams: NodeStreams;
   readonly #reported = new Set<string>();
 
-  constructor(id: string, transport: PeerTransport, protocol: Protocol, streams: Streams) {
+  constructor(id: string, transport: PeerTransport, protocol: Protocol, streams: NodeStreams) {
     this.#id = id;
     this.#transport = transport;
     this.#protocol = protocol;

@@ -56,8 +56,8 @@ type Form = { readonly text: string; readonly end: number; readonly isJson: bool
 class Scanner {
   readonly #name: string;
   #text = '';
-  #at = 0;
-  /** The line of `#at`, and the first line break that it does not count yet. */
+  #position = 0;
+  /** The line of `#position`, and the first line break that it does not count yet. */
   #line = 1;
   #break = -1;
   /** The list around all records. */
@@ -69,15 +69,15 @@ class Scanner {
 
   /** @returns the number of characters that wait */
   add(chunk: string): number {
-    this.#text = this.#text.slice(this.#at) + chunk;
-    this.#at = 0;
+    this.#text = this.#text.slice(this.#position) + chunk;
+    this.#position = 0;
     return this.#text.length;
   }
 
   *records(isLast: boolean): Iterable<HistoryRecord> {
     const text = this.#text;
     this.#break = text.indexOf('\n');
-    for (let start = endOf(GAP, text, 0); start < text.length; start = endOf(GAP, text, this.#at)) {
+    for (let start = endOf(GAP, text, 0); start < text.length; start = endOf(GAP, text, this.#position)) {
       this.#advance(start);
       const [first, list, line] = [text[start] as string, this.#list, this.#line];
       if (list === 'closed') throw this.#error(start, 'has text after the end of the list of operations');
@@ -176,11 +176,11 @@ class Scanner {
   #advance(to: number): void {
     for (; this.#break >= 0 && this.#break < to; this.#line += 1)
       this.#break = this.#text.indexOf('\n', this.#break + 1);
-    this.#at = to;
+    this.#position = to;
   }
 
   #lineOf(at: number): number {
-    return this.#line + this.#text.slice(this.#at, at).split('\n').length - 1;
+    return this.#line + this.#text.slice(this.#position, at).split('\n').length - 1;
   }
 
   #error(at: number, problem: string): HistoryError {

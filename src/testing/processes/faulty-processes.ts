@@ -1,10 +1,10 @@
 import { sleep } from '../../host/clock.ts';
 import {
+  type AdminBody,
   AdminError,
-  type Body,
+  type AdminTransport,
   changeMembers,
   fetchMembers,
-  type Transport,
   transferLeadership,
 } from '../../replica/raft/membership-changes.ts';
 import type { Tracer } from '../../trace/tracer.ts';
@@ -171,7 +171,7 @@ export class FaultyProcesses {
    * Sends requests as `actorum admin` does, but through the network of the run: first to the leader, then to the
    * others.
    */
-  transport(): Transport {
+  transport(): AdminTransport {
     const { ask, sinceStartMs, abandoned, leader } = this.#options;
     const askable = (): string[] => {
       const first = leader();
@@ -183,13 +183,13 @@ export class FaultyProcesses {
     };
     return {
       request: async (to, body) => {
-        let error: Body | null = null;
+        let error: AdminBody | null = null;
         for (const node of to === null ? askable() : [to]) {
           if (abandoned.aborted) break;
           const reply = await ask(node, body);
           if (typeof reply === 'string') continue;
-          if (reply.type !== 'error') return reply as Body;
-          error = reply as Body;
+          if (reply.type !== 'error') return reply as AdminBody;
+          error = reply as AdminBody;
         }
         return error;
       },

@@ -215,35 +215,38 @@ class Session {
   readonly name: string;
   readonly #prng: Prng;
   readonly #nodes: () => readonly string[];
-  readonly #stays: boolean;
+  readonly #staysOnOneNode: boolean;
   #shownIndex = 0;
-  #at: string | null = null;
+  #currentNode: string | null = null;
   /** A refused cas has shown the client the state at some index, but an error does not contain the index. */
   #owesIndex = false;
   /** All replies to the session so far came from the current node. */
-  #isKnown = true;
+  #isKnownToNode = true;
 
   constructor(name: string, prng: Prng, nodes: () => readonly string[]) {
     this.name = name;
     this.#prng = prng;
     this.#nodes = nodes;
-    this.#stays = prng.chance(STAYING_SHARE);
+    this.#staysOnOneNode = prng.chance(STAYING_SHARE);
   }
 
   /** Chooses the next node. */
   visit(): string {
-    const at = this.#at;
+    const currentNode = this.#currentNode;
     const nodes = this.#nodes();
-    const stays = at !== null && nodes.includes(at) && (this.#stays || !this.#prng.chance(MOVE_SHARE));
-    const node = stays ? at : this.#prng.pick(nodes);
-    if (at !== null && at !== node) this.#isKnown = false;
-    this.#at = node;
+    const stays =
+      currentNode !== null &&
+      nodes.includes(currentNode) &&
+      (this.#staysOnOneNode || !this.#prng.chance(MOVE_SHARE));
+    const node = stays ? currentNode : this.#prng.pick(nodes);
+    if (currentNode !== null && currentNode !== node) this.#isKnownToNode = false;
+    this.#currentNode = node;
     return node;
   }
 
   /** The token for a read at the current node; undefined to rely on what the node remembers. */
   token(): number | undefined {
-    if (this.#isKnown && this.#prng.chance(RELYING_SHARE)) return undefined;
+    if (this.#isKnownToNode && this.#prng.chance(RELYING_SHARE)) return undefined;
     if (!this.#prng.chance(FAR_TOKEN_SHARE)) return this.#shownIndex;
     return this.#shownIndex + 1 + this.#prng.below(FAR_TOKEN_REACH);
   }

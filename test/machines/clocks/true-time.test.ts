@@ -16,7 +16,7 @@ describe('a clock with a known error (Corbett et al. 2012)', () => {
     expect([992, 993, 1007, 1008].map((t) => isAhead(now, t))).toEqual([false, false, false, true]);
   });
 
-  it('waits for twice its error after a new timestamp, and not at all for one that has passed', () => {
+  it('commit wait lasts twice the error for a new timestamp, and zero for a past one', () => {
     const now = interval(1000, 7);
     const timestamp = commitTimestamp(now, null);
     expect(timestamp).toBe(1007);

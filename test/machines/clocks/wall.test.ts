@@ -30,7 +30,7 @@ describe('timestamps from the wall clock', () => {
     expect(later).toBe((NOW_MS + 1) / 1000);
   });
 
-  it('increase when a microsecond is lost in rounding', () => {
+  it('increase even if adding a microsecond is lost to floating-point rounding', () => {
     const last = 8e12;
     expect(last + 1e-6).toBe(last);
     const next = nextTimestamp(0, last);

@@ -7,7 +7,7 @@ import { driverOf, type Model, type Path, pathsOf, takeWalk } from '../../../src
 import { NodeProcess } from '../../end-to-end/node-process.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 import { maelstromIoReference } from './maelstrom-io.model.ts';
-import { operate } from './register.model.ts';
+import { applyToMap } from './register.model.ts';
 
 type Machine = typeof maelstromIoMachine;
 type Body = { readonly [name: string]: unknown };
@@ -130,7 +130,7 @@ async function drive(events: readonly MaelstromEvent[]): Promise<void> {
     if (effect.type === 'reply') said.push({ src: effect.src, dest: effect.dest, body: effect.body });
     if (effect.type === 'submit') {
       for (const { client, msgId, op } of effect.requests) {
-        const outcome = operate(store, op as Operation);
+        const outcome = applyToMap(store, op as Operation);
         take({ type: 'responses.ready', responses: [{ client, msgId, outcome, index: 1 }] });
       }
     }

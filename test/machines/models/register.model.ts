@@ -9,7 +9,7 @@ type Machine = typeof linearRegisterMachine;
 
 const VALUES = [null, 1, { a: [2] }];
 
-function* operations(values: readonly Json[]): Iterable<RegisterEvent> {
+function* listOperations(values: readonly Json[]): Iterable<RegisterEvent> {
   yield { type: 'read', key: 'x' };
   for (const ifIndex of [0, 1, 2]) yield { type: 'delete', key: 'x', ifIndex };
   yield { type: 'delete', key: 'x' };
@@ -23,8 +23,8 @@ function* operations(values: readonly Json[]): Iterable<RegisterEvent> {
   }
 }
 
-function model(values: readonly Json[]): Model<Machine> {
-  const events = [...operations(values)];
+function createModel(values: readonly Json[]): Model<Machine> {
+  const events = [...listOperations(values)];
   return {
     machine: linearRegisterMachine,
     inputs: [undefined],
@@ -34,21 +34,22 @@ function model(values: readonly Json[]): Model<Machine> {
 }
 
 /** The expected outcome of an operation, from a plain `Map`. All operations have index 1. */
-export function operate(store: Map<string, Json>, event: RegisterEvent): RegisterEffect['outcome'] {
-  const found = store.get('x');
+export function applyToMap(store: Map<string, Json>, event: RegisterEvent): RegisterEffect['outcome'] {
+  const storedValue = store.get('x');
   if (event.type === 'read') {
-    return found === undefined
+    return storedValue === undefined
       ? { type: 'read_ok', value: null }
-      : { type: 'read_ok', value: found, written: 1 };
+      : { type: 'read_ok', value: storedValue, written: 1 };
   }
   if (event.type === 'cas') {
     const error = { type: 'error', text: '' } as const;
-    if (found === undefined && !event.createIfNotExists) return { ...error, code: 20 };
-    if (found !== undefined && canonical(found) !== canonical(event.from)) return { ...error, code: 22 };
+    if (storedValue === undefined && !event.createIfNotExists) return { ...error, code: 20 };
+    if (storedValue !== undefined && canonical(storedValue) !== canonical(event.from))
+      return { ...error, code: 22 };
     store.set('x', event.to);
     return { type: 'cas_ok' };
   }
-  if (event.ifIndex !== undefined && event.ifIndex !== (found === undefined ? 0 : 1)) {
+  if (event.ifIndex !== undefined && event.ifIndex !== (storedValue === undefined ? 0 : 1)) {
     return { type: 'error', text: '', code: 22 };
   }
   if (event.type === 'delete') {
@@ -64,7 +65,7 @@ const reference: Reference<Machine> = () => {
   const store = new Map<string, Json>();
   let metadata = { created: 0, version: 0, lease: null as string | null };
   return ({ event, after, effects }) => {
-    const expected = operate(store, event);
+    const expected = applyToMap(store, event);
     if (expected.type === 'delete_ok') metadata = { created: 0, version: 0, lease: null };
     if (expected.type === 'write_ok' || expected.type === 'cas_ok')
       metadata = { created: 1, version: metadata.version + 1, lease: 'lease' in event ? '7' : null };
@@ -82,12 +83,14 @@ const reference: Reference<Machine> = () => {
   };
 };
 
-export const registerModel = model(VALUES);
+export const registerModel = createModel(VALUES);
 
 export const registerTests = chartTests<Machine>({
   machine: linearRegisterMachine,
   // The register is absent, or present with one of the values.
   worlds: [{ model: registerModel, states: 1 + VALUES.length }],
-  walks: [{ model: model([...VALUES, '1', 1.5, [], { b: { c: null } }]), seed: 1, count: 20, steps: 50 }],
+  walks: [
+    { model: createModel([...VALUES, '1', 1.5, [], { b: { c: null } }]), seed: 1, count: 20, steps: 50 },
+  ],
   reference,
 });

@@ -219,7 +219,7 @@ describe('a waiting read in a cluster', () => {
     },
   );
 
-  it('has visited every state in which a read can wait or end', () => {
+  it('the tests above cover every state in which a read can wait or end', () => {
     expect([...visited].sort()).toEqual(['done', 'failed', 'redirecting', 'waitingForApply']);
   });
 });

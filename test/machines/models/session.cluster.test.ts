@@ -62,8 +62,8 @@ describe('the sessions of a node', () => {
       const sessions = new Sessions(10);
       const run = driverOf(sessionMachine).start(undefined);
       for (const index of list) {
-        sessions.show('c1', index);
-        sessions.show('c2', 3 - index);
+        sessions.recordShownIndex('c1', index);
+        sessions.recordShownIndex('c2', 3 - index);
         const { after } = run.step({ type: 'index.shown', index });
         expect(sessions.tokenOf('c1')).toBe(after.context.shownIndex);
       }
@@ -82,7 +82,7 @@ describe('the sessions of a node', () => {
         const { after } = run.step({ type: 'index.shown', index });
         expect(cluster.peer.sessions.tokenOf('c1')).toBe(after.context.shownIndex);
         expect(cluster.read('c1').follower_applied_index).toBeGreaterThanOrEqual(after.context.shownIndex);
-        expect(cluster.peer.sessions.knows('c2')).toBe(false);
+        expect(cluster.peer.sessions.hasSession('c2')).toBe(false);
       }
     },
   );

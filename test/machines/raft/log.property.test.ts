@@ -91,7 +91,7 @@ describe('a log', () => {
     );
   });
 
-  it('two branches of one log do not write into each other', () => {
+  it('appending to two copies of one log changes neither the other copy nor the original', () => {
     fc.assert(
       fc.property(histories, change, change, (history, left, right) => {
         for (const { log, model, base } of history) {

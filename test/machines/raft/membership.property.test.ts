@@ -32,7 +32,7 @@ const most = (nodes: readonly string[], agreeing: readonly string[]) =>
   2 * nodes.filter((node) => agreeing.includes(node)).length > nodes.length;
 
 describe('a quorum', () => {
-  it('is more than half of the voters and, while the membership is joint, more than half of the outgoing', () => {
+  it('is more than half of the voters and, while the membership is joint, more than half of the outgoing voters', () => {
     fc.assert(
       fc.property(membership, some(0), (members, agreeing) => {
         const { voters, outgoing } = members;
@@ -65,7 +65,7 @@ describe('a quorum', () => {
     );
   });
 
-  it('determines the highest number that all its members have reached, independent of learners', () => {
+  it('determines the highest index that all its members have reached, and ignores learners', () => {
     const reached = fc.dictionary(fc.constantFrom(...NAMES), fc.nat({ max: 9 }));
     fc.assert(
       fc.property(membership, reached, (members, numbers) => {

@@ -101,7 +101,7 @@ describe("a leader's record of a follower's replication progress", () => {
     );
   });
 
-  it('determines the last common entry with fewer probes than there are uncertain entries', () => {
+  it('finds the last common entry with fewer probes than a linear search', () => {
     fc.assert(
       fc.property(pair, (logs) => {
         let progress = freshProgress(logs.leader);

@@ -79,7 +79,7 @@ describe('the order of entries', () => {
 });
 
 describe('the last-writer-wins register', () => {
-  it('ends with the last entry for any order and repetition, and reports only changes', () => {
+  it('converges to the winning entry despite reordering and duplicates, and reports only changes', () => {
     fc.assert(
       fc.property(fc.array(entries, { maxLength: 8 }), (list) => {
         const strongest = [...list].sort(compareEntries).at(-1) ?? null;
@@ -96,7 +96,7 @@ describe('the last-writer-wins register', () => {
     );
   });
 
-  it('acknowledges a write below a tombstone from the far future, although the write is lost', () => {
+  it('acknowledges a write that loses to a tombstone from the far future', () => {
     const { snapshot } = stepper.step(stepper.start(undefined).snapshot, {
       type: 'entry.merged',
       entry: removed(4e9),

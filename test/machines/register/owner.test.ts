@@ -37,7 +37,7 @@ describe('the actors of a node', () => {
 });
 
 describe('valid events in a context', () => {
-  it('in a cluster: those of actors of its nodes, from any incarnation', () => {
+  it('in a cluster, the events of any incarnation of its nodes are valid', () => {
     const names = [
       'n2@zz/2',
       'n2@0',
@@ -55,7 +55,7 @@ describe('valid events in a context', () => {
     expect(namesIn(names, OWNER)).toEqual(['a@b@c', 'n1@old', 'n2@0', 'n2@zz/2']);
   });
 
-  it("of the node's own actors: those up to the last number", () => {
+  it("the node's own events are valid up to the last number that it has issued", () => {
     const own = ['n1@k3x', 'n1@k3x/2'];
     expect(namesIn(own, OWNER)).toEqual([]);
     expect(
@@ -70,7 +70,7 @@ describe('valid events in a context', () => {
     ).toEqual(['n1@k3x']);
   });
 
-  it('on a single node: those that the key has, and others up to a limit', () => {
+  it('on a single node, the events that the key has are valid, and others up to a limit', () => {
     const names = Array.from({ length: 30 }, (_, i) => `x${String(i).padStart(2, '0')}`);
     expect(namesIn(names, ALONE)).toEqual(names.slice(0, MAX_NAMES));
     const known = new Map([
@@ -82,7 +82,7 @@ describe('valid events in a context', () => {
 });
 
 describe('the lower bound of event numbers', () => {
-  it('increases by at least a gap, at random and reproducibly', () => {
+  it('increases by a random gap that the seed determines', () => {
     let now = { floor: 0, random: 7 };
     const steps: number[] = [];
     for (let i = 0; i < 1000; i += 1) {

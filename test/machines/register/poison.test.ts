@@ -62,7 +62,7 @@ describe('a context with events that never existed', () => {
     },
   );
 
-  it('that another client has read and sent again removes no value at the owner', () => {
+  it('removes no value at the owner when another client reads it and sends it back', () => {
     let world = act(newWorld(2), 'write', 0, BLIND);
     const [[actor] = expect.fail('no event')] = vectorAt(world, 0, 0);
     world = act(world, 'write', 1, lie(BLIND, [[actor, MAX_COUNT]]));
@@ -72,7 +72,7 @@ describe('a context with events that never existed', () => {
     for (const node of converge(world).replicas) expect(new Set(alive(node))).toEqual(new Set([2, 3]));
   });
 
-  it('of actors outside the cluster: is ignored, and does not appear in replies', () => {
+  it('is ignored if it names actors outside the cluster, and does not appear in replies', () => {
     const names = ['c1', '', '__proto__', 'n3@a', 'n1', 'n1@', 'n1@a/1', 'n1@a/02', 'n1@a/x', '@a', '\ud800'];
     const world = act(
       newWorld(2),
@@ -87,7 +87,7 @@ describe('a context with events that never existed', () => {
     expect(replica(world, 0).versions).toHaveLength(1);
   });
 
-  it('at a single node: keeps the name, and the next event has a higher number', () => {
+  it('is kept by a single node, whose next event gets a higher number', () => {
     let world = act(newWorld(1), 'write', 0, lie(BLIND, [['c2', 7]]), 'c1');
     expect(vectorAt(world, 0, 0)).toEqual([
       ['c1', 1],
@@ -109,7 +109,7 @@ describe('a context with events that never existed', () => {
     },
   );
 
-  it('at a single node, with a thousand names: the key stores sixteen', () => {
+  it('adds at most sixteen of a thousand names to a key on a single node', () => {
     const names = Array.from({ length: 1000 }, (_, i): VectorEntry => [`x${i}`, 1]);
     let world = act(newWorld(1), 'write', 0, lie(BLIND, names), 'c1');
     expect(replica(world, 0).versions).toHaveLength(17);

@@ -138,7 +138,7 @@ describe('the registers', () => {
           if (!('key' in op)) continue;
           const stored = reference.store.get(nameOfKey(op.key));
           const expected = stored === undefined ? { value: null } : { value: stored[1], written: stored[0] };
-          expect(registers.serve(op.key)).toEqual({ type: 'read_ok', ...expected });
+          expect(registers.readLocal(op.key)).toEqual({ type: 'read_ok', ...expected });
         }
         expect(registers.values()).toEqual(reference.store);
       }),
@@ -168,7 +168,7 @@ describe('the registers', () => {
     );
   });
 
-  it('have the same state when the same log is applied in different parts', () => {
+  it('reach the same state however the log is split into batches', () => {
     fc.assert(
       fc.property(entries, fc.integer({ min: 1, max: 7 }), (log, size) => {
         const [whole, pieces] = [new ReplicatedState(), new ReplicatedState()];

@@ -98,7 +98,7 @@ describe('the versions of a key on three nodes, in random schedules', () => {
     );
   });
 
-  it('have no more actors than their nodes needed at the same time: one for each sibling, and one for deletions', () => {
+  it('use at most one actor for each concurrent sibling of a node, and one for deletions', () => {
     fc.assert(
       fc.property(ANYTHING, (steps) => {
         const worlds = worldsOf(steps);

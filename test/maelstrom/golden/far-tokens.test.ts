@@ -3,7 +3,7 @@ import { ScriptedCluster } from './cluster.ts';
 
 const TOKENS = 1000;
 
-describe('a thousand tokens from the far future', () => {
+describe('a thousand reads whose tokens are far beyond the log', () => {
   it('get one error 11 each within 900 ms, and leave no waiting read and no session', () => {
     const cluster = new ScriptedCluster({ nodes: ['n1', 'n2', 'n3'] }, () => {});
     cluster.lead('n1');

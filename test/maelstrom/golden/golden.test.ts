@@ -18,13 +18,13 @@ describe('golden transcripts', () => {
     else expect(actual, `${name} differs; ${HINT}`).toBe(golden);
   });
 
-  it('detect a difference', () => {
+  it('a transcript fails if the output differs', () => {
     const script = 'cluster n1\nlead n1\n----\n  100 ms  n1 leads term 9\n';
     expect(rewrite(script)).not.toBe(script);
     expect(rewrite(script)).toContain('leads term 1');
   });
 
-  it('reject an unknown command', () => {
+  it('a transcript with an unknown command is rejected', () => {
     expect(() => rewrite('cluster n1\n\nfly n1')).toThrow(/no command "fly n1"/);
   });
 });

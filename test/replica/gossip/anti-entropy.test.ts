@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, expect, it } from 'vitest';
 import { type Findings, isNothing } from '../../../machines/gossip/messages.ts';
-import { MESSAGE_BYTES, respond, startComparison } from '../../../src/replica/gossip/anti-entropy.ts';
+import { computeReply, MESSAGE_BYTES, startComparison } from '../../../src/replica/gossip/anti-entropy.ts';
 import { buildItemId, Items, serializeItem } from '../../../src/replica/gossip/items.ts';
 import { collidingIds } from '../../support/colliding-ids.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
@@ -55,9 +55,9 @@ function repair(ours: Items, theirs: Items, limit = 100): Cost {
     for (let asked = startComparison(ours); ; ) {
       const question = send(asked);
       cost.news += take(theirs, question);
-      const reply = send(respond(theirs, question, cost.rounds));
+      const reply = send(computeReply(theirs, question, cost.rounds));
       cost.news += take(ours, reply);
-      asked = respond(ours, reply, cost.rounds);
+      asked = computeReply(ours, reply, cost.rounds);
       if (!isNothing(reply)) found = true;
       if (isNothing(asked)) break;
     }
@@ -103,7 +103,7 @@ describe('a comparison of two stores', () => {
   });
 
   if (SOAK)
-    it('needs little more for many keys than for few', () => {
+    it('needs only slightly more bytes for many keys than for few', () => {
       const cost = (keys: number) => repair(store(keys, new Set([7])), store(keys)).bytes;
       expect(cost(32_000)).toBeLessThan(cost(500) * 4);
     });
@@ -145,7 +145,7 @@ describe('a comparison of two stores', () => {
     expect(rounds).toBeGreaterThanOrEqual(3);
   });
 
-  it('sends lists in parts when ids have the same hash', () => {
+  it('splits a hash list into several if many ids collide', () => {
     const { ids } = collidingIds(11);
     const [ours, theirs] = [store(100), store(100)];
     for (const [i, id] of ids.entries()) {
@@ -166,7 +166,7 @@ describe('a comparison of two stores', () => {
       let asked = startComparison(first);
       let speaker = second;
       while (!isNothing(asked)) {
-        asked = respond(speaker, asked, 1);
+        asked = computeReply(speaker, asked, 1);
         if (speaker === ours) expect([...asked.items.map(buildItemId), ...asked.wants]).toEqual([]);
         speaker = speaker === ours ? theirs : ours;
       }

@@ -203,7 +203,7 @@ describe('a conflict store with disks', () => {
     );
   });
 
-  it('each start has a higher incarnation than all earlier ones, whatever the clock shows, also without peers', () => {
+  it('each start has a higher incarnation than all earlier ones, regardless of the clock and of peers', () => {
     const cluster = new ReplicaCluster({ nodes: 2, seed: 3, syncMs: 0 });
     const epochs: number[] = [];
     cluster.onSend = ({ src, text }) => {
@@ -239,7 +239,7 @@ describe('a conflict store with disks', () => {
     expect(vectors).toEqual([[['c1', 1]], [['c1', 2]], [['c1', 3]]]);
   });
 
-  it('a write is later than a removed tombstone of its key, also when the clock was set back', () => {
+  it('a write gets a later timestamp than a removed tombstone of its key, even if the clock was set back', () => {
     const cluster = new ReplicaCluster({ nodes: 1, seed: 3, syncMs: 0, graceMs: 0 });
     const stamps: number[] = [];
     cluster.onAnswer = (_node, { outcome }) => {
@@ -256,7 +256,7 @@ describe('a conflict store with disks', () => {
     expect(stamps[1]).toBeGreaterThan(stamps[0] as number);
   });
 
-  it('a tombstone restored from disk is removed from all nodes in the end', () => {
+  it('a tombstone restored from disk is eventually removed from all nodes', () => {
     const cluster = new ReplicaCluster({ nodes: 3, seed: 5, syncMs: 2, graceMs: 2000 });
     cluster.run(1000);
     cluster.submit('n1', 1, { type: 'kv_write', key: 'x', value: 1, context: [] });
@@ -296,7 +296,7 @@ describe('a conflict store with disks', () => {
     expect(cluster.replica('n1').entry('"x"')?.value).toBe(10_002);
   });
 
-  it('with a failed disk returns an indefinite error, and sends nothing afterwards', () => {
+  it('returns an indefinite error when its disk fails, and sends nothing afterwards', () => {
     const cluster = new ReplicaCluster({ nodes: 2, seed: 1, syncMs: 5 });
     cluster.run(1000);
     const answers: unknown[] = [];

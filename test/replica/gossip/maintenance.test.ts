@@ -68,7 +68,7 @@ class Operated extends ReplicaCluster {
 const everywhere = (...values: Json[]) => [values, values, values];
 
 describe('an empty node', () => {
-  it('is ready only when it has all keys, also after a crash halfway', () => {
+  it('is ready only when it has all keys, even if it crashes during the sync', () => {
     const cluster = new Operated('vv');
     cluster.fill(80);
     for (const node of cluster.names) {
@@ -141,22 +141,25 @@ describe('an empty node', () => {
 });
 
 describe('a node that starts from an old copy of its directory', () => {
-  it.each([0, 3_600_000])('replaces no write that it has lost, with its clock %d ms back', (clockBackMs) => {
-    const cluster = new Operated('vv');
-    cluster.change('n1', 'k', '0');
-    const snapshot = cluster.snapshot('n1');
-    cluster.change('n1', 'k', 'a');
-    for (const value of ['b', 'c']) {
+  it.each([0, 3_600_000])(
+    'does not overwrite the writes that it has lost, with its clock %d ms back',
+    (clockBackMs) => {
+      const cluster = new Operated('vv');
+      cluster.change('n1', 'k', '0');
+      const snapshot = cluster.snapshot('n1');
+      cluster.change('n1', 'k', 'a');
+      for (const value of ['b', 'c']) {
+        cluster.run(2000);
+        cluster.cutOff('n1');
+        cluster.restore('n1', snapshot, clockBackMs);
+        // Its numbers pass those of the lost writes.
+        for (let i = 0; i < 5; i += 1) cluster.change('n1', 'k', value);
+        cluster.cut.clear();
+      }
       cluster.run(2000);
-      cluster.cutOff('n1');
-      cluster.restore('n1', snapshot, clockBackMs);
-      // Its numbers pass those of the lost writes.
-      for (let i = 0; i < 5; i += 1) cluster.change('n1', 'k', value);
-      cluster.cut.clear();
-    }
-    cluster.run(2000);
-    expect(cluster.values('k')).toEqual(everywhere('a', 'b', 'c'));
-  });
+      expect(cluster.values('k')).toEqual(everywhere('a', 'b', 'c'));
+    },
+  );
 
   describe.each(MODES)('in mode %s', (mode) => {
     it('resurrects no deleted key, not even on nodes that never had the key', () => {

@@ -33,7 +33,7 @@ describe('the size of a key', () => {
     expect(checkWriteLimits([...replaced, ...siblings(1, 1)], 100, [], nodes)).toBeNull();
   });
 
-  it('is not extended without limit by contexts that name unknown events', () => {
+  it('cannot grow without bound through contexts that name unknown events', () => {
     const known = siblings(10, 1);
     const unknown = (count: number) =>
       Array.from({ length: count }, (_, index) => [`n2@b/${index + 2}`, 1] as const);
@@ -52,7 +52,7 @@ describe('the size of a key', () => {
     expect(checkWriteLimits(many, 100, covering(many), NODES)).toBeNull();
   });
 
-  it('allows only what fits into one message between nodes', () => {
+  it('never exceeds one message between nodes', () => {
     expect(VERSIONS_LIMIT_BYTES).toBeLessThanOrEqual(STORE_OPERATION_LIMIT_BYTES);
   });
 

@@ -79,7 +79,7 @@ function watched(nodes: number, seed: number, graceMs: number) {
 }
 
 describe('tombstones', () => {
-  it('never let deleted values return, and are removed in the end', () => {
+  it('never resurrect deleted values, and are eventually removed', () => {
     let drops = 0;
     fc.assert(
       fc.property(

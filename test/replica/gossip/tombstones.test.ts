@@ -153,7 +153,7 @@ describe('a tombstone', () => {
     expect(tombstones(all)).toEqual([0, 0, 0]);
   });
 
-  it('is deleted on a node, too, whose clock was set back during a restart', () => {
+  it('is deleted even on a node whose clock was set back during a restart', () => {
     const all = cluster(3);
     all.replicas.restart('n2', 50_000);
     all.replicas.run(2000);
@@ -166,7 +166,7 @@ describe('a tombstone', () => {
   });
 });
 
-describe('a message that a tombstone can be deleted', () => {
+describe('an announcement that a tombstone can be deleted', () => {
   /** Sends a changed message of n1 to n2. Returns the replies of n2. */
   function tell(change: (told: MessageOf<'gossip.tell'>) => Partial<Content>) {
     const all = cluster(2, 300);
@@ -209,7 +209,7 @@ describe('a message that a tombstone can be deleted', () => {
   });
 });
 
-it('the confirmations of many tombstones are reset over several sweeps, and no stale confirmation counts meanwhile', () => {
+it('stale confirmations are ignored while many tombstones are reset over several sweeps', () => {
   const ids = Array.from({ length: 5000 }, (_, i) => `id${i}`);
   const last = ids.at(-1) as string;
   const steps: ActorStep[] = [];
@@ -218,18 +218,18 @@ it('the confirmations of many tombstones are reset over several sweeps, and no s
     items: Object.assign(new Items(), { hash: () => 'same' }),
     graceMs: 0,
     nowMs: () => 0,
-    isPast: () => true,
+    mayDrop: () => true,
     onDrop() {},
     onStep: (step) => steps.push(step),
   });
   tombstones.setPeers(['n2', 'n3']);
-  tombstones.take(
+  tombstones.handleStatements(
     'n2',
     ids.map((id) => [id, 'same', 'ripe']),
   );
-  tombstones.startOver();
+  tombstones.restartAll();
   expect(countRestarts()).toBeLessThan(ids.length);
-  tombstones.take('n3', [[last, 'same', 'ripe']]);
+  tombstones.handleStatements('n3', [[last, 'same', 'ripe']]);
   expect(steps.at(-1)?.snapshot).toMatchObject({ context: { ripe: ['n3'] } });
   while (tombstones.needsSweep) tombstones.sweep();
   expect(countRestarts()).toBe(ids.length);

@@ -84,7 +84,7 @@ class Node {
       if (value === undefined) this.#disk.delete(name);
       else this.#disk.set(name, copy(value));
     }
-    this.items.settle(this.#openDisk());
+    this.items.switchToCheckpoint(this.#openDisk());
   }
 
   restart(): void {
@@ -104,7 +104,7 @@ class Node {
     const records = this.backUp();
     this.#disk = new Map();
     this.#start();
-    for (const record of records) this.tables.load(record as never);
+    for (const record of records) this.tables.importRecord(record as never);
   }
 
   backUp(): BackupRecord[] {
@@ -203,7 +203,7 @@ function growOrder(node: Node, steps: number, limit: number): void {
   }
 }
 
-it('a history is a fraction of the size of its states, and keeps only the base states that its steps need', () => {
+it('a delta-encoded history is much smaller than its states, and keeps no unused base texts', () => {
   const [long, short] = [new Node(), new Node()];
   growOrder(long, 100, 100);
   expect(JSON.stringify([...long.items.scan('')]).length).toBeLessThan((100 * 20_000) / 10);
@@ -225,12 +225,12 @@ it('a state that is rebuilt from a wrong base is reported as corruption', () => 
   expect(reported[0]).toMatch(/^the text rebuilt from "bases\/t\/a\/0" has a wrong checksum/);
 });
 
-it('a restored history continues in blocks, with eight short steps in each item', () => {
+it('after a restore, new short steps are stored in blocks of eight', () => {
   const items = new StateItems();
   const tables = new ActorTables(items);
-  tables.load({ actor: 't/a', index: 2, since: 0, steps: [0, 2], row: encodeRow(rowOf('')) });
+  tables.importRecord({ actor: 't/a', index: 2, since: 0, steps: [0, 2], row: encodeRow(rowOf('')) });
   for (const number of [0, 1])
-    tables.load({
+    tables.importRecord({
       history: 't/a',
       number,
       index: number + 1,

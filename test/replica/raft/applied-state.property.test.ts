@@ -119,7 +119,7 @@ const entry: fc.Arbitrary<Entry> = fc
   }));
 
 describe('the applied state', () => {
-  it('restored from a checkpoint is the same, and applies later entries identically', () => {
+  it('is identical after a restore from a checkpoint, and applies later entries identically', () => {
     const pieces = fc.array(fc.array(entry, { maxLength: 10 }), { minLength: 1, maxLength: 8 });
     fc.assert(
       fc.property(pieces, fc.array(entry, { maxLength: 20 }), (before, after) => {
@@ -171,7 +171,7 @@ describe('the applied state', () => {
     expect(told).toEqual([1000, 1003]);
   });
 
-  it('reads the same checkpoint to its end for each follower, while later ones are taken', () => {
+  it('sends each follower one consistent checkpoint, even while newer checkpoints are taken', () => {
     const disk = new CheckpointDisk();
     const { state } = stateOn(disk);
     const write = (number: number): Entry => ({
@@ -183,24 +183,24 @@ describe('the applied state', () => {
     });
     apply(state, 1, [1, 2, 3].map(write));
     state.checkpoint(at(3));
-    const [first] = state.chunk('n2', at(3), null, 100)?.items ?? [];
+    const [first] = state.readNextChunk('n2', at(3), null, 100)?.items ?? [];
     apply(state, 4, [4, 5].map(write));
     state.checkpoint(at(5));
     // n2 continues with its checkpoint. n3 cannot start with that one any more.
-    expect(state.chunk('n3', at(3), null, 1000)).toBe(null);
-    expect(state.chunk('n2', at(3), first?.[0] ?? null, 1000)?.items).toHaveLength(3);
-    expect(state.chunk('n3', at(5), null, 1000)?.items).toHaveLength(6);
-    expect(state.openReaders).toBe(2);
+    expect(state.readNextChunk('n3', at(3), null, 1000)).toBe(null);
+    expect(state.readNextChunk('n2', at(3), first?.[0] ?? null, 1000)?.items).toHaveLength(3);
+    expect(state.readNextChunk('n3', at(5), null, 1000)?.items).toHaveLength(6);
+    expect(state.openReaderCount).toBe(2);
     // n2 may also start again, with the checkpoint that is on the disk now.
-    expect(state.chunk('n2', at(5), null, 1000)?.items).toHaveLength(6);
-    expect([disk.open, state.openReaders]).toEqual([3, 2]);
-    state.endChunks('n2');
+    expect(state.readNextChunk('n2', at(5), null, 1000)?.items).toHaveLength(6);
+    expect([disk.open, state.openReaderCount]).toEqual([3, 2]);
+    state.endTransfer('n2');
     expect(disk.open).toBe(2);
-    state.endAllChunks();
-    expect([disk.open, state.openReaders]).toEqual([1, 0]);
+    state.endAllTransfers();
+    expect([disk.open, state.openReaderCount]).toEqual([1, 0]);
   });
 
-  it('sends a large state in few round trips, although clients write more than one message holds during each', () => {
+  it('sends a large snapshot in few round trips, even if clients write more than one message per round trip', () => {
     const superblock = emptySuperblock({ node: 'n1', cluster: membership.voters });
     const disk = new DurableDisk(new MemoryEngine<Json>(), new PlainCodec(), superblock);
     const { state } = stateOn(disk);
@@ -223,7 +223,7 @@ describe('the applied state', () => {
     let after: string | null = null;
     for (let trips = 0; trips === 0 || after !== null; trips += 1) {
       expect(trips).toBeLessThan(6);
-      const chunk = state.chunk('n2', at(1000), after, 256 * 1024);
+      const chunk = state.readNextChunk('n2', at(1000), after, 256 * 1024);
       received.push(...(chunk?.items ?? []));
       after = chunk?.next ?? null;
       writeAndCheckpoint(300);
@@ -231,7 +231,7 @@ describe('the applied state', () => {
     expect(received).toEqual(expected);
   });
 
-  it('rarely retransmits a large item, also when the leader returns to the first chunk', () => {
+  it('rarely retransmits a large snapshot item, even if the leader restarts the transfer', () => {
     const { state } = stateOn(new CheckpointDisk());
     const op = { type: 'write', key: 1, value: 'x'.repeat(20_000) } as const;
     apply(state, 1, [
@@ -239,15 +239,15 @@ describe('the applied state', () => {
     ]);
     state.checkpoint(at(1));
     const chunks = Array.from({ length: 7 }, () => {
-      state.endChunks('n2');
-      return state.chunk('n2', at(1), null, 1000);
+      state.endTransfer('n2');
+      return state.readNextChunk('n2', at(1), null, 1000);
     });
     expect(chunks.map((chunk) => chunk?.items.length)).toEqual([2, 0, 0, 2, 0, 0, 2]);
     // A null would start or end the snapshot.
     expect(chunks[1]).toEqual({ after: '', items: [], next: '' });
   });
 
-  it('reads the latest snapshot from the disk, if it was installed before an earlier one was read', () => {
+  it('restores the newer snapshot if two were installed before the first was restored', () => {
     const disk = new CheckpointDisk();
     const write = (number: number): Entry => ({
       term: 1,
@@ -269,13 +269,13 @@ describe('the applied state', () => {
     expect(disk.open).toBe(2);
   });
 
-  it('reports corruption and a failed disk, and no other errors', () => {
+  it('reports only corruption and disk failures as disk failures', () => {
     const disk = new CheckpointDisk();
     const { state, told } = stateOn(disk);
     apply(state, 1, [{ term: 1, op: null, origin: null, number: 0, bytes: 64 }]);
     state.checkpoint(at(1));
     disk.isCorrupt = true;
-    expect(state.chunk('n2', at(1), null, 1000)).toBe(null);
+    expect(state.readNextChunk('n2', at(1), null, 1000)).toBe(null);
     disk.failure = { kind: 'full', text: 'no space is left' };
     state.checkpoint(at(1));
     expect(told).toEqual([1, { kind: 'corrupt', text: 'state record "x" is corrupt' }, disk.failure]);

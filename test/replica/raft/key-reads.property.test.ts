@@ -250,7 +250,7 @@ it('a read of the past is refused if the history drops that revision between its
   expect(runToEnd(work)).toMatchObject({ reason: 'compacted' });
 });
 
-it('counts read few keys, and neither key lists nor deletions read a value', () => {
+it('a count reads few keys, and neither a key list nor a deletion reads values', () => {
   const store = fill(300);
   const count = { type: 'get', range: { from: 'k1', to: 'k8' }, returns: 'count' } as const;
   runToEnd(store.keys.query(transactionOf(count, { ...count, returns: 'keys', limit: 1 })));
@@ -260,7 +260,7 @@ it('counts read few keys, and neither key lists nor deletions read a value', () 
   expect(store.namesRead.filter((name) => name.startsWith('content/'))).toEqual([]);
 });
 
-it('lists, sorts and comparisons pause often, also among deleted keys', () => {
+it('long lists, sorts and comparisons yield often, even while they skip deleted keys', () => {
   const store = fill(1000);
   const list = { type: 'get', range: ALL, returns: 'values' } as const;
   const transaction = {
@@ -272,7 +272,7 @@ it('lists, sorts and comparisons pause often, also among deleted keys', () => {
   expect(store.measureLongestStep(store.keys.query(transaction))).toBeLessThan(300);
 });
 
-it('a watch gets a backlog and a large revision over many turns, with a flag on each batch that a revision continues after', () => {
+it('a watch gets a large revision in several batches, of which all but the last are marked as incomplete', () => {
   const store = fill(1500);
   const turns: (() => void)[] = [];
   const send = vi.fn();
@@ -284,7 +284,7 @@ it('a watch gets a backlog and a large revision over many turns, with a flag on 
       expect(listSent().length - before).toBeLessThan(400);
     }
   };
-  for (const slicer of [store.keys.watches.backlogs, store.keys.watches.deliveries])
+  for (const slicer of [store.keys.watches.backlogSlicer, store.keys.watches.deliverySlicer])
     slicer.pace({ defer: (run) => turns.push(run), nowMs: () => 0 }, 50);
   store.keys.watches.open(ALL, 0, { isReady: () => true, send, onCompacted: expect.unreachable }).resume();
   expect(send).not.toHaveBeenCalled();
@@ -305,7 +305,7 @@ it('a watch gets the latest revision if the history frees its values between two
   const sink = { needsPrevious: true, isReady: () => true, send: vi.fn(), onCompacted: expect.unreachable };
   store.items.onCorruption = vi.fn();
   store.write({ type: 'delete', range: ALL, returnsPrevious: false });
-  store.keys.watches.backlogs.pace({ defer: (run) => turns.push(run), nowMs: () => 0 }, 8);
+  store.keys.watches.backlogSlicer.pace({ defer: (run) => turns.push(run), nowMs: () => 0 }, 8);
   store.keys.watches.open(ALL, store.keys.revision - 1, sink).resume();
   store.compact('all');
   for (const turn of turns) turn();
@@ -313,17 +313,25 @@ it('a watch gets the latest revision if the history frees its values between two
   expect(sink.send.mock.calls.flatMap(([changes]) => changes)).toHaveLength(20);
 });
 
-it.each([false, true])('a transaction at the scan limit has one outcome (checkpoint: %s)', (isSaved) => {
-  const store = fill(1);
-  // Each comparison of this value counts as 1 MiB.
-  const content = { value: 'x'.repeat(2 ** 20 - 502), encoding: 'binary' } as const;
-  store.write({ type: 'put', key: 'large', content, lease: null, returnsPrevious: false });
-  store.write({ type: 'delete', range: rangeOfKey('k0'), returnsPrevious: false });
-  if (isSaved) store.reload();
-  const { revision } = store.keys;
-  const transaction = {
-    ...transactionOf(put('k0'), { type: 'get', range: rangeOfPrefix('k'), returns: 'keys', revision }),
-    compare: Array(257).fill({ range: rangeOfKey('large'), field: 'value', operator: '=', operand: content }),
-  };
-  expect(runToEnd(store.keys.apply(transaction, 99)).type).toBe('txn_ok');
-});
+it.each([false, true])(
+  'a transaction at the scan limit has the same outcome with or without a checkpoint (checkpoint: %s)',
+  (isSaved) => {
+    const store = fill(1);
+    // Each comparison of this value counts as 1 MiB.
+    const content = { value: 'x'.repeat(2 ** 20 - 502), encoding: 'binary' } as const;
+    store.write({ type: 'put', key: 'large', content, lease: null, returnsPrevious: false });
+    store.write({ type: 'delete', range: rangeOfKey('k0'), returnsPrevious: false });
+    if (isSaved) store.reload();
+    const { revision } = store.keys;
+    const transaction = {
+      ...transactionOf(put('k0'), { type: 'get', range: rangeOfPrefix('k'), returns: 'keys', revision }),
+      compare: Array(257).fill({
+        range: rangeOfKey('large'),
+        field: 'value',
+        operator: '=',
+        operand: content,
+      }),
+    };
+    expect(runToEnd(store.keys.apply(transaction, 99)).type).toBe('txn_ok');
+  },
+);

@@ -6,7 +6,7 @@ import type { LoggedOperation } from '../../../machines/operations.ts';
 import { planRecovery } from '../../../src/replica/raft/disaster-recovery.ts';
 import type { KeyChange } from '../../../src/replica/raft/keys/history.ts';
 import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
-import { keyOf, nameOfKey } from '../../../src/replica/raft/keys/key-registers.ts';
+import { keyOfName, nameOfKey } from '../../../src/replica/raft/keys/key-registers.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
@@ -67,7 +67,7 @@ function replay(before: readonly KeyValue[], changes: Iterable<KeyChange>): KeyV
   return [...keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
 }
 
-it('the history has each recent state and change, within its limit, and the same after any restart', () => {
+it('the key history keeps all recent changes within its size limit, and is unchanged by restarts', () => {
   const script = fc.array(fc.tuple(operation, fc.boolean()), { maxLength: 50, size: 'max' });
   const property = fc.property(script, (entries) => {
     const create = () => new ReplicatedState(undefined, undefined, LIMIT_BYTES);
@@ -100,7 +100,7 @@ it('the history has each recent state and change, within its limit, and the same
     expect([...items.scan('')].filter((item) => !isStateItem(item))).toEqual([]);
     for (const [revision, state] of [...states.entries()].slice(keys.history.floor)) {
       if (revision >= keys.history.oldestReadable) expect([...keys.scan(ALL, revision)]).toEqual(state);
-      const changes = Array.from(keys.history.between(revision, keys.revision), (link) =>
+      const changes = Array.from(keys.history.changesBetween(revision, keys.revision), (link) =>
         keys.history.read(link, true),
       );
       expect(replay(state, changes)).toEqual(last);
@@ -119,7 +119,7 @@ it('the history has each recent state and change, within its limit, and the same
   fc.assert(property, { numRuns: 40 * MORE });
 });
 
-it('a deletion that exceeds the whole history leaves no value behind', () => {
+it('a deletion that overflows the key history leaks no stored values', () => {
   const state = new ReplicatedState(undefined, undefined, LIMIT_BYTES);
   const value = 'x'.repeat(2 * INLINE_BYTES);
   apply(state, transactionOf(...Array.from({ length: 30 }, (_, i) => put(`k${i}`, value))));
@@ -200,12 +200,12 @@ it('every byte sequence and every string maps to a distinct key', () => {
     const given = Buffer.from(array).toString('latin1');
     expect(textToBytes(bytesToText(given))).toBe(given);
     expect(nameOfKey(bytesToText(given))).toBe(`kv/${given}`);
-    expect(keyOf(nameOfKey(key))).toBe(key);
+    expect(keyOfName(nameOfKey(key))).toBe(key);
   });
   fc.assert(property);
 });
 
-it('text that alternates between ASCII and other characters is encoded in long runs', () => {
+it('encoding a text that mixes ASCII and other characters does not split it at every character', () => {
   const encode = vi.spyOn(TextEncoder.prototype, 'encode');
   onTestFinished(() => encode.mockRestore());
   const text = 'ä 😀'.repeat(2000);

@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import {
+  type AdminBody,
   AdminError,
-  type Body,
+  type AdminTransport,
   changeMembers,
   fetchMembers,
   type Members,
-  type Transport,
   transferLeadership,
 } from '../../../src/replica/raft/membership-changes.ts';
 import { joinCluster } from '../../../src/server/stores/raft/joining.ts';
@@ -16,7 +16,7 @@ import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
 let cluster: ScriptedCluster;
 /** The changes that were requested, without repetitions. */
 let asked: string[];
-let transport: Transport;
+let transport: AdminTransport;
 
 beforeEach(() => {
   asked = [];
@@ -32,10 +32,10 @@ beforeEach(() => {
     async request(to, body) {
       if (body.type !== 'members')
         asked.push(JSON.stringify({ ...body, type: undefined, if_index: undefined }));
-      let reply: Body | null = null;
+      let reply: AdminBody | null = null;
       client += 1;
       cluster.request(`c${client}`, to ?? 'n2', body as never, (answer) => {
-        reply = answer as Body;
+        reply = answer as AdminBody;
       });
       for (let waitedMs = 0; reply === null && waitedMs < 1500; waitedMs += 5) cluster.advance(5);
       return reply;
@@ -45,7 +45,7 @@ beforeEach(() => {
 
 const voters = (members: Members) => members.voters.join(' ');
 
-describe('a change of members', () => {
+describe('a membership change', () => {
   it('adds a learner, waits until it has caught up, and makes it a voter', async () => {
     const members = await changeMembers(transport, { add: ['n4'] });
     expect(members).toMatchObject({ learners: [], outgoing: [], isConfirmed: true });
@@ -66,7 +66,7 @@ describe('a change of members', () => {
     expect([voters(members), members.learners]).toEqual(['n1 n2 n3', ['n4']]);
   });
 
-  it('without effect sends no request to change members', async () => {
+  it('sends no request if the membership already matches', async () => {
     await changeMembers(transport, { remove: ['n9'] });
     await changeMembers(transport, { add: ['n3'] });
     expect(asked).toEqual([]);
@@ -83,7 +83,7 @@ describe('a change of members', () => {
     expect(told.some((text) => /^n4 (is too far behind|has not been heard)/.test(text))).toBe(true);
   });
 
-  it('by a joining node reports its wait every five seconds, and not with each attempt', async () => {
+  it('reports the wait of a joining node every five seconds, and not at each attempt', async () => {
     cluster.isolate('n4');
     const startMs = cluster.nowMs;
     let lines = 0;
@@ -109,9 +109,9 @@ describe('a change of members', () => {
     );
   });
 
-  it('fails with one statement about its outcome, not with two that contradict each other', async () => {
+  it('fails with an error that does not contradict itself about the outcome', async () => {
     const text = 'no leader was found within 880 ms; the operation did not happen';
-    const leaderless: Transport = {
+    const leaderless: AdminTransport = {
       ...transport,
       request: () => Promise.resolve({ type: 'error', code: 11, text }),
     };
@@ -120,7 +120,7 @@ describe('a change of members', () => {
     );
   });
 
-  it('has changed nothing if the leader has refused every attempt', async () => {
+  it('reports that it has changed nothing if the leader has refused every attempt', async () => {
     cluster.host('n3').crash();
     cluster.advance(3000);
     await expect(changeMembers(transport, { remove: ['n2'] }, { deadlineMs: 2000 })).rejects.toMatchObject({
@@ -132,8 +132,8 @@ describe('a change of members', () => {
   it.each([null, { type: 'error', code: 0, text: 'timeout' }])(
     'may still happen if one attempt ended with %j before the refusals',
     async (first) => {
-      const replies: (Body | null)[] = [first];
-      const request: Transport['request'] = async (to, body) => {
+      const replies: (AdminBody | null)[] = [first];
+      const request: AdminTransport['request'] = async (to, body) => {
         if (body.type === 'members') return transport.request(to, body);
         replies.push({ type: 'error', code: 11, text: 'no leader' });
         return replies.shift() ?? null;
@@ -157,7 +157,7 @@ describe('a change of members', () => {
   it('continues after a failover', async () => {
     let reads = 0;
     const { request } = transport;
-    const failing: Transport = {
+    const failing: AdminTransport = {
       ...transport,
       async request(to, body) {
         const reply = await request(to, body);
@@ -174,9 +174,9 @@ describe('a change of members', () => {
     expect(members.leader).not.toBe('n1');
   });
 
-  it('is reported, but not confirmed, by a node that it has removed', async () => {
+  it('returns an unconfirmed membership if it has removed the node that it asks', async () => {
     const { request } = transport;
-    const late: Transport = {
+    const late: AdminTransport = {
       ...transport,
       async request(to, body) {
         const reply = await request(to, body);
@@ -208,7 +208,7 @@ describe('a leadership transfer', () => {
     expect(cluster.host('n3').node?.raftReplica?.raft.snapshot.matches('leader')).toBe(true);
   });
 
-  it('to a node outside the cluster fails', async () => {
+  it('fails if the target is outside the cluster', async () => {
     const transfer = transferLeadership(transport, 'n9');
     await expect(transfer).rejects.toThrow('n9 is not a member; the members are n1, n2, n3');
   });

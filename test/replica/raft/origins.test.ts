@@ -50,7 +50,7 @@ const origin = fc
   );
 
 describe('the record of applied requests', () => {
-  it('is the same as in a set that remembers every request', () => {
+  it('admits the same requests as a set that never forgets', () => {
     fc.assert(
       fc.property(fc.array(origin, { maxLength: 80 }), (all) => {
         const origins = new Origins();
@@ -96,7 +96,7 @@ describe('the record of applied requests', () => {
     expect(origins.size).toBeLessThanOrEqual(window + 2);
   });
 
-  it('handles a large jump of the lowest open request number without iterating up to it', () => {
+  it('handles a large jump of the floor without iterating over the skipped numbers', () => {
     const origins = new Origins();
     for (const number of [1, 2, 3]) origins.admit({ node: 'a', incarnation: 1, floor: 1 }, number);
     const far = Number.MAX_SAFE_INTEGER - 1;

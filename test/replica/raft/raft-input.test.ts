@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { hasEarlierIncarnation, raftInput } from '../../../src/replica/raft/incarnation.ts';
+import { createRaftInput, hasEarlierIncarnation } from '../../../src/replica/raft/incarnation.ts';
 
 const fresh = {
   term: 3,
@@ -17,6 +17,6 @@ it('a node with a term on its disk has an earlier incarnation, which may have re
 });
 
 it('nodes with the same seed have different timeouts', () => {
-  const seeds = ['n1', 'n2', 'n3'].map((id) => raftInput(id, ['n1', 'n2', 'n3'], { seed: 1 }).seed);
+  const seeds = ['n1', 'n2', 'n3'].map((id) => createRaftInput(id, ['n1', 'n2', 'n3'], { seed: 1 }).seed);
   expect(new Set(seeds).size).toBe(3);
 });

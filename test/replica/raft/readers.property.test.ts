@@ -27,14 +27,14 @@ function node(maxReaders: number) {
       },
       nowMs: () => state.nowMs,
       appliedIndex: () => state.applied,
-      leads: () => state.leads,
+      isLeader: () => state.leads,
       obstacle: () => null,
       serve: () => ({ type: 'read_ok', value: state.applied }),
       redirect: (submission) => void redirects.push(submission),
       endTurn: () => {},
       respond: (response) => {
         responses.push(response);
-        if (response.index !== null) sessions.show(response.client, response.index);
+        if (response.index !== null) sessions.recordShownIndex(response.client, response.index);
       },
     },
     new Subject(),
@@ -54,7 +54,7 @@ const happenings = fc.array(
 );
 
 describe('waiting reads', () => {
-  it('end once each, never with a state older than their token, and leave no actor or timer', () => {
+  it('each get one response that is not older than their token, and leak no actor or timer', () => {
     fc.assert(
       fc.property(happenings, (list) => {
         const { readers, sessions, state, timers, responses, redirects } = node(8);
@@ -118,7 +118,7 @@ describe('waiting reads', () => {
     const op = { type: 'ryw_read', key: 'x', lastWriteIndex: 9, preferFollower: true } as const;
     readers.begin({ client: 'c1', msgId: 1, op, bytes: 50 }, 9, true);
     expect([readers.size, timers.size]).toEqual([1, 1]);
-    readers.end();
+    readers.endAll();
     expect([readers.size, timers.size, responses.length]).toEqual([0, 0, 0]);
   });
 

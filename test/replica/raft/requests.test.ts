@@ -38,7 +38,7 @@ describe('Definite errors', () => {
     expect(node.responses).toMatchObject([{ outcome: { type: 'error', code } }]);
   });
 
-  it('a write that waited for a leader and was then forwarded may have happened', () => {
+  it('a write that waited for a leader and was then forwarded times out with an indefinite error', () => {
     const node = new RequestsDriver();
     node.arrive(0, submission(1));
     node.lead('b', 1, DEADLINE_MS - 10);
@@ -46,7 +46,7 @@ describe('Definite errors', () => {
     expect(node.responses).toMatchObject([{ outcome: { code: 0 } }]);
   });
 
-  it('when the node fails, only a forwarded write may have happened', () => {
+  it('when the node fails, only forwarded writes get an indefinite error', () => {
     const node = new RequestsDriver();
     node.lead('b', 1, 0);
     node.arrive(0, submission(1), submission(2, { op: READ }));
@@ -142,7 +142,7 @@ describe('Requests for the leader', () => {
     expect(ofType(node.waitUntil(499), 'forward.request')).toEqual([]);
   });
 
-  it('include the lowest number of any open request', () => {
+  it('carry the lowest pending request number as their floor', () => {
     const node = new RequestsDriver();
     const floorOf = (effects: readonly Sent[]) =>
       ofType(effects, 'forward.request')[0]?.entries[0]?.origin?.floor;
@@ -172,7 +172,7 @@ describe('A restarted node', () => {
   const origins = (messages: readonly Sent[]) =>
     ofType(messages, 'forward.request').flatMap(({ entries }) => entries.map(({ origin }) => origin));
 
-  it('names the previous incarnation, and forwards requests again that the log could not apply', () => {
+  it('names its previous incarnation, and resends the writes that the log has rejected', () => {
     const node = new RequestsDriver();
     node.lead('b', 1, 0);
     expect(origins(node.arrive(0, submission(1)))).toEqual([{ node: 'a', incarnation: 7, floor: 1 }]);
@@ -186,7 +186,7 @@ describe('A restarted node', () => {
     expect(origins(node.arrive(0, submission(2)))).toEqual([{ node: 'a', incarnation: 8, floor: 2 }]);
   });
 
-  it('ignores older information', () => {
+  it('ignores an incarnation that is reported at an older log index', () => {
     const node = new RequestsDriver();
     node.lead('b', 1, 0);
     node.arrive(0, submission(1));
@@ -214,7 +214,7 @@ describe('A restarted node', () => {
 });
 
 describe('A busy leader', () => {
-  it('gets no retries while it responds to later requests in order, but gets a retry of a lost request', () => {
+  it('gets a retry only of a lost request, and none while it responds in order', () => {
     const node = new RequestsDriver();
     node.lead('b', 1, 0);
     for (const nowMs of [0, 100, 200]) node.arrive(nowMs, submission(nowMs, { sinceMs: nowMs }));
@@ -262,7 +262,7 @@ describe('A busy leader', () => {
 });
 
 describe('The timer', () => {
-  it('keeps every deadline, also when requests arrive whose own deadline is near', () => {
+  it('fires at every deadline, even for a new request whose deadline is near', () => {
     // A read by token has waited before it arrives here, so its deadline may be nearer than the next retry.
     const node = new RequestsDriver();
     node.arrive(0, submission(1));
@@ -422,7 +422,7 @@ describe('A read that must not be older than an index', () => {
 describe('Changes that an administrator requests', () => {
   const transfer = (to: string) => submission(1, { op: { type: 'transfer_leadership', to } });
 
-  it('are sent once, and may have happened if no response arrives', () => {
+  it('are sent once, and get an indefinite error if no response arrives', () => {
     const node = new RequestsDriver();
     const sent = [
       ...node.lead('b', 1, 0),

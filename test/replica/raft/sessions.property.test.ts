@@ -18,7 +18,7 @@ describe('sessions', () => {
         const seen = new Map<string, number>();
         let highest = 0;
         for (const [client, index] of replies) {
-          sessions.show(client, index);
+          sessions.recordShownIndex(client, index);
           seen.set(client, Math.max(index, seen.get(client) ?? 0));
           highest = Math.max(highest, index);
           expect(sessions.size).toBeLessThanOrEqual(capacity);
@@ -37,7 +37,7 @@ describe('sessions', () => {
         const sessions = new Sessions(CLIENTS.length);
         const seen = new Map<string, number>();
         for (const [client, index] of replies) {
-          sessions.show(client, index);
+          sessions.recordShownIndex(client, index);
           seen.set(client, Math.max(index, seen.get(client) ?? 0));
           for (const one of CLIENTS) expect(sessions.tokenOf(one)).toBe(seen.get(one) ?? 0);
         }
@@ -46,7 +46,7 @@ describe('sessions', () => {
     );
   });
 
-  it('remove the client with the oldest reply first', () => {
+  it('evict the least recently used client first', () => {
     const sessions = new Sessions(2);
     for (const [client, index] of [
       ['a', 9],
@@ -54,7 +54,7 @@ describe('sessions', () => {
       ['a', 4],
       ['c', 5],
     ] as const)
-      sessions.show(client, index);
+      sessions.recordShownIndex(client, index);
     expect(['a', 'b', 'c'].map((client) => sessions.tokenOf(client))).toEqual([9, 3, 5]);
     expect(sessions.tokenOf('never seen')).toBe(3);
   });
@@ -62,7 +62,7 @@ describe('sessions', () => {
   it('store no token for a client with a very long name, and still return a safe one', () => {
     const sessions = new Sessions(10);
     const endless = 'c'.repeat(100_000);
-    sessions.show(endless, 7);
+    sessions.recordShownIndex(endless, 7);
     expect(sessions.size).toBe(0);
     expect(sessions.tokenOf(endless)).toBe(7);
   });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
-import { StateItems, walk } from '../../../src/replica/raft/state-items.ts';
+import { StateItems, walkItems } from '../../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../../src/storage/durable-disk.ts';
 import { inspect } from '../../../src/storage/inspection.ts';
@@ -72,68 +72,71 @@ class Node {
       { index, term: 1, membership: membershipOf(['n']) },
       this.items.takeChanges(),
       () => {
-        this.items.settle(this.disk.openSnapshot() as SnapshotReader);
+        this.items.switchToCheckpoint(this.disk.openSnapshot() as SnapshotReader);
         this.isWriting = false;
       },
     );
   }
 }
 
-it.each(Array.from({ length: MORE }, (_, seed) => seed))('behave like a sorted map, with seed %i', (seed) => {
-  const prng = new Prng(seed);
-  const node = new Node();
-  node.start();
-  const name = () => prng.pick(PREFIXES) + prng.below(60);
-  let frozen: { items: ReturnType<StateItems['freeze']>; model: Model } | null = null;
-  for (let round = 0; round < (SOAK ? 150 : 60); round += 1) {
-    const { items, model, engine, disk } = node;
-    for (let left = prng.pick([0, 5, 300]); left > 0; left -= 1) {
-      const [one, value] = [name(), prng.chance(0.4) ? undefined : prng.below(1e6)];
-      const read = items[prng.pick(['get', 'peek'] as const)](one);
-      if (read !== model.get(one)) expect.fail(`${one.slice(-20)} is stale in round ${round}`);
-      if (value === undefined) model.delete(one);
-      const options = { asText: prng.chance(0.5), isCached: prng.chance(0.5) };
-      if (value !== undefined && !model.has(one) && prng.chance(0.5)) items.add(one, value, options);
-      else items.set(one, value, options);
-      if (value !== undefined) model.set(one, value);
-    }
-    const [one, prefix, after] = [
-      name(),
-      prng.pick(['', 'c/', ...PREFIXES]),
-      prng.pick([null, '', '3', '31']),
-    ];
-    expect(items.get(one)).toBe(model.get(one));
-    const found = [...items.scanWithRemovals(prefix, after === null ? prefix : `${prefix}${after}\0`)];
-    const existing = found.filter(([, value]) => value !== undefined);
-    assert.deepEqual(existing, sorted(model, prefix, after));
-    if (frozen === null) frozen = { items: items.freeze(), model: new Map(model) };
-    else if (prng.chance(0.3)) {
-      assert.deepEqual(
-        [...walk(frozen.items, '')].filter(([, value]) => value !== undefined),
-        sorted(frozen.model, '', null),
-      );
-      expect(frozen.items.get(one)).toBe(frozen.model.get(one));
-      frozen.items.close();
+it.each(Array.from({ length: MORE }, (_, seed) => seed))(
+  'state items behave like a sorted map, with seed %i',
+  (seed) => {
+    const prng = new Prng(seed);
+    const node = new Node();
+    node.start();
+    const name = () => prng.pick(PREFIXES) + prng.below(60);
+    let frozen: { items: ReturnType<StateItems['freeze']>; model: Model } | null = null;
+    for (let round = 0; round < (SOAK ? 150 : 60); round += 1) {
+      const { items, model, engine, disk } = node;
+      for (let left = prng.pick([0, 5, 300]); left > 0; left -= 1) {
+        const [one, value] = [name(), prng.chance(0.4) ? undefined : prng.below(1e6)];
+        const read = items[prng.pick(['get', 'peek'] as const)](one);
+        if (read !== model.get(one)) expect.fail(`${one.slice(-20)} is stale in round ${round}`);
+        if (value === undefined) model.delete(one);
+        const options = { asText: prng.chance(0.5), isCached: prng.chance(0.5) };
+        if (value !== undefined && !model.has(one) && prng.chance(0.5)) items.add(one, value, options);
+        else items.set(one, value, options);
+        if (value !== undefined) model.set(one, value);
+      }
+      const [one, prefix, after] = [
+        name(),
+        prng.pick(['', 'c/', ...PREFIXES]),
+        prng.pick([null, '', '3', '31']),
+      ];
+      expect(items.get(one)).toBe(model.get(one));
+      const found = [...items.scanWithRemovals(prefix, after === null ? prefix : `${prefix}${after}\0`)];
+      const existing = found.filter(([, value]) => value !== undefined);
+      assert.deepEqual(existing, sorted(model, prefix, after));
+      if (frozen === null) frozen = { items: items.freeze(), model: new Map(model) };
+      else if (prng.chance(0.3)) {
+        assert.deepEqual(
+          [...walkItems(frozen.items, '')].filter(([, value]) => value !== undefined),
+          sorted(frozen.model, '', null),
+        );
+        expect(frozen.items.get(one)).toBe(frozen.model.get(one));
+        frozen.items.close();
+        frozen = null;
+      }
+      if (!node.isWriting && prng.chance(0.6)) node.checkpoint();
+      if (prng.chance(0.3)) expect(disk.scrub(prng.pick([20, 1000]))).toBeTypeOf('boolean');
+      for (let left = prng.below(4); left > 0; left -= 1) engine.complete();
+      if (!prng.chance(0.15)) continue;
+      node.engine = engine.crashed(prng.below((engine.inFlight?.length ?? 0) + 1), prng.pick([null, 3]));
+      node.start();
       frozen = null;
     }
-    if (!node.isWriting && prng.chance(0.6)) node.checkpoint();
-    if (prng.chance(0.3)) expect(disk.scrub(prng.pick([20, 1000]))).toBeTypeOf('boolean');
-    for (let left = prng.below(4); left > 0; left -= 1) engine.complete();
-    if (!prng.chance(0.15)) continue;
-    node.engine = engine.crashed(prng.below((engine.inFlight?.length ?? 0) + 1), prng.pick([null, 3]));
-    node.start();
-    frozen = null;
-  }
 
-  // In the end the scrubber leaves one record for each item.
-  frozen?.items.close();
-  while (node.disk.scrub(100) || node.engine.complete());
-  node.checkpoint();
-  while (node.engine.complete());
-  const { corruption, superblock } = inspect(node.engine, codec);
-  expect([corruption, superblock?.state.aborted]).toEqual([[], undefined]);
-  expect([...node.engine.keys(kindRange('S').from, kindRange('S').to)]).toHaveLength(node.model.size);
-});
+    // In the end the scrubber leaves one record for each item.
+    frozen?.items.close();
+    while (node.disk.scrub(100) || node.engine.complete());
+    node.checkpoint();
+    while (node.engine.complete());
+    const { corruption, superblock } = inspect(node.engine, codec);
+    expect([corruption, superblock?.state.aborted]).toEqual([[], undefined]);
+    expect([...node.engine.keys(kindRange('S').from, kindRange('S').to)]).toHaveLength(node.model.size);
+  },
+);
 
 it('a corrupt record is reported by a read and by the scrubber', () => {
   const node = new Node();

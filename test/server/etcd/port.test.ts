@@ -213,7 +213,7 @@ describe('limits', () => {
     expect(streams.map(({ responses }) => revisionsOf(responses))).toEqual(streams.map(() => [1]));
   });
 
-  it('disconnect a stalled client for which other watches wait', async () => {
+  it('a stalled client is disconnected when it blocks other watches', async () => {
     const { client, node, url } = await start({ unreadBytes: 1_200_000, stalledMs: 0 });
     const stalled = await watch(client, { key });
     const other = await watch(new EtcdClient(url), { key: btoa('b') });

@@ -61,7 +61,7 @@ it('a node counts as stalled while an entry waits for a checkpoint that hangs', 
   const { node, disk } = await loneNode(['n1']);
   await node.ready();
   const checkpoint = vi.spyOn(disk, 'checkpoint').mockImplementationOnce(() => {});
-  const fitsHeap = vi.spyOn(node.keys.deleted, 'fitsHeap').mockReturnValue(false);
+  const fitsHeap = vi.spyOn(node.keys.deletedBytes, 'fitsHeap').mockReturnValue(false);
   onTestFinished(() => {
     fitsHeap.mockRestore();
     for (const call of checkpoint.mock.calls.slice(0, 1)) disk.checkpoint(...call);

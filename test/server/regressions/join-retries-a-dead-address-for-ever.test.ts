@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Body } from '../../../src/replica/raft/membership-changes.ts';
+import type { AdminBody } from '../../../src/replica/raft/membership-changes.ts';
 import { joinCluster, NoResponse } from '../../../src/server/stores/raft/joining.ts';
 
 /**
@@ -11,7 +11,7 @@ import { joinCluster, NoResponse } from '../../../src/server/stores/raft/joining
 /** Joins in virtual time. @returns the error, if any, and the seconds that have passed */
 async function join(
   wasAdded: boolean,
-  answer: (ms: number, body: Body) => Body | null,
+  answer: (ms: number, body: AdminBody) => AdminBody | null,
   stop = new AbortController(),
 ) {
   let nowMs = 0;
@@ -21,7 +21,7 @@ async function join(
       nowMs += ms;
       if (nowMs > 1e6) throw new Error('it does not give up');
     },
-    request: async (_: unknown, body: Body) => answer(nowMs, body),
+    request: async (_: unknown, body: AdminBody) => answer(nowMs, body),
   };
   const options = { id: 'n2', wasAdded, tell() {}, signal: stop.signal };
   const error = await joinCluster('http://n1', transport, options).catch((thrown) => thrown);
@@ -39,12 +39,12 @@ it.each([true, false])(
 );
 
 it('a joining node stops retrying a member that can serve only its local membership', async () => {
-  const answer = (_: number, { local }: Body) => (local ? members('n1') : NOT_NOW);
+  const answer = (_: number, { local }: AdminBody) => (local ? members('n1') : NOT_NOW);
   expect(await join(false, answer)).toEqual([expect.any(NoResponse), 30]);
 });
 
 it('a joining learner may exceed the join timeout while it catches up', async () => {
-  const answer = (ms: number, { type }: Body) =>
+  const answer = (ms: number, { type }: AdminBody) =>
     type !== 'members' ? NOT_NOW : ms < 100_000 ? members('n1') : members('n1', 'n2');
   expect(await join(false, answer)).toEqual([undefined, 100]);
 });

@@ -49,7 +49,7 @@ it('a snapshot that pins too many replaced records is aborted', () => {
     state.apply(i + 1, [{ term: 1, op: null, origin: null, number: 0, bytes: 1 }]);
     state.items.set('a', i);
     applied.checkpoint({ index: i + 1, term: 1, membership });
-    return applied.chunk('n2', { index: 1, term: 1, membership }, null, 1000) !== null;
+    return applied.readNextChunk('n2', { index: 1, term: 1, membership }, null, 1000) !== null;
   });
   expect([areReadable[5], areReadable[19]]).toEqual([true, false]);
 });

@@ -34,10 +34,10 @@ const KEYS = SOAK ? 60_000 : 2500;
 
 /** Counts the keys that each turn of the event loop deletes, until the test ends. */
 function countDeletions(): number[] {
-  const { add } = DeletedBytes.prototype;
+  const { addKey: add } = DeletedBytes.prototype;
   const turns: number[] = [];
   let count = 0;
-  DeletedBytes.prototype.add = function (key) {
+  DeletedBytes.prototype.addKey = function (key) {
     add.call(this, key);
     count += 1;
     if (count > 1) return;
@@ -140,16 +140,16 @@ it('a follower takes checkpoints between the deletions that it has missed, and t
 
   cluster.isolated = follower;
   for (const prefix of prefixes.slice(1)) {
-    const { saved, unsaved } = keysOf(cluster.leader).deleted;
+    const { savedBytes: saved, unsavedBytes: unsaved } = keysOf(cluster.leader).deletedBytes;
     const deletion = transactionOf({ ...DELETE_ALL, range: rangeOfPrefix(prefix) });
     cluster.begin({ ...deletion, deletionLimit: saved + unsaved + heapBytes } as ClientOperation);
     await cluster.run(200);
   }
-  const { deleted } = keysOf(follower);
+  const { deletedBytes: deleted } = keysOf(follower);
   const unsaved: number[] = [];
-  deleted.add = (key) => {
-    DeletedBytes.prototype.add.call(deleted, key);
-    unsaved.push(deleted.unsaved);
+  deleted.addKey = (key) => {
+    DeletedBytes.prototype.addKey.call(deleted, key);
+    unsaved.push(deleted.unsavedBytes);
   };
   cluster.isolated = null;
   await cluster.run();
@@ -185,8 +185,8 @@ it.each([
   for (let index = 2; index < 50; index += 1)
     runToEnd(keys.apply({ type: 'write', key: `jobs/${index}`.padEnd(8000), value: 1, lease: '1' }, index));
   const deletionLimit = 100_000;
-  const fits = vi.fn(keys.deleted.createBudget({ deletionLimit }));
-  keys.deleted.createBudget = () => fits;
+  const fits = vi.fn(keys.deletedBytes.createBudget({ deletionLimit }));
+  keys.deletedBytes.createBudget = () => fits;
   expect(runToEnd(keys.apply({ ...op, deletionLimit }, 50))).toMatchObject({ reason: 'noRoomToDelete' });
   expect(fits.mock.calls.length).toBeLessThan(deletionLimit / 8000);
 });

@@ -21,8 +21,8 @@ function createState(nameOf: (number: number) => string): ReplicatedState {
 }
 
 it('a list of actors pauses while it skips removed ones, and returns the state at its start', () => {
-  const { tables, items } = createState((id) => `actors/t/${id}`);
-  const list = tables.view((view) => view.ids('t/', null, null, 1));
+  const { actorTables: tables, items } = createState((id) => `actors/t/${id}`);
+  const list = tables.view((view) => view.listIds('t/', null, null, 1));
   expect(advance(list, 100).done).toBe(false);
   items.set('actors/t/9000', undefined);
   expect(runToEnd(list)).toEqual(['9000']);
@@ -36,7 +36,7 @@ it('a restore pauses while it skips removed items, and finds the data after them
 });
 
 it('a poll for timers can stop among removed ones, and the next poll continues there', () => {
-  const { tables } = createState((dueMs) => `timers/${timeField(dueMs)}/t/a`);
+  const { actorTables: tables } = createState((dueMs) => `timers/${timeField(dueMs)}/t/a`);
   const timers = new DueTimers<string>();
   const poll = (nowMs: number) => timers.take(nowMs, 10, tables.timers(timers.position));
   const paused = [[], 999 + SLICE_COST];
@@ -68,26 +68,26 @@ it('a new leader takes over its mailboxes in several turns', async () => {
 });
 
 it('a list pauses between the groups of actors that it merges', () => {
-  const { tables, items } = new ReplicatedState();
+  const { actorTables: tables, items } = new ReplicatedState();
   for (let id = 1000; id < 1200; id += 1) {
     items.set(`count/t/${3000 - id}`, [0, [1, {}]]);
     items.set(`state/${3000 - id}/${id}`, [0, null]);
   }
-  const search = tables.view((view) => view.groups('t/'));
+  const search = tables.view((view) => view.listGroups('t/'));
   expect(advance(search, 100).done).toBe(false);
-  const list = tables.view((view) => view.ids('t/', runToEnd(search), '1004', 2));
+  const list = tables.view((view) => view.listIds('t/', runToEnd(search), '1004', 2));
   expect(advance(list, 100).done).toBe(false);
   expect(runToEnd(list)).toEqual(['1005', '1006']);
 });
 
 it('the expiry of idempotency records pauses while it skips removed ones, and finds the record after them', () => {
   const { idempotency, items } = new ReplicatedState();
-  runToEnd(idempotency.forget(1, 1));
+  runToEnd(idempotency.expireRecords(1, 1));
   for (let number = 0; number < MANY; number += 1)
     for (const prefix of ['once/', 'expiry/000000000/']) items.set(prefix + number, undefined);
   const key = { clientId: 'last', number: 0, ackedBelow: 0 };
   idempotency.record(key, { index: 1, outcome: { type: 'write_ok' }, hash: 0 });
-  for (const work of [idempotency.isEmpty(), idempotency.isSweeping(), idempotency.forget(9000, 2)]) {
+  for (const work of [idempotency.isEmpty(), idempotency.isSweeping(), idempotency.expireRecords(9000, 2)]) {
     expect(advance<unknown>(work, 100).done).toBe(false);
     expect([idempotency.minute, idempotency.has('last')]).toEqual([1, true]);
     expect(runToEnd<unknown>(work)).toBeFalsy();
@@ -101,7 +101,7 @@ it('messages and dead letters after many removed ones are read in slices, delive
   );
   await cluster.run(50);
   for (const { node } of cluster.hosts) {
-    const { items, tables } = node?.raftReplica?.state ?? expect.unreachable();
+    const { items, actorTables: tables } = node?.raftReplica?.state ?? expect.unreachable();
     for (let number = 0; number < MANY; number += 1)
       for (const index of ['waiting', 'dead-letters'])
         items.set(`${index}/3/t/a/${timeField(0)}${number}`, undefined);

@@ -44,7 +44,7 @@ it('the history holds the values of a large deletion as text until the next chec
     keys.apply(transactionOf({ type: 'delete', range: rangeOfPrefix('jobs/'), returnsPrevious: false }), 500),
   );
 
-  const deletions = [...keys.history.between(499, 500)].map((link) => keys.history.read(link, true));
+  const deletions = [...keys.history.changesBetween(499, 500)].map((link) => keys.history.read(link, true));
   expect(deletions.map(({ previous }) => previous?.value)).toEqual(values);
   const parsed = items.takeChanges().filter(({ name, isText }) => name.startsWith('replaced/') && !isText);
   // Only the block in which the deletion begins has parsed values.

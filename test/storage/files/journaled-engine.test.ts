@@ -43,7 +43,7 @@ function sorted(map: ReadonlyMap<string, string>): [string, string][] {
 }
 
 describe('the engine of a directory', () => {
-  it('is a sorted map, before and after the journal is copied to the database, and after a crash', async () => {
+  it('behaves like a sorted map before and after a flush, and after a crash', async () => {
     const prng = new Prng(1);
     const directory = join(root, 'data');
     let engine = await open(directory);

@@ -46,7 +46,7 @@ it('a defragmentation shrinks the file, and keeps the commits before, during and
   expect(readdirSync(directory).toSorted()).toEqual(['data.mdb', 'lock.mdb']);
 });
 
-it('commits do not wait for an aborted defragmentation, and survive the next one', async () => {
+it('commits continue after an aborted defragmentation, and the next defragmentation keeps them', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-shrink-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const engine = await LmdbEngine.open(directory);

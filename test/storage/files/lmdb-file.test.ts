@@ -64,7 +64,7 @@ function findPointerToFirstLeaf(whole: Buffer): number {
   return pointers + whole.readUInt16LE(pointers);
 }
 
-it('a commit that splits a page with a hidden record fails, and so does the next start', async () => {
+it('a commit fails if it splits a corrupt page that hides a record, and so does the next start', async () => {
   const whole = await fill();
   const lower = 4096 * whole.readUInt32LE(findPointerToFirstLeaf(whole)) + HEADER_OFFSETS.lower;
   whole.writeUInt16LE(whole.readUInt16LE(lower) - 2, lower);
@@ -125,7 +125,7 @@ describe('the check of a database file', () => {
     }
   });
 
-  it('reports a file of another type', () => {
+  it('reports a file that is not an LMDB database', () => {
     expect(fault(Buffer.from('hello'))).toMatch(/data\.mdb is not an LMDB database/);
     expect(fault(Buffer.alloc(100_000, 7))).toMatch(/data\.mdb is not an LMDB database/);
   });

@@ -64,7 +64,7 @@ describe('the reference and the registers', () => {
     const [registers, reference] = [new ReplicatedState(), new Reference()];
     registers.apply(1, entries);
     for (const entry of entries) reference.apply(entry);
-    expect(registers.serve('x').value).toBe(value ?? null);
+    expect(registers.readLocal('x').value).toBe(value ?? null);
     reference.checkState('n1', entries.length, registers.values());
     expect(() => reference.checkState('n1', entries.length, new Map([['key/"x"', 99]]))).toThrow(
       /the state at/,

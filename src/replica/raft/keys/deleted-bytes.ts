@@ -2,20 +2,20 @@ import type { Stamps } from '../../../../machines/operations.ts';
 import { StorageError } from '../../../storage/storage-error.ts';
 import type { StateItems } from '../state-items.ts';
 
-const TOTAL = 'deleted-bytes';
+const TOTAL_ITEM = 'deleted-bytes';
 type TotalItem = readonly [0, bytes: number];
 
 /** The record of a removal may split a page of the database. */
 const PAGE_BYTES = 4096;
 /** A key is in its removal record and in that of its lease's index, first in the journal and then in the database. */
-const KEY_COPIES = 4;
+const KEY_COPIES_ON_DISK = 4;
 /** For a long key, memory is scarcer: several lists hold a copy, with up to two bytes for each character. */
-const HEAP_COPIES = 24;
-/** What a record takes besides the name of its actor. */
-const RECORD_BYTES = 48;
+const HEAP_BYTES_PER_CHARACTER = 24;
+/** The size of a record without the name of its actor. */
+const RECORD_OVERHEAD_BYTES = 48;
 /** Deletions below this share of the heap are not worth a checkpoint that later entries wait for. */
-const NEGLIGIBLE_SHARE = 1 / 8;
-/** The estimates assume the worst case, so a node attempts a deletion of up to so many times its heap. */
+const NEGLIGIBLE_HEAP_SHARE = 1 / 8;
+/** The estimates assume the worst case, so a node attempts a deletion of up to this many times its heap. */
 const HEAP_MARGIN = 2;
 
 /**
@@ -29,56 +29,56 @@ export class DeletedBytes {
   /** The limit of this node's heap. */
   heapBytes = Number.POSITIVE_INFINITY;
   readonly #items: StateItems;
-  #total = 0;
+  #totalBytes = 0;
   /** The total as of the latest checkpoint that has begun. */
-  #flushed = 0;
-  #saved = 0;
-  /** What the total will be after the deletions of actors that this leader has accepted. */
-  #reserved = 0;
+  #flushedBytes = 0;
+  #savedBytes = 0;
+  /** The total after the deletions of actors that this leader has accepted. */
+  #reservedBytes = 0;
 
   constructor(items: StateItems) {
     this.#items = items;
   }
 
   /** The total as of this node's latest durable checkpoint. */
-  get saved(): number {
-    return this.#saved;
+  get savedBytes(): number {
+    return this.#savedBytes;
   }
 
-  /** What the deletions since this node's latest durable checkpoint need. */
-  get unsaved(): number {
-    return this.#total - this.#saved;
+  /** The space that the deletions since this node's latest durable checkpoint need. */
+  get unsavedBytes(): number {
+    return this.#totalBytes - this.#savedBytes;
   }
 
-  add(key: string): void {
-    this.#total += estimateRemoval(key);
+  addKey(key: string): void {
+    this.#totalBytes += estimateRemoval(key);
   }
 
   addBytes(bytes: number): void {
-    this.#total += bytes;
+    this.#totalBytes += bytes;
   }
 
   /** Accepts the deletion of an actor if it stays within the limit. Its log entry cannot be refused any more. */
   reserve(bytes: number, limit = Number.POSITIVE_INFINITY): boolean {
-    const total = Math.max(this.#total, this.#reserved) + bytes;
-    if (total > limit) return false;
-    this.#reserved = total;
+    const totalBytes = Math.max(this.#totalBytes, this.#reservedBytes) + bytes;
+    if (totalBytes > limit) return false;
+    this.#reservedBytes = totalBytes;
     return true;
   }
 
   /** Drops the reservations of deletions that were never committed. Call it when all entries are applied. */
   releaseReservations(): void {
-    this.#reserved = 0;
+    this.#reservedBytes = 0;
   }
 
   /** Returns a function that takes each key that one entry deletes, and reports whether all so far are within the limit. */
   createBudget({ deletionLimit = Number.POSITIVE_INFINITY }: Stamps): (key: string) => boolean {
-    let total = this.#total;
+    let totalBytes = this.#totalBytes;
     return (key) => {
       // The last key needs only its disk space, so that a full disk allows the deletion of any single key.
-      const fits = total + estimateDiskSpace(key) <= deletionLimit;
-      total += estimateRemoval(key);
-      if (fits && Number.isFinite(deletionLimit)) this.#haltIfTooLarge(total - this.#total);
+      const fits = totalBytes + estimateDiskSpace(key) <= deletionLimit;
+      totalBytes += estimateRemoval(key);
+      if (fits && Number.isFinite(deletionLimit)) this.#haltIfTooLarge(totalBytes - this.#totalBytes);
       return fits;
     };
   }
@@ -94,37 +94,38 @@ export class DeletedBytes {
 
   /** Whether this node can apply an entry before its next checkpoint. The stamp may be above its own limit. */
   fitsHeap(stamps: Stamps): boolean {
-    if (this.unsaved <= NEGLIGIBLE_SHARE * this.heapBytes) return true;
-    return (stamps.deletionLimit ?? this.#total) <= this.#saved + this.heapBytes;
+    if (this.unsavedBytes <= NEGLIGIBLE_HEAP_SHARE * this.heapBytes) return true;
+    return (stamps.deletionLimit ?? this.#totalBytes) <= this.#savedBytes + this.heapBytes;
   }
 
   /** Writes the total to the replicated state. Call it before a checkpoint, and `settle` when that is durable. */
   flush(): void {
-    if (this.#total > this.#flushed) this.#items.set(TOTAL, [0, this.#total] satisfies TotalItem);
-    this.#flushed = this.#total;
+    if (this.#totalBytes > this.#flushedBytes)
+      this.#items.set(TOTAL_ITEM, [0, this.#totalBytes] satisfies TotalItem);
+    this.#flushedBytes = this.#totalBytes;
   }
 
-  settle(): void {
-    this.#saved = this.#flushed;
+  markSaved(): void {
+    this.#savedBytes = this.#flushedBytes;
   }
 
-  /** Follows a checkpoint that has replaced the items. */
+  /** Reloads the total after a checkpoint has replaced the items. */
   reload(): void {
-    this.#total = this.#items.peek<TotalItem>(TOTAL)?.[1] ?? 0;
-    this.#flushed = this.#total;
-    this.settle();
+    this.#totalBytes = this.#items.peek<TotalItem>(TOTAL_ITEM)?.[1] ?? 0;
+    this.#flushedBytes = this.#totalBytes;
+    this.markSaved();
   }
 }
 
 /** Estimates the space for removing neighbouring items, such as the steps of one actor. They share their pages. */
 export function estimateRemovals(name: string, count: number): number {
-  return PAGE_BYTES + count * KEY_COPIES * (RECORD_BYTES + name.length);
+  return PAGE_BYTES + count * KEY_COPIES_ON_DISK * (RECORD_OVERHEAD_BYTES + name.length);
 }
 
 function estimateRemoval(key: string): number {
-  return Math.max(estimateDiskSpace(key), HEAP_COPIES * key.length);
+  return Math.max(estimateDiskSpace(key), HEAP_BYTES_PER_CHARACTER * key.length);
 }
 
 function estimateDiskSpace(key: string): number {
-  return PAGE_BYTES + KEY_COPIES * key.length;
+  return PAGE_BYTES + KEY_COPIES_ON_DISK * key.length;
 }

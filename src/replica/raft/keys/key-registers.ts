@@ -14,42 +14,42 @@ import {
 import { createStepper } from '../../../runtime/step.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../../wire/key-bytes.ts';
 import type { StateItems } from '../state-items.ts';
-import { encodeKey, type KeyItem, loadValue, OTHER_KEYS, STRING_KEYS } from './key-items.ts';
+import { encodeKey, JSON_KEY_PREFIX, type KeyItem, loadValue, STRING_KEY_PREFIX } from './key-items.ts';
 
 /** Returns the name under which a client's key is stored in the replicated state. */
 export function nameOfKey(key: Json): string {
   return typeof key === 'string' && isTextOfBytes(key)
-    ? STRING_KEYS + textToBytes(key)
-    : OTHER_KEYS + canonical(key);
+    ? STRING_KEY_PREFIX + textToBytes(key)
+    : JSON_KEY_PREFIX + canonical(key);
 }
 
 /** The inverse of `nameOfKey`. */
-export function keyOf(name: string): Json {
-  if (name.startsWith(STRING_KEYS)) return bytesToText(name.slice(STRING_KEYS.length));
-  return JSON.parse(name.slice(OTHER_KEYS.length)) as Json;
+export function keyOfName(name: string): Json {
+  if (name.startsWith(STRING_KEY_PREFIX)) return bytesToText(name.slice(STRING_KEY_PREFIX.length));
+  return JSON.parse(name.slice(JSON_KEY_PREFIX.length)) as Json;
 }
 
-const HIGH = /[\ud800-\uffff]/g;
+const HIGH_CODE_UNITS = /[\ud800-\uffff]/g;
 
 /**
  * Remaps a string so that JavaScript's UTF-16 comparison orders it as UTF-8 bytes would be ordered. The two orders
  * differ only for surrogates (d800 to dfff), which must sort after all other code units.
  */
-export function sortable(text: string): string {
-  return text.replace(HIGH, (unit) => shifted(unit, unit < '\ue000' ? 0x2000 : -0x800));
+export function toSortable(text: string): string {
+  return text.replace(HIGH_CODE_UNITS, (unit) => shiftCodeUnit(unit, unit < '\ue000' ? 0x2000 : -0x800));
 }
 
 export function fromSortable(text: string): string {
-  return text.replace(HIGH, (unit) => shifted(unit, unit < '\uf800' ? 0x800 : -0x2000));
+  return text.replace(HIGH_CODE_UNITS, (unit) => shiftCodeUnit(unit, unit < '\uf800' ? 0x800 : -0x2000));
 }
 
-function shifted(unit: string, by: number): string {
-  return String.fromCharCode(unit.charCodeAt(0) + by);
+function shiftCodeUnit(unit: string, offset: number): string {
+  return String.fromCharCode(unit.charCodeAt(0) + offset);
 }
 
 const stepper = createStepper(linearRegisterMachine);
-const absent = stepper.start(undefined).snapshot;
-const present = stepper.machine.resolveState({ value: 'present', context: absent.context });
+const absentSnapshot = stepper.start(undefined).snapshot;
+const presentSnapshot = stepper.machine.resolveState({ value: 'present', context: absentSnapshot.context });
 const ABSENT_ITEM = encodeKey(ABSENT);
 
 /** An operation with its log index, and the name and the stored item of its register. */
@@ -69,37 +69,40 @@ type StoreKey = (name: string, before: KeyItem | undefined, after: KeyItem | und
 export class KeyRegisters {
   readonly actors: VirtualActors<typeof linearRegisterMachine, KeyEnvelope>;
   readonly #items: StateItems;
-  readonly #store: StoreKey;
+  readonly #storeKey: StoreKey;
   /** The outcome of the operation in progress; null until the register emits it. */
-  #outcome: Outcome | null = null;
+  #pendingOutcome: Outcome | null = null;
 
-  constructor(items: StateItems, store: StoreKey, steps?: Subject<ActorStep>) {
+  constructor(items: StateItems, storeKey: StoreKey, steps?: Subject<ActorStep>) {
     this.#items = items;
-    this.#store = store;
+    this.#storeKey = storeKey;
     this.actors = new VirtualActors(
       stepper,
-      { name: ({ event }) => `register ${canonical(event.key)}`, load: (envelope) => this.#load(envelope) },
+      {
+        name: ({ event }) => `register ${canonical(event.key)}`,
+        load: (envelope) => this.#loadSnapshot(envelope),
+      },
       steps,
     );
-    listen(this.actors.outlet, (response) => this.#takeResponse(response));
+    listen(this.actors.outlet, (response) => this.#handleResponse(response));
   }
 
-  /** @param known the stored item of the key, if the caller has just read it */
-  perform(op: Operation, index: number, known?: KeyItem): Outcome {
+  /** @param knownItem the stored item of the key, if the caller has just read it */
+  perform(op: Operation, index: number, knownItem?: KeyItem): Outcome {
     const name = nameOfKey(op.key);
-    const item = known ?? this.#items.get<KeyItem>(name);
+    const item = knownItem ?? this.#items.get<KeyItem>(name);
     const needsValue = item !== undefined && (op.type === 'read' || op.type === 'cas');
     const value = needsValue ? loadValue(this.#items, item) : (item?.[1] ?? null);
     emit(this.actors.inbox, { name, item, value, index, event: op });
-    const outcome = this.#outcome;
-    this.#outcome = null;
+    const outcome = this.#pendingOutcome;
+    this.#pendingOutcome = null;
     invariant(outcome !== null, 'a register responds to every operation', () => op);
     return outcome;
   }
 
-  #load({ item, value, index }: KeyEnvelope): typeof absent {
+  #loadSnapshot({ item, value, index }: KeyEnvelope): typeof absentSnapshot {
     const [written, , created, version, lease = null, encoding = null] = item ?? ABSENT_ITEM;
-    return stepper.at(item === undefined ? absent : present, {
+    return stepper.at(item === undefined ? absentSnapshot : presentSnapshot, {
       value,
       encoding,
       written,
@@ -110,11 +113,15 @@ export class KeyRegisters {
     });
   }
 
-  #takeResponse({ cause, effect, snapshot }: VirtualEffect<typeof linearRegisterMachine, KeyEnvelope>): void {
-    invariant(this.#outcome === null, 'a register responds to an operation once', () => cause);
-    this.#outcome = effect.outcome;
+  #handleResponse({
+    cause,
+    effect,
+    snapshot,
+  }: VirtualEffect<typeof linearRegisterMachine, KeyEnvelope>): void {
+    invariant(this.#pendingOutcome === null, 'a register responds to an operation once', () => cause);
+    this.#pendingOutcome = effect.outcome;
     if (cause.event.type === 'read' || effect.outcome.type === 'error') return;
-    this.#store(
+    this.#storeKey(
       cause.name,
       cause.item,
       snapshot.value === 'present' ? encodeKey(snapshot.context) : undefined,

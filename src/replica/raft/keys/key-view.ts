@@ -3,7 +3,7 @@ import type { Sliced } from '../../../util/sliced.ts';
 import { merged } from '../../../util/sorted-map.ts';
 import type { ItemReader } from '../state-items.ts';
 import type { KeyHistory } from './history.ts';
-import { type KeyEntry, type KeyItem, loadKey, STRING_KEYS, walkKeys } from './key-items.ts';
+import { type KeyEntry, type KeyItem, loadKey, STRING_KEY_PREFIX, walkKeys } from './key-items.ts';
 import { countEntries, countKeys, type SpanCounts } from './spans.ts';
 
 /** Thrown by a read of a past revision that the history does not have, or has dropped during the read. */
@@ -15,35 +15,37 @@ export class CompactedError extends Error {
 export class KeyView {
   /** The revision of the latest change to a key. Before the first change it is 1, as in etcd. */
   readonly revision: number;
-  readonly #changed: number;
+  readonly #latestChangeRevision: number;
   readonly #items: ItemReader;
-  readonly #counts: SpanCounts;
-  readonly #history: () => KeyHistory;
+  readonly #spanCounts: SpanCounts;
+  readonly #getHistory: () => KeyHistory;
 
   /**
-   * @param items like `counts`, they must not change while the view is in use
-   * @param history returns the node's history, which may move on
+   * @param items like `spanCounts`, they must not change while the view is in use
+   * @param getHistory returns the node's history, which may advance while the view is in use
    */
-  constructor(items: ItemReader, counts: SpanCounts, history: () => KeyHistory) {
-    this.#changed = history().revision;
-    this.revision = Math.max(1, this.#changed);
+  constructor(items: ItemReader, spanCounts: SpanCounts, getHistory: () => KeyHistory) {
+    this.#latestChangeRevision = getHistory().revision;
+    this.revision = Math.max(1, this.#latestChangeRevision);
     this.#items = items;
-    this.#counts = counts;
-    this.#history = history;
+    this.#spanCounts = spanCounts;
+    this.#getHistory = getHistory;
   }
 
   get oldestReadable(): number {
-    return Math.min(this.revision, this.#history().oldestReadable);
+    return Math.min(this.revision, this.#getHistory().oldestReadable);
   }
 
   /** Yields the keys of a range in order, without their large values. The caller may pause. @throws CompactedError */
   walk(range: KeyRange, revision = this.revision): Iterable<KeyEntry> {
-    const present = walkKeys(this.#items, range);
-    return revision < this.#changed ? merged([this.#undo(range, revision), present]) : present;
+    const currentKeys = walkKeys(this.#items, range);
+    return revision < this.#latestChangeRevision
+      ? merged([this.#walkReplacedItems(range, revision), currentKeys])
+      : currentKeys;
   }
 
   find(key: Bytes): KeyItem | undefined {
-    return this.#items.get<KeyItem>(STRING_KEYS + key);
+    return this.#items.get<KeyItem>(STRING_KEY_PREFIX + key);
   }
 
   /** Reads the value of a key that `walk` has found. */
@@ -55,22 +57,24 @@ export class KeyView {
   *count(range: KeyRange, revision = this.revision): Sliced<number> {
     if (isSingleKey(range)) return yield* countEntries(this.walk(range, revision));
     const growth =
-      revision < this.#changed ? this.#historyAt(revision).measureGrowth(range, revision, this.#changed) : 0;
-    return (yield* countKeys(this.#items, this.#counts, range)) - growth;
+      revision < this.#latestChangeRevision
+        ? this.#historyAt(revision).measureGrowth(range, revision, this.#latestChangeRevision)
+        : 0;
+    return (yield* countKeys(this.#items, this.#spanCounts, range)) - growth;
   }
 
   /** Yields the keys that have changed after `revision`, each with its item at that revision. */
-  *#undo({ from, to }: KeyRange, revision: number): Iterable<KeyEntry> {
-    for (let next = from; ; ) {
-      const entry = this.#historyAt(revision).findChanged({ from: next, to }, revision);
+  *#walkReplacedItems({ from, to }: KeyRange, revision: number): Iterable<KeyEntry> {
+    for (let nextKey = from; ; ) {
+      const entry = this.#historyAt(revision).findChanged({ from: nextKey, to }, revision);
       if (entry === null) return;
       yield entry;
-      next = `${entry[0]}\0`;
+      nextKey = `${entry[0]}\0`;
     }
   }
 
   #historyAt(revision: number): KeyHistory {
-    const history = this.#history();
+    const history = this.#getHistory();
     if (revision >= history.oldestReadable) return history;
     throw new CompactedError(`revision ${revision} is compacted; the oldest is ${history.oldestReadable}`);
   }

@@ -1,15 +1,15 @@
 import type { StateItems } from '../state-items.ts';
 
-const CLOCK = 'lease-clock';
+const LEASE_CLOCK_ITEM = 'lease-clock';
 type ClockItem = readonly [0, nowMs: number];
 
 /**
- * How far a leader counts beyond the latest time that it has applied. If it is paused, cut off, or busy with a large
- * entry, no client can renew a lease, and so the clock stops.
+ * The limit for how far a leader's clock runs ahead of the latest applied time. If the leader is paused, cut off, or
+ * busy with a large entry, no client can renew a lease, and so the clock stops.
  */
 export const MAX_LEAD_MS = 1000;
 
-type Counter = {
+type LeaderCounter = {
   readonly term: number;
   readonly monotonicMs: () => number;
   countedMs: number;
@@ -19,7 +19,7 @@ type Counter = {
 
 /** Returns the latest time of the lease clock that an applied entry has carried. */
 export function readLeaseTime(items: StateItems): number {
-  return items.get<ClockItem>(CLOCK)?.[1] ?? 0;
+  return items.get<ClockItem>(LEASE_CLOCK_ITEM)?.[1] ?? 0;
 }
 
 /**
@@ -29,15 +29,15 @@ export function readLeaseTime(items: StateItems): number {
  */
 export class LeaseClock {
   readonly #items: StateItems;
-  #counter: Counter | null = null;
+  #leaderCounter: LeaderCounter | null = null;
 
   constructor(items: StateItems) {
     this.#items = items;
   }
 
-  /** The term in which this node counts; null if it does not. */
+  /** The term in which this node runs the clock as the leader; null if it does not. */
   get term(): number | null {
-    return this.#counter?.term ?? null;
+    return this.#leaderCounter?.term ?? null;
   }
 
   get appliedMs(): number {
@@ -46,16 +46,16 @@ export class LeaseClock {
 
   /** Starts counting. The leader of `term` must have applied all entries of earlier terms. */
   start(term: number, monotonicMs: () => number): void {
-    this.#counter = { term, monotonicMs, countedMs: this.appliedMs, readAtMs: monotonicMs() };
+    this.#leaderCounter = { term, monotonicMs, countedMs: this.appliedMs, readAtMs: monotonicMs() };
   }
 
   stop(): void {
-    this.#counter = null;
+    this.#leaderCounter = null;
   }
 
-  /** Returns the time in whole milliseconds. A node that does not count knows only the applied time. */
+  /** Returns the time in whole milliseconds. A node that does not run the clock knows only the applied time. */
   read(): number {
-    const counter = this.#counter;
+    const counter = this.#leaderCounter;
     if (counter === null) return this.appliedMs;
     const nowMs = counter.monotonicMs();
     counter.countedMs = Math.min(counter.countedMs + nowMs - counter.readAtMs, this.appliedMs + MAX_LEAD_MS);
@@ -65,7 +65,7 @@ export class LeaseClock {
 
   /** Applies the stamp of an entry, and returns the time of that entry. */
   advance(stampMs = 0): number {
-    if (stampMs > this.appliedMs) this.#items.set(CLOCK, [0, stampMs] satisfies ClockItem);
+    if (stampMs > this.appliedMs) this.#items.set(LEASE_CLOCK_ITEM, [0, stampMs] satisfies ClockItem);
     return this.appliedMs;
   }
 }

@@ -5,58 +5,58 @@ import type { LeaseOperation, RenewLeasesOperation } from '../../../../machines/
 import { type ActorStep, emit } from '../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
-import { type StateItems, walk } from '../state-items.ts';
+import { type StateItems, walkItems } from '../state-items.ts';
 import { LeaseClock, readLeaseTime } from './lease-clock.ts';
 
 /** `lease/ID` is a lease, and `leased/ID/KEY` exists for each of its keys. */
-export const LEASES = 'lease/';
-const LEASED = 'leased/';
+export const LEASE_PREFIX = 'lease/';
+const LEASED_KEY_PREFIX = 'leased/';
 /** `lease-due/TIME/ID` orders the leases by their due times. */
-const DUE = 'lease-due/';
-const COUNT = 'lease-count';
+const DUE_PREFIX = 'lease-due/';
+const LEASE_COUNT_ITEM = 'lease-count';
 /** The items that are derived from leases and keys, and so are in no backup. */
-export const LEASE_INDEXES = [LEASED, DUE, COUNT];
+export const LEASE_INDEXES = [LEASED_KEY_PREFIX, DUE_PREFIX, LEASE_COUNT_ITEM];
 export type LeaseItem =
   | readonly [dueMs: number, ttlMs: number]
   | readonly [dueMs: number, ttlMs: number, owner: string];
 type CountItem = readonly [0, count: number];
 
 /** Takes each name of a list, and reports whether all so far fit. */
-type Budget = (name: string) => boolean;
+type NameBudget = (name: string) => boolean;
 export type NamePage = { readonly names: readonly string[]; readonly hasMore: boolean };
 
-/** About the memory of a name in a list, besides its characters. */
-const NAME_BYTES = 80;
+/** The approximate memory that a name takes in a list, in addition to its characters. */
+const NAME_OVERHEAD_BYTES = 80;
 const TIME_DIGITS = 16;
-/** Each renewal leaves a removed item in the index until the next checkpoint. One search passes only so many. */
-const MAX_SCANNED = 5000;
+/** Each renewal leaves a removed item in the index until the next checkpoint. One search skips at most this many. */
+const MAX_SCANNED_ITEMS = 5000;
 
 const stepper = createStepper(leaseMachine);
-const absent = stepper.start(undefined).snapshot;
-const granted = stepper.machine.resolveState({ value: 'granted', context: absent.context });
+const absentSnapshot = stepper.start(undefined).snapshot;
+const grantedSnapshot = stepper.machine.resolveState({ value: 'granted', context: absentSnapshot.context });
 
-/** Returns the budget of a list that takes about so much memory. */
-export function limitBytes(maxBytes: number): Budget {
+/** Creates a budget that limits a list of names to about `maxBytes` of memory. */
+export function createByteBudget(maxBytes: number): NameBudget {
   let bytes = 0;
   return (name) => {
-    bytes += NAME_BYTES + name.length;
+    bytes += NAME_OVERHEAD_BYTES + name.length;
     return bytes <= maxBytes;
   };
 }
 
 /** Records that a key has moved from one lease to another. Null stands for no lease. */
-export function moveKey(items: StateItems, key: Bytes, from: string | null, to: string | null): void {
+export function moveKeyToLease(items: StateItems, key: Bytes, from: string | null, to: string | null): void {
   if (from === to) return;
-  if (from !== null) items.set(`${LEASED}${from}/${key}`, undefined);
-  if (to !== null) items.set(`${LEASED}${to}/${key}`, [0, null]);
+  if (from !== null) items.set(`${LEASED_KEY_PREFIX}${from}/${key}`, undefined);
+  if (to !== null) items.set(`${LEASED_KEY_PREFIX}${to}/${key}`, [0, null]);
 }
 
-/** Stores a lease from a backup, with a whole TTL. */
+/** Stores a lease from a backup, with its full TTL. */
 export function loadLease(items: StateItems, id: string, ttlMs: number, owner?: string): void {
-  storeLease(items, id, buildItem(readLeaseTime(items) + ttlMs, ttlMs, owner));
+  storeLease(items, id, buildLeaseItem(readLeaseTime(items) + ttlMs, ttlMs, owner));
 }
 
-function buildItem(dueMs: number, ttlMs: number, owner: string | undefined): LeaseItem {
+function buildLeaseItem(dueMs: number, ttlMs: number, owner: string | undefined): LeaseItem {
   return owner === undefined ? [dueMs, ttlMs] : [dueMs, ttlMs, owner];
 }
 
@@ -66,7 +66,7 @@ export class Leases {
   readonly #items: StateItems;
   readonly #steps: Subject<ActorStep> | undefined;
   /** The name in the index of due times from which `takeDue` continues. */
-  #nextDue = DUE;
+  #nextDueName = DUE_PREFIX;
 
   constructor(items: StateItems, steps?: Subject<ActorStep>) {
     this.clock = new LeaseClock(items);
@@ -79,45 +79,45 @@ export class Leases {
   }
 
   has(id: string): boolean {
-    return this.#items.get(LEASES + id) !== undefined;
+    return this.#items.get(LEASE_PREFIX + id) !== undefined;
   }
 
   findOwner(id: string): string | undefined {
-    return this.#items.get<LeaseItem>(LEASES + id)?.[2];
+    return this.#items.get<LeaseItem>(LEASE_PREFIX + id)?.[2];
   }
 
   /** Lists the ids of leases, as they are when the work begins. */
-  list(fits: Budget): Sliced<NamePage> {
-    return this.#listNames(LEASES, '', fits);
+  list(fits: NameBudget): Sliced<NamePage> {
+    return this.#listNames(LEASE_PREFIX, '', fits);
   }
 
   /** Lists the keys of a lease in order, from the key `from` on, as they are when the work begins. */
-  listKeys(id: string, fits: Budget, from: Bytes = ''): Sliced<NamePage> {
-    return this.#listNames(`${LEASED}${id}/`, from, fits);
+  listKeys(id: string, fits: NameBudget, from: Bytes = ''): Sliced<NamePage> {
+    return this.#listNames(`${LEASED_KEY_PREFIX}${id}/`, from, fits);
   }
 
   /** Returns a lease's TTL and its remaining time. Both are 0 if it does not exist. */
   measure(id: string): { readonly ttlMs: number; readonly remainingMs: number } {
-    const [dueMs, ttlMs] = this.#items.get<LeaseItem>(LEASES + id) ?? [0, 0];
+    const [dueMs, ttlMs] = this.#items.get<LeaseItem>(LEASE_PREFIX + id) ?? [0, 0];
     return { ttlMs, remainingMs: Math.max(0, dueMs - this.clock.read()) };
   }
 
   /** Starts the clock of a new leader, which takes all due leases again. */
-  lead(term: number, monotonicMs: () => number): void {
+  startAsLeader(term: number, monotonicMs: () => number): void {
     this.clock.start(term, monotonicMs);
-    this.#nextDue = DUE;
+    this.#nextDueName = DUE_PREFIX;
   }
 
   /** Returns the ids of at most `limit` further leases whose time has run out, the earliest first. */
   takeDue(limit: number): string[] {
-    const end = nameOfDue(this.clock.read(), '');
+    const endName = dueItemName(this.clock.read(), '');
     const ids: string[] = [];
-    let scanned = 0;
-    for (const [name, item] of this.#items.scanWithRemovals(DUE, this.#nextDue)) {
-      if (name >= end || ids.length >= limit || scanned === MAX_SCANNED) break;
-      scanned += 1;
-      this.#nextDue = `${name}\0`;
-      if (item !== undefined) ids.push(name.slice(end.length));
+    let scannedCount = 0;
+    for (const [name, item] of this.#items.scanWithRemovals(DUE_PREFIX, this.#nextDueName)) {
+      if (name >= endName || ids.length >= limit || scannedCount === MAX_SCANNED_ITEMS) break;
+      scannedCount += 1;
+      this.#nextDueName = `${name}\0`;
+      if (item !== undefined) ids.push(name.slice(endName.length));
     }
     return ids;
   }
@@ -125,23 +125,24 @@ export class Leases {
   /** Applies an entry, and returns the lease's decision. After `remove`, the caller deletes the keys and the lease. */
   apply(op: LeaseOperation): LeaseEffect | undefined {
     const nowMs = this.clock.advance(op.nowMs);
-    if (op.action === 'grant') return this.#send(op.id, { type: 'grant', ttlMs: op.ttlMs, nowMs }, op.owner);
-    return this.#send(op.id, op.action === 'expire' ? { type: 'expire', nowMs } : { type: 'revoke' });
+    if (op.action === 'grant')
+      return this.#sendEvent(op.id, { type: 'grant', ttlMs: op.ttlMs, nowMs }, op.owner);
+    return this.#sendEvent(op.id, op.action === 'expire' ? { type: 'expire', nowMs } : { type: 'revoke' });
   }
 
   /** Applies an entry of renewals. Returns the TTL of each lease, or 0 if it has ended. */
   renew(op: RenewLeasesOperation): number[] {
     const event = { type: 'renew', nowMs: this.clock.advance(op.nowMs) } as const;
     return op.ids.map((id) => {
-      const effect = this.#send(id, event);
+      const effect = this.#sendEvent(id, event);
       return effect?.type === 'store' ? effect.ttlMs : 0;
     });
   }
 
-  /** Gives each lease a whole TTL, because a recovery may have lost its latest renewal. */
+  /** Gives each lease its full TTL again, because a recovery may have lost its latest renewal. */
   *renewAll(): Sliced {
     for (const id of (yield* this.list(() => true)).names) {
-      this.#send(id, { type: 'renew', nowMs: readLeaseTime(this.#items) });
+      this.#sendEvent(id, { type: 'renew', nowMs: readLeaseTime(this.#items) });
       yield 1;
     }
   }
@@ -150,9 +151,10 @@ export class Leases {
     storeLease(this.#items, id, undefined);
   }
 
-  #send(id: string, event: LeaseEvent, newOwner?: string): LeaseEffect | undefined {
-    const item = this.#items.get<LeaseItem>(LEASES + id);
-    const before = item === undefined ? absent : stepper.at(granted, { ttlMs: item[1], dueMs: item[0] });
+  #sendEvent(id: string, event: LeaseEvent, newOwner?: string): LeaseEffect | undefined {
+    const item = this.#items.get<LeaseItem>(LEASE_PREFIX + id);
+    const before =
+      item === undefined ? absentSnapshot : stepper.at(grantedSnapshot, { ttlMs: item[1], dueMs: item[0] });
     const { snapshot, effects } = stepper.step(before, event);
     if (this.#steps?.observed)
       emit(this.#steps, {
@@ -166,23 +168,23 @@ export class Leases {
     const [effect] = effects;
     if (effect?.type === 'store') {
       const owner = item === undefined ? newOwner : item[2];
-      storeLease(this.#items, id, buildItem(effect.dueMs, effect.ttlMs, owner));
-      const name = nameOfDue(effect.dueMs, id);
-      if (name < this.#nextDue) this.#nextDue = name;
+      storeLease(this.#items, id, buildLeaseItem(effect.dueMs, effect.ttlMs, owner));
+      const name = dueItemName(effect.dueMs, id);
+      if (name < this.#nextDueName) this.#nextDueName = name;
     }
     return effect;
   }
 
-  *#listNames(prefix: string, from: string, fits: Budget): Sliced<NamePage> {
+  *#listNames(prefix: string, from: string, fits: NameBudget): Sliced<NamePage> {
     const items = this.#items.freeze();
     try {
       const names: string[] = [];
-      for (const [name, item] of walk(items, prefix, prefix + from)) {
+      for (const [name, item] of walkItems(items, prefix, prefix + from)) {
         yield costOf(name.length);
         if (item === undefined) continue;
-        const rest = name.slice(prefix.length);
-        if (!fits(rest)) return { names, hasMore: true };
-        names.push(rest);
+        const suffix = name.slice(prefix.length);
+        if (!fits(suffix)) return { names, hasMore: true };
+        names.push(suffix);
       }
       return { names, hasMore: false };
     } finally {
@@ -193,18 +195,19 @@ export class Leases {
 
 /** Writes or deletes a lease, with its indexes. */
 function storeLease(items: StateItems, id: string, item: LeaseItem | undefined): void {
-  const before = items.get<LeaseItem>(LEASES + id);
-  items.set(LEASES + id, item);
-  if (before !== undefined) items.set(nameOfDue(before[0], id), undefined);
-  if (item !== undefined) items.add(nameOfDue(item[0], id), [0, null]);
-  const added = Number(item !== undefined) - Number(before !== undefined);
-  if (added !== 0) items.set(COUNT, [0, countLeases(items) + added] satisfies CountItem);
+  const before = items.get<LeaseItem>(LEASE_PREFIX + id);
+  items.set(LEASE_PREFIX + id, item);
+  if (before !== undefined) items.set(dueItemName(before[0], id), undefined);
+  if (item !== undefined) items.add(dueItemName(item[0], id), [0, null]);
+  const countChange = Number(item !== undefined) - Number(before !== undefined);
+  if (countChange !== 0)
+    items.set(LEASE_COUNT_ITEM, [0, countLeases(items) + countChange] satisfies CountItem);
 }
 
 function countLeases(items: StateItems): number {
-  return items.get<CountItem>(COUNT)?.[1] ?? 0;
+  return items.get<CountItem>(LEASE_COUNT_ITEM)?.[1] ?? 0;
 }
 
-function nameOfDue(dueMs: number, id: string): string {
-  return `${DUE}${String(dueMs).padStart(TIME_DIGITS, '0')}/${id}`;
+function dueItemName(dueMs: number, id: string): string {
+  return `${DUE_PREFIX}${String(dueMs).padStart(TIME_DIGITS, '0')}/${id}`;
 }

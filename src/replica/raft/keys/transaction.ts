@@ -38,25 +38,27 @@ import {
   INLINE_BYTES,
   type KeyEntry,
   type KeyItem,
-  sizeOf,
-  type Write,
+  type KeyWrite,
+  valueSizeOf,
 } from './key-items.ts';
 import type { KeyView } from './key-view.ts';
 
-/** The most characters that a transaction returns. The result of a logged one must fit into a message between nodes. */
+/** The maximum length of a transaction's result. The result of a logged one must fit into a message between nodes. */
 export const MAX_RESULT_LENGTH = 4 * 1024 * 1024;
-/** The most that a transaction scans besides its largest range. It decides outcomes, so all nodes must agree on it. */
+/**
+ * The limit for what a transaction scans besides its largest range. It decides outcomes, so all nodes must agree on it.
+ */
 const MAX_SCANNED_BYTES = 256 * 1024 * 1024;
-/** What a scanned key counts for, besides its value. */
+/** The size that a scanned key counts for, in addition to its value. */
 const SCANNED_KEY_BYTES = 500;
-/** `estimateResult` reads at most so many keys. */
-const ESTIMATED_KEYS = 500;
-/** A deletion keeps so many parsed objects, and reads the others twice. */
+/** `estimateResult` reads at most this many keys. */
+const MAX_KEYS_FOR_ESTIMATE = 500;
+/** A deletion keeps at most this many parsed objects in memory, and reads the others twice. */
 const MAX_KEPT_OBJECTS = 10_000;
 /** The cost of searching the history for a past revision. */
-const PAST_COST = 100;
-/** About the length of a step's result without its keys, and of a key's other fields. */
-const RESULT_LENGTH = 80;
+const PAST_READ_COST = 100;
+/** The approximate length of a step's result without its keys, and of a key's metadata. */
+const RESULT_OVERHEAD_LENGTH = 80;
 
 /** How a result leaves the node: as JSON or as bytes, of at most about this length. */
 export type ResultFormat = {
@@ -68,7 +70,7 @@ export type ResultFormat = {
 export const JSON_RESULT: ResultFormat = { isJson: true, maxLength: MAX_RESULT_LENGTH };
 
 /** The keys and leases as they are before a transaction, and what else its evaluation depends on. */
-export type Setting = {
+export type TransactionContext = {
   readonly keys: KeyView;
   readonly leases: { has(id: string): boolean };
   /** The revision of its writes. */
@@ -78,11 +80,11 @@ export type Setting = {
   readonly fitsDeletion?: (key: Bytes) => boolean;
 };
 
-/** What a transaction returns, and what it writes, in order. */
-export type Plan = {
+/** The result of a transaction, and its writes in order. */
+export type TransactionPlan = {
   readonly type: 'plan';
   readonly result: TransactionResult;
-  readonly writes: readonly Write[];
+  readonly writes: readonly KeyWrite[];
 };
 
 export type Refusal = Extract<Outcome, { type: 'error' }>;
@@ -91,9 +93,9 @@ export function refuse(reason: RefusalReason, text: string): Refusal {
   return { type: 'error', code: ERROR.abort, text, reason };
 }
 
-export function refuseDeletion(fitting: number): Refusal {
+export function refuseDeletion(fittingKeyCount: number): Refusal {
   const text =
-    `nothing was deleted: the disk or the memory of a member has space to record the deletion of only ${counted(fitting, 'key')} now. ` +
+    `nothing was deleted: the disk or the memory of a member has space to record the deletion of only ${counted(fittingKeyCount, 'key')} now. ` +
     'Delete in parts, such as longer prefixes; each part frees space for the next within seconds';
   return { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'noRoomToDelete' };
 }
@@ -108,19 +110,23 @@ export function checkRevision(revision: number, oldest: number, latest: number):
 }
 
 /**
- * Evaluates a transaction without changing anything. So one that is refused at its last step has no effect.
- * @throws CompactedError if the history moves on during a pause, and drops a revision that a step reads
+ * Evaluates a transaction without changing anything. A transaction that is refused at its last step therefore has no
+ * effect.
+ * @throws CompactedError if the history advances during a pause, and drops a revision that a step reads
  */
-export function* planTransaction(transaction: Transaction, setting: Setting): Sliced<Plan | Refusal> {
-  const draft = new Draft(setting);
+export function* planTransaction(
+  transaction: Transaction,
+  context: TransactionContext,
+): Sliced<TransactionPlan | Refusal> {
+  const draft = new TransactionDraft(context);
   const branch = yield* draft.chooseBranch(transaction);
-  const refusal = draft.excess ?? checkSteps(setting, flatten(branch));
+  const refusal = draft.limitRefusal ?? checkSteps(context, listLeafSteps(branch));
   if (refusal !== null) return refusal;
   const result = yield* draft.runBranch(branch);
-  return draft.excess ?? { type: 'plan', result, writes: draft.writes };
+  return draft.limitRefusal ?? { type: 'plan', result, writes: draft.writes };
 }
 
-const SCANS_TOO_MUCH = refuse(
+const SCAN_LIMIT_REFUSAL = refuse(
   'tooLarge',
   `the transaction scans more than ${MAX_SCANNED_BYTES} bytes besides its largest range; split it, or narrow its ranges`,
 );
@@ -136,17 +142,19 @@ export function estimateResult(keys: KeyView, transaction: Transaction): number 
   );
 }
 
-function estimateSteps(keys: KeyView, steps: readonly Leaf[]): number {
-  const written = new Map<Bytes, number>();
+function estimateSteps(keys: KeyView, steps: readonly LeafStep[]): number {
+  const writtenLengths = new Map<Bytes, number>();
   let length = 0;
-  let keysLeft = ESTIMATED_KEYS;
+  let keysLeft = MAX_KEYS_FOR_ESTIMATE;
   for (const step of steps) {
     if (step.type === 'put' && step.content !== 'keep') {
-      const own = RESULT_LENGTH + step.key.length + estimateSize(step.content.value);
-      written.set(step.key, (written.get(step.key) ?? 0) + own);
+      const resultLength = RESULT_OVERHEAD_LENGTH + step.key.length + estimateSize(step.content.value);
+      writtenLengths.set(step.key, (writtenLengths.get(step.key) ?? 0) + resultLength);
     }
-    if (step.type === 'get') for (const [key, own] of written) if (isInRange(step.range, key)) length += own;
-    if (step.type === 'get' && step.revision !== undefined) keysLeft -= PAST_COST;
+    if (step.type === 'get')
+      for (const [key, resultLength] of writtenLengths)
+        if (isInRange(step.range, key)) length += resultLength;
+    if (step.type === 'get' && step.revision !== undefined) keysLeft -= PAST_READ_COST;
     if (keysLeft < 0) return MAX_RESULT_LENGTH;
     let limit = (step.type === 'get' ? step.limit : undefined) ?? Number.POSITIVE_INFINITY;
     for (const [key, item] of walkReturned(keys, step)) {
@@ -155,14 +163,14 @@ function estimateSteps(keys: KeyView, steps: readonly Leaf[]): number {
       if (limit === 0) break;
       if (item === undefined) continue;
       limit -= 1;
-      length += RESULT_LENGTH + key.length + sizeOf(item);
+      length += RESULT_OVERHEAD_LENGTH + key.length + valueSizeOf(item);
     }
   }
   return Math.min(length, MAX_RESULT_LENGTH);
 }
 
 /** Yields the stored keys from which a step takes its result. */
-function walkReturned(keys: KeyView, step: Leaf): Iterable<KeyEntry> {
+function walkReturned(keys: KeyView, step: LeafStep): Iterable<KeyEntry> {
   if (step.type === 'get' ? step.returns === 'count' : !step.returnsPrevious) return [];
   if (step.type === 'put') return keys.walk(rangeOfKey(step.key));
   if (step.type === 'delete') return keys.walk(step.range);
@@ -173,34 +181,34 @@ function walkReturned(keys: KeyView, step: Leaf): Iterable<KeyEntry> {
 type Branch = {
   readonly type: 'txn';
   readonly succeeded: boolean;
-  readonly steps: readonly (Leaf | Branch)[];
+  readonly steps: readonly (LeafStep | Branch)[];
 };
-type Leaf = Exclude<Step, Transaction>;
+type LeafStep = Exclude<Step, Transaction>;
 
-function flatten(step: Leaf | Branch): readonly Leaf[] {
+function listLeafSteps(step: LeafStep | Branch): readonly LeafStep[] {
   if (step.type !== 'txn') return [step];
-  return step.steps.every((one) => one.type !== 'txn') ? step.steps : step.steps.flatMap(flatten);
+  return step.steps.every((child) => child.type !== 'txn') ? step.steps : step.steps.flatMap(listLeafSteps);
 }
 
-const ORDERS = { '=': [0], '!=': [-1, 1], '<': [-1], '>': [1] };
+const SIGNS_BY_OPERATOR = { '=': [0], '!=': [-1, 1], '<': [-1], '>': [1] };
 
-function holds(state: KeyState, comparison: Comparison): boolean {
-  return ORDERS[comparison.operator].includes(compareField(state, comparison));
+function satisfiesComparison(state: KeyState, comparison: Comparison): boolean {
+  return SIGNS_BY_OPERATOR[comparison.operator].includes(compareField(state, comparison));
 }
 
 function compareField(state: KeyState, { field, operand }: Comparison): number {
-  if (field === 'lease') return order(BigInt(state.lease ?? 0), BigInt(operand ?? 0));
-  if (field !== 'value') return order(state[field], operand);
-  if (operand.encoding === null) return order(canonical(viewOf(state)), canonical(operand.value));
-  return order(contentToBytes(state), contentToBytes(operand));
+  if (field === 'lease') return compareValues(BigInt(state.lease ?? 0), BigInt(operand ?? 0));
+  if (field !== 'value') return compareValues(state[field], operand);
+  if (operand.encoding === null) return compareValues(canonical(viewOf(state)), canonical(operand.value));
+  return compareValues(contentToBytes(state), contentToBytes(operand));
 }
 
-function order<T>(a: T, b: T): number {
+function compareValues<T>(a: T, b: T): number {
   return Number(a > b) - Number(a < b);
 }
 
 /** Checks all puts before any read, as etcd does. */
-function checkSteps({ keys, leases }: Setting, steps: readonly Leaf[]): Refusal | null {
+function checkSteps({ keys, leases }: TransactionContext, steps: readonly LeafStep[]): Refusal | null {
   for (const step of steps) {
     if (step.type !== 'put') continue;
     const { key, content, lease } = step;
@@ -218,43 +226,46 @@ function checkSteps({ keys, leases }: Setting, steps: readonly Leaf[]): Refusal 
 
 /** The keys that a read returns, and how many its range has; null if the read has not passed them all. */
 type Selection = { readonly items: KeyValue[]; readonly hasMore: boolean; readonly count: number | null };
-type Ranked = {
+type RankedKey = {
   readonly key: Bytes;
   /** The item, or its JSON text if that takes less memory. */
   readonly stored: KeyItem | string;
   readonly rank: Bytes | number;
-  /** What the key counts towards the length of the result while it is sorted. */
+  /** The length that the key adds to the result while it is being sorted. */
   readonly length: number;
 };
 
-/** The keys with the writes of a transaction so far. */
-class Draft {
-  readonly writes: Write[] = [];
-  /** The limit that the transaction has exceeded. Steps then read no more keys, and the results are incomplete. */
-  excess: Refusal | null = null;
-  readonly #setting: Setting;
+/** A view of the keys that includes the transaction's writes so far. */
+class TransactionDraft {
+  readonly writes: KeyWrite[] = [];
+  /**
+   * The refusal for the first limit that the transaction has exceeded. Steps then read no more keys, and the results
+   * are incomplete.
+   */
+  limitRefusal: Refusal | null = null;
+  readonly #context: TransactionContext;
   readonly #keys: KeyView;
-  readonly #written = sortedMap<KeyItem | undefined>();
-  /** The chosen steps that have not ended. Nothing reads the writes of the last one, so `#written` omits them. */
+  readonly #writtenItems = sortedMap<KeyItem | undefined>();
+  /** The chosen steps that have not ended. Nothing reads the writes of the last one, so `#writtenItems` omits them. */
   #stepsLeft = 0;
-  #length = 0;
-  #deletions = 0;
+  #resultLength = 0;
+  #deletionCount = 0;
   readonly #scannedBytes = { total: 0, current: 0, largest: 0 };
   #scanSeesWrites = false;
 
-  constructor(setting: Setting) {
-    this.#setting = setting;
-    this.#keys = setting.keys;
+  constructor(context: TransactionContext) {
+    this.#context = context;
+    this.#keys = context.keys;
   }
 
   get #revision(): number {
-    return this.writes.length === 0 ? this.#keys.revision : this.#setting.revision;
+    return this.writes.length === 0 ? this.#keys.revision : this.#context.revision;
   }
 
   *chooseBranch({ compare, success, failure }: Transaction): Sliced<Branch> {
     let succeeded = true;
     for (const comparison of compare) succeeded &&= yield* this.#holdsForRange(comparison);
-    const steps: (Leaf | Branch)[] = [];
+    const steps: (LeafStep | Branch)[] = [];
     for (const step of succeeded ? success : failure)
       steps.push(step.type === 'txn' ? yield* this.chooseBranch(step) : step);
     this.#stepsLeft += steps.length;
@@ -264,16 +275,16 @@ class Draft {
   *runBranch({ succeeded, steps }: Branch): Sliced<TransactionResult> {
     const results: StepResult[] = [];
     for (const step of steps) {
-      this.#lengthen(RESULT_LENGTH);
-      if (this.excess !== null) break;
-      results.push(yield* this.#run(step));
+      this.#addToResultLength(RESULT_OVERHEAD_LENGTH);
+      if (this.limitRefusal !== null) break;
+      results.push(yield* this.#runStep(step));
       this.#stepsLeft -= 1;
       yield 1;
     }
     return { type: 'txn', revision: this.#revision, succeeded, results };
   }
 
-  #run(step: Leaf | Branch): Sliced<StepResult> {
+  #runStep(step: LeafStep | Branch): Sliced<StepResult> {
     switch (step.type) {
       case 'txn':
         return this.runBranch(step);
@@ -290,23 +301,27 @@ class Draft {
     const needsValues = comparison.field === 'value';
     let isEmpty = true;
     for (const [key, item] of this.#walk(comparison.range)) {
-      yield this.#pass(key, item, needsValues);
+      yield this.#countScannedKey(key, item, needsValues);
       if (item === undefined) continue;
-      if (this.excess !== null || !holds(this.#decode(key, item, needsValues), comparison)) return false;
+      if (
+        this.limitRefusal !== null ||
+        !satisfiesComparison(this.#decode(key, item, needsValues), comparison)
+      )
+        return false;
       isEmpty = false;
     }
-    return !isEmpty || (!needsValues && holds(ABSENT, comparison));
+    return !isEmpty || (!needsValues && satisfiesComparison(ABSENT, comparison));
   }
 
   *#get(step: ReadStep): Sliced<StepResult> {
-    if (step.revision !== undefined) yield PAST_COST;
+    if (step.revision !== undefined) yield PAST_READ_COST;
     let selection: Selection = { items: [], hasMore: false, count: null };
     if (step.returns !== 'count')
       selection = yield* step.sort === undefined
         ? this.#selectFirst(step)
         : this.#selectSorted(step, step.sort);
     const { items, hasMore } = selection;
-    const count = selection.count ?? (yield* this.#count(step));
+    const count = selection.count ?? (yield* this.#countKeys(step));
     return { type: 'get', revision: this.#revision, items, count, hasMore };
   }
 
@@ -316,12 +331,12 @@ class Draft {
     const items: KeyValue[] = [];
     let count = 0;
     for (const [key, item] of this.#walk(step.range, step.revision)) {
-      yield this.#pass(key, item, needsValues);
-      if (this.excess !== null) break;
+      yield this.#countScannedKey(key, item, needsValues);
+      if (this.limitRefusal !== null) break;
       if (item === undefined) continue;
       count += 1;
       if (!passesFilters(key, item, step)) continue;
-      const isFull = items.length > 0 && this.#length >= pageLength;
+      const isFull = items.length > 0 && this.#resultLength >= pageLength;
       if (isFull || items.length === step.limit) return { items, hasMore: true, count: null };
       items.push(this.#addToResult(key, item, needsValues));
     }
@@ -331,15 +346,15 @@ class Draft {
   /** A heapsort, because it can pause after each key, and keeps only `limit` of them. Ties stay in the order of keys. */
   *#selectSorted(step: ReadStep, { field, isDescending }: NonNullable<ReadStep['sort']>): Sliced<Selection> {
     const { limit = Number.POSITIVE_INFINITY } = step;
-    const lastFirst = new TinyQueue<Ranked>(
+    const maxHeap = new TinyQueue<RankedKey>(
       [],
-      (a, b) => (isDescending ? -1 : 1) * order(b.rank, a.rank) || order(b.key, a.key),
+      (a, b) => (isDescending ? -1 : 1) * compareValues(b.rank, a.rank) || compareValues(b.key, a.key),
     );
     let count = 0;
     let hasMore = false;
     for (const [key, item] of this.#walk(step.range, step.revision)) {
-      yield this.#pass(key, item, field === 'value');
-      if (this.excess !== null) break;
+      yield this.#countScannedKey(key, item, field === 'value');
+      if (this.limitRefusal !== null) break;
       if (item === undefined) continue;
       count += 1;
       if (!passesFilters(key, item, step)) continue;
@@ -348,53 +363,53 @@ class Draft {
         key,
         stored: isObject(item[1]) ? JSON.stringify(item) : item,
         rank: field === 'value' ? contentToBytes(state) : state[field],
-        length: RESULT_LENGTH + key.length + (field === 'value' ? sizeOf(item) : 0),
+        length: RESULT_OVERHEAD_LENGTH + key.length + (field === 'value' ? valueSizeOf(item) : 0),
       };
-      lastFirst.push(ranked);
-      hasMore = lastFirst.length > limit;
-      this.#lengthen(ranked.length - (hasMore ? (lastFirst.pop() as Ranked).length : 0));
+      maxHeap.push(ranked);
+      hasMore = maxHeap.length > limit;
+      this.#addToResultLength(ranked.length - (hasMore ? (maxHeap.pop() as RankedKey).length : 0));
     }
-    const sorted: Ranked[] = [];
-    for (let last = lastFirst.pop(); last !== undefined; last = lastFirst.pop()) {
+    const sorted: RankedKey[] = [];
+    for (let last = maxHeap.pop(); last !== undefined; last = maxHeap.pop()) {
       yield costOf(last.key.length);
-      this.#lengthen(-last.length);
+      this.#addToResultLength(-last.length);
       sorted.push(last);
     }
     const items: KeyValue[] = [];
     for (const { key, stored } of sorted.reverse()) {
       const item = typeof stored === 'string' ? (JSON.parse(stored) as KeyItem) : stored;
-      yield costOf(sizeOf(item));
+      yield costOf(valueSizeOf(item));
       items.push(this.#addToResult(key, item, step.returns === 'values'));
-      if (this.excess !== null || this.#length >= this.#pageLengthOf(step)) break;
+      if (this.limitRefusal !== null || this.#resultLength >= this.#pageLengthOf(step)) break;
     }
     return { items, hasMore: hasMore || items.length < sorted.length, count };
   }
 
   /** A client that sets no limit does not expect a further page. */
   #pageLengthOf({ limit }: ReadStep): number {
-    const { pageLength } = this.#setting.format;
+    const { pageLength } = this.#context.format;
     return limit === undefined || pageLength === undefined ? Number.POSITIVE_INFINITY : pageLength;
   }
 
-  *#count({ range, revision }: ReadStep): Sliced<number> {
+  *#countKeys({ range, revision }: ReadStep): Sliced<number> {
     let count = yield* this.#keys.count(range, revision);
     if (revision !== undefined) return count;
     this.#scanSeesWrites = true;
     for (const [key, item] of this.#walkWritten(range)) {
       const stored = this.#keys.find(key);
       count += Number(item !== undefined) - Number(stored !== undefined);
-      yield this.#pass(key, stored, false);
+      yield this.#countScannedKey(key, stored, false);
     }
     return count;
   }
 
   *#put({ key, content, lease, returnsPrevious }: PutStep): Sliced<StepResult> {
-    const item = this.#written.has(key) ? this.#written.get(key) : this.#keys.find(key);
-    if (content === 'keep' || returnsPrevious) yield this.#pass(key, item, true);
+    const item = this.#writtenItems.has(key) ? this.#writtenItems.get(key) : this.#keys.find(key);
+    if (content === 'keep' || returnsPrevious) yield this.#countScannedKey(key, item, true);
     const before = item === undefined ? ABSENT : this.#decode(key, item, content === 'keep');
     const { value, encoding } = content === 'keep' ? before : content;
     const write = { value, encoding, lease: lease === 'keep' ? before.lease : lease };
-    this.#write(key, { key, ...overwrite(before, write, this.#setting.revision) }, item);
+    this.#write(key, { key, ...overwrite(before, write, this.#context.revision) }, item);
     const previous = returnsPrevious && item !== undefined ? this.#addToResult(key, item, true) : null;
     return { type: 'put', revision: this.#revision, previous };
   }
@@ -403,21 +418,22 @@ class Draft {
     const previous: KeyValue[] = [];
     let count = 0;
     for (const [key, item] of this.#walk(range)) {
-      yield this.#pass(key, item, returnsPrevious);
-      if (this.excess !== null) break;
+      yield this.#countScannedKey(key, item, returnsPrevious);
+      if (this.limitRefusal !== null) break;
       if (item === undefined) continue;
       count += 1;
       if (returnsPrevious) previous.push(this.#addToResult(key, item, true));
       this.#write(key, null, isObject(item[1]) && this.writes.length >= MAX_KEPT_OBJECTS ? undefined : item);
-      if (this.#setting.fitsDeletion?.(key) === false) this.excess ??= refuseDeletion(this.#deletions);
-      this.#deletions += 1;
+      if (this.#context.fitsDeletion?.(key) === false)
+        this.limitRefusal ??= refuseDeletion(this.#deletionCount);
+      this.#deletionCount += 1;
     }
     return { type: 'delete', revision: this.#revision, count, previous };
   }
 
   #write(key: Bytes, state: KeyValue | null, before: KeyItem | undefined): void {
-    this.writes.push([key, state, this.#written.has(key) ? undefined : before]);
-    if (this.#stepsLeft > 1) this.#written.set(key, state === null ? undefined : encodeKey(state));
+    this.writes.push([key, state, this.#writtenItems.has(key) ? undefined : before]);
+    if (this.#stepsLeft > 1) this.#writtenItems.set(key, state === null ? undefined : encodeKey(state));
   }
 
   #decode(key: Bytes, item: KeyItem, needsValue: boolean): KeyValue {
@@ -427,23 +443,23 @@ class Draft {
   /** Decodes a key, and counts it towards the length of the result. */
   #addToResult(key: Bytes, item: KeyItem, needsValue: boolean): KeyValue {
     const state = this.#decode(key, item, needsValue);
-    if (!this.#setting.format.isJson) {
-      this.#lengthen(RESULT_LENGTH + key.length + (needsValue ? sizeOf(item) : 0));
+    if (!this.#context.format.isJson) {
+      this.#addToResultLength(RESULT_OVERHEAD_LENGTH + key.length + (needsValue ? valueSizeOf(item) : 0));
       // A parsed object can take many times the memory of its text.
       return isObject(state.value)
         ? { ...state, value: JSON.stringify(state.value), encoding: 'json' }
         : state;
     }
     const printable = toPrintable(state);
-    this.#lengthen(JSON.stringify(printable).length);
+    this.#addToResultLength(JSON.stringify(printable).length);
     return printable;
   }
 
-  #lengthen(length: number): void {
-    const { maxLength } = this.#setting.format;
-    this.#length += length;
-    if (this.#length > maxLength)
-      this.excess ??= refuse(
+  #addToResultLength(length: number): void {
+    const { maxLength } = this.#context.format;
+    this.#resultLength += length;
+    if (this.#resultLength > maxLength)
+      this.limitRefusal ??= refuse(
         'tooLarge',
         `the result has more than ${maxLength} characters; read fewer keys at a time`,
       );
@@ -453,18 +469,19 @@ class Draft {
    * Counts a key of the current scan, and returns the cost. Later writes wait for a transaction, so its work is limited.
    * Keys that earlier entries have deleted do not count for that, because each node passes different ones.
    */
-  #pass(key: Bytes, item: KeyItem | undefined, needsValue: boolean): number {
-    if (item === undefined && !(this.#scanSeesWrites && this.#written.has(key))) return costOf(key.length);
-    const valueBytes = needsValue ? sizeOf(item) : 0;
+  #countScannedKey(key: Bytes, item: KeyItem | undefined, needsValue: boolean): number {
+    if (item === undefined && !(this.#scanSeesWrites && this.#writtenItems.has(key)))
+      return costOf(key.length);
+    const valueBytes = needsValue ? valueSizeOf(item) : 0;
     const scanned = this.#scannedBytes;
     scanned.total += SCANNED_KEY_BYTES + valueBytes;
     scanned.current += SCANNED_KEY_BYTES + valueBytes;
     scanned.largest = Math.max(scanned.largest, scanned.current);
-    if (scanned.total - scanned.largest > MAX_SCANNED_BYTES) this.excess ??= SCANS_TOO_MUCH;
+    if (scanned.total - scanned.largest > MAX_SCANNED_BYTES) this.limitRefusal ??= SCAN_LIMIT_REFUSAL;
     return costOf(key.length + valueBytes) + Number(valueBytes > INLINE_BYTES);
   }
 
-  /** Begins a scan. One at a named revision does not see the writes of the transaction. */
+  /** Begins a scan. A scan at a given revision does not see the writes of the transaction. */
   #walk(range: KeyRange, revision?: number): Iterable<KeyEntry> {
     this.#scannedBytes.current = 0;
     this.#scanSeesWrites = revision === undefined;
@@ -475,16 +492,16 @@ class Draft {
 
   *#walkWritten(range: KeyRange): Iterable<KeyEntry> {
     // A deletion writes during its scan.
-    for (const entry of this.#written.clone().entries(range.from)) {
+    for (const entry of this.#writtenItems.clone().entries(range.from)) {
       if (!isInRange(range, entry[0])) return;
       yield entry;
     }
   }
 }
 
-function passesFilters(key: Bytes, [written, , created, , lease]: KeyItem, step: ReadStep): boolean {
+function passesFilters(key: Bytes, [writtenRevision, , created, , lease]: KeyItem, step: ReadStep): boolean {
   if (step.contenders && (!lease || key !== step.range.from + BigInt(lease).toString(16))) return false;
-  return isWithin(written, step.written) && isWithin(created, step.created);
+  return isWithin(writtenRevision, step.written) && isWithin(created, step.created);
 }
 
 function isWithin(revision: number, bounds: Bounds | undefined): boolean {

@@ -347,7 +347,7 @@ function runMachine(
       const isResumed = resting === 'suspended' || resting === 'paused';
       const staysPaused = (cause.type === 'replace' || cause.type === 'migrate') && resting === 'paused';
       if (isResumed) live.restartInvocations(staysPaused ? 0 : 1);
-      isIgnored = !(delivery?.run() ?? (isResumed || isStored(cause, upgrade.hasChanged, hasStarted)));
+      isIgnored = !(delivery?.run() ?? (isResumed || mustStoreStep(cause, upgrade.hasChanged, hasStarted)));
       // The sender of an external event cannot get a refusal, and would never repeat the event.
       if (isIgnored && cause.type === 'message' && cause.message.isExternal) {
         const reason = `the state ${JSON.stringify(snapshotOf(live.root).value)} does not accept ${event?.type}`;
@@ -469,7 +469,7 @@ export function isInspection(cause: { readonly type: Cause['type'] }): boolean {
 }
 
 /** Reports whether a step that delivers no event is stored. The flags tell what loading has done to the actor. */
-function isStored(cause: Cause, hasChanged: boolean, hasStarted: boolean): boolean {
+function mustStoreStep(cause: Cause, hasChanged: boolean, hasStarted: boolean): boolean {
   if ('onlyToStart' in cause) return hasStarted;
   if (cause.type === 'recover') return hasChanged;
   return isRequestType(cause.type) && cause.type !== 'fire';

@@ -13,8 +13,8 @@ import { ConflictStoreReplica } from '../../../replica/gossip/conflict-store-rep
 import { isTombstone } from '../../../replica/gossip/items.ts';
 import type { Readiness } from '../../../replica/gossip/readiness.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';
-import { sortable } from '../../../replica/raft/keys/key-registers.ts';
-import { type OpenedDisk, type StoreOptions, Streams } from '../../../replica/replica.ts';
+import { toSortable } from '../../../replica/raft/keys/key-registers.ts';
+import { NodeStreams, type OpenedDisk, type StoreOptions } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
 import { formatNumber } from '../../../util/format.ts';
@@ -76,7 +76,7 @@ export class ConflictNode {
   readonly #replica: ConflictStoreReplica;
   readonly #transport: PeerTransport;
   readonly #wire: PeerWire;
-  readonly #streams = new Streams();
+  readonly #streams = new NodeStreams();
   readonly #timers = new NamedTimers();
   readonly #clusterName: string;
   /** The keys that have a value, in UTF-8 order. The replica keeps its items in the order of their hashes. */
@@ -148,8 +148,8 @@ export class ConflictNode {
   #index(name: string, hasValue: boolean): void {
     const key: unknown = JSON.parse(name);
     if (typeof key !== 'string') return;
-    if (hasValue) this.#keys.set(sortable(key), key);
-    else this.#keys.delete(sortable(key));
+    if (hasValue) this.#keys.set(toSortable(key), key);
+    else this.#keys.delete(toSortable(key));
   }
 
   /** Logs why the node is not ready whenever the reason changes, and then that it is ready. */
@@ -237,7 +237,8 @@ export class ConflictNode {
       return `${name} is not connected to ${this.id}; start it first, with itself and all members in --cluster`;
     }
     for (const name of remove) {
-      if (!metadata.knows(name)) return `${name} is not a member; the members are ${this.nodes.join(', ')}`;
+      if (!metadata.hasEverBeenMember(name))
+        return `${name} is not a member; the members are ${this.nodes.join(', ')}`;
       if (name === this.id) return `${name} cannot remove itself; send the request to another member`;
       if (this.obstacle !== null && isRunning(name))
         return `${this.obstacle}. Remove ${name} when ${this.id} is ready`;
@@ -254,7 +255,7 @@ export class ConflictNode {
     const endMs = monotonicMs() + timeoutMs;
     const isDone = () => replica.peers.some(({ synced }) => synced !== null);
     const hasReceiver = () =>
-      replica.metadata.knows(this.id) &&
+      replica.metadata.hasEverBeenMember(this.id) &&
       replica.peers.some(({ name, contact }) => contact !== 'unreachable' && this.#isConnected(name));
     replica.resync();
     while (!isDone() && hasReceiver() && monotonicMs() < endMs) await sleep(POLL_MS);
@@ -332,8 +333,8 @@ export class ConflictNode {
    * @param after the last key of the previous page, or null for the first page
    */
   *listKeys(prefix: string, after: string | null): Generator<string, void> {
-    const start = after !== null && sortable(after) > sortable(prefix) ? after : prefix;
-    for (const [, key] of this.#keys.entries(sortable(start))) {
+    const start = after !== null && toSortable(after) > toSortable(prefix) ? after : prefix;
+    for (const [, key] of this.#keys.entries(toSortable(start))) {
       if (!key.startsWith(prefix)) return;
       if (key !== after) yield key;
     }

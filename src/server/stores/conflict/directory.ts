@@ -3,7 +3,7 @@ import type { Mode } from '../../../../machines/conflict-store/operations.ts';
 import { monotonicMs, sleep } from '../../../host/clock.ts';
 import { listMembers } from '../../../replica/gossip/cluster-metadata.ts';
 import type { StoreCounters } from '../../../replica/gossip/item-journal.ts';
-import { Streams } from '../../../replica/replica.ts';
+import { NodeStreams } from '../../../replica/replica.ts';
 import { StorageError } from '../../../storage/storage-error.ts';
 import type { Superblock } from '../../../storage/superblock.ts';
 import { keyValueProtocol } from '../../../wire/messages.ts';
@@ -98,7 +98,7 @@ async function askPeers(cluster: Cluster, node: StartingNode) {
       if (message.type === 'gossip.hello') clusters.set(from, message.metadata);
     }
   });
-  wire = new PeerWire(node.id, transport, keyValueProtocol('lww-kv'), new Streams());
+  wire = new PeerWire(node.id, transport, keyValueProtocol('lww-kv'), new NodeStreams());
   const hello = {
     type: 'gossip.hello',
     epoch: 0,

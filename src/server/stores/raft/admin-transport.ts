@@ -1,7 +1,7 @@
 import { monotonicMs, sleep } from '../../../host/clock.ts';
 import type { HttpAddress } from '../../../host/http-address.ts';
 import { requestJson } from '../../../host/request-json.ts';
-import type { Transport } from '../../../replica/raft/membership-changes.ts';
+import type { AdminTransport } from '../../../replica/raft/membership-changes.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { isFields } from '../../../wire/values.ts';
 
@@ -15,7 +15,7 @@ const PATHS: { readonly [type: string]: string } = {
  * Returns a transport that sends admin requests over HTTP to one node of `actorum serve`, which forwards them to the
  * leader.
  */
-export function httpTransport({ url, ...access }: HttpAddress): Transport {
+export function httpTransport({ url, ...access }: HttpAddress): AdminTransport {
   return {
     nowMs: monotonicMs,
     sleep,

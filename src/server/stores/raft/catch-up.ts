@@ -1,6 +1,6 @@
 import type { Progress, RaftContext } from '../../../../machines/raft/context.ts';
 import { bytesOf } from '../../../../machines/raft/log.ts';
-import type { SentSnapshot } from '../../../replica/raft/applied-state.ts';
+import type { SnapshotProgress } from '../../../replica/raft/applied-state.ts';
 import { counted, formatBytes, formatNumber } from '../../../util/format.ts';
 
 /** The progress of a follower that is more than a second behind its leader. */
@@ -8,7 +8,7 @@ export type CatchUp = {
   /** The size of the log entries that the follower still needs, not counting any snapshot. */
   readonly logBytes: number;
   /** How much of a snapshot the leader has sent; null while the follower receives log entries. */
-  readonly snapshot: SentSnapshot | null;
+  readonly snapshot: SnapshotProgress | null;
   /** The rate at which the follower receives data. Like the cluster's write rate below, it covers a few seconds. */
   readonly receivedBytesPerSecond: number;
   readonly writtenBytesPerSecond: number;
@@ -65,7 +65,7 @@ export class LagMeter {
   measure(
     context: RaftContext,
     reachable: readonly string[],
-    sentTo: (follower: string) => SentSnapshot | null,
+    sentTo: (follower: string) => SnapshotProgress | null,
     nowMs: number,
   ): FollowerLag[] {
     const { log, commitIndex } = context;

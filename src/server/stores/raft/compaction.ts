@@ -38,8 +38,8 @@ export class Compactor {
   tick(heapBytes: number): void {
     const { use } = this.#watch;
     const { appliedIndex, keys } = this.#replica.state;
-    if (appliedIndex === lastIndex(this.#context.log)) keys.deleted.releaseReservations();
-    const lacksSpace = use.isFull || keys.deleted.unsaved > limitDeletions(use, heapBytes) / 2;
+    if (appliedIndex === lastIndex(this.#context.log)) keys.deletedBytes.releaseReservations();
+    const lacksSpace = use.isFull || keys.deletedBytes.unsavedBytes > limitDeletions(use, heapBytes) / 2;
     if (!lacksSpace || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex) return;
     this.#isReclaiming = true;
     void this.#reclaim().finally(() => {

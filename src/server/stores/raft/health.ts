@@ -153,7 +153,12 @@ export class HealthMonitor {
     const { replica } = this.#host;
     const { context } = replica.raft.snapshot;
     const reachable = context.peers.filter((peer) => this.#reportOf(peer) !== null);
-    this.#followers = this.#meter.measure(context, reachable, (to) => replica.sentTo(to), monotonicMs());
+    this.#followers = this.#meter.measure(
+      context,
+      reachable,
+      (to) => replica.snapshotProgressOf(to),
+      monotonicMs(),
+    );
     this.#host.disk?.tick();
     this.#deletionLimit = undefined;
     this.#checkProgress();
@@ -187,7 +192,7 @@ export class HealthMonitor {
     const { disk, replica } = this.#host;
     // Keys that are deleted before the first checkpoint never reach the database.
     if (disk === null || replica.raft.snapshot.context.snapshots.checkpoint === null) return false;
-    return replica.state.keys.deleted.unsaved > DELETION_MARGIN * spaceForDeletions(disk.use);
+    return replica.state.keys.deletedBytes.unsavedBytes > DELETION_MARGIN * spaceForDeletions(disk.use);
   }
 
   #logLackOfSpace(): void {
@@ -238,7 +243,8 @@ export class HealthMonitor {
   #ownDeletionLimit(): number | undefined {
     const { disk, replica, heapBytes } = this.#host;
     if (disk !== null)
-      this.#deletionLimit ??= replica.state.keys.deleted.saved + limitDeletions(disk.use, heapBytes);
+      this.#deletionLimit ??=
+        replica.state.keys.deletedBytes.savedBytes + limitDeletions(disk.use, heapBytes);
     return this.#deletionLimit;
   }
 
@@ -258,7 +264,7 @@ export class HealthMonitor {
   #haltIfChangesFillHeap(): void {
     const { id, replica, heapBytes } = this.#host;
     const fits =
-      replica.state.keys.deleted.unsaved <= MAX_UNSAVED.deletions * heapBytes &&
+      replica.state.keys.deletedBytes.unsavedBytes <= MAX_UNSAVED.deletions * heapBytes &&
       replica.unsavedBytes <= MAX_UNSAVED.log * heapBytes;
     if (fits || !this.lacksSpaceForDeletions) return;
     replica.halt(describeLackOfSpace(id, 'and its changes do not fit in its memory'));

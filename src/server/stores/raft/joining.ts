@@ -1,9 +1,9 @@
 import { type JsonRequest, requestJson } from '../../../host/request-json.ts';
 import {
+  type AdminTransport,
   changeMembers,
   fetchMembers,
   listMembers,
-  type Transport,
 } from '../../../replica/raft/membership-changes.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { isFields } from '../../../wire/values.ts';
@@ -73,11 +73,11 @@ const PROGRESS_MS = 5000;
  */
 export async function joinCluster(
   url: string,
-  http: Transport,
+  http: AdminTransport,
   { id, wasAdded, tell, signal }: JoinOptions,
 ): Promise<void> {
   let respondedMs = http.nowMs();
-  const transport: Transport = {
+  const transport: AdminTransport = {
     ...http,
     async request(to, body) {
       signal.throwIfAborted();

@@ -57,7 +57,7 @@ export class LeaseTimer {
       if (leader !== settings.id || state.appliedTerm !== term || state.isRestoring)
         return leases.clock.stop();
       if (leases.clock.term !== term) {
-        leases.lead(term, this.#ports.nowMs);
+        leases.startAsLeader(term, this.#ports.nowMs);
         this.#startMs = leases.clock.appliedMs;
       }
       if (this.#isTicking || leases.count === 0) return;

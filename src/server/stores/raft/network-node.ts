@@ -9,7 +9,7 @@ import { HEAP_BYTES } from '../../../host/heap.ts';
 import type { Line } from '../../../host/lines.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';
 import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
-import { type OpenedDisk, Streams } from '../../../replica/replica.ts';
+import { NodeStreams, type OpenedDisk } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../../runtime/ports.ts';
 import type { DiskUse } from '../../../storage/files/disk-space.ts';
@@ -90,7 +90,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   /** Emits each time log entries are applied to the state machine. */
   readonly applied: Observable<unknown>;
   readonly #options: NetworkNodeOptions;
-  readonly #streams: Streams;
+  readonly #streams: NodeStreams;
   readonly #wire: PeerWire;
   readonly #timers: Clock['timers'];
   readonly #health: HealthMonitor;
@@ -105,7 +105,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   constructor(options: NetworkNodeOptions) {
     const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
     const { space = null, isManualInit = false, heapBytes = HEAP_BYTES } = options;
-    const [streams, syncs] = [new Streams(), new Subject<number>()];
+    const [streams, syncs] = [new NodeStreams(), new Subject<number>()];
     const { clock = createHostClock((delays) => this.#expectsLateMessages(delays)) } = options;
     const { timers } = clock;
     const wire = new PeerWire(id, transport, LIN_KV, streams);
@@ -272,7 +272,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   protected override reserveDeletion(bytes: number): boolean {
-    return this.keys.deleted.reserve(bytes, this.#health.findDeletionLimit());
+    return this.keys.deletedBytes.reserve(bytes, this.#health.findDeletionLimit());
   }
 
   protected override isStalled(): boolean {

@@ -166,24 +166,24 @@ function* findActors(
   const prefix = nameOf(type.name, '');
   const byId = (id: string) => ({ id, position: id });
   const isFiltered = beforeMs !== undefined || where.length > 0 || Object.keys(others).length > 0;
-  if (!isFiltered) return (yield* view.ids(prefix, null, after, limit)).map(byId);
-  const groups = yield* view.groups(prefix, (group) => matchesFilter(filter, group));
+  if (!isFiltered) return (yield* view.listIds(prefix, null, after, limit)).map(byId);
+  const groups = yield* view.listGroups(prefix, (group) => matchesFilter(filter, group));
   if (where[0] !== undefined) {
     const names = where.map(({ name }) => name);
-    requireFilled(type, names, yield* view.groups(prefix));
-    return (yield* view.idsWhere(prefix, where[0], groups, after, limit)).map(byId);
+    requireFilled(type, names, yield* view.listGroups(prefix));
+    return (yield* view.listIdsWhere(prefix, where[0], groups, after, limit)).map(byId);
   }
   if (beforeMs !== undefined)
-    return (yield* view.oldest(groups, after, limit)).filter(({ sinceMs }) => sinceMs <= beforeMs);
-  return (yield* view.ids(prefix, groups, after, limit)).map(byId);
+    return (yield* view.listOldest(groups, after, limit)).filter(({ sinceMs }) => sinceMs <= beforeMs);
+  return (yield* view.listIds(prefix, groups, after, limit)).map(byId);
 }
 
 function* countActors(view: ActorView, type: string, filter: ActorFilter): Sliced<readonly CountGroup[]> {
   const { beforeMs } = filter;
   const counts: CountGroup[] = [];
-  for (const group of yield* view.groups(nameOf(type, ''), (one) => matchesFilter(filter, one))) {
+  for (const group of yield* view.listGroups(nameOf(type, ''), (one) => matchesFilter(filter, one))) {
     const count = beforeMs === undefined ? group.count : yield* countOlder(view, group, beforeMs);
-    const [oldest] = yield* view.oldest([group], null, 1);
+    const [oldest] = yield* view.listOldest([group], null, 1);
     if (count > 0) counts.push({ ...describeSummary(group, oldest?.sinceMs ?? 0), count });
   }
   return counts;
@@ -195,7 +195,7 @@ const COUNT_PAGE_SIZE = 2000;
 function* countOlder(view: ActorView, group: ActorGroup, beforeMs: number): Sliced<number> {
   let count = 0;
   for (let after: string | null | undefined = null; after !== undefined; ) {
-    const page: readonly AgedActor[] = yield* view.oldest([group], after, COUNT_PAGE_SIZE);
+    const page: readonly AgedActor[] = yield* view.listOldest([group], after, COUNT_PAGE_SIZE);
     const older = page.filter(({ sinceMs }) => sinceMs <= beforeMs);
     count += older.length;
     after = older[COUNT_PAGE_SIZE - 1]?.position;

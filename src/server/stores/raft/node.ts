@@ -6,13 +6,19 @@ import { matchOf } from '../../../../machines/raft/members-reply.ts';
 import { isQuorum, isVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
 import { Member } from '../../../replica/member.ts';
-import { ABORTED_ITEMS, RESTORING, type RestoreStatus } from '../../../replica/raft/backup.ts';
-import { SWEPT_CLIENTS } from '../../../replica/raft/idempotency.ts';
+import { MAX_ITEMS_PER_ABORT, RESTORING_ERROR, type RestoreStatus } from '../../../replica/raft/backup.ts';
+import { MAX_SWEPT_CLIENTS } from '../../../replica/raft/idempotency.ts';
 import { HISTORY_BYTES } from '../../../replica/raft/keys/history.ts';
 import type { KeyStore } from '../../../replica/raft/keys/key-store.ts';
 import { RaftReplica } from '../../../replica/raft/raft-replica.ts';
 import { type FrozenItems, unlessCorrupt } from '../../../replica/raft/state-items.ts';
-import type { LeaderChange, NodeCore, NodeOptions, OpenedDisk, Streams } from '../../../replica/replica.ts';
+import type {
+  LeaderChange,
+  NodeCore,
+  NodeOptions,
+  NodeStreams,
+  OpenedDisk,
+} from '../../../replica/replica.ts';
 import { type ActorStep, emit, listen } from '../../../runtime/chart-actor.ts';
 import type { Ports } from '../../../runtime/ports.ts';
 import { advance, SLICE_COST, type Sliced, type Slicer } from '../../../util/sliced.ts';
@@ -125,7 +131,7 @@ export class ClusterNode implements NodeCore {
     storage: OpenedDisk,
     ports: ClusterPorts,
     options: ClusterNodeOptions,
-    streams: Streams,
+    streams: NodeStreams,
   ) {
     const { types } = options;
     const notify = (notice: Notice) => emit(streams.notices, notice);
@@ -160,7 +166,8 @@ export class ClusterNode implements NodeCore {
       observer,
       lacksSpace,
       reserveDeletion: (name: string, type: 'remove' | 'discard') =>
-        unlessCorrupt(() => this.reserveDeletion(replica.state.tables.estimateDeletion(name, type))) ?? false,
+        unlessCorrupt(() => this.reserveDeletion(replica.state.actorTables.estimateDeletion(name, type))) ??
+        false,
       hasTrustedClock,
       wake: () => this.#endTurnSoon(),
     };
@@ -178,7 +185,7 @@ export class ClusterNode implements NodeCore {
     this.failures = replica.failures.pipe(map(({ text }) => text));
     this.keys = replica.state.keys;
     for (const slicer of this.#slicers) slicer.pace(ports, options.sliceCost);
-    this.actors = new NodeActors(types, replica.state.tables, this.#durable, this.#resets);
+    this.actors = new NodeActors(types, replica.state.actorTables, this.#durable, this.#resets);
     const leaseTimer = new LeaseTimer(replica, ports, (op, done) => this.ask(op, EXPIRY_BYTES, done), notify);
     this.#restore = replica.state.restoreStatus;
     listen(streams.applied, ({ entries }) => {
@@ -217,7 +224,7 @@ export class ClusterNode implements NodeCore {
   }
 
   get #slicers(): readonly Slicer[] {
-    return [this.keys.reads, this.keys.watches.backlogs, this.keys.watches.deliveries];
+    return [this.keys.readSlicer, this.keys.watches.backlogSlicer, this.keys.watches.deliverySlicer];
   }
 
   /** Always false here; `NetworkNode` compares its progress with the reports of the other members. */
@@ -238,7 +245,7 @@ export class ClusterNode implements NodeCore {
   ask(op: ClientOperation, bytes: number, done: (response: StoreResponse) => void): void {
     if (this.failure !== null) return done(this.#refusal());
     if (this.replica.state.isRestoring && !DURING_RESTORE.has(op.type))
-      return done({ outcome: RESTORING, index: null });
+      return done({ outcome: RESTORING_ERROR, index: null });
     this.#lastId += 1;
     this.#open.set(this.#lastId, done);
     this.submit([{ client: CLIENT, msgId: this.#lastId, op, bytes }]);
@@ -434,7 +441,7 @@ export class ClusterNode implements NodeCore {
     const abort = () => {
       timers.set('restore', 1000, abort);
       if (this.failure === null && this.status().role === 'leader')
-        this.ask({ type: 'restore', id, action: 'abort' }, 100 * ABORTED_ITEMS, () => {});
+        this.ask({ type: 'restore', id, action: 'abort' }, 100 * MAX_ITEMS_PER_ABORT, () => {});
     };
     timers.set('restore', phase === 'aborting' ? 1 : RESTORE_IDLE_MS, abort);
   }
@@ -463,7 +470,7 @@ export class ClusterNode implements NodeCore {
     // The `expire_keys` request is small but can delete many records. Pass an inflated byte size for it, so that the
     // deletions count towards the size threshold that triggers the next checkpoint.
     const op = { type: 'expire_keys', minute: isDue ? minute + 1 : minute } as const;
-    this.ask(op, isSweeping ? 100 * SWEPT_CLIENTS : 0, ({ index }) =>
+    this.ask(op, isSweeping ? 100 * MAX_SWEPT_CLIENTS : 0, ({ index }) =>
       index === null || this.#isStopped ? undefined : this.#expireRecords(SWEEP_MS),
     );
   }

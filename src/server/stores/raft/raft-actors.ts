@@ -15,7 +15,7 @@ import type { ActorView, AppliedChange } from '../../../replica/raft/actor-table
 import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
 import { isCorruption, unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import type { ActorHooks } from '../../../replica/raft/state-machine.ts';
-import type { Streams } from '../../../replica/replica.ts';
+import type { NodeStreams } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
 import { advance, SLICE_COST, type Sliced } from '../../../util/sliced.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
@@ -106,11 +106,11 @@ export class RaftActors implements ActorHooks {
   #inheritedIndex = 0;
 
   /** @param nonce a random string that differs each time the node starts */
-  constructor(id: string, replica: RaftReplica, streams: Streams, host: RaftHost, nonce: string) {
+  constructor(id: string, replica: RaftReplica, streams: NodeStreams, host: RaftHost, nonce: string) {
     this.#replica = replica;
     this.#host = host;
     this.#nonce = nonce;
-    replica.state.actors = this;
+    replica.state.actorHooks = this;
     listen(streams.leaderChanges, ({ leader, term }) => this.#lead(leader === id ? term : null));
     listen(replica.failures, () => this.#lead(null));
     listen(streams.applied, () => this.#reportResults());
@@ -242,14 +242,14 @@ export class RaftActors implements ActorHooks {
    */
   readActor({ actor, id }: ReadActorOperation): Outcome | null {
     const name = nameOf(actor, id);
-    const stored = this.#replica.state.tables.get(name);
+    const stored = this.#replica.state.actorTables.get(name);
     if (stored === null) return this.#addDeadLetters(name, ABSENT);
     const shown = showAsStored(this.#host.types, name, stored.row);
     return shown && this.#addDeadLetters(name, buildReadOutcome(shown, stored, this.#host.wallMs()));
   }
 
   #addDeadLetters(to: string, outcome: Outcome): Outcome | null {
-    const { tables } = this.#replica.state;
+    const { actorTables: tables } = this.#replica.state;
     if (tables.outbox.countsOf(to).deadLetters === 0) return outcome;
     const read = tables.view((view) => addDeadLetters(view, to, outcome));
     const { value = null } = advance(read, SLICE_COST);
@@ -289,9 +289,9 @@ export class RaftActors implements ActorHooks {
   }
 
   *#takeOver(term: number): Sliced {
-    const { tables } = this.#replica.state;
-    const names = yield* tables.toRecover();
-    const mailboxes = yield* tables.outbox.mailboxes();
+    const { actorTables: tables } = this.#replica.state;
+    const names = yield* tables.listActorsToRecover();
+    const mailboxes = yield* tables.outbox.listMailboxes();
     const timers = new DueTimers<string>();
     const { store, report } = this.#createStore(term, timers);
     const owner = new Owner(store, this.#host);
@@ -329,7 +329,7 @@ export class RaftActors implements ActorHooks {
   }
 
   #reportResults(): void {
-    if (this.#results.length > 0) this.#replica.report(this.#results.splice(0));
+    if (this.#results.length > 0) this.#replica.reportResults(this.#results.splice(0));
   }
 
   /**
@@ -338,7 +338,7 @@ export class RaftActors implements ActorHooks {
    */
   #createStore(term: number, timers: DueTimers<string>): { store: ActorStore; report: Report } {
     const { state } = this.#replica;
-    const { tables } = state;
+    const { actorTables: tables } = state;
     const findResult = (name: string, key: IdempotencyKey | null): Loaded['storedResult'] => {
       const found = key && state.idempotency.find(key);
       if (found === null || found === 'expired') return found;
@@ -403,8 +403,8 @@ export class RaftActors implements ActorHooks {
       find: (type, select, after, limit, done) =>
         this.#search(done, function* (view) {
           const prefix = nameOf(type, '');
-          const groups = yield* view.groups(prefix, select);
-          const ids = yield* view.ids(prefix, groups, after && splitName(after)[1], limit);
+          const groups = yield* view.listGroups(prefix, select);
+          const ids = yield* view.listIds(prefix, groups, after && splitName(after)[1], limit);
           return ids.map((id) => prefix + id);
         }),
       finished: (type, beforeMs, limit, done) =>
@@ -415,16 +415,16 @@ export class RaftActors implements ActorHooks {
 
   /** Runs a read in slices. It calls back only if the owner that has asked still runs the actors. */
   #search<T>(done: (found: T) => void, read: (view: ActorView) => Sliced<T>): void {
-    const { tables, keys } = this.#replica.state;
+    const { actorTables: tables, keys } = this.#replica.state;
     const [term, restarts] = [this.#ledTerm, this.#restarts];
     const isWanted = () => term === this.#ledTerm && restarts === this.#restarts;
     function* search(): Sliced {
       const found = yield* tables.view(read);
       if (isWanted()) done(found);
     }
-    keys.reads.start(search(), (error) => {
+    keys.readSlicer.start(search(), (error) => {
       // In both cases the node has stopped.
-      if (!isCorruption(error) && !keys.reads.isStopped) throw error;
+      if (!isCorruption(error) && !keys.readSlicer.isStopped) throw error;
     });
   }
 }
@@ -437,8 +437,8 @@ function* addDeadLetters({ outbox }: ActorView, to: string, outcome: Outcome): S
 }
 
 function* findFinished(view: ActorView, type: string, beforeMs: number, limit: number) {
-  const groups = yield* view.groups(nameOf(type, ''), ({ status }) => status === 'done');
-  const oldest = (yield* view.oldest(groups, null, limit)).filter(({ sinceMs }) => sinceMs <= beforeMs);
+  const groups = yield* view.listGroups(nameOf(type, ''), ({ status }) => status === 'done');
+  const oldest = (yield* view.listOldest(groups, null, limit)).filter(({ sinceMs }) => sinceMs <= beforeMs);
   return oldest.map(({ id }) => ({ name: nameOf(type, id), index: view.get(nameOf(type, id))?.index ?? 0 }));
 }
 

@@ -123,7 +123,7 @@ export function modelOf(scenario: Scenario): ScenarioModel {
   };
 }
 
-/** All that can happen without a client. */
+/** Lists the pending timers, messages and results. */
 function pendingIn(
   scenario: Scenario,
   { actors, outbox }: World,

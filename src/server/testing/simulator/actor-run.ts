@@ -67,7 +67,7 @@ export class ActorRun extends LogRun {
     const commits = new Map<number, StepLogEntry>();
     const createObserved: typeof createCore = (...parts) => {
       const node = createCore(...parts) as ClusterNode;
-      (node.replica.state.actors as RaftActors).commits.subscribe(({ change, index }) => {
+      (node.replica.state.actorHooks as RaftActors).commits.subscribe(({ change, index }) => {
         const { delta: _, cause, ...written } = change;
         if (cause === undefined || commits.has(index)) return;
         const isOnTime = this.cluster.hosts.every(({ clockOffsetMs }) => clockOffsetMs === 0);
@@ -132,8 +132,8 @@ export class ActorRun extends LogRun {
   #listStalledCallbacks(): readonly string[] {
     const leader = this.cluster.hosts.find(({ leads }) => leads)?.node?.core;
     if (!(leader instanceof ClusterNode)) return [];
-    const { tables } = leader.replica.state;
-    return runToEnd(tables.toRecover())
+    const { actorTables: tables } = leader.replica.state;
+    return runToEnd(tables.listActorsToRecover())
       .flatMap((name) => listInvocations(tables.get(name)?.row ?? null))
       .filter(
         ({ key, invocation }) =>
@@ -169,7 +169,7 @@ function identifyExecutor(node: ClusterNode): string {
 }
 
 function checkCommitted({ id, replica }: ClusterNode, name: string, key: string): void {
-  const row = replica.state.tables.get(name)?.row;
+  const row = replica.state.actorTables.get(name)?.row;
   const isCommitted = row?.details.includes(JSON.stringify(key)) ?? false;
   invariant(isCommitted, 'an invocation starts after its commit', () => ({ node: id, key }));
 }

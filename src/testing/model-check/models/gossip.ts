@@ -11,7 +11,7 @@ import type { Findings } from '../../../../machines/gossip/messages.ts';
 import { NO_LINEAGE } from '../../../../machines/register/lineage.ts';
 import { siblingsRegisterMachine } from '../../../../machines/register/siblings.machine.ts';
 import { merge, NO_VERSIONS, read, type Versions } from '../../../../machines/register/versions.ts';
-import { respond, startComparison } from '../../../replica/gossip/anti-entropy.ts';
+import { computeReply, startComparison } from '../../../replica/gossip/anti-entropy.ts';
 import { buildItemId, Items, serializeItem } from '../../../replica/gossip/items.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import type { ExternalEvent, Model, Outcome, Property, Sent } from '../model.ts';
@@ -160,14 +160,14 @@ export function gossipModel(
               type: 'step.asked',
               round,
               step,
-              response: respond(itemsOf(after), findings, round),
+              response: computeReply(itemsOf(after), findings, round),
             }),
           ];
         }
         case 'differ': {
           const { by, round, step, findings } = event;
           const after = take(id, node, findings.items);
-          const found = respond(itemsOf(after), findings, round);
+          const found = computeReply(itemsOf(after), findings, round);
           return [
             tell(id, after, [by], {
               type: 'step.replied',

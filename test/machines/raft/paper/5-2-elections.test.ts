@@ -180,7 +180,7 @@ describe('Paper 5.2: leader election', () => {
 });
 
 describe('Paper 5.2: one vote per term', () => {
-  it('goes to the first candidate that asks, also if it asks again, and to no other', () => {
+  it('goes only to the first candidate that asks, and is granted again if that candidate repeats its request', () => {
     const chart = new RaftChart();
     const ask = (from: string) =>
       sent(chart.hear(voteRequest({ from, term: 1 })), 'vote.response')[0]?.message;

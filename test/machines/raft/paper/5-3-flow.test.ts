@@ -243,7 +243,7 @@ describe('Paper 5.3: the leader searches for the last common entry with one mess
     expect(chart.context.progress.b).toMatchObject({ state: 'replicating', match: 4, next: 5 });
   });
 
-  it('a repeated rejection of an earlier probe does not move the current one', () => {
+  it('a duplicate rejection of an earlier probe does not change the next index', () => {
     const chart = freshLeader({ restored: restored(4, logOfTerms(1, 1, 2, 2, 4, 4)) });
     chart.endTurn();
     const refusal = rejected({ from: 'b', term: 5, index: 6, conflict: { term: 3, index: 5 } });

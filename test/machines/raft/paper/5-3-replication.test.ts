@@ -268,7 +268,7 @@ describe('Paper 5.3: the logs of figure 7', () => {
     }
   });
 
-  it('d has a longer log and refuses its vote, and the other five elect the leader', () => {
+  it('follower (d) has a longer log and refuses its vote, and the other five elect the leader', () => {
     const network = figure7();
     network.elect('l', (from, to) => from === 'l' && to === 'd');
     expect(network.node('l').state).toBe('leader.serving');

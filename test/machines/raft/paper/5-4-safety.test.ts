@@ -34,7 +34,7 @@ describe('Paper 5.4.1: election restriction', () => {
     expect(granted(index, term, 'prevote')).toBe(expected);
   });
 
-  it('of two logs at least one is up to date for the other, and both are only if they end with the same term and index', () => {
+  it('"up to date" is a total order of logs, in which only the same last term and index are equal', () => {
     const end = fc.tuple(fc.nat(5), fc.integer({ min: 1, max: 5 }));
     fc.assert(
       fc.property(end, end, ([lengthA, termA], [lengthB, termB]) => {

@@ -81,7 +81,7 @@ describe('Paper section 7: when a snapshot is taken', () => {
     expect(chart.checkpointing).toEqual(checkpoint(3, 1));
   });
 
-  it('after a number of bytes as well as after a number of entries', () => {
+  it('a snapshot is due after a number of bytes, as well as after a number of entries', () => {
     const chart = follower('b', { settings: { checkpointBytes: 1000 } });
     const append = (prevIndex: number, bytes: number) => {
       const entries = [entry(1, prevIndex + 1, bytes)];
@@ -94,7 +94,7 @@ describe('Paper section 7: when a snapshot is taken', () => {
     expect(append(1, 1)).toEqual(checkpoint(2, 1));
   });
 
-  it('one at a time: the next one starts after the previous one is complete, and counts from there', () => {
+  it('the next snapshot starts only after the previous one is complete, and its threshold counts from there', () => {
     const chart = follower('b', OFTEN);
     const committed = (commitIndex: number) =>
       effectsOf(
@@ -110,7 +110,7 @@ describe('Paper section 7: when a snapshot is taken', () => {
     expect(committed(7)).toEqual([]);
   });
 
-  it('contains the membership at its own index, not the latest one', () => {
+  it('a snapshot contains the membership at its own index, not the latest one', () => {
     const membership = { voters: ['a', 'b'], outgoing: [], learners: ['c'] };
     const change = (of: typeof membership): Entry => ({
       ...entry(1),
@@ -328,7 +328,7 @@ describe('Paper figure 13: sending a snapshot', () => {
     expect(chart.context.log.base.index).toBe(5);
   });
 
-  it('keeps that log and the snapshot while the follower misses a few checks of the quorum', () => {
+  it('keeps the snapshot and the log after it while the follower misses a few quorum checks', () => {
     const chart = sendingLeader({ settings: { checkpointEntries: 3, trailingEntries: 0, graceChecks: 3 } });
     chart.endTurn();
     for (let checks = 0; checks < 3; checks += 1) {
@@ -431,7 +431,7 @@ describe('Paper figure 13: receiving a snapshot', () => {
     expect(chart.disk.incoming).toEqual({ index: 12, term: 3, after: 'k', leaderTerm: 3 });
   });
 
-  it('a new leader with an earlier snapshot starts again with that one', () => {
+  it('the transfer restarts if a new leader sends an earlier snapshot', () => {
     const chart = follower('b', { term: 3 });
     chart.hear({ ...first, checkpoint: checkpoint(12, 3) });
     chart.hear({ ...first, from: 'c', term: 4 });
@@ -451,7 +451,7 @@ describe('Paper figure 13: receiving a snapshot', () => {
     expect(responses(chart.hear({ ...second, ...other }))).toEqual([{ index: 9, next: null, done: true }]);
   });
 
-  it('stores a new term before the chunk that brings it', () => {
+  it('persists a new term before the chunk that carries it', () => {
     const effects = follower('b', { term: 3 }).hear({ ...first, from: 'c', term: 4 });
     expect(types(effects).filter((type) => /persist|stage/.test(type))).toEqual([
       'persist',

@@ -42,7 +42,7 @@ describe('Thesis 3.10: leadership transfer', () => {
     expect(sent(chart.endTurn(), 'campaign.request').map(({ to }) => to)).toEqual(['b']);
   });
 
-  it('ignores new requests meanwhile, and still commits and confirms earlier ones', () => {
+  it('ignores new requests during the transfer, and still commits and confirms earlier ones', () => {
     const chart = servingLeader();
     chart.step(proposal({ from: 'a', term: 1 }, write(1), READ));
     chart.endTurn();
@@ -69,7 +69,7 @@ describe('Thesis 3.10: leadership transfer', () => {
     expect(transferring(to).state).toBe('leader.serving');
   });
 
-  it('a leader that does not serve yet ignores a request to transfer', () => {
+  it('a leader that has not committed its no-op ignores a request to transfer', () => {
     const chart = freshLeader();
     chart.step({ type: 'transfer.requested', to: 'b' });
     chart.endTurn();

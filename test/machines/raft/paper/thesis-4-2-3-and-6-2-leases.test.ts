@@ -79,7 +79,7 @@ describe('Paper 5.2, thesis 4.2.3: a follower campaigns one to two election time
     );
   });
 
-  it('the lease expires, then a random part of the timeout, and then the campaign starts', () => {
+  it('the campaign starts after the lease and then the random part of the timeout have expired', () => {
     const rests = Array.from({ length: 200 }, (_, seed) => {
       const chart = follower('b', { seed, settings: { electionTimeoutMs: 100 } });
       expect(chart.timers.get('election')).toBe(100);
@@ -107,7 +107,7 @@ describe('Paper 5.2, thesis 4.2.3: a follower campaigns one to two election time
 });
 
 describe('Thesis 6.2: a leader steps down if no majority responds (CheckQuorum)', () => {
-  it('at the second check without responses, because the votes of the election count for the first', () => {
+  it('it steps down at the second check, because the votes of the election count for the first', () => {
     const chart = freshLeader();
     const first = chart.step({ type: 'quorum.timeout' });
     expect(first).toEqual([{ type: 'timer.set', timer: 'quorum', ms: 400 }]);
@@ -150,7 +150,7 @@ describe('Thesis 6.2: a leader steps down if no majority responds (CheckQuorum)'
     expect(chart.context.dropped.unexpected).toBe(1);
   });
 
-  it('also during a leadership transfer', () => {
+  it('it also steps down during a leadership transfer', () => {
     const chart = servingLeader();
     chart.step({ type: 'quorum.timeout' });
     chart.step({ type: 'transfer.requested', to: 'b' });

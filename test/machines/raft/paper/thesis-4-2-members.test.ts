@@ -64,7 +64,7 @@ describe('Thesis 4.2.1: a new server is a learner before it votes', () => {
     expect(chart.state).toBe('follower.waiting');
   });
 
-  it('does not count, however many learners there are: a majority of the voters commits without them', () => {
+  it('is not needed for a commit, however many learners there are', () => {
     const chart = servingLeader();
     chart.step(changeRequest(chart, { learners: ['d', 'e'] }));
     chart.endTurn();
@@ -131,7 +131,7 @@ describe('Thesis 4.2.1: a new server is a learner before it votes', () => {
     expect(formatMembership(chart.context.membership)).toBe('abcd<abc');
   });
 
-  it('can become a voter while it lacks at most as many entries as the setting allows', () => {
+  it('can become a voter when its lag is within the configured limit', () => {
     const chart = servingLeader({ settings: { promotionLagEntries: 3 } });
     chart.step(changeRequest(chart, { learners: ['d'] }));
     chart.endTurn();
@@ -216,7 +216,7 @@ describe('Thesis 4.2.3: servers that were removed', () => {
     expect(all.node('a').context.term).toBe(1);
   });
 
-  it('cannot disrupt the cluster without that message: nodes with a live leader ignore their campaigns and terms', () => {
+  it('cannot disrupt the cluster if they miss their removal: nodes with a live leader ignore their campaigns and terms', () => {
     const all = network('abc');
     ask(all, 'a', { remove: ['c'] });
     all.settle(partition(['a', 'b'], ['c']));

@@ -76,7 +76,7 @@ describe('Thesis 4.3: joint consensus', () => {
     expect(chart.state).toBe('leader.establishing');
   });
 
-  it('asks all old and new voters, and is lost when a majority of either refuses', () => {
+  it('a candidate asks all old and new voters, and loses if a majority of either refuses', () => {
     const log = [entry(1), memberEntry(1, members('ade', { outgoing: 'abc' }))];
     const chart = candidate({ restored: restored(1, log) });
     const { term } = chart.context;
@@ -111,7 +111,7 @@ describe('Thesis 4.3: joint consensus', () => {
     expect(chart.state).toBe('follower.waiting');
   });
 
-  it('accepts requests meanwhile', () => {
+  it('the leader accepts requests during the change', () => {
     const chart = joint();
     chart.step(proposal({ from: 'a', term: 1 }, write(1)));
     chart.endTurn();

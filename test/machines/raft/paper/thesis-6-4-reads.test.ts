@@ -22,7 +22,7 @@ function ask(chart: RaftChart, number: number, from = 'a'): void {
 }
 
 describe('Thesis 6.4: a read is served after a majority has confirmed the leadership since its arrival', () => {
-  it('a read waits for a round of messages to the majority that responded last', () => {
+  it('a read starts a round of heartbeats to the most recently responsive majority, and waits for it', () => {
     const chart = servingLeader({ voters: ['a', 'b', 'c', 'd', 'e'] });
     ask(chart, 1);
     const effects = chart.endTurn();
@@ -132,7 +132,7 @@ describe('Thesis 6.4: a read is served after a majority has confirmed the leader
     ]);
   });
 
-  it('a read that is forwarded by a follower of five, or by a node without a vote, needs more responses', () => {
+  it('a forwarded read needs more responses in a cluster of five, or if it comes from a non-voter', () => {
     const chart = servingLeader({ voters: ['a', 'b', 'c', 'd', 'e'] });
     ask(chart, 1, 'b');
     ask(chart, 1, 'x');

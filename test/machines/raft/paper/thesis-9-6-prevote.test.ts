@@ -58,7 +58,7 @@ describe('Thesis 9.6: PreVote', () => {
     expect(network.node('b').state).toBe('follower.following');
   });
 
-  it('makes a node wait for another one only once in a term, because that one may never win', () => {
+  it('a node defers to another candidate only once in a term, because that candidate may never win', () => {
     const chart = preCandidate({ restored: restored(3, logOfTerms(1, 3)) });
     const request = preVoteRequest({ from: 'c', term: 3, lastIndex: 99, lastTerm: 3 });
     const effects = chart.hear(request);
@@ -70,7 +70,7 @@ describe('Thesis 9.6: PreVote', () => {
     expect(chart.state).toBe('candidate.preVote');
   });
 
-  it('may be granted to several candidates, because a pre-vote is not binding', () => {
+  it('a pre-vote may be granted to several candidates, because it is not binding', () => {
     const chart = new RaftChart();
     for (const from of ['b', 'c', 'b']) {
       const [response] = sent(chart.hear(preVoteRequest({ from, term: 0 })), 'prevote.response');

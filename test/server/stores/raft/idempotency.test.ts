@@ -4,10 +4,10 @@ import type { JsonText } from '../../../../machines/json.ts';
 import { ERROR } from '../../../../machines/operations.ts';
 import { ActorTables } from '../../../../src/replica/raft/actor-tables.ts';
 import {
-  EXPIRY,
+  EXPIRY_PREFIX,
   IdempotencyRecords,
-  REQUESTS,
-  SWEPT_CLIENTS,
+  MAX_SWEPT_CLIENTS,
+  REQUESTS_PREFIX,
 } from '../../../../src/replica/raft/idempotency.ts';
 import { KeyStore } from '../../../../src/replica/raft/keys/key-store.ts';
 import { StateItems } from '../../../../src/replica/raft/state-items.ts';
@@ -23,10 +23,10 @@ it('each idempotency record expires after its own retention, and leaves no items
   let index = 0;
   const advance = (minute: number) => {
     // A second leader may send the same minute.
-    do runToEnd(records.forget(minute, ++index));
+    do runToEnd(records.expireRecords(minute, ++index));
     while (runToEnd(records.isSweeping()) || index % 2 === 0);
   };
-  for (let i = 0; i <= 1.1 * SWEPT_CLIENTS; i += 1)
+  for (let i = 0; i <= 1.1 * MAX_SWEPT_CLIENTS; i += 1)
     records.record(once(`hour ${i}`), { index: ++index, outcome: { type: 'write_ok' }, hash: 0 });
   records.record(
     once('days'),
@@ -37,10 +37,10 @@ it('each idempotency record expires after its own retention, and leaves no items
   runToEnd(records.apply(once('put'), '{}', ++index, write));
   const busy = (number: number) => ({ clientId: 'busy-', number, ackedBelow: 1 });
   records.record(busy(1), { index: ++index, outcome: { type: 'write_ok' }, hash: 0 });
-  expect([...items.scan(EXPIRY)].length).toBeLessThan(SWEPT_CLIENTS / 20);
+  expect([...items.scan(EXPIRY_PREFIX)].length).toBeLessThan(MAX_SWEPT_CLIENTS / 20);
   advance(50);
   records.record(busy(2), { index: ++index, outcome: { type: 'write_ok' }, hash: 0 });
-  const keys = [once(`hour ${SWEPT_CLIENTS}`), busy(1), once('put'), once('days')];
+  const keys = [once(`hour ${MAX_SWEPT_CLIENTS}`), busy(1), once('put'), once('days')];
   for (const [position, lastMinute] of [60, 110, 1440, 4320].entries()) {
     const kept = () => keys.filter((key) => records.find(key) !== null);
     advance(lastMinute);
@@ -66,12 +66,12 @@ it.each([{ taken: ['m'] }, { discarded: 'all' }] as const)(
       event: '{}',
       idempotencyKey: 'paid',
     };
-    tables.load({ message, index: 0, place: 0 });
-    runToEnd(records.forget(100, 2));
+    tables.importRecord({ message, index: 0, place: 0 });
+    runToEnd(records.expireRecords(100, 2));
     expect(keys.filter((key) => records.find(key) !== null)).toEqual([keys[0]]);
     expect(runToEnd(records.isSweeping())).toBe(false);
     runToEnd(tables.apply({ name: 'bill/b', timeMs: 0, ...end }, 3));
-    runToEnd(records.forget(101, 4));
+    runToEnd(records.expireRecords(101, 4));
     expect(Array.from(items.scan(''), ([name]) => name)).toEqual(['minutes']);
   },
 );
@@ -89,9 +89,9 @@ it("a client's long results are split over bounded items, and each is returned u
   for (let number = 1; number <= 200; number += 1)
     records.record(numbered(number), { index: number, outcome: outcomeOf(number), hash: 7 });
   records.flush();
-  expect(Math.max(...Array.from(items.scan(REQUESTS), (item) => JSON.stringify(item).length))).toBeLessThan(
-    30_000,
-  );
+  expect(
+    Math.max(...Array.from(items.scan(REQUESTS_PREFIX), (item) => JSON.stringify(item).length)),
+  ).toBeLessThan(30_000);
   for (const number of [1, 2, 199, 200])
     expect(new IdempotencyRecords(items).find(numbered(number))).toEqual({
       index: number,
@@ -100,7 +100,7 @@ it("a client's long results are split over bounded items, and each is returned u
     });
   records.record(numbered(201, 201), { index: 201, outcome: { type: 'write_ok' }, hash: 7 });
   records.flush();
-  expect([records.find(numbered(200)), [...items.scan(REQUESTS)].length]).toEqual(['expired', 1]);
+  expect([records.find(numbered(200)), [...items.scan(REQUESTS_PREFIX)].length]).toEqual(['expired', 1]);
 });
 
 it('the leader advances the retention clock once a minute, and a restart does not speed it up', async () => {

@@ -103,7 +103,7 @@ export class RaftCluster {
 
   /** The view of an actor that each node has stored. */
   stored(id: string): unknown[] {
-    const rowOf = ({ node }: SimulatedHost) => node?.raftReplica?.state.tables.get(`t/${id}`)?.row;
+    const rowOf = ({ node }: SimulatedHost) => node?.raftReplica?.state.actorTables.get(`t/${id}`)?.row;
     return this.hosts.map((host) => JSON.parse(rowOf(host)?.view ?? 'null'));
   }
 

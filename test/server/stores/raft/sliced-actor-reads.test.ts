@@ -31,13 +31,15 @@ it('a page of actors is read in slices, and shows the state at which the read be
 it('a new leader serves keys while it searches for unfinished actors, and then recovers them', async () => {
   const onInvoke = vi.fn();
   const cluster = await start(onInvoke);
-  const { toRecover } = ActorTables.prototype;
+  const { listActorsToRecover } = ActorTables.prototype;
   let answeredMeanwhile: unknown[] = [];
-  const spy = vi.spyOn(ActorTables.prototype, 'toRecover').mockImplementation(function* (this: ActorTables) {
+  const spy = vi.spyOn(ActorTables.prototype, 'listActorsToRecover').mockImplementation(function* (
+    this: ActorTables,
+  ) {
     const answers = cluster.begin({ type: 'write', key: 'k', value: 1 });
     for (let slice = 0; slice < 1000 && answers.length === 0; slice += 1) yield SLICE_COST;
     answeredMeanwhile = [...answers];
-    return yield* toRecover.call(this);
+    return yield* listActorsToRecover.call(this);
   });
   onTestFinished(() => spy.mockRestore());
   await cluster.restart();
