@@ -121,7 +121,7 @@ export type Portion = {
  */
 export function planAppends(context: RaftContext, to: string, before: Progress, round: number): Portion {
   const isProbing = before.state === 'probing';
-  // The follower of a `snapshot` that is still set here has all of it, and `planAll` ends it.
+  // The follower of a `snapshot` that is still set here has all of it, and `planAllFollowers` ends it.
   const isUrgent =
     before.due === 'now' ||
     before.quick ||

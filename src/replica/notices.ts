@@ -5,7 +5,7 @@ import { isVoter } from '../../machines/raft/membership.ts';
 import { isRecovering, recoveringMembers } from '../../machines/raft/recovery.ts';
 import type { Notice } from '../wire/notice.ts';
 
-/** Builds the notice that `node` has lost acknowledged log entries or, if `hasRecovered` is true, has recovered them. */
+/** Builds the notice that `node` has lost acknowledged log entries, or that it has recovered them. */
 export function recoveryNotice(node: string, hasRecovered: boolean): Notice {
   if (hasRecovered)
     return { kind: 'log restored', text: `${node} has recovered its log and is voting again` };

@@ -77,7 +77,7 @@ export class Draft<V> {
     this.#logRecords = [];
   }
 
-  /** The records to write. Log records that end at or before `base` are left out. */
+  /** The records to write. Log records that end at or before `baseIndex` are left out. */
   listPuts(baseIndex: number): Put<V>[] {
     const logRecords = this.#logRecords.filter(({ last }) => last > baseIndex);
     return [...logRecords.map(({ put }) => put), ...this.#itemRecords];

@@ -385,7 +385,7 @@ function readRestoredState<V>(
   const { term, votedFor, recovering = false, cluster, base, last } = superblock;
   const { checkpoint, incoming, store, counters } = superblock;
   const isFresh = term === 0 && last === 0 && checkpoint === null && incoming === null;
-  const raft: RestoredState = {
+  const raftState: RestoredState = {
     term,
     votedFor,
     base,
@@ -408,7 +408,7 @@ function readRestoredState<V>(
   if (!hasStore) Array.from(disk.storeItems());
   return {
     incarnation,
-    raft: isFresh ? null : raft,
+    raft: isFresh ? null : raftState,
     store: hasStore ? { items: disk.storeItems(), counters } : null,
   };
 }

@@ -106,7 +106,7 @@ export class JournaledEngine implements Engine<Bytes> {
   ): void {
     const { layer, number } = replayJournals(files, inner);
     validate(createReadOnlyEngine(layer, inner));
-    const onSuccess =
+    const continueWith =
       (next: () => void): Done =>
       (failure) =>
         failure === null ? next() : onOpened(failure);
@@ -115,12 +115,12 @@ export class JournaledEngine implements Engine<Bytes> {
       engine.#prepareStandby(files.paths[1]);
       onOpened(engine);
     };
-    const clearJournal = () => files.clear(files.paths[0], onSuccess(startEngine));
+    const clearJournal = () => files.clear(files.paths[0], continueWith(startEngine));
     // Needed even without any batches: it makes the files of the inner engine durable before the first batch is
     // acknowledged.
-    const flushReplayed = () => flushLayer(inner, layer, number, onSuccess(clearJournal));
+    const flushReplayed = () => flushLayer(inner, layer, number, continueWith(clearJournal));
     // Both journals must exist after the first commit to the inner engine. A missing one then means lost batches.
-    if (inner.get(APPLIED_BATCH_KEY) === null) files.create(onSuccess(flushReplayed));
+    if (inner.get(APPLIED_BATCH_KEY) === null) files.create(continueWith(flushReplayed));
     else flushReplayed();
   }
 

@@ -19,7 +19,7 @@ import { type Key, MAX_KEY_BYTES } from './engine.ts';
  * A number takes seven bytes with seven bits each. The upper bit is always set, so that none of them can end a name.
  */
 const NUMBER_BYTES = 7;
-const MAX_NUMBER = 2 ** 49 - 1;
+const MAX_ENCODED_NUMBER = 2 ** 49 - 1;
 const NUMBER_UPPER_BOUND = '\xff'.repeat(NUMBER_BYTES);
 const NAME_TERMINATOR = '\x01';
 /** The upper end of the keys that begin with a name. */
@@ -43,7 +43,7 @@ const utf8 = new TextEncoder();
  * @throws RangeError for any other value
  */
 export function encodeNumber(value: number): string {
-  if (!(value >= 0 && value <= MAX_NUMBER)) throw new RangeError(`${value} does not fit into a key`);
+  if (!(value >= 0 && value <= MAX_ENCODED_NUMBER)) throw new RangeError(`${value} does not fit into a key`);
   const high = Math.floor(value / 2 ** 28);
   return String.fromCharCode(
     0x80 | (high >>> 14),

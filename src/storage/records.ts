@@ -6,7 +6,7 @@ import type { Key } from './engine.ts';
 /** Converts the content of records to the values of an engine, and detects corruption. */
 export type Codec<V> = {
   encode(key: Key, content: Json): V;
-  /** Like `seal`, for content that is given as JSON text. */
+  /** Like `encode`, for content that is given as JSON text. */
   encodeText(key: Key, text: string): V;
   /** The content; undefined if this value was not written under this key. */
   decode(key: Key, value: V): Json | undefined;

@@ -97,10 +97,10 @@ export function emptySuperblock(identity: Identity): Superblock {
 /**
  * The records that end a batch.
  *
- * @param writesBothSlots also writes the other slot, after the batch's own. The first batch of each start does this, so that all
- * four copies are intact
- * @param corruptCopies copies that a crash has corrupted. They are written before the other copy of their slot: a crash may
- * leave the first write incomplete, and that must never destroy the only intact copy
+ * @param writesBothSlots also writes the other slot, after the batch's own. The first batch of each start does this, so
+ * that all four copies are intact
+ * @param corruptCopies copies that a crash has corrupted. They are written before the other copy of their slot: a crash
+ * may leave the first write incomplete, and that must never destroy the only intact copy
  */
 export function superblockPuts<V>(
   codec: Codec<V>,

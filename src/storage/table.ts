@@ -275,7 +275,7 @@ export class Table<V> {
   /** The filter for records of aborted batches that the scrubber has not removed yet; null if there are none. */
   readonly #unscrubbedValidity: Validity | null;
 
-  /** @param previousWriter the previous writer of the same table, if all its changes are committed and none has followed */
+  /** @param previousWriter the table's previous writer, if all its changes are committed and none has followed */
   constructor(
     engine: Engine<V>,
     codec: Codec<V>,

@@ -90,7 +90,7 @@ describe('the canonical text of a JSON value', () => {
   }
 });
 
-it('merges JSON texts and fields like an object spread', () => {
+it('merging JSON texts and fields works like an object spread', () => {
   const object = fc.dictionary(fc.string(), fc.jsonValue(), { maxKeys: 2 });
   const property = fc.property(
     object,

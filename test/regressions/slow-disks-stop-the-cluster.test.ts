@@ -12,7 +12,7 @@ import { SlowDiskCluster, servedShare } from '../support/slow-disks.ts';
  *   elections in a cluster of three after the leader had failed. Now the timeout grows with each failed
  *   election (`drawElectionTimeout`).
  * - Followers responded to a new leader only after their first sync. If that took longer than an election
- *   timeout, the leader stepped down. Now they acknowledge the leader at once (`Outlet`).
+ *   timeout, the leader stepped down. Now they acknowledge the leader at once (`EffectRouter`).
  * - The leader's disk was not compared with the others. Now a leader transfers its leadership if its disk has
  *   stalled and the disks of a majority have not (`hasStalledDisk`).
  */

@@ -172,7 +172,7 @@ describe('a journal', () => {
   });
 });
 
-it('reads long keys into little more memory than their size', () => {
+it('long keys from a journal take little more memory than their size', () => {
   const batch = Array.from({ length: 4000 }, (_, i) => [String(i).padEnd(500, 'k'), null] as const);
   const frame = serializeFrame({ number: 1, batch });
   const before = process.memoryUsage().heapUsed;

@@ -198,7 +198,7 @@ export class ConflictStoreReplica implements Replica {
     if (this.#outputQueue.isClear) this.#finishDraining();
   }
 
-  /** Calls `completed` once all pending responses have been sent. This waits only for the disk, never for a peer. */
+  /** Calls `onDrained` once all pending responses have been sent. This waits only for the disk, never for a peer. */
   drain(onDrained: () => void): void {
     this.#onDrained = onDrained;
     this.endTurn();
@@ -277,9 +277,9 @@ export class ConflictStoreReplica implements Replica {
   /** Whether this node has caught up. Only a node with a disk keeps track of that. */
   get readiness(): Readiness {
     const { members, value } = this.metadata;
-    const { foreignNodes: strangers } = this.#gossip;
+    const { foreignNodes } = this.#gossip;
     if (!members.includes(this.#nodeId)) return { state: 'outside' };
-    if (2 * strangers.length > members.length) return { state: 'foreign', peers: strangers };
+    if (2 * foreignNodes.length > members.length) return { state: 'foreign', peers: foreignNodes };
     if (this.#catchUpState === 'done') return { state: 'ready' };
     const readiness = assessCatchUp(this.#isFilled, this.peers);
     if (readiness.state !== 'ready') return readiness;

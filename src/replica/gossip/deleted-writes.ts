@@ -77,8 +77,8 @@ export class DeletedWrites {
     if (count !== undefined) return;
     this.#warn(`${text}: the key ${name}`);
     this.#timers.set(text, WARNING_INTERVAL_MS, () => {
-      const suppressedCount = this.#suppressedKeyCounts.get(text) ?? 0;
-      if (suppressedCount > 0) this.#warn(`${text}: ${counted(suppressedCount, 'more key')}`);
+      const suppressedKeyCount = this.#suppressedKeyCounts.get(text) ?? 0;
+      if (suppressedKeyCount > 0) this.#warn(`${text}: ${counted(suppressedKeyCount, 'more key')}`);
       this.#suppressedKeyCounts.delete(text);
     });
   }

@@ -181,8 +181,8 @@ export class Gossip {
   /** The state of the exchange with each other member. */
   get progress(): PeerProgress[] {
     return this.#otherMembers.map((name) => {
-      const { lastHeardMs: heardMs, synced, size } = this.#peers.get(name) as Peer;
-      return { name, contact: this.#assessContact(heardMs), synced, size };
+      const { lastHeardMs, synced, size } = this.#peers.get(name) as Peer;
+      return { name, contact: this.#assessContact(lastHeardMs), synced, size };
     });
   }
 
@@ -482,18 +482,18 @@ export class Gossip {
 
   /** Merges the items in a peer's message, and returns the number of local items that changed. */
   #merge({ items, from }: Pick<MessageOf<'gossip.push'>, 'items' | 'from'>): number {
-    let changedCount = 0;
+    let changedItemCount = 0;
     this.#isMerging = true;
     for (const item of items) {
       const id = buildItemId(item);
       const before = this.items.text(id);
       this.#host.merge(item, from);
-      if (this.items.text(id) !== before) changedCount += 1;
+      if (this.items.text(id) !== before) changedItemCount += 1;
       else if (this.items.isSetAside(id) && serializeItem(item) !== before)
         this.#tombstones.restartCollection(id);
     }
     this.#isMerging = false;
-    return changedCount;
+    return changedItemCount;
   }
 
   #executeEffect(peer: Peer, effect: GossipEffect): void {

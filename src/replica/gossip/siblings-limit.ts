@@ -28,8 +28,8 @@ export const VERSIONS_LIMIT_BYTES = 16 * 1024 * 1024 - 64 * 1024;
 export const MAX_ACTORS = 1000;
 
 /**
- * `checkWriteLimits` does not measure a key's size if the write request is at most `SMALL_WRITE_BYTES` long and the key has
- * at most `FEW_VERSIONS` versions.
+ * `checkWriteLimits` does not measure a key's size if the write request is at most `SMALL_WRITE_BYTES` long and the key
+ * has at most `FEW_VERSIONS` versions.
  */
 const SMALL_WRITE_BYTES = 16 * 1024;
 const FEW_VERSIONS = 64;

@@ -156,10 +156,10 @@ export class Tombstones {
     const { graceMs, items, mayDrop } = this.#host;
     const nowMs = this.#host.nowMs();
     this.#restartNextBatch();
-    let checkedCount = 0;
+    let checkedTombstoneCount = 0;
     for (const [id, sinceMs] of this.#graceStartMsById) {
-      if (sinceMs + graceMs > nowMs || checkedCount === MAX_TOMBSTONES_PER_SWEEP) break;
-      checkedCount += 1;
+      if (sinceMs + graceMs > nowMs || checkedTombstoneCount === MAX_TOMBSTONES_PER_SWEEP) break;
+      checkedTombstoneCount += 1;
       this.#graceStartMsById.delete(id);
       const text = items.text(id);
       if (text === null) continue;

@@ -41,7 +41,7 @@ export type SplitRow = { readonly row: ActorRow; readonly texts: TextEncodings }
 export type WrittenRow = SplitRow & { readonly viewDelta: VerifiedDelta | undefined };
 
 /** The methods of `StateItems` that are needed to read a base text. */
-export type BaseReader = Pick<StateItems, 'get' | 'reportCorruption'>;
+export type BaseTextReader = Pick<StateItems, 'get' | 'reportCorruption'>;
 
 type BaseItem = readonly [revision: number, text: string];
 /** An actor's `view` or `details` after a change. `isNewBase` means that it must be stored as a new base text. */
@@ -61,7 +61,7 @@ export function splitRow({ row, texts }: SplitRow): ActorRow {
 }
 
 /** Returns an actor's full row, rebuilding its delta-encoded texts from their bases. */
-export function joinRow(items: BaseReader, name: string, { row, texts }: SplitRow): ActorRow {
+export function joinRow(items: BaseTextReader, name: string, { row, texts }: SplitRow): ActorRow {
   if (texts.view === null && texts.details === null) return row;
   return {
     ...row,
@@ -72,7 +72,12 @@ export function joinRow(items: BaseReader, name: string, { row, texts }: SplitRo
 }
 
 /** Rebuilds an actor's view by applying `delta` to the base text with the number `base`. */
-export function readView(items: BaseReader, name: string, base: number, delta: TextDelta | null): JsonText {
+export function readView(
+  items: BaseTextReader,
+  name: string,
+  base: number,
+  delta: TextDelta | null,
+): JsonText {
   return rebuildText(items, baseItemNameOf(name, base), delta) as JsonText;
 }
 
@@ -170,12 +175,12 @@ export function dropHeavyDeltas(change: ActorChange, texts: TextEncodings): Acto
   return view === delta.view && details === delta.details ? change : { ...change, delta: { view, details } };
 }
 
-function rebuildText(items: BaseReader, baseItemName: string, delta: TextDelta | null): string {
+function rebuildText(items: BaseTextReader, baseItemName: string, delta: TextDelta | null): string {
   const text = readBase(items, baseItemName);
   return delta === null ? text : applyVerifiedDelta(items, baseItemName, text, delta);
 }
 
-function readBase(items: BaseReader, baseItemName: string): string {
+function readBase(items: BaseTextReader, baseItemName: string): string {
   const item = items.get<BaseItem>(baseItemName);
   if (item === undefined)
     throw items.reportCorruption(
@@ -184,7 +189,7 @@ function readBase(items: BaseReader, baseItemName: string): string {
   return item[1];
 }
 
-function applyVerifiedDelta(items: BaseReader, name: string, before: string, delta: TextDelta): string {
+function applyVerifiedDelta(items: BaseTextReader, name: string, before: string, delta: TextDelta): string {
   const text = applyDelta(before, delta);
   if (text !== null) return text;
   throw items.reportCorruption(

@@ -132,12 +132,13 @@ export class AppliedState {
 
   *#applyAtomically(index: number, entry: Entry): Sliced<Result | null> {
     const { items, keys } = this.state;
-    const { publicationCount: publications } = items;
+    const { publicationCount } = items;
     const { revision } = keys.history;
     const work = this.state.applyEntry(index, entry);
     for (let step = work.next(); ; step = work.next()) {
       if (step.done) return step.value;
-      const areWritesHidden = items.publicationCount === publications && keys.history.revision === revision;
+      const areWritesHidden =
+        items.publicationCount === publicationCount && keys.history.revision === revision;
       invariant(areWritesHidden, 'an entry never pauses once its writes are visible', () => ({ index }));
       yield step.value;
     }

@@ -45,8 +45,8 @@ export class ApplyQueue {
   }
 
   /**
-   * @param entryCount the number of log entries in the task. During a pause they lengthen the next slice, so that a slow
-   *   follower does not accept entries faster than it applies them
+   * @param entryCount the number of log entries in the task. During a pause they lengthen the next slice, so that a
+   * slow follower does not accept entries faster than it applies them
    */
   add(task: Sliced, entryCount = 0): void {
     this.#tasks.push(task);

@@ -16,7 +16,7 @@ type RecoveryItem = readonly [confirmed: number, jump: number];
  *
  * The lost nodes may have had a longer log, so the indexes jump. They may also have had other entries in place of the
  * survivor's uncommitted ones, so the keys and actors that those have changed get new indexes.
- * @param unconfirmedEntries the survivor's entries after its checkpoint. Its disk does not say which of them were committed
+ * @param unconfirmedEntries the survivor's entries after its checkpoint. Some may not be committed
  */
 export function planRecovery(unconfirmedEntries: readonly Entry[], wallMs: number): RecoveryOperation[] {
   const keys = new Set<string>();

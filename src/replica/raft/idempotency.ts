@@ -86,7 +86,7 @@ export class IdempotencyRecords {
     return readMinute(this.#items);
   }
 
-  /** Whether expired records are left for `forget` to delete. */
+  /** Whether expired records are left for `expireRecords` to delete. */
   *isSweeping(): Sliced<boolean> {
     return (yield* this.#listDueEntries(this.minute, 1)).length > 0;
   }

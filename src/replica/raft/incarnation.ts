@@ -14,7 +14,7 @@ export class Incarnation {
   #previousIncarnation: number | null = null;
   /** True once a request from the current incarnation has been applied. */
   #isInLog = false;
-  /** The highest log index passed to `follow`. Calls with a lower index are ignored. */
+  /** The highest log index passed to `observeApplied`. Calls with a lower index are ignored. */
   #latestLogIndex = 0;
 
   /** @param first the initial incarnation number, which must be unique to this process; see `firstIncarnation` */
@@ -76,7 +76,7 @@ export function firstIncarnation({
 /**
  * Checks the incarnation of a node that has forwarded requests. Returns a refusal to send back if the state machine
  * would reject the requests, and null otherwise.
- * @param appliedIncarnation the sender's most recently applied incarnation as of log index `index`; null if there is none
+ * @param appliedIncarnation the sender's latest applied incarnation as of log index `index`; null if there is none
  */
 export function checkIncarnation(
   { term, entries }: ForwardRequest,

@@ -45,7 +45,7 @@ type MailboxItem = readonly [
   number,
   readonly [to: string, waiting: number, characters: number, deadLetters: number],
 ];
-type MessageRecord = Extract<BackupRecord, { message: object }>;
+type MessageBackupRecord = Extract<BackupRecord, { message: object }>;
 
 /** Stores the outbox in the replicated state. */
 export class OutboxTables {
@@ -71,7 +71,7 @@ export class OutboxTables {
   }
 
   /** Imports one record from a backup. */
-  importRecord({ message, index, place }: MessageRecord): void {
+  importRecord({ message, index, place }: MessageBackupRecord): void {
     this.#remove(message.id);
     this.#insert([index, [place, message]]);
   }
@@ -205,7 +205,7 @@ function keyPrefixOf(clientId: string): string {
 }
 
 /** Converts a stored outbox message to a backup record. */
-export function toMessageRecord(item: Json): MessageRecord {
+export function toMessageRecord(item: Json): MessageBackupRecord {
   const [index, [place, message]] = item as MessageItem;
   return { message, index, place };
 }

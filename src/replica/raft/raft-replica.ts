@@ -407,7 +407,7 @@ export class RaftReplica {
     this.requests.followIncarnation(state.incarnationOf(this.#nodeId), state.appliedIndex, this.#nowMs());
   }
 
-  /** Sends the buffered read responses to clients, and forwards the reads buffered in `#redirectedReads` to the leader. */
+  /** Sends the buffered read responses to clients, and forwards the redirected reads to the leader. */
   #flushReads(): void {
     if (this.#readResponses.length > 0) {
       const responses = this.#readResponses;

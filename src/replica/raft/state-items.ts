@@ -23,7 +23,7 @@ const CACHE_ENTRY_OVERHEAD = 350;
  */
 const ITEMS_MOVED_PER_WRITE = 4;
 /** If more changes than this are left to move at the next checkpoint, the cache is cleared instead. */
-const MAX_MOVED_AT_ONCE = 20_000;
+const MAX_ITEMS_MOVED_AT_ONCE = 20_000;
 
 type ItemChange = {
   readonly name: string;
@@ -211,7 +211,7 @@ export class StateItems {
     this.publicationCount += 1;
   }
 
-  /** Returns the changes since the last call, to be written to a checkpoint. They stay in memory until `settle`. */
+  /** Returns the changes since the last call, to be written to a checkpoint. They stay in memory until `switchToCheckpoint`. */
   takeChanges(): readonly StateChange[] {
     invariant(this.#visibleChanges === null, 'no checkpoint begins within an entry');
     const [{ sortedChanges }] = this.#layers;
@@ -223,8 +223,8 @@ export class StateItems {
   /** Switches to a new checkpoint, which contains all changes that `takeChanges` has returned. */
   switchToCheckpoint(checkpoint: SnapshotReader): void {
     for (const { changes } of this.#layers.splice(1).reverse()) {
-      if (this.#checkpointedChanges.size > MAX_MOVED_AT_ONCE) this.#cache.clear();
-      else this.#moveToCache(MAX_MOVED_AT_ONCE);
+      if (this.#checkpointedChanges.size > MAX_ITEMS_MOVED_AT_ONCE) this.#cache.clear();
+      else this.#moveToCache(MAX_ITEMS_MOVED_AT_ONCE);
       [this.#checkpointedChanges, this.#checkpointedIterator] = [changes, changes.values()];
     }
     releaseCheckpoint(this.#checkpoint);
@@ -336,7 +336,7 @@ export type ItemReader = Pick<StateItems, 'get' | 'peek' | 'scanWithRemovals' | 
 /** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called, which must happen once. */
 export type FrozenItems = ItemReader & Pick<SnapshotReader, 'readAll' | 'close'>;
 
-/** `walk` first reads `firstItems` ahead, because most callers want only a few, and then up to the other limits. */
+/** `walkItems` first reads `firstItems` ahead, because most callers want only a few, and then up to the other limits. */
 const READ_AHEAD = { firstItems: 4, maxItems: 256, bytes: 256 * 1024 } as const;
 
 /** Like `scanWithRemovals`, but keeps no cursor open. So the caller may pause between any two items. */

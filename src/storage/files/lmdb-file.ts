@@ -82,7 +82,7 @@ export class LmdbFile {
     return pages;
   }
 
-  requirePage(pageNumber: number): void {
+  checkPageInFile(pageNumber: number): void {
     if (pageNumber < 0 || pageNumber >= this.pageCount)
       throw this.createCorruptionError(
         `is truncated: it has ${this.pageCount} pages, and refers to page ${pageNumber}`,
@@ -110,8 +110,8 @@ export class LmdbFile {
   }
 
   #readPages(pageNumber: number, length: number, kind: number, buffer?: Buffer): Buffer {
-    this.requirePage(pageNumber);
-    this.requirePage(pageNumber + Math.ceil(length / this.pageBytes) - 1);
+    this.checkPageInFile(pageNumber);
+    this.checkPageInFile(pageNumber + Math.ceil(length / this.pageBytes) - 1);
     const bytes = buffer ?? Buffer.allocUnsafe(length);
     const isComplete = this.#readInto(bytes, pageNumber * this.pageBytes);
     if (
@@ -246,7 +246,7 @@ class PointerCheck {
   }
 
   #markUsed(pageNumber: number): void {
-    this.#file.requirePage(pageNumber);
+    this.#file.checkPageInFile(pageNumber);
     if (this.#pageStates[pageNumber] !== 0 || pageNumber > this.#commit.lastPage)
       throw this.#file.createPageError(pageNumber);
     this.#pageStates[pageNumber] = PAGE_USED;

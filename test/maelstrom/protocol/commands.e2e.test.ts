@@ -195,7 +195,7 @@ describe('a small chart', () => {
     expect(await sim(`${file} --seed 1 --nemesis none`)).toMatchObject({ status: 0 });
   });
 
-  it('is told that an "eventually" property was not exercised if it holds at the start', async () => {
+  it('passes with "not exercised" if an "eventually" property already holds at the start', async () => {
     const file = saveChart('vacuous', '', "properties: [eventually('all agree', () => true)]");
     expect(await check(file)).toMatchObject(ending(0, 'not exercised  all agree'));
     expect(await sim(`${file} --seed 1`)).toMatchObject(

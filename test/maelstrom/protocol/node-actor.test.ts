@@ -57,7 +57,7 @@ it.each([
   expect(() => enter(state)).toThrow(`n1, in state "idle" on event "go": the chart ${problem}`);
 });
 
-it('cancels the timers of a state that it leaves, and distinguishes equal delayed events', () => {
+it('a node cancels the timers of a state that it leaves, and distinguishes equal delayed events', () => {
   const delays = Array.from({ length: 20 }, (_, index) => index + 1);
   const { timers } = enter({ entry: delays.map((delay) => raise({ type: 'tick' }, { delay })) });
   expect([...timers.values()]).toEqual([null, ...delays]);
@@ -78,7 +78,7 @@ it.each([
   );
 });
 
-it('takes the types of durable fields and requests from the machine', () => {
+it('protocol() takes the types of durable fields and requests from the machine', () => {
   const node = setup({
     types: { context: {} as { sum: number }, events: {} as { type: 'add'; delta: number; src: string } },
   }).createMachine({ context: { sum: 0 } });

@@ -249,7 +249,7 @@ it.each<readonly [string, number]>([
   expect(cluster.snapshot('n2')?.counters.clock).toHaveLength(1);
 });
 
-it('keeps a version from an earlier incarnation as a sibling of a blind write', () => {
+it('a node keeps a version from an earlier incarnation as a sibling of a blind write', () => {
   const cluster = new Operated('vv');
   cluster.change('n1', 'k', 'a');
   cluster.restart('n1');
@@ -290,7 +290,7 @@ it.each(MODES)(
   },
 );
 
-it('exchanges no keys with a directory of another cluster', () => {
+it('a node exchanges no keys with a node whose directory belongs to another cluster', () => {
   const cluster = new Operated('vv');
   cluster.change('n3', 'foreign', 'a');
   const snapshot = cluster.snapshot('n3');
@@ -304,7 +304,7 @@ it('exchanges no keys with a directory of another cluster', () => {
   expect(cluster.values('own')).toEqual([['b'], ['b'], []]);
 });
 
-it('does not treat a missed write as deleted because a later push has arrived', () => {
+it('a node does not treat a missed write as deleted because a later push has arrived', () => {
   const cluster = new Operated('vv');
   cluster.cutOff('n1');
   cluster.change('n1', 'missed', 'a');
@@ -315,7 +315,7 @@ it('does not treat a missed write as deleted because a later push has arrived', 
   expect(cluster.values('missed')).toEqual(everywhere('a'));
 });
 
-it('keeps the keys of a single node, if a push reaches its first peer before the sync', () => {
+it('a single node keeps its keys if a push reaches its first peer before the sync', () => {
   const cluster = new Operated('vv', 2, true);
   cluster.networkFaults = { ...cluster.networkFaults, delayMs: [10, 10] };
   cluster.change('n1', 'old', 'a');

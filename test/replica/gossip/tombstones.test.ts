@@ -35,7 +35,7 @@ describe('a tombstone', () => {
     expect(all.watch.drops).toBe(3);
   });
 
-  it('is deleted in vv mode, too, and later events have higher numbers than the deleted ones', () => {
+  it('is also deleted in vv mode, and its event numbers are never reused', () => {
     for (const nodes of [1, 3]) {
       const all = cluster(nodes);
       const write = () =>

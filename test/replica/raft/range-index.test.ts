@@ -3,7 +3,7 @@ import { isInRange, type KeyRange } from '../../../machines/keys/values.ts';
 import { RangeIndex } from '../../../src/replica/raft/keys/range-index.ts';
 import { Prng } from '../../../src/util/prng.ts';
 
-it('finds exactly the ranges that contain a key, while ranges are added and removed (seed 1)', () => {
+it('the range index finds exactly the ranges that contain a key, while ranges are added and removed (seed 1)', () => {
   const prng = new Prng(1);
   const drawKey = () => `${prng.below(30)}`;
   const index = new RangeIndex<{ id: number; range: KeyRange }>();

@@ -240,7 +240,7 @@ describe('A busy leader', () => {
     expect(forwarded(node.respond([applied(3, 6), applied(4, 7)]))).toEqual([5]);
   });
 
-  it('keeps its large requests counted as in flight after their local timeout, until it responds', () => {
+  it('gets no further large requests until it has responded to earlier ones, even to those that timed out', () => {
     const node = new RequestsDriver({ maxForwardedBytes: 50_000 });
     node.lead('b', 1, 0);
     node.arrive(0, submission(1, { bytes: 40_000 }));

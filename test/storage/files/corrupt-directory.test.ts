@@ -155,7 +155,7 @@ it.for<[string, (prng: Prng) => number]>([
   expect(reported).toBeGreaterThan(0);
 });
 
-it('a flipped bit in the name or the batch of a key hides no record, in a leaf or in a branch page', async () => {
+it('a flipped bit in a key of a leaf or branch page never silently hides a record', async () => {
   const text = whole.toString('latin1');
   // A branch page has a copy of the first key of each leaf.
   const key = ITEMS.map(([name]) => `${name}\x01`).findLast(

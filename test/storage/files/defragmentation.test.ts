@@ -88,7 +88,7 @@ function stopIntercepting(): void {
   syncBuiltinESMExports();
 }
 
-it('syncs the copy before it replaces the file, and the directory before the next commit', async () => {
+it('a defragmentation syncs the copy before it replaces the file, and the directory before the next commit', async () => {
   const engine = await LmdbEngine.open(directory);
   await commit(engine, RECORDS);
   const steps: string[] = [];
@@ -153,12 +153,12 @@ it.each(['create the folder', 'sync the copy', 'commit', 'rename', 'remove the f
     }, 'EIO'),
 );
 
-it('keeps the old file if the copy is truncated', () =>
+it('a defragmentation keeps the old file if the copy is truncated', () =>
   expectHarmlessFailure((step) => {
     if (step === 'sync the copy') fs.truncateSync(join(directory, COPY_FOLDER, 'data.mdb'), 3 * 4096);
   }, /data\.mdb/));
 
-it('refuses a file that points to an outdated page, which would look intact in the copy', async () => {
+it('a defragmentation refuses a file that points to an outdated page, which would look intact in the copy', async () => {
   const findPointerToFirstLeaf = () => {
     const pages = new LmdbFile(file);
     const pointers = pages.readCommits().latest.mainTree.root * pages.pageBytes + HEADER_BYTES;

@@ -69,7 +69,7 @@ it('commits continue after an aborted defragmentation, and the next defragmentat
   expect(readdirSync(directory).toSorted()).toEqual(['data.mdb', 'lock.mdb']);
 });
 
-it('stores and finds keys of the greatest length', async () => {
+it('the LMDB engine stores and finds keys of the maximum length', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-long-keys-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const engine = await LmdbEngine.open(directory);
@@ -87,7 +87,7 @@ it('stores and finds keys of the greatest length', async () => {
   await engine.close();
 });
 
-it('reads the same records as a reference map while the tree grows and shrinks, and finds no corruption (seed 5)', async () => {
+it('the LMDB engine matches a reference map while its tree grows and shrinks (seed 5)', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-tree-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const file = join(directory, 'data.mdb');

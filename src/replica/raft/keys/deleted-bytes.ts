@@ -98,7 +98,7 @@ export class DeletedBytes {
     return (stamps.deletionLimit ?? this.#totalBytes) <= this.#savedBytes + this.heapBytes;
   }
 
-  /** Writes the total to the replicated state. Call it before a checkpoint, and `settle` when that is durable. */
+  /** Writes the total to the replicated state. Call it before a checkpoint, and `markSaved` when that is durable. */
   flush(): void {
     if (this.#totalBytes > this.#flushedBytes)
       this.#items.set(TOTAL_ITEM, [0, this.#totalBytes] satisfies TotalItem);

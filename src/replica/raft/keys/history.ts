@@ -234,7 +234,7 @@ export class KeyHistory {
     }
   }
 
-  /** Like `between`, for one range. It yields the changes of each block together, and skips the other keys unread. */
+  /** Like `changesBetween`, for one range. It yields the changes of each block together, and skips the other keys unread. */
   *search(range: KeyRange, after: number, through: number): Generator<readonly LinkedChange[], void> {
     for (const block of this.#listBlocksAfter(after)) {
       const links = block === this.#blocks.at(-1) ? block.links : searchBlock(block, range);
@@ -244,7 +244,7 @@ export class KeyHistory {
     }
   }
 
-  /** Whether a result of `search` is still valid. `release` replaces even changes above `floor`. */
+  /** Whether a result of `search` is still valid. `dropValues` replaces even changes above `floor`. */
   has({ revision, block }: LinkedChange): boolean {
     return revision > this.floor && block.number >= (this.#blocks[0]?.number ?? Number.POSITIVE_INFINITY);
   }
@@ -353,19 +353,19 @@ export class KeyHistory {
   #storeNewestBlock(): void {
     const block = this.#blocks.at(-1);
     if (block?.unflushedItems == null) return;
-    const { links, replacedContentIds: contents, bytes, unflushedItems: unflushed } = block;
+    const { links, replacedContentIds, bytes, unflushedItems } = block;
     const changes: ChangesItem = [
       bytes,
       links.map(({ revision }) => revision),
       links.map(({ key }) => key),
       links.map(({ growth }) => growth),
-      [...contents],
+      [...replacedContentIds],
     ];
     const writeMethod = block.isStored ? 'set' : 'add';
     this.#items[writeMethod](blockItemName(CHANGES_PREFIX, block), changes);
     // One entry can fill the whole history before the next checkpoint, and parsed objects take many times their size.
     const asText = bytes >= BLOCK_BYTES && links.length > 1 && links[0]?.revision === lastRevisionOf(block);
-    this.#items[writeMethod](blockItemName(REPLACED_PREFIX, block), unflushed, { asText });
+    this.#items[writeMethod](blockItemName(REPLACED_PREFIX, block), unflushedItems, { asText });
     this.#cachedBlock = null;
     block.unflushedItems = null;
     block.isStored = true;

@@ -14,7 +14,7 @@ import { estimateSize, type ItemReader, walkItems } from '../state-items.ts';
 
 /** The format in which keys and their values are stored in the replicated state. */
 
-/** Name prefixes: `STRING_KEY_PREFIX` before the bytes of a string key, and `JSON_KEY_PREFIX` for all other JSON keys. */
+/** The prefixes of item names: one for the bytes of a string key, and one for all other JSON keys. */
 export const STRING_KEY_PREFIX = 'kv/';
 export const JSON_KEY_PREFIX = 'key/';
 

@@ -112,10 +112,10 @@ export class Leases {
   takeDue(limit: number): string[] {
     const endName = dueItemName(this.clock.read(), '');
     const ids: string[] = [];
-    let scannedCount = 0;
+    let scannedItemCount = 0;
     for (const [name, item] of this.#items.scanWithRemovals(DUE_PREFIX, this.#nextDueName)) {
-      if (name >= endName || ids.length >= limit || scannedCount === MAX_SCANNED_ITEMS) break;
-      scannedCount += 1;
+      if (name >= endName || ids.length >= limit || scannedItemCount === MAX_SCANNED_ITEMS) break;
+      scannedItemCount += 1;
       this.#nextDueName = `${name}\0`;
       if (item !== undefined) ids.push(name.slice(endName.length));
     }

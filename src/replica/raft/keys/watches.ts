@@ -42,7 +42,9 @@ export type KeyWatch = {
 type Watcher = {
   readonly range: KeyRange;
   readonly sink: WatchSink;
-  /** The sink needs no change up to this revision. While it is synced, it needs none up to `#publishedRevision` either. */
+  /**
+   * The sink needs no change up to this revision. While it is synced, it needs none up to `#publishedRevision` either.
+   */
   afterRevision: number;
   /** The latest revision that the sink has got in full, or the one after which the watch began. */
   deliveredRevision: number;

@@ -139,7 +139,9 @@ export class Runner {
     const runSequence = (sequence: StepSequence, done: StepReport[]) => {
       const turnMs = nowMs();
       let { row } = sequence;
-      /** The idempotency keys of the external events that this sequence has applied. The node does not know them yet. */
+      /**
+       * The idempotency keys of the external events that this sequence has applied. The node does not know them yet.
+       */
       const usedKeys: string[] = [];
       let open: SharedSave | undefined;
       for (const [position, order] of sequence.steps.entries()) {

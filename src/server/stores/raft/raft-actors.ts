@@ -249,9 +249,9 @@ export class RaftActors implements ActorHooks {
   }
 
   #addDeadLetters(to: string, outcome: Outcome): Outcome | null {
-    const { actorTables: tables } = this.#replica.state;
-    if (tables.outbox.countsOf(to).deadLetters === 0) return outcome;
-    const read = tables.view((view) => addDeadLetters(view, to, outcome));
+    const { actorTables } = this.#replica.state;
+    if (actorTables.outbox.countsOf(to).deadLetters === 0) return outcome;
+    const read = actorTables.view((view) => addDeadLetters(view, to, outcome));
     const { value = null } = advance(read, SLICE_COST);
     // Closes the view of an unfinished read.
     read.return(outcome);
@@ -289,9 +289,9 @@ export class RaftActors implements ActorHooks {
   }
 
   *#takeOver(term: number): Sliced {
-    const { actorTables: tables } = this.#replica.state;
-    const names = yield* tables.listActorsToRecover();
-    const mailboxes = yield* tables.outbox.listMailboxes();
+    const { actorTables } = this.#replica.state;
+    const names = yield* actorTables.listActorsToRecover();
+    const mailboxes = yield* actorTables.outbox.listMailboxes();
     const timers = new DueTimers<string>();
     const { store, report } = this.#createStore(term, timers);
     const owner = new Owner(store, this.#host);
@@ -338,7 +338,7 @@ export class RaftActors implements ActorHooks {
    */
   #createStore(term: number, timers: DueTimers<string>): { store: ActorStore; report: Report } {
     const { state } = this.#replica;
-    const { actorTables: tables } = state;
+    const { actorTables } = state;
     const findResult = (name: string, key: IdempotencyKey | null): Loaded['storedResult'] => {
       const found = key && state.idempotency.find(key);
       if (found === null || found === 'expired') return found;
@@ -346,7 +346,7 @@ export class RaftActors implements ActorHooks {
       if (outcome.type !== 'send_ok' || outcome.view !== OMITTED) return found;
       // The view (the actor's state as clients see it) was too large to store in the idempotency record. Look for it in
       // the actor's history instead.
-      const [entry] = tables.history(name, index - 1).steps();
+      const [entry] = actorTables.history(name, index - 1).steps();
       return {
         index,
         outcome: { ...outcome, view: entry?.index === index ? entry.step.view : OMITTED },
@@ -370,7 +370,7 @@ export class RaftActors implements ActorHooks {
     const propose = (given: ActorChange, done: (index: number) => void) => {
       const { unappended, callbacks } = this.#ownership as Ownership;
       const { name, sent } = given;
-      const change = rebasing.has(name) ? given : tables.dropHeavyDeltas(given);
+      const change = rebasing.has(name) ? given : actorTables.dropHeavyDeltas(given);
       if (change !== given) rebasing.add(name);
       const key = change.request?.idempotencyKey;
       unappended.push(buildEntry(change, term, key !== undefined && isNewKey(key)));
@@ -386,7 +386,7 @@ export class RaftActors implements ActorHooks {
       epochOf: () => epoch,
       load: (name, key, done) =>
         unlessCorrupt(() => {
-          const { row = null, index = 0 } = tables.get(name) ?? {};
+          const { row = null, index = 0 } = actorTables.get(name) ?? {};
           done({ row, index, storedResult: findResult(name, key) });
         }),
       findRefusal: (name, key) => unlessCorrupt(() => findResult(name, key)),
@@ -399,7 +399,7 @@ export class RaftActors implements ActorHooks {
       },
       readMessages: (query, done) => this.#search(done, (view) => view.outbox.read(query)),
       dueTimers: (nowMs, limit, done) =>
-        unlessCorrupt(() => done(...timers.take(nowMs, limit, tables.timers(timers.position)))),
+        unlessCorrupt(() => done(...timers.take(nowMs, limit, actorTables.timers(timers.position)))),
       find: (type, select, after, limit, done) =>
         this.#search(done, function* (view) {
           const prefix = nameOf(type, '');
@@ -415,11 +415,11 @@ export class RaftActors implements ActorHooks {
 
   /** Runs a read in slices. It calls back only if the owner that has asked still runs the actors. */
   #search<T>(done: (found: T) => void, read: (view: ActorView) => Sliced<T>): void {
-    const { actorTables: tables, keys } = this.#replica.state;
+    const { actorTables, keys } = this.#replica.state;
     const [term, restarts] = [this.#ledTerm, this.#restarts];
     const isWanted = () => term === this.#ledTerm && restarts === this.#restarts;
     function* search(): Sliced {
-      const found = yield* tables.view(read);
+      const found = yield* actorTables.view(read);
       if (isWanted()) done(found);
     }
     keys.readSlicer.start(search(), (error) => {

@@ -132,9 +132,9 @@ export class ActorRun extends LogRun {
   #listStalledCallbacks(): readonly string[] {
     const leader = this.cluster.hosts.find(({ leads }) => leads)?.node?.core;
     if (!(leader instanceof ClusterNode)) return [];
-    const { actorTables: tables } = leader.replica.state;
-    return runToEnd(tables.listActorsToRecover())
-      .flatMap((name) => listInvocations(tables.get(name)?.row ?? null))
+    const { actorTables } = leader.replica.state;
+    return runToEnd(actorTables.listActorsToRecover())
+      .flatMap((name) => listInvocations(actorTables.get(name)?.row ?? null))
       .filter(
         ({ key, invocation }) =>
           invocation.kind !== 'promise' && this.#startedIn.get(key) !== identifyExecutor(leader),

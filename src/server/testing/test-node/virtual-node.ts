@@ -114,10 +114,10 @@ export class VirtualNode {
   /** Moves the clock to this time, or to the next timer, back-off or timeout before it. */
   async moveClock(untilMs: number): Promise<void> {
     const { node } = this.#started as Started;
-    const { idempotency, actorTables: tables } = node.replica.state;
+    const { idempotency, actorTables } = node.replica.state;
     const fromMs = this.#time.nowMs();
     let nextMs = untilMs;
-    for (const { dueMs } of tables.timers(null)) {
+    for (const { dueMs } of actorTables.timers(null)) {
       if (dueMs <= fromMs) continue;
       nextMs = Math.min(nextMs, dueMs);
       break;

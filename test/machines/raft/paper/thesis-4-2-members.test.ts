@@ -39,7 +39,7 @@ function teacher(): RaftChart {
 }
 
 describe('Thesis 4.2.1: a new server is a learner before it votes', () => {
-  it('receives the log as a learner, which takes one entry and no joint consensus', () => {
+  it('is added with one log entry and without joint consensus, and then receives the log', () => {
     const chart = teacher();
     expect(chart.state).toBe('leader.serving');
     expect(formatMembership(chart.context.membership)).toBe('abc+d');
