@@ -28,3 +28,9 @@ export function onLauncherExit(stop: () => void): void {
     stop();
   }, POLL_MS).unref();
 }
+
+/** Whether the process was started with a flag that preloads a module, which may be a loader of TypeScript. */
+export function mayHaveOwnLoader(): boolean {
+  const flags = [...process.execArgv, process.env.NODE_OPTIONS].join(' ');
+  return /(^| )(-r|--require|--import|--(experimental-)?loader)\b/.test(flags);
+}

@@ -6,6 +6,7 @@ import { dirname, join, parse, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { UsageError } from '../util/usage.ts';
 import { yieldToEventLoop } from './clock.ts';
+import { mayHaveOwnLoader } from './launcher.ts';
 import { packageRoot } from './package.ts';
 import { type CompilerOptions, readCompilerOptions } from './tsconfig.ts';
 
@@ -83,9 +84,8 @@ async function load(file: string, method: Method): Promise<object> {
 
 /** Returns how this process can load TypeScript already, or null if Node.js would at most strip the types. */
 async function detectOwnLoader(): Promise<Method | null> {
-  const flags = [...process.execArgv, process.env.NODE_OPTIONS].join(' ');
-  if (!/(^| )(-r|--require|--import|--(experimental-)?loader)\b/.test(flags)) return null;
-  // These flags also preload agents such as Sentry. Only a compiler can import an enum.
+  if (!mayHaveOwnLoader()) return null;
+  // Such flags also preload agents such as Sentry. Only a compiler can import an enum.
   const probe = { 'package.json': '{ "type": "module" }', 'probe.ts': 'export enum Probe {}' };
   try {
     await withFiles(probe, (directory) => load(join(directory, 'probe.ts'), 'import'));

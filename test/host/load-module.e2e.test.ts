@@ -73,10 +73,14 @@ export default { own, isSame: marks === same, data };`,
     'require.extensions[".ts"] = (module) => { module.exports = { __esModule: true, by: "require" }; };',
   'own/hooks.js': `export const load = (url, context, next) => url.endsWith('.ts')
     ? { format: 'module', source: 'export const by = "import"', shortCircuit: true } : next(url, context);`,
+  'quick/main.ts': 'import { place } from "./part";\nexport const y: string = place();',
+  'quick/part.ts': 'type Unused = 1;\n\nexport const place = () => String(new Error("old").stack);',
+  'quick/url.ts': 'export { url } from "./inner/url";',
+  'quick/inner/url.ts': 'export const url: string = import.meta.url;',
   'load.mjs': `import { loadModule } from './loader/load-module.mjs';
 const results = {};
 for (const name of process.argv.slice(2))
-  results[name] = await loadModule(name).catch(({ name, message, hint }) => ({ name, message, hint }));
+  results[name] = await loadModule(name, { mayBundle: process.env.BUNDLE === '1' }).catch(({ name, message, hint }) => ({ name, message, hint }));
 console.log(JSON.stringify(results));`,
 };
 
@@ -84,9 +88,14 @@ let folder = '';
 let results: Record<string, unknown> = {};
 
 /** Loads modules in a new process, because this one has a TypeScript loader of its own. */
-async function loadAll(names: readonly string[], flags: readonly string[] = []): Promise<typeof results> {
+async function loadAll(
+  names: readonly string[],
+  flags: readonly string[] = [],
+  variables = {},
+): Promise<typeof results> {
   const { stdout } = await promisify(execFile)(process.execPath, [...flags, 'load.mjs', ...names], {
     cwd: folder,
+    env: { ...process.env, ...variables },
   });
   return JSON.parse(stdout);
 }
@@ -137,6 +146,34 @@ it.each([
   ['--import=./own/agent.js --conditions=mine', 'condition'],
 ])('follows %s', async (flags, by) => {
   expect(await loadAll(['own/app.ts'], flags.split(' '))).toMatchObject({ 'own/app.ts': { by } });
+});
+
+/** A process that preloads a module never bundles. */
+const BUNDLING = { BUNDLE: '1', NODE_OPTIONS: '' };
+
+it('loads the same exports if it may bundle', async () => {
+  const names = [
+    'src/typed.ts',
+    'old/field.ts',
+    'old/decorated.ts',
+    'vite/field.ts',
+    'five/field.ts',
+    'poor.ts',
+    'page.ts',
+  ];
+  expect(await loadAll([...names, 'quick/url.ts', 'waits.ts'], [], BUNDLING)).toEqual({
+    ...Object.fromEntries(names.map((name) => [name, results[name]])),
+    'quick/url.ts': { url: expect.stringContaining('inner/url.ts') },
+    'waits.ts': { y: 'light' },
+  });
+});
+
+it('bundles without tsx, keeps the lines of errors, and sees an edit of an import', async () => {
+  // tsx would fail without a temporary directory.
+  const load = () => loadAll(['quick/main.ts'], [], { ...BUNDLING, TMPDIR: join(folder, 'missing') });
+  expect(await load()).toEqual({ 'quick/main.ts': { y: expect.stringMatching(/old\n.*quick.part\.ts:3:/) } });
+  writeFileSync(join(folder, 'quick/part.ts'), FILES['quick/part.ts'].replace('old', 'new'));
+  expect(await load()).toEqual({ 'quick/main.ts': { y: expect.stringContaining('Error: new') } });
 });
 
 it('treats a file with top-level await as an ES module, although package.json has no type', async () => {

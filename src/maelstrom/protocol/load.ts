@@ -26,7 +26,7 @@ export async function loadProtocol(file: string, isVirtual = true): Promise<Prot
     followVirtualGlobals(crypto);
     syncBuiltinESMExports();
   }
-  const { default: exported } = await loadModule(file);
+  const { default: exported } = await loadModule(file, { mayBundle: true });
   if (isProtocol(exported)) return exported;
   throw new UsageError(
     `the default export of ${file} is not a protocol`,
