@@ -1,13 +1,16 @@
 import { eventuallyAlways, nodeTypes, protocol, reply, send } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { assign, enqueueActions, not, setup } from 'xstate';
 
 /**
- * Reliable broadcast over a star, whose hub is the first node. Every 50 ms, a node sends each neighbor one batch with
- * all messages that this neighbor has not acknowledged. So one timer does both the batching and the retries.
+ * Reliable broadcast over a star, whose hub is the first node. Every 50 ms, a node sends each neighbor one batch with its
+ * new messages. It resends those that are not acknowledged, at growing intervals, so that a slow hub can catch up.
  */
 
+const FIRST_RETRY_MS = 500;
+const LAST_RETRY_MS = 4000;
+
 type Link = { neighbor: string; unacknowledged: number[] };
-type Context = { messages: number[]; links: Link[] };
+type Context = { messages: number[]; unsent: number[]; links: Link[]; retryMs: number };
 type Message = { type: 'gossip'; messages: number[] } | { type: 'gossip_ok'; messages: number[] };
 
 function without(messages: number[], others: number[]): number[] {
@@ -16,10 +19,11 @@ function without(messages: number[], others: number[]): number[] {
 }
 
 /** Keeps the messages that are new, and queues them for all neighbors except their sender. */
-function learn({ messages, links }: Context, received: number[], src: string): Context {
+function learn({ messages, unsent, links }: Context, received: number[], src: string) {
   const fresh = without(received, messages);
   return {
     messages: [...messages, ...fresh],
+    unsent: links.some((link) => link.neighbor !== src) ? [...unsent, ...fresh] : unsent,
     links: links.map((link) =>
       link.neighbor === src ? link : { ...link, unacknowledged: [...link.unacknowledged, ...fresh] },
     ),
@@ -35,13 +39,24 @@ function dequeue(links: Link[], acknowledged: number[], src: string): Link[] {
 const node = setup({
   types: nodeTypes<'broadcast', Context, Message>(),
   guards: {
+    hasUnsent: ({ context }) => context.unsent.length > 0,
     hasUnacknowledged: ({ context }) => context.links.some((link) => link.unacknowledged.length > 0),
   },
+  delays: { retry: ({ context }) => context.retryMs },
   actions: {
-    sendBatches: enqueueActions(({ context, enqueue }) => {
+    sendNew: enqueueActions(({ context, enqueue }) => {
+      for (const { neighbor, unacknowledged } of context.links) {
+        const messages = unacknowledged.filter((message) => context.unsent.includes(message));
+        if (messages.length > 0) enqueue(send(neighbor, { type: 'gossip', messages }));
+      }
+      enqueue.assign({ unsent: [] });
+    }),
+    resend: enqueueActions(({ context, enqueue }) => {
       for (const { neighbor, unacknowledged } of context.links)
         if (unacknowledged.length > 0) enqueue(send(neighbor, { type: 'gossip', messages: unacknowledged }));
     }),
+    backOff: assign({ retryMs: ({ context }) => Math.min(2 * context.retryMs, LAST_RETRY_MS) }),
+    resetBackoff: assign({ retryMs: FIRST_RETRY_MS }),
   },
 }).createMachine({
   id: 'broadcast',
@@ -49,6 +64,8 @@ const node = setup({
     const neighbors = id === nodes[0] ? nodes.slice(1) : nodes.slice(0, 1);
     return {
       messages: [],
+      unsent: [],
+      retryMs: FIRST_RETRY_MS,
       links: neighbors.map((neighbor) => ({ neighbor, unacknowledged: [] })),
       ...stored,
     };
@@ -71,10 +88,25 @@ const node = setup({
       actions: assign({ links: ({ context, event }) => dequeue(context.links, event.messages, event.src) }),
     },
   },
-  initial: 'idle',
+  type: 'parallel',
   states: {
-    idle: { always: { guard: 'hasUnacknowledged', target: 'batching' } },
-    batching: { after: { 50: { target: 'idle', actions: 'sendBatches' } } },
+    batches: {
+      initial: 'idle',
+      states: {
+        idle: { always: { guard: 'hasUnsent', target: 'collecting' } },
+        collecting: { after: { 50: { target: 'idle', actions: 'sendNew' } } },
+      },
+    },
+    retries: {
+      initial: 'idle',
+      states: {
+        idle: { always: { guard: 'hasUnacknowledged', target: 'waiting' } },
+        waiting: {
+          always: { guard: not('hasUnacknowledged'), target: 'idle', actions: 'resetBackoff' },
+          after: { retry: { target: 'idle', actions: ['resend', 'backOff'] } },
+        },
+      },
+    },
   },
 });
 

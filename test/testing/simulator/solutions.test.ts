@@ -40,6 +40,15 @@ it('replays a solution by the name of its workload', () => {
   );
 });
 
+it('our broadcast backs off while its hub does not respond, and then delivers everything', () => {
+  const cuts = ['n2', 'n3', 'n4', 'n5'].map((node) => `100:cut:n1:${node}`);
+  const load = 'nodes=5&concurrency=5&rate=2&time-limit=20&nemesis=none';
+  const { verdict, stats } = simulate('broadcast', 1, `${load}&moves=${cuts}`);
+  expect(verdict.valid).toBe(true);
+  // Resending with each batch would take about 1,500 messages.
+  expect(stats.messages.gossip).toBeLessThan(100);
+});
+
 if (SOAK)
   it('our broadcast meets both targets of Gossip Glomers at once', () => {
     const load = 'nodes=25&concurrency=25&rate=100&time-limit=8';
