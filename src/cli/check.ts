@@ -17,7 +17,7 @@ import { combine, type FinishedSearch, findDecisive, formatReport } from '../tes
 import type { CheckResult, Progress as SearchProgress } from '../testing/model-check/result.ts';
 import { counted, formatNumber } from '../util/format.ts';
 import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
-import { command, helpList, integer, parse } from './command.ts';
+import { command, fullHelpList, integer, parse } from './command.ts';
 import { inspectOption, openObservers, readObservers, type Watched } from './observers.ts';
 import { Progress, warnAs } from './terminal.ts';
 
@@ -38,48 +38,49 @@ const LIMITS = [
   ...new Set([...OWN_LIMITS.keys(), ...PROTOCOLS.flatMap(({ limits }) => Object.keys(limits))]),
 ];
 
-const CHECK = command(
+const BOUNDED = command(
   'check',
   `Explores every order of events, messages, timers and results in a few durable actors, in your own protocol, or in one of Actorum's. If a property can be violated, it prints a counterexample.
 
-The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write-a-protocol.md). Actorum's protocols are listed below, with options that bound the search. Without these options, raft and ownership run several searches, each from a situation in which a rule matters. A property that no search could have violated is reported as "not exercised".`,
+The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write-a-protocol.md). In place of a file, you can name one of Actorum's protocols: ${inWords(PROTOCOLS.map(({ name }) => name))}. A property that no search could have violated is reported as "not exercised".`,
 )
   .usage('<file | protocol> [options]')
-  .argument('[subject...]')
-  .option('--actors <file>', 'alternative way to pass the file')
-  .option('--max-states <n>', 'stop after exploring this many states', integer(0, Number.MAX_SAFE_INTEGER))
+  .argument('[subject...]');
+// The bounds of a user's protocol come first.
+for (const [limit, { help }] of OWN_LIMITS) BOUNDED.option(`--${limit} <n>`, `for a protocol: ${help}`);
+const CHECK = BOUNDED.option(
+  '--max-states <n>',
+  'stop after exploring this many states',
+  integer(0, Number.MAX_SAFE_INTEGER),
+)
   .option('--seconds <n>', 'stop after this many seconds', integer(0, Number.MAX_SAFE_INTEGER))
-  // Scripts may pass the same --jobs to sim and to check. A search uses one thread.
-  .addOption(new Option('--jobs <n>').hideHelp())
   .addOption(inspectOption("show a protocol's counterexample"))
   .option('--test <file>', 'write the counterexample as a Vitest test')
-  .option('--json', 'print the result as JSON only');
-for (const limit of LIMITS) CHECK.addOption(new Option(`--${limit} <n>`).hideHelp());
-CHECK.addHelpText(
-  'after',
-  helpList(
-    'A file with your own protocol:',
-    [...OWN_LIMITS].map(([limit, { help }]) => [`--${limit} <n>`, help]),
-  ),
-);
+  .option('--quiet', 'print the verdict only')
+  .option('--json', 'print the result as JSON only')
+  .option('--actors <file>', 'alternative way to pass the file')
+  .option('--help-all', "also list Actorum's own protocols with their bounds");
+for (const limit of LIMITS)
+  if (!OWN_LIMITS.has(limit)) CHECK.addOption(new Option(`--${limit} <n>`).hideHelp());
 for (const { name, purpose, limits } of PROTOCOLS) {
   const entries = Object.entries(limits).map(
     ([limit, { help, usual }]) => [`--${limit} <n>`, `${help} (default: ${usual})`] as const,
   );
-  CHECK.addHelpText('after', helpList(`${name}: ${purpose}`, entries));
+  CHECK.addHelpText('after', fullHelpList(`${name}: ${purpose}`, entries));
 }
 CHECK.addHelpText(
   'after',
   `
 Examples:
-  npx actorum check examples/order/order.ts
   npx actorum check examples/protocols/paxos.ts --crashes 1
+  npx actorum check examples/order/order.ts
   npx actorum check raft --timeouts 2 --writes 1
 
 Exit status: 0 no property is violated, 1 a property is violated, 2 incomplete search or invalid usage.`,
 );
 
 const EXIT_CODES = { holds: 0, violated: 1, unknown: 2 };
+const MARKS = { holds: 'OK', violated: 'FAILED', unknown: 'UNKNOWN' };
 /** Without another limit. They take about 1.5 GB. */
 const MAX_STATES = 50_000_000;
 
@@ -102,6 +103,7 @@ type RunOptions = {
   readonly seconds?: number;
   readonly maxStates?: number;
   readonly test?: string;
+  readonly quiet?: true;
   readonly json?: true;
 };
 
@@ -134,13 +136,14 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
   const subjects = loaded
     ? await subjectsIn(name, loaded, bounds)
     : [{ name, searches: listSearches(name, known, bounds) }];
-  const print = (text: string) => given.json || process.stdout.write(text);
   const all: FinishedSearch[] = [];
+  const reports: { readonly verdict: string; readonly text: string }[] = [];
   for (const subject of subjects) {
     const began = monotonicMs();
     const finished = runSearches(subject, given);
-    if (all.length > 0) print('\n');
-    print(formatReport(subject.name, finished, (monotonicMs() - began) / 1000));
+    const text = formatReport(subject.name, finished, (monotonicMs() - began) / 1000);
+    printDetail(given, all.length > 0 ? `\n${text}` : text);
+    reports.push({ verdict: combine(finished).verdict, text });
     all.push(...finished);
     const { result, model, code } = findDecisive(finished);
     if (result.verdict !== 'violated') continue;
@@ -149,7 +152,24 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
   }
   const [model, total] = inParts(findDecisive(all).model, combine(all));
   if (given.json) process.stdout.write(`${jsonText(toJson(total, model))}\n`);
+  const decisive = reports.filter(({ verdict }) => verdict === total.verdict);
+  printVerdict(
+    given,
+    total.verdict,
+    decisive.map(({ text }) => text),
+  );
   return EXIT_CODES[total.verdict];
+}
+
+function printDetail({ json, quiet }: RunOptions, text: string): void {
+  if (!json && !quiet) process.stdout.write(text);
+}
+
+/** Prints the last line, which repeats the first line of each of these reports. */
+function printVerdict(options: RunOptions, verdict: keyof typeof MARKS, reports: readonly string[]): void {
+  const headlines = reports.map((text) => text.split('\n', 1)[0]);
+  printDetail(options, '\n');
+  if (!options.json) process.stdout.write(`${MARKS[verdict]}: ${headlines.join('; ')}\n`);
 }
 
 /** Runs the searches until one finds a counterexample. They share the limits on time and states. */
@@ -178,10 +198,11 @@ function runSearches({ name, searches }: Subject, options: RunOptions): readonly
 }
 
 /** Returns the `onProgress` of a search that begins now. */
-function followProgress(progress: Progress, label: string, deadlineMs: number, { json }: RunOptions) {
+function followProgress(progress: Progress, label: string, deadlineMs: number, { json, quiet }: RunOptions) {
   const beganMs = monotonicMs();
   return (soFar: SearchProgress) => {
-    if (!json) progress.show(() => `${label}: ${progressText(soFar, (monotonicMs() - beganMs) / 1000)}`);
+    if (!json && !quiet)
+      progress.show(() => `${label}: ${progressText(soFar, (monotonicMs() - beganMs) / 1000)}`);
     return monotonicMs() >= deadlineMs;
   };
 }
@@ -190,10 +211,10 @@ function followProgress(progress: Progress, label: string, deadlineMs: number, {
 function offerTest(
   result: Parameters<typeof testOf>[0],
   code: Search['code'],
-  { test, json }: RunOptions,
+  { test, json, quiet }: RunOptions,
 ): void {
   if (test !== undefined) writing('--test', test, () => writeFileSync(test, testOf(result, code(test))));
-  if (json) return;
+  if (json || quiet) return;
   if (test !== undefined) process.stdout.write(`Wrote a test. Run it with: npx vitest run ${test}\n`);
   else if (result.trace.length > 0) process.stdout.write('--test FILE saves these steps as a test.\n');
 }
@@ -281,7 +302,8 @@ async function checkProtocol(
   progress.end();
   const result = summarize(search, conclusion);
   const text = formatResult(search, conclusion, (monotonicMs() - beganMs) / 1000);
-  process.stdout.write(json ? `${jsonText(result)}\n` : `${path}: ${text}\n`);
+  if (json) process.stdout.write(`${jsonText(result)}\n`);
+  printDetail(options, `${path}: ${text}\n`);
   const code = (test: string) => ({
     imports: [],
     from: `import protocol from '${pathFrom(test, path)}';`,
@@ -289,6 +311,7 @@ async function checkProtocol(
     options: bounds,
   });
   if (result.verdict === 'violated') offerTest(result, code, options);
+  printVerdict(options, result.verdict, [text]);
   if (watched !== null && conclusion.type === 'counterexample') {
     const command = [
       'npx actorum check',

@@ -29,6 +29,8 @@ import { numberOption, oneOf, UsageError } from '../util/usage.ts';
 
 /** The heading of the options that only `--help-all` explains. */
 export const RARE = 'Less common:';
+/** The heading of the options that only `--help-all` mentions. */
+export const INTERNAL = "For Actorum's own stores:";
 
 const helpWidth = () => Math.min(process.stdout.columns || 120, 120);
 
@@ -41,12 +43,16 @@ export function command(name: string, description: string) {
     .configureOutput({ outputError() {}, getOutHelpWidth: helpWidth })
     .configureHelp({
       visibleOptions: (own) =>
-        new Help().visibleOptions(own).filter((option) => !isBrief(own) || option.helpGroupHeading !== RARE),
+        new Help()
+          .visibleOptions(own)
+          .filter(
+            ({ helpGroupHeading = '' }) => !isBrief(own) || ![RARE, INTERNAL].includes(helpGroupHeading),
+          ),
     })
     .addHelpText('after', ({ command: own }) => {
       const rare = own.options.filter(({ helpGroupHeading, hidden }) => helpGroupHeading === RARE && !hidden);
       const names = rare.map(({ long }) => String(long));
-      return isBrief(own) ? namesOnly(RARE, names) : '';
+      return isBrief(own) && names.length > 0 ? namesOnly(RARE, names) : '';
     });
 }
 
@@ -68,6 +74,11 @@ export function helpList(title: string, entries: readonly (readonly [name: strin
     const width = Math.max(...names.map(({ length }) => length));
     return ['', title, ...entries.map(([name, text]) => help.formatItem(name, width, text, help))].join('\n');
   };
+}
+
+/** The same for a section that only `--help-all` shows. */
+export function fullHelpList(...list: Parameters<typeof helpList>): ReturnType<typeof helpList> {
+  return (context) => (isBrief(context.command) ? '' : helpList(...list)(context));
 }
 
 /**

@@ -11,7 +11,7 @@ import { Seeds } from '../testing/simulator/coverage.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from '../testing/simulator/options.ts';
 import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
 import { checkNames, linkOf, optionsFor, summarizeProtocol } from '../testing/simulator/read-options.ts';
-import { describeOptions, linesAboutFailure } from '../testing/simulator/report.ts';
+import { describeOptions, failureLine, linesAboutFailure } from '../testing/simulator/report.ts';
 import {
   MODULE_RUNS,
   type Outcome,
@@ -22,6 +22,7 @@ import {
   type Task,
   type Writes,
 } from '../testing/simulator/task.ts';
+import { WORKLOADS } from '../testing/workloads/index.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes } from '../testing/workloads/maelstrom.ts';
 import { checkReceivers } from '../testing/workloads/user-protocol.ts';
 import type { Diagnosis, TraceSink } from '../trace/format.ts';
@@ -30,6 +31,7 @@ import { explain } from '../ui/play/explain.ts';
 import { explanationLines } from '../ui/play/explanation-text.ts';
 import { counted, formatNumber } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
+import { flagOf } from './command.ts';
 import { type Observers, openObservers } from './observers.ts';
 import { readArguments, type SimArguments } from './sim-options.ts';
 import { Progress, print, showStatus, warnAs } from './terminal.ts';
@@ -49,20 +51,38 @@ export async function simCommand(args: readonly string[], openPool = processPool
   if (actors !== undefined) await registerActors(actors, warn);
   if (given.report !== null) openReport(given.report);
   const seed = given.seed ?? freshSeed();
-  if (given.protocol !== undefined) {
-    const protocol = await registerProtocol(given.protocol);
-    if (given.fixed.mode !== undefined && protocol.workload !== 'lww-kv')
-      throw new UsageError(
-        `--mode has no effect on ${given.protocol}, whose workload is not lww-kv`,
-        'leave it out',
-      );
-    given.fixed.protocol = { file: given.protocol, ...summarizeProtocol(protocol) };
-    given.fixed.settings = given.settings;
-    if (protocol.workload === null) checkReceivers(protocol, simulatedNodes(optionsFor(given, seed)));
-  }
+  if (given.protocol !== undefined) await useProtocol(given, given.protocol, seed);
+  useSettings(given);
   if (given.runs === 1) return runOne(given, seed);
   const jobs = given.jobs ?? availableParallelism();
   return runMany(given, seed, jobs === 1 ? THIS_PROCESS : openPool(jobs, actors));
+}
+
+/** Loads the module of `--protocol`, and adds it to the fixed options. */
+async function useProtocol(given: SimArguments, file: string, seed: number): Promise<void> {
+  const protocol = await registerProtocol(file);
+  const { workload = protocol.workload } = given.fixed;
+  if (given.fixed.mode !== undefined && workload !== 'lww-kv')
+    throw new UsageError(`--mode has no effect on ${file}, whose workload is not lww-kv`, 'leave it out');
+  const replaced = workload === protocol.workload ? {} : { workload, isWorkloadReplaced: true };
+  given.fixed.protocol = { file, ...summarizeProtocol(protocol), ...replaced };
+  if (workload === null) checkReceivers(protocol, simulatedNodes(optionsFor(given, seed)));
+}
+
+/** Adds the settings to the fixed options, and warns of those that the workload does not have, as `test` does. */
+function useSettings({ fixed, settings }: SimArguments): void {
+  const name = fixed.protocol?.workload ?? fixed.workload;
+  const known = WORKLOADS.find((one) => one.name === name)?.settings ?? [];
+  for (const setting of ['topology', 'consistencyModels'] as const) {
+    if (settings[setting] === undefined) continue;
+    if (known.includes(setting)) fixed.settings = { ...fixed.settings, [setting]: settings[setting] };
+    else warn(`${flagOf(setting)} has no effect on ${name ?? 'this workload'}`);
+  }
+}
+
+/** Prints a line that is not the verdict, unless the output is only the verdict or JSON. */
+function printDetail({ json, quiet }: SimArguments, line: string): void {
+  if (!json && !quiet) print(line);
 }
 
 /** Lets this process perform runs with the machines of a module. */
@@ -86,7 +106,7 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
   const options = optionsFor(given, seed);
   checkNames(options);
   const observers = await watch(given, options);
-  if (!given.json) print(describeOptions(options));
+  printDetail(given, describeOptions(options));
   const diagnoser = createDiagnoser(options);
   const run = runTask(taskOf(given, options), {
     observe: print,
@@ -96,6 +116,7 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
   for (const line of run.outcome.lines) print(line);
   await report(given, run, diagnoser);
   followUp(given, options, run.outcome, diagnoser);
+  if (run.outcome.failure === null && !given.json) print(run.outcome.verdict);
   await observers?.linger(process);
   await observers?.close();
   return run.outcome.failure === null ? 0 : 1;
@@ -110,7 +131,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   const seeds = new Seeds(seed, mostAhead(runs), (one) => optionsFor(given, one));
   const optionsOf = (index: number) => seeds.optionsOf(index);
   const progress = new Progress();
-  const showsProgress = !json && !verbose && !tail;
+  const showsProgress = !json && !given.quiet && !verbose && !tail;
   const start = (index: number) => pool.run(taskOf(given, optionsOf(index)));
   let last = { index: 0, result: null as Reply | null };
   let virtualSeconds = 0;
@@ -146,7 +167,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   }
   if (!(await conclude(given, optionsOf(last.index), last.result))) return 1;
   const assumptions = last.result?.outcome?.assumptions;
-  if (assumptions !== undefined && !json) print(`Assumptions: ${assumptions}.`);
+  if (assumptions !== undefined) printDetail(given, `Assumptions: ${assumptions}.`);
   const noSuccess = describeNoSuccess(successes);
   if (noSuccess !== null) {
     const failure = `${noSuccess} in ${runs} runs; try fewer faults, or a longer --time-limit`;
@@ -154,16 +175,21 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
     return 1;
   }
   if (json) return 0;
-  const time = `${formatNumber(virtualSeconds)} virtual seconds`;
-  print(`OK: every property held in ${runs} runs (seeds ${seed} to ${seeds.last}), ${time}.`);
-  if (unseen?.length)
-    print(
-      `But no run has seen ${unseen.join('; ')}. Try more runs, or check whether ${given.fixed.protocol ? 'the protocol is missing a request' : 'the scenario is missing an event'}.`,
+  if (unseen?.length) {
+    const missing = given.fixed.protocol
+      ? 'the protocol is missing a request'
+      : 'the scenario is missing an event';
+    printDetail(
+      given,
+      `So far, no run has seen ${unseen.join('; ')}. Try more runs, or check whether ${missing}.`,
     );
+  }
   for (const [mode, { acknowledged, lost }] of writes) {
     const share = `${formatNumber(lost)} of ${counted(acknowledged, 'acknowledged write')}`;
-    print(`${mode}: ${share} ${lost === 0 ? 'lost' : 'LOST'}.`);
+    printDetail(given, `${mode}: ${share} ${lost === 0 ? 'lost' : 'LOST'}.`);
   }
+  const time = `${formatNumber(virtualSeconds)} virtual seconds`;
+  print(`OK: every property held in ${runs} runs (seeds ${seed} to ${seeds.last}), ${time}.`);
   return 0;
 }
 
@@ -181,13 +207,14 @@ async function conclude(
   if (result === null) {
     const failure = 'its process ended before the run was over; if memory ran out, try a smaller --jobs';
     const about = { valid: false, failure, options, replay: replayCommand(options) };
-    const lines = given.json
-      ? [JSON.stringify(about)]
-      : [
-          describeOptions(options),
-          ...linesAboutFailure(options, { summary: [failure], steps: [] }, given.isStock),
-        ];
-    for (const line of lines) print(line);
+    const diagnosis = { summary: [`${failure}.`], steps: [] };
+    for (const line of [
+      describeOptions(options),
+      ...linesAboutFailure(options, diagnosis, given.isStock),
+      '',
+    ])
+      printDetail(given, line);
+    print(given.json ? JSON.stringify(about) : failureLine(options, diagnosis));
     if (isWatched) warn('there is no trace and no report, because the process of this run died');
     return false;
   }
@@ -221,7 +248,7 @@ function withDiagnosis(observers: Observers | null, diagnoser: Diagnoser): Trace
   };
 }
 
-/** After a failure, prints its diagnosis, the link that replays it, and its explanation if that is requested. */
+/** After a failure, prints its diagnosis, how to replay it, its explanation if that is requested, and the verdict. */
 function followUp(
   given: SimArguments,
   options: SimulationOptions,
@@ -232,11 +259,16 @@ function followUp(
     if (given.explain) warn('no run has failed, so there is nothing to explain');
     return;
   }
-  if (!given.json) {
+  if (!given.json && !given.quiet) {
     for (const line of linesAboutFailure(options, diagnoser(failure), given.isStock)) print(line);
     printLink(options);
   }
-  if (!given.explain) return;
+  if (given.explain) printExplanation(given, options);
+  printDetail(given, '');
+  if (!given.json) print(failureLine(options, diagnoser(failure)));
+}
+
+function printExplanation(given: SimArguments, options: SimulationOptions): void {
   const work = explain(options);
   let step = work.next();
   for (; !step.done; step = work.next()) showStatus(`explaining: ${step.value.runs} runs`);
@@ -252,8 +284,13 @@ function printLink(options: SimulationOptions): void {
   if (link !== null) print(`watch: ${page}#${link}`);
 }
 
-function taskOf({ isStock, verbose, tail, json, runs }: SimArguments, options: SimulationOptions): Task {
-  return { options, isStock, wanted: { verbose: verbose && !json, tail, json, result: runs === 1 } };
+function taskOf(
+  { isStock, verbose, tail, json, quiet, runs }: SimArguments,
+  options: SimulationOptions,
+): Task {
+  if (quiet && !json) return { options, isStock, wanted: NOTHING };
+  const result = runs === 1 ? 'always' : 'after a failure';
+  return { options, isStock, wanted: { verbose: verbose && !json, tail, json, result } };
 }
 
 /** Performs runs in this process. It prints the lines of `--verbose` at once. */
@@ -289,16 +326,17 @@ async function watchAgain(
   return isSame;
 }
 
-const NOTHING = { verbose: false, tail: false, json: false, result: false };
+const NOTHING = { verbose: false, tail: false, json: false, result: 'never' } as const;
 
 async function report(
-  { report, json }: SimArguments,
+  given: SimArguments,
   { source, outcome: { failure } }: Run,
   diagnoser: Diagnoser,
 ): Promise<void> {
+  const { report } = given;
   if (report === null) return;
   await writeReport(report, [failure === null ? source() : { ...source(), diagnosis: diagnoser(failure) }]);
-  if (!json) print(`report: ${report}`);
+  printDetail(given, `report: ${report}`);
 }
 
 async function watch({ watched }: SimArguments, options: SimulationOptions): Promise<Observers | null> {

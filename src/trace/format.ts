@@ -122,7 +122,7 @@ export type FaultRecord = {
   readonly text: string;
 };
 
-/** A remark of the model checker, such as a choice that it has made. */
+/** A remark, such as a choice of the model checker, or that the preceding reply of a service is stale. */
 export type NoteRecord = { readonly kind: 'note'; readonly t: number; readonly text: string };
 
 /** The nodes of the cluster, when the header could not contain them. */
@@ -169,6 +169,10 @@ export type Diagnosis = {
   readonly t: number;
   /** The steps that led there, oldest first. */
   readonly steps: readonly { readonly t: number; readonly text: string }[];
+  /** The operations of clients that contradict each other, one line each. */
+  readonly operations?: readonly string[];
+  /** If a user's protocol fails without such operations: the last state and context of each node. */
+  readonly states?: readonly string[];
 };
 
 /** Records are missing here, because the reader of the trace was too slow. */

@@ -172,23 +172,24 @@ describe('actorum sim', () => {
     await expect(run('--report', join(file, 'x.html'))).rejects.toThrow(/--report is .*cannot be written/);
   });
 
-  it('lists every option in its help', async () => {
+  it('shows the faults and the options of our own stores only in its full help', async () => {
     const { printed } = await run('--help');
     expect(printed.split('\n').length).toBeLessThan(55);
-    expect((await run('--help-all')).printed).toMatch(/^ {2}bit-flip +a bit/m);
+    expect(printed).toMatch(/^Options:\n {2}--protocol/m);
     for (const option of [
       '--workload',
-      '--ryw-wait-ms',
       '--seed',
       '--test-count',
       '--jobs',
       '--nemesis',
-      '--sync-ms',
       '--report',
       '--json',
-      '--verbose',
-    ]) {
+    ])
       expect(printed).toContain(option);
+    const full = (await run('--help-all')).printed;
+    for (const name of ['bit-flip', '--ryw-wait-ms', '--bug']) {
+      expect(printed).not.toContain(name);
+      expect(full).toContain(`\n  ${name} `);
     }
   });
 });

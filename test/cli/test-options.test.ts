@@ -131,7 +131,7 @@ describe('node options that faults require', () => {
   });
 });
 
-test('the help names every fault, and fits on two screens', () => {
+test('the full help names every fault, and the brief one fits on two screens', () => {
   const [full = '', brief = ''] = ['--help-all', '--help'].map((flag) => {
     const written = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
     readArguments([flag]);
@@ -140,7 +140,9 @@ test('the help names every fault, and fits on two screens', () => {
     return text;
   });
   for (const { name } of PROCESS_FAULTS) expect(full).toMatch(new RegExp(`^ {2}${name}(:| )`, 'm'));
-  for (const name of full.match(/(?<=^ {2})[\w-]{3,}/gm) ?? []) expect(brief).toContain(name);
+  const [withoutFaults = ''] = full.split('\nFaults:');
+  for (const name of withoutFaults.match(/(?<=^ {2})[\w-]{3,}/gm) ?? []) expect(brief).toContain(name);
+  expect(brief).not.toContain('Faults:');
   const lines = brief.split('\n');
   expect(lines.filter((line) => line.length > 130)).toEqual([]);
   expect(lines.length).toBeLessThan(55);

@@ -29,7 +29,7 @@ it.each(Object.entries(MISTAKES))(
     const [command, ...args] = /^npx actorum (.*naive.*)/m.exec(page)?.[1]?.split(' ') ?? [];
     const { status, stdout } = await runCommand(command === 'sim' ? simCommand : checkCommand, args);
     expect({ status, stdout }).toEqual({ status: 1, stdout: expect.stringContaining(mistake) });
-    const excerpt = command === 'sim' ? /(?<=^FAILED.*\n).+/m : /^ +1 .*?(?=\n\nSearched)/ms;
+    const excerpt = command === 'sim' ? /(?<=^FAILED.*?\. ).+(?= \(seed)/m : /^ +1 .*?(?=\n\nSearched)/ms;
     const quoted = page.replace(/(?<=```\n\n```text\n)[^`]*/, `${excerpt.exec(stdout)?.[0]}\n`);
     await expect(quoted).toMatchFileSnapshot(file);
   },

@@ -39,6 +39,6 @@ it('a node warns about an edited chart, and the simulator rebuilds it', () => {
   expect(node.stdout).toBe('');
 
   const sim = actorum('sim --seed 1 --node-count 3 --nemesis none --time-limit 2');
-  expect(sim.stdout).toMatch(/^FAILED: .*durable\.\nn\d sends n\d its vote\.response .* no vote/m);
+  expect(sim.stdout).toMatch(/^FAILED: .*durable\. n\d sends n\d its vote\.response .* no vote/m);
   expect(actorum('node').stderr).not.toContain('out of date');
 });

@@ -34,6 +34,6 @@ it('a short sim writes no progress', async () => {
 
 it('check writes the number of states to stderr', async () => {
   tickBy(6000);
-  const { stderr } = await runCommand(checkCommand, 'raft --timeouts 3 --seconds 1 --jobs 1'.split(' '));
+  const { stderr } = await runCommand(checkCommand, 'raft --timeouts 3 --seconds 1'.split(' '));
   expect(stderr).toMatch(/^raft: [\d,]+ states, .* MB\n/);
 });

@@ -1,10 +1,9 @@
 import { storeHistory } from './conflict-store-history.ts';
 import type { HistoryEvent } from './history.ts';
 import type { IndicesResult } from './indices.ts';
-import { show } from './json.ts';
 import type { LinearizabilityResult } from './linearizability.ts';
 import { type Circumstances, explainLosses } from './lost-writes.ts';
-import { type Operation, operations } from './operations.ts';
+import { type Operation, operations, sessionOf } from './operations.ts';
 import type { SessionsResult } from './sessions.ts';
 import { outcomesOf } from './survival.ts';
 
@@ -41,14 +40,12 @@ export function contradictionsIn(
     const culprits = culprit === null ? core.filter((one) => stuck.includes(one)) : [culprit];
     return [{ title, text, operations: core, culprits }];
   });
-  const broken = (sessions?.violations ?? []).map(
-    ({ guarantee, session, operations: [first, second], text }) => ({
-      title: `Session ${show(session)} breaks its guarantee of ${guarantee}`,
-      text,
-      operations: inOrder([first, second]),
-      culprits: [second],
-    }),
-  );
+  const broken = (sessions?.violations ?? []).map(({ guarantee, operations: [first, second], text }) => ({
+    title: `${sessionOf(second)} breaks its guarantee of ${guarantee}`,
+    text,
+    operations: inOrder([first, second]),
+    culprits: [second],
+  }));
   const misplaced = (indices?.violations ?? []).map(({ operations: those, text }) => ({
     title: 'The log indices in replies contradict each other',
     text,

@@ -1,6 +1,6 @@
 import type { Json } from './history.ts';
 import { show } from './json.ts';
-import type { Operation } from './operations.ts';
+import { clientOf, type Operation } from './operations.ts';
 import { INITIAL_PROCESS, isEnabled, NEED, type Step } from './register.ts';
 import { shrink } from './shrink.ts';
 
@@ -183,7 +183,7 @@ function abridge(lines: readonly string[], most: number): string[] {
 
 /**
  * Describes an operation on one line, such as
- * `process 3 at n1: cas [1,2] ok at index 7 (events 4 to 9, 1.5 to 2.3 ms)`.
+ * `client c3 at n1: cas [1,2] ok at index 7 (events 4 to 9, 1.5 to 2.3 ms)`.
  */
 export function describe(operation: Operation): string {
   const { invocation, completion, process, f, outcome } = operation;
@@ -202,5 +202,5 @@ export function describe(operation: Operation): string {
   const shown = completion?.shownIndex === undefined ? '' : ` at index ${completion.shownIndex}`;
   const server = completion?.servedBy === undefined ? '' : ` by ${completion.servedBy}`;
   const asked = invocation.node === undefined ? '' : ` at ${invocation.node}`;
-  return `process ${process}${asked}: ${f}${value}${creates} ${outcome}${error}${shown}${server} (${events}, ${times})`;
+  return `${clientOf(operation)}${asked}: ${f}${value}${creates} ${outcome}${error}${shown}${server} (${events}, ${times})`;
 }

@@ -35,6 +35,8 @@ export type HistoryEvent = {
   readonly value?: Json;
   /** On the invocation of a cas: if the key is absent, the cas writes `to`, whatever `from` is. */
   readonly createIfNotExists?: true;
+  /** On an invocation: the name under which nodes know the client, such as `c3`. It outlasts an `info`. */
+  readonly client?: string;
   /** The node that got the request. */
   readonly node?: string;
   /** On fail and info: the reason. `KEY_DOES_NOT_EXIST` and `PRECONDITION_FAILED` mark a failed cas as an observation. */

@@ -147,3 +147,13 @@ function checkIndex(event: HistoryEvent, field: 'token' | 'shownIndex'): void {
 export function placeOf(event: HistoryEvent): string {
   return `event ${show(event.index)} (process ${show(event.process)}, ${event.type} ${event.f})`;
 }
+
+/** `client c3`, as the nodes know it; `process 2` in a history that has no names of clients. */
+export function clientOf({ process, invocation }: Pick<Operation, 'process' | 'invocation'>): string {
+  return invocation.client === undefined ? `process ${process}` : `client ${invocation.client}`;
+}
+
+/** Names the session of an operation at the start of a sentence. */
+export function sessionOf({ invocation: { client, session } }: Operation): string {
+  return client === undefined ? `Session ${show(session)}` : `The session of client ${client}`;
+}

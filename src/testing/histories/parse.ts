@@ -28,6 +28,7 @@ const FIELDS: { readonly [field in keyof HistoryEvent]-?: Rule } = {
   createIfNotExists: ['true, or nothing', (value) => value === true],
   node: TEXT,
   error: TEXT,
+  client: TEXT,
   session: TEXT,
   token: COUNT,
   shownIndex: COUNT,

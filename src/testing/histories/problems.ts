@@ -1,5 +1,5 @@
 import type { Contradiction } from './contradictions.ts';
-import type { Operation } from './operations.ts';
+import { clientOf, type Operation } from './operations.ts';
 import type { Verdict } from './search.ts';
 
 /** An anomaly with the operations that show it. Its `type` is a name such as `lost-write` or `G1c`. */
@@ -59,13 +59,13 @@ export function contradiction(title: string, others: readonly Evidence[], culpri
   };
 }
 
-/** `client 3 at n1, 120.5 to 122.0 ms, event 17` */
+/** `client c3 at n1, 120.5 to 122.0 ms, event 17` */
 export function originOf(operation: Operation): string {
-  const { process, outcome, invocation, completion } = operation;
+  const { outcome, invocation, completion } = operation;
   const end = outcome === 'info' ? 'ms, outcome unknown' : `to ${completion?.timeMs.toFixed(1)} ms`;
   const when = `${invocation.timeMs.toFixed(1)} ${end}${outcome === 'fail' ? ', failed' : ''}`;
   const at = invocation.node === undefined ? '' : ` at ${invocation.node}`;
-  return `client ${process}${at}, ${when}, event ${invocation.index}`;
+  return `${clientOf(operation)}${at}, ${when}, event ${invocation.index}`;
 }
 
 /** The node that got the request, for a sentence. */

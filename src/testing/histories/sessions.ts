@@ -2,7 +2,7 @@ import { describe } from './explanation.ts';
 import type { HistoryEvent, Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
 import { claimOf, type ObservedVersion, ObservedVersions } from './observed-versions.ts';
-import { type Operation, operations } from './operations.ts';
+import { type Operation, operations, sessionOf } from './operations.ts';
 import type { Verdict } from './search.ts';
 
 /** The four guarantees of "Session Guarantees for Weakly Consistent Replicated Data" (Terry et al. 1994). */
@@ -221,7 +221,7 @@ class SessionsChecker {
     if (this.#violations.length >= this.#maxViolations) return;
     const session = second.invocation.session as string;
     const text = [
-      `Session ${show(session)} violates ${guarantee}:`,
+      `${sessionOf(second)} violates ${guarantee}:`,
       `  key ${show(first.key)}: ${describe(first)}`,
       `  key ${show(second.key)}: ${describe(second)}`,
       problem,

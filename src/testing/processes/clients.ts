@@ -116,7 +116,7 @@ export class Client {
 
 /** Called for every operation. */
 export type Observer = {
-  began(process: number, call: Call): void;
+  began(process: number, call: Call, client: string): void;
   ended(process: number, call: Call, outcome: Outcome, latencyMs: number): void;
 };
 
@@ -178,7 +178,7 @@ export class ClientRunner {
     this.#open.add(connection);
     let process = this.#processes++;
     return async (call) => {
-      observer.began(process, call);
+      observer.began(process, call, connection.id);
       const beganMs = nowMs();
       const reply = await connection.call(call.node, call.request);
       const outcome = this.#clients.ended(client, call, reply);

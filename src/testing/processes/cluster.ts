@@ -38,6 +38,8 @@ export type ClusterOptions = {
 /** Clients that send `init` to restarted nodes have numbers above this one, beyond those of any load. */
 const LATER_CLIENTS = 1_000_001;
 
+export const NO_LINE_BREAK = 'its stdout ends without a line break; write "\\n" after each message';
+
 /** The cluster did not start. The message says which node failed, why, and what it last wrote to stderr. */
 export class StartError extends Error {
   override readonly name = 'StartError';
@@ -210,6 +212,7 @@ export class Member {
     if (reply === undefined) throw new StartError(node, `${this.#exit ?? 'ended'}${shellNote(program.file)}`);
     if (reply === 'no reply') {
       const problem = `did not respond to ${type} within ${initTimeoutMs / 1000} s`;
+      if (node.isWithinLine) throw new StartError(node, problem, ` (${NO_LINE_BREAK})`);
       throw new StartError(node, problem, node.hasOutput ? '' : ' (does it flush stdout after each line?)');
     }
     if (reply === 'malformed reply')

@@ -31,6 +31,7 @@ const DRAIN_TIMEOUT_MS = 500;
 /** How long a process may take to handle its remaining input before a crash. */
 const FINISH_TIMEOUT_MS = 30_000;
 const TAIL_CHARACTERS = 2000;
+const NEWLINE = 0x0a;
 
 export class NodeProcess {
   readonly id: string;
@@ -42,6 +43,8 @@ export class NodeProcess {
   readonly #drained: Promise<void>;
   /** Whether it has written anything to stdout. */
   hasOutput = false;
+  /** Whether its output so far ends without a line break. */
+  isWithinLine = false;
   #running = true;
   #stopping = false;
   /** A fault kills the process, so its end is not a failure of the node. */
@@ -91,8 +94,9 @@ export class NodeProcess {
     // The pipe breaks when its process ends, which is handled above.
     stdin.on('drain', this.#outbox.flush).on('error', () => {});
     const { stdout } = this.#child;
-    stdout?.once('data', () => {
+    stdout?.on('data', (chunk: Uint8Array) => {
       this.hasOutput = true;
+      this.isWithinLine = chunk.at(-1) !== NEWLINE;
     });
     const unlessStopping = (take: (text: string) => void) => (text: string) => this.#stopping || take(text);
     readLines(stdout, unlessStopping(events.onLine), unlessStopping(events.onBadOutput));

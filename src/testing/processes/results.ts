@@ -2,7 +2,7 @@ import { counted, formatMs, formatShare } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { isServed } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
-import { type Headline, headlineText, type Verdict, worstOf } from '../workloads/workload.ts';
+import { decisiveLast, type Headline, headlineText, type Verdict, worstOf } from '../workloads/workload.ts';
 import { describeFinding } from './findings.ts';
 import type { Run } from './run.ts';
 import type { Reported } from './terminal-report.ts';
@@ -182,10 +182,10 @@ export function checkRun(
               : [{ kind: 'fair', mark: 'UNKNOWN', text: 'no operation was served under load' }];
   const valid = worstOf([verdict.valid, ...overall.map(({ kind }) => (kind === 'bad' ? false : 'unknown'))]);
   // A checker knows only the history, so its VALID must not stand above another verdict.
-  const headlines = [
+  const headlines = decisiveLast(valid, [
     ...verdict.headlines.filter(({ mark }) => valid === true || mark !== 'VALID'),
     ...overall,
-  ];
+  ]);
   const isPartial = valid === true && missed.length > 0;
   return {
     ...verdict,

@@ -14,7 +14,7 @@ import { clientTimeoutMs, describeNoSuccess, successesIn } from '../workloads/ma
 import { isLiveness } from '../workloads/user-protocol.ts';
 import type { Clients, Reply, Request } from '../workloads/workload.ts';
 import { Client, ClientRunner, SamplingRecorder } from './clients.ts';
-import { Cluster, StartError } from './cluster.ts';
+import { Cluster, NO_LINE_BREAK, StartError } from './cluster.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
 import { type Finding, Findings } from './findings.ts';
 import { LeaderWatch } from './leader-watch.ts';
@@ -184,6 +184,7 @@ export class Run {
       // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
       if (rate > 0 || workload.settles) await this.#awaitRecovery(runner, clients);
       if (!this.#abandoned.aborted) this.#requireSuccesses();
+      this.#blameLineBreak();
     } finally {
       runner.close();
       this.network.close();
@@ -199,6 +200,13 @@ export class Run {
     const text = this.#host.monitor && describeNoSuccess(successesIn(workload, events));
     if (text && this.findings.count === 0)
       this.#note('no-success', this.members.join(' '), `ran, but ${text}`);
+  }
+
+  /** A correct node may also be in the middle of a line, so this is only a hint for missing replies. */
+  #blameLineBreak(): void {
+    if (!this.findings.kept.some(({ kind }) => kind === 'progress' || kind === 'no-success')) return;
+    for (const { id, process } of this.#cluster.members)
+      if (process.isWithinLine) this.findings.mention(id, `has an unfinished message: ${NO_LINE_BREAK}`);
   }
 
   /** @returns false if they did not start, which is a finding */

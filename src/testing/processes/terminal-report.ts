@@ -1,7 +1,7 @@
 import { formatMs, formatNumber, formatPairs, formatTable, type Style } from '../../util/format.ts';
 import type { RunSource } from '../report/source.ts';
 import { type Counts, rowsOf, type Summary } from '../report/summary.ts';
-import { headlineText } from '../workloads/workload.ts';
+import { decisiveLast, headlineText, worstOf } from '../workloads/workload.ts';
 
 const SHOWN_ERRORS = 6;
 const SHOWN_TYPES = 4;
@@ -29,6 +29,11 @@ export function reportLines(
         ? [...operationLines(first.summary), '', ...formatPairs(rowsOf(first.source, first.summary))]
         : comparison(loaded);
   const errors = runs.length === 1 ? errorLines(first?.summary) : [];
+  const verdicts = runs.map(({ source }) => source.verdict);
+  const headlines = decisiveLast(
+    worstOf(verdicts.map(({ valid }) => valid)),
+    verdicts.flatMap((verdict) => verdict.headlines),
+  );
   return [
     ...(figures.length === 0 ? [] : ['', ...figures]),
     ...(errors.length === 0 ? [] : ['', ...errors]),
@@ -36,9 +41,7 @@ export function reportLines(
     ...formatPairs(written),
     '',
     ...runs.flatMap((run) => findingLines(run, runs.length > 1)),
-    ...runs.flatMap(({ source }) =>
-      source.verdict.headlines.map((headline) => `${headlineText(headline, style)}.`),
-    ),
+    ...headlines.map((headline) => `${headlineText(headline, style)}.`),
   ];
 }
 

@@ -182,9 +182,9 @@ export class Clients {
   ): void {
     const { node, operation } = call;
     const { f, session } = operation;
-    this.recorder.began(process, call);
     const { maelstrom } = this.#options;
     const name = this.addressOf(label);
+    this.recorder.began(process, call, name);
     const msgId = maelstrom ? (this.#requests.get(name)?.msgId ?? 0) + 1 : this.recorder.events.length;
     const startedMs = this.#schedule.nowMs;
     const request = { msgId, sent: 0, lost: 0 };

@@ -78,6 +78,8 @@ export type SimulatedProtocol = Assumptions & {
   readonly workload: Workload | null;
   /** For `lww-kv`: the default of `--mode`. */
   readonly mode?: Mode;
+  /** Whether `--workload` has replaced the module's own. */
+  readonly isWorkloadReplaced?: boolean;
   readonly nodes: number;
 };
 
@@ -329,7 +331,11 @@ export function givenOf(options: SimulationOptions): (readonly [name: string, te
     topology: settings?.topology,
     'consistency-models': settings?.consistencyModels?.join(),
     workload:
-      (options.actors ?? protocol?.file) === undefined ? unless(workload, drawOptions(seed).workload) : null,
+      (options.actors ?? protocol?.file) === undefined
+        ? unless(workload, drawOptions(seed).workload)
+        : protocol?.isWorkloadReplaced
+          ? workload
+          : null,
     mode: unless(mode, drawn.mode),
     seed,
     ...Object.fromEntries(
@@ -346,12 +352,12 @@ export function givenOf(options: SimulationOptions): (readonly [name: string, te
   );
 }
 
-/** The command that repeats exactly this run. */
-export function replayCommand(options: SimulationOptions): string {
+/** The command that repeats exactly this run. @param view the option that shows it */
+export function replayCommand(options: SimulationOptions, view = '--verbose'): string {
   const given = givenOf(options).map(
     ([name, text]) => `--${name} ${text.includes(' ') ? `'${text}'` : text}`,
   );
-  return ['npx actorum sim', ...given, '--verbose'].join(' ');
+  return ['npx actorum sim', ...given, view].join(' ');
 }
 
 function formatCrash({ node, commit, kept, downMs }: CrashPoint): string {

@@ -1,15 +1,18 @@
 import type { JsonEvent } from '../../../machines/operations.ts';
 import { withoutConsole } from '../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
-import type { Cause, NodeActor, Step } from '../../maelstrom/protocol/node-actor.ts';
+import { type Cause, isClient, type NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
 import { type ProtocolHost, ProtocolReplica } from '../../maelstrom/protocol/replica.ts';
 import type { TraceSink } from '../../trace/format.ts';
+import { roundTime } from '../../trace/tracer.ts';
 import { counted } from '../../util/format.ts';
+import { inWords } from '../../util/usage.ts';
 import { encode } from '../../wire/codec.ts';
 import { Channels, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
+import { show } from '../histories/json.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes, successesIn } from '../workloads/maelstrom.ts';
 import { type ReplyBody, replyProblem } from '../workloads/replies.ts';
-import { createServices } from '../workloads/services.ts';
+import { askService, createServices, type Service } from '../workloads/services.ts';
 import { findOversized, livenessHorizon, workloadOf } from '../workloads/user-protocol.ts';
 import { hasFinalReads, type Verdict } from '../workloads/workload.ts';
 import type { EndedCall } from './clients.ts';
@@ -41,6 +44,8 @@ export class ProtocolRun extends SimulatedRun<object> {
   readonly #crashPrng = this.prng.fork();
   /** The nodes that have not replied to the workload's setup since they started. */
   readonly #awaitedSetups = new Set<string>();
+  /** The types of requests whose latest one the chart has ignored. */
+  readonly #ignoredRequests = new Set<string>();
 
   constructor(
     protocol: ProtocolDefinition,
@@ -49,17 +54,19 @@ export class ProtocolRun extends SimulatedRun<object> {
     records: TraceSink | null = null,
   ) {
     const monitor = new PropertyMonitor(protocol, simulatedNodes(options));
-    const workload = workloadOf(protocol, options.mode);
+    const name = options.protocol?.workload ?? protocol.workload;
+    const workload = workloadOf({ ...protocol, workload: name }, options.mode);
     const host: ProtocolHost = {
       isStrict: true,
       isVirtual: true,
       reached: monitor.reached,
       drawSeed: () => this.prng.seed(),
-      onStep: (...step) => {
-        this.#determinism.record(...step);
-        monitor.observe(...step);
+      onStep: (id, cause, step, actor) => {
+        this.#determinism.record(id, cause, step, actor);
+        monitor.observe(id, cause, step, actor);
+        this.#noteIgnored(cause, step);
         this.#failOnViolation();
-        this.#failOnGrowth(...step);
+        this.#failOnGrowth(id, cause, step, actor);
       },
       onError(error) {
         throw error;
@@ -82,13 +89,22 @@ export class ProtocolRun extends SimulatedRun<object> {
     this.#channels = new Channels(protocol, options.nemesis, isReachable);
     if (synchronous) network.calmDelayMs = [SYNCHRONOUS_DELAY_MS.least, SYNCHRONOUS_DELAY_MS.most];
     network.channels = this.#channels;
-    for (const [name, serve] of createServices(this.prng.fork())) {
-      network.attach(name, (line) => {
-        const { src, body } = JSON.parse(line) as { src: string; body: JsonEvent };
-        const reply = { ...serve(src, body), ...('msg_id' in body && { in_reply_to: body.msg_id }) };
-        network.sendForService(name, src, reply as Body);
-      });
-    }
+    for (const [name, service] of createServices(this.prng.fork()))
+      network.attach(name, (line) => this.#serve(name, service, line, records));
+  }
+
+  /** Replies to a request for a service, and notes in the trace if the reply is stale. */
+  #serve(name: string, service: Service, line: string, records: TraceSink | null): void {
+    const { src, body } = JSON.parse(line) as { src: string; body: JsonEvent };
+    const { reply, missed } = askService(service, src, body);
+    this.network.sendForService(name, src, {
+      ...reply,
+      ...('msg_id' in body && { in_reply_to: body.msg_id }),
+    } as Body);
+    if (missed === undefined) return;
+    const seen = reply.type === 'read_ok' ? show(reply.value) : (reply.text ?? reply.type);
+    const text = `${name}  STALE ${body.type} of key ${show(body.key)} by ${src}: replies ${seen}, but the latest value is ${show(missed)}`;
+    records?.({ kind: 'note', t: roundTime(this.schedule.nowMs), text });
   }
 
   onStart(host: SimulatedHost): void {
@@ -126,6 +142,23 @@ export class ProtocolRun extends SimulatedRun<object> {
   #checkReply(node: string, type: string, reply: ReplyBody): void {
     const problem = replyProblem(this.workload.replies, type, reply, node);
     if (problem !== undefined) throw new RunFailure(`${node} ${problem}`);
+  }
+
+  #noteIgnored(cause: Cause, { transitions, sent }: Step): void {
+    if (cause.type !== 'message' || !isClient(cause.src)) return;
+    const isIgnored = sent.length === 0 && transitions.every((transition) => transition.isIgnored);
+    if (isIgnored) this.#ignoredRequests.add(cause.body.type);
+    else this.#ignoredRequests.delete(cause.body.type);
+  }
+
+  /** Adds the likely cause to a failure in which clients get no replies. */
+  #blameIgnored(failure: string): string {
+    if (this.#ignoredRequests.size === 0) return failure;
+    const types = inWords(
+      [...this.#ignoredRequests].map((type) => `"${type}"`),
+      'and',
+    );
+    return `${failure}. The chart ignores ${types}: no transition takes such a request, so add one, or check its spelling, state and guard`;
   }
 
   #failOnViolation(): void {
@@ -182,7 +215,9 @@ export class ProtocolRun extends SimulatedRun<object> {
     yield until(this.schedule.nowMs + RECOVERY_MS, isServed);
     if (isServed()) return;
     throw new RunFailure(
-      `${[...waiting].join(', ')} served no request within ${RECOVERY_MS / 1000} s after the last fault`,
+      this.#blameIgnored(
+        `${[...waiting].join(', ')} served no request within ${RECOVERY_MS / 1000} s after the last fault`,
+      ),
     );
   }
 
@@ -196,7 +231,8 @@ export class ProtocolRun extends SimulatedRun<object> {
     const amended = { ...verdict, details: { ...verdict.details, successes } };
     if (text === null) return amended;
     const failure = withoutConsole(() => this.#retryWithoutFaults(successes));
-    if (failure !== null) return withFailure(amended, 'no-success', `${failure}, even without faults`);
+    if (failure !== null)
+      return withFailure(amended, 'no-success', this.#blameIgnored(`${failure}, even without faults`));
     return { ...amended, headlines: [...verdict.headlines, { kind: 'fair', mark: 'NOT EXERCISED', text }] };
   }
 

@@ -62,6 +62,13 @@ export function readFixed(given: Given): Fixed {
   if (workload !== undefined) fixed.workload = oneOf('--workload', workload, WORKLOADS);
   if (fixed.workload !== undefined && !isKeyValue(fixed.workload))
     fixed.protocol = summarizeProtocol(SOLUTIONS[fixed.workload]);
+  const nodes = textOf('nodes') ?? '';
+  if (/^[a-z]/i.test(nodes)) {
+    throw new UsageError(
+      `--nodes is "${nodes}", but simulated nodes are always named n1, n2, …`,
+      `write --node-count ${nodes.split(',').length}`,
+    );
+  }
   for (const [name, { field, only, ...range }] of [...Object.entries(NUMBERS), ...NODES]) {
     const text = textOf(name);
     if (text === undefined) continue;
@@ -165,7 +172,7 @@ export function checkNames(options: SimulationOptions): void {
 
 /** The part after `#` of the link that replays this run; null if the page cannot replay it. */
 export function linkOf(options: SimulationOptions): string | null {
-  if ((options.actors ?? options.protocol?.file) !== undefined) return null;
+  if ((options.actors ?? options.protocol?.file ?? options.settings) !== undefined) return null;
   return givenOf(options)
     .map(([name, text]) => `${name}=${text}`)
     .join('&');

@@ -39,6 +39,8 @@ function describeResult({ options, stats, verdict, figures, traceHash }: RunResu
     stats.refused.length === 0
       ? ''
       : `; ${stats.refused.join(' and ')} stayed down because its disk was corrupt`;
+  // The number includes the first start of each node.
+  const disks = `${counted(stats.syncs, 'sync')}; no acknowledged data was missing at ${counted(stats.restarts, 'start')} of nodes${corrupt}`;
   return formatPairs([
     ['faults', faults.map(([name, count]) => `${name} ${count}`).join(', ') || 'none'],
     [
@@ -51,11 +53,7 @@ function describeResult({ options, stats, verdict, figures, traceHash }: RunResu
       'network',
       `${counted(messages, 'message')} between nodes${cost}, ${options.minDelayMs} to ${options.maxDelayMs} ms each; ${formatNumber(stats.lost)} lost, ${formatNumber(stats.duplicated)} duplicated`,
     ],
-    // The number includes the first start of each node.
-    [
-      'disks',
-      `${counted(stats.syncs, 'sync')}; no acknowledged data was missing at ${counted(stats.restarts, 'start')} of nodes${corrupt}`,
-    ],
+    ...(options.protocol !== undefined && stats.syncs === 0 ? [] : [['disks', disks] as const]),
     ...(stats.invariantChecks === 0
       ? []
       : [['checks', `${formatNumber(stats.invariantChecks)} invariant checks`] as const]),
@@ -76,48 +74,66 @@ export type Wanted = {
   readonly tail: boolean;
   /** One line of JSON, and nothing else. */
   readonly json: boolean;
-  /** The result, also after a success. */
-  readonly result: boolean;
+  /** When to print the figures of the run. */
+  readonly result: 'always' | 'after a failure' | 'never';
 };
 
-/** The lines about a finished run. After a failure, `linesAboutFailure` must follow them. */
+/** The lines about a finished run, without its verdict. After a failure, `linesAboutFailure` must follow them. */
 export function linesAbout(run: RunResult, wanted: Wanted, note?: string): readonly string[] {
   const { options, failure, verdict, stats, traceHash } = run;
   if (wanted.json) {
     const about = { ...verdict.details, traceHash, options, stats, replay: replayCommand(options) };
     return [JSON.stringify({ valid: failure === null, failure, note, ...about })];
   }
+  if (wanted.result === 'never') return [];
   if (failure === null) {
-    const headlines = verdict.headlines.map((one) => `${headlineText(one)}.`);
+    const headlines = verdict.headlines.slice(0, -1).map((one) => `${headlineText(one)}.`);
     return [
       ...(wanted.tail ? run.traceTail() : []),
-      ...(wanted.result ? [describeResult(run), ...headlines] : []),
+      ...(wanted.result === 'always' ? [describeResult(run), ...headlines] : []),
     ];
   }
   // The diagnosis tells a contradiction in a few steps. Other anomalies, such as those of actors, list their own events.
   const anomalies = wanted.verbose || verdict.contradictions.length === 0 ? verdict.anomalies : [];
   return [
     ...(wanted.tail ? run.traceTail() : []),
-    ...(wanted.result ? [] : [describeOptions(options)]),
+    ...(wanted.result === 'always' ? [] : [describeOptions(options)]),
     describeResult(run),
     ...anomalies.map(({ text }) => text).filter((text) => text !== failure),
     ...(note === undefined ? [] : [note]),
   ];
 }
 
-/** What has failed, the steps that led there, and the command that replays the run. */
+/** The verdict on a run that has not failed. */
+export function successLine({ verdict }: RunResult): string {
+  const last = verdict.headlines.at(-1);
+  return last === undefined ? 'OK: no node failed.' : `${headlineText(last)}.`;
+}
+
+/** The verdict on a failed run: the violated rule, and how it was violated. */
+export function failureLine({ seed }: SimulationOptions, { summary }: Pick<Diagnosis, 'summary'>): string {
+  return `FAILED: ${summary.join(' ').replace(/\s*\n\s*/g, ' ')} (seed ${seed})`;
+}
+
+/** The steps that led to a failure, the evidence for it, and the commands that replay the run. */
 export function linesAboutFailure(
   options: SimulationOptions,
-  { summary, steps }: Pick<Diagnosis, 'summary' | 'steps'>,
+  { steps, operations = [], states = [] }: Pick<Diagnosis, 'steps' | 'operations' | 'states'>,
   isStock: boolean,
 ): readonly string[] {
-  const lines = steps.map(({ t, text }) => `${formatSeconds(t, 3).padStart(10)}  ${text}`);
+  const section = (title: string, lines: readonly string[]) =>
+    lines.length === 0 ? [] : ['', title, ...lines.map((line) => `  ${line}`)];
+  const stock = isStock ? ' --no-accelerate' : '';
   return [
+    ...section(
+      'The steps that led there:',
+      steps.map(({ t, text }) => `${formatSeconds(t, 3).padStart(8)}  ${text}`),
+    ),
+    ...section('The operations that violate the rule:', operations),
+    ...section('In the end:', states),
     '',
-    `FAILED: ${summary.join('\n')}`,
-    ...(steps.length === 0 ? [] : ['', 'The steps that led there:', ...lines]),
-    '',
-    `replay: ${replayCommand(options)}${isStock ? ' --no-accelerate' : ''}`,
+    `replay: ${replayCommand(options)}${stock}`,
+    `inspect: ${replayCommand(options, '--inspect')}${stock}`,
   ];
 }
 

@@ -12,7 +12,7 @@ import { ConflictStoreRun } from './conflict-store-run.ts';
 import { LogRun } from './log-run.ts';
 import type { SimulationOptions } from './options.ts';
 import { ProtocolRun } from './protocol-run.ts';
-import { linesAbout, sourceOf, type Wanted } from './report.ts';
+import { linesAbout, sourceOf, successLine, type Wanted } from './report.ts';
 import type { RunResult, SimulatedRun } from './run.ts';
 
 /** A run to perform. It is JSON, because another process may perform it. */
@@ -25,7 +25,9 @@ export type Task = {
 /** The outcome of a run, as JSON. */
 export type Outcome = {
   readonly failure: string | null;
-  /** What is printed about the run. The lines of `--verbose` are missing if a callback took them. */
+  /** The last line about a run that has not failed. */
+  readonly verdict: string;
+  /** What is printed before the verdict. The lines of `--verbose` are missing if a callback took them. */
   readonly lines: readonly string[];
   /** What the run reached: see `Coverage`. */
   readonly reached: readonly string[];
@@ -93,6 +95,7 @@ export function runTask(
   return {
     outcome: {
       failure,
+      verdict: successLine(result),
       lines: [...lines, ...linesAbout(result, wanted, blameDuplicates(result))],
       reached,
       unseen: verdict.details.unseen as Outcome['unseen'],

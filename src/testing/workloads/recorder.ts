@@ -11,8 +11,8 @@ export class Recorder {
     this.sinceStartMs = sinceStartMs;
   }
 
-  began(process: number, { node, operation }: Call): void {
-    this.add({ process, type: 'invoke', ...operation, node });
+  began(process: number, { node, operation }: Call, client: string): void {
+    this.add({ process, type: 'invoke', ...operation, client, node });
   }
 
   ended(process: number, { node, operation }: Call, outcome: Outcome, _latencyMs?: number): void {

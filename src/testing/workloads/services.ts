@@ -8,7 +8,11 @@ import type { Request as Body } from './workload.ts';
 
 type Serve = (node: string, request: Body) => Body;
 /** Replies to the request of a node. The model checker tells states apart by `readState`. */
-export type Service = Serve & { readState(): unknown };
+export type Service = Serve & {
+  readState(): unknown;
+  /** The latest value of the request's key. Only services that may reply from an older state have this. */
+  readLatest?(request: Body): Json | undefined;
+};
 /** The source of a service's random decisions. */
 type Chance = Pick<Prng, 'below' | 'chance'>;
 
@@ -22,6 +26,18 @@ const SERVICES = {
 /** New, empty services by their names. */
 export function createServices(prng: Chance): ReadonlyMap<string, Service> {
   return new Map(Object.entries(SERVICES).map(([name, create]) => [name, create(prng)]));
+}
+
+/**
+ * Lets a service reply to a request.
+ * @returns also the latest value of the key before the request, if the reply is stale: that value would have led to another
+ */
+export function askService(service: Service, node: string, request: Body): { reply: Body; missed?: Json } {
+  const latest = service.readLatest?.(request);
+  const reply = service(node, request);
+  if (latest === undefined) return { reply };
+  const isStale = canonicalJson(perform(request, latest).reply as Json) !== canonicalJson(reply as Json);
+  return isStale ? { reply, missed: latest } : { reply };
 }
 
 function timestamps(): Service {
@@ -78,7 +94,10 @@ function sequential(prng: Chance): Service {
       versions.set(keyOf(request), [...past.slice(-KEPT_STATES), { value: written, stamp: latest }]);
     return reply;
   };
-  return Object.assign(serve, { readState: () => [versions, [...seen].sort(), latest] });
+  return Object.assign(serve, {
+    readState: () => [versions, [...seen].sort(), latest],
+    readLatest: (request: Body) => versions.get(keyOf(request))?.at(-1)?.value,
+  });
 }
 
 /** The share of requests to `lww-kv` before which their replica gets the writes of the other. */
@@ -112,7 +131,11 @@ function lastWriteWins(prng: Chance): Service {
     for (const map of [own.values, own.unsent]) map.set(keyOf(request), stamped);
     return reply;
   };
-  return Object.assign(serve, { readState: () => [a, b] });
+  const readLatest = (request: Body) => {
+    const [first, second] = [a, b].map(({ values }) => values.get(keyOf(request)));
+    return ((first?.stamp ?? 0) > (second?.stamp ?? 0) ? first : second)?.value;
+  };
+  return Object.assign(serve, { readState: () => [a, b], readLatest });
 }
 
 function keyOf({ key = null }: Body): string {

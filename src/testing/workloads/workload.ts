@@ -197,6 +197,13 @@ export function worstOf(all: readonly Validity[]): Validity {
   return all.includes(false) ? false : all.includes('unknown') ? 'unknown' : true;
 }
 
+/** Moves the headlines that decide this verdict to the end, because readers take the last line as the verdict. */
+export function decisiveLast(valid: Validity, headlines: readonly Headline[]): Headline[] {
+  const decides = ({ kind, mark }: Headline) =>
+    valid === false ? kind === 'bad' : valid === 'unknown' && mark.includes('UNKNOWN');
+  return headlines.toSorted((a, b) => Number(decides(a)) - Number(decides(b)));
+}
+
 /** Draws a kind of operation by the weights of a mix. */
 export function draw(mix: Mix, prng: Prng): string {
   const kinds = Object.entries(mix);

@@ -1,20 +1,21 @@
-import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import { type Log, lastIndex, termAt } from '../../../machines/raft/log.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
-import { stateText } from '../../runtime/plain-data.ts';
 import type { FaultBand } from '../../testing/faults/fault.ts';
+import { describe } from '../../testing/histories/explanation.ts';
 import type { Contradiction } from '../../testing/histories/index.ts';
+import { originOf } from '../../testing/histories/problems.ts';
 import type { SimulationOptions } from '../../testing/simulator/options.ts';
 import { headlineText } from '../../testing/workloads/workload.ts';
 import type { Diagnosis } from '../../trace/format.ts';
 import { roundTime } from '../../trace/tracer.ts';
 import { inWords } from '../../util/usage.ts';
 import { historyText, timeText } from './labels.ts';
+import { ProtocolSteps } from './protocol-steps.ts';
 import { type Note, Session } from './session.ts';
 
 /** The most steps of each kind in a diagnosis. */
-const MOST = { evidence: 6, elections: 3, votes: 4, steps: 12, faults: 4 } as const;
+const MOST = { evidence: 6, operations: 12, elections: 3, votes: 4, faults: 4 } as const;
 
 /**
  * Replays a failed run, and selects the few steps that led to its failure: what happened to the entry or the operations
@@ -24,9 +25,11 @@ const MOST = { evidence: 6, elections: 3, votes: 4, steps: 12, faults: 4 } as co
  */
 export function diagnose(options: SimulationOptions, failure: string): Diagnosis {
   const index = options.protocol ? null : Number(/(?:entry #|\bindex = )(\d+)/.exec(failure)?.[1]) || null;
-  const session = new Session(options);
+  const chart = options.protocol && new ProtocolSteps();
+  const session = new Session(options, 0, chart?.sink);
+  // The session would read the messages as Raft's.
+  if (chart) session.run.network.onTransit = null;
   const entryNotes = index === null ? [] : followEntry(session, index);
-  const chartNotes = options.protocol ? followUserChart(session) : [];
   session.advance(Number.POSITIVE_INFINITY);
 
   const { verdict, faults } = session.run.run();
@@ -48,18 +51,22 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
   const last = notes.findLast(({ node }) => node !== undefined && nodes.includes(node));
   const transitions = [
     ...notes.filter((note) => note === last || elections.includes(note) || votes.includes(note)),
-    ...chartNotes.filter(({ atMs }) => atMs <= t).slice(-MOST.steps),
+    ...(chart?.select(contradiction?.operations.slice(-MOST.evidence) ?? [], nodes, t) ?? []),
   ];
   const involved = [...nodes, ...votes.flatMap(({ node }) => node ?? [])];
   const sinceMs = (evidence[0] ?? transitions[0])?.atMs ?? 0;
   const steps = [
     ...transitions,
-    ...evidence.slice(-MOST.evidence),
+    // The steps of a chart show its replies.
+    ...(chart ? [] : evidence.slice(-MOST.evidence)),
     ...selectFaults(notes, faults, involved, sinceMs),
   ]
     .sort((a, b) => a.atMs - b.atMs)
     .map(({ atMs, text }) => ({ t: roundTime(atMs), text }));
-  return { summary, nodes, index, t: roundTime(t), steps };
+  const diagnosis = { summary, nodes, index, t: roundTime(t), steps };
+  if (contradiction !== undefined) return { ...diagnosis, operations: describeOperations(contradiction) };
+  if (chart === undefined) return diagnosis;
+  return { ...diagnosis, states: chart.describeStates() };
 }
 
 /** Selects the latest election that each of these nodes has won, and all elections since this time. */
@@ -132,29 +139,14 @@ function followEntry({ run }: Session, index: number): Note[] {
   return notes;
 }
 
-/** Notes each step in which a node of a user's protocol changes or sends something. The list grows with the run. */
-function followUserChart({ run }: Session): Note[] {
-  const notes: Note[] = [];
-  // The session would read the messages as Raft's.
-  run.network.onTransit = null;
-  run.onWatch = ({ name }, { actor, machine, event, before, snapshot, effects }) => {
-    if (machine === undefined || before === null || (before === snapshot && effects.length === 0)) return;
-    const [from, to] = [before, snapshot].map((one) => stateText((one as AnyMachineSnapshot).value));
-    // The path of a child starts with that of the root.
-    const subject = actor.replace(/^[^/]+/, name);
-    const text = `${subject} ${describeCause(event)}${from === to ? '' : `, and enters ${to}`}.`;
-    notes.push({ atMs: run.schedule.nowMs, kind: 'step', text });
-  };
-  return notes;
-}
-
-function describeCause({ type, src, actorId, output, error }: AnyEventObject): string {
-  if (type.startsWith('xstate.after.')) return 'times out';
-  if (!/^xstate\.(done|error)\.actor\./.test(type)) return `gets "${type}"${src ? ` from ${src}` : ''}`;
-  const reply = output ?? error;
-  return reply?.in_reply_to === undefined
-    ? `sees its child ${actorId} end`
-    : `gets the reply "${reply.type}"`;
+/** One line for each operation, with the reason why it must precede the next one if they form a cycle. */
+function describeOperations({ operations, labels, cycle }: Contradiction): string[] {
+  const lines = operations.map((operation, i) => {
+    const text = labels === undefined ? describe(operation) : `${labels[i]}  (${originOf(operation)})`;
+    return cycle === undefined ? text : `${text}: ${cycle[i]?.reason}`;
+  });
+  const hidden = lines.length - MOST.operations;
+  return hidden > 0 ? [`… ${hidden} earlier`, ...lines.slice(hidden)] : lines;
 }
 
 /** The outcomes of the operations that contradict each other, oldest first. */

@@ -23,7 +23,7 @@ function program(name: string, text: string): string {
 
 /** What a run of one such node prints. */
 async function toldOf(file: string): Promise<string> {
-  const { code, text } = await ran(['--bin', file, '--nodes', 'n1', '--time-limit', '0.2', '--quiet']);
+  const { code, text } = await ran(['--bin', file, '--nodes', 'n1', '--time-limit', '0.2']);
   expect(code).toBe(1);
   return text;
 }
@@ -44,14 +44,16 @@ describe.concurrent('a node that does not start', () => {
     expect(text).toContain('its first line does not begin with #!');
   });
 
-  test('because its replies are not flushed, or lack in_reply_to', async () => {
+  test('because its replies are not flushed, or lack a line break or in_reply_to', async () => {
     const silent = program('silent', '#!/bin/sh\nexec cat > /dev/null\n');
     const reply = '{"src":"n1","dest":"c1","body":{"type":"init_ok"}}';
     const blind = program('blind', `#!/bin/sh\nread line; echo '${reply}'; exec cat > /dev/null\n`);
-    const [ofSilent, ofBlind] = await Promise.all([silent, blind].map(toldOf));
+    const unfinished = program('unfinished', `#!/bin/sh\nprintf '${reply}'; exec cat > /dev/null\n`);
+    const [ofSilent, ofBlind, ofUnfinished] = await Promise.all([silent, blind, unfinished].map(toldOf));
+    expect(ofUnfinished).toContain('its stdout ends without a line break');
     expect(ofSilent).toContain('does it flush stdout after each line?');
     expect(ofBlind).toContain('sent a reply without "in_reply_to"');
-    expect(ofBlind).not.toContain('flush');
+    expect(ofBlind).not.toMatch(/flush|line break/);
   });
 });
 

@@ -58,8 +58,8 @@ describe.concurrent('sessions', () => {
     expect(run.code).toBe(1);
     expect(run.results.valid).toBe(false);
     expect(sessionsOf(run).guarantees['read-your-writes'].violations).toBeGreaterThan(0);
-    expect(run.text).toMatch(/^Session "s\d+" violates (read-your-writes|monotonic-reads):/m);
-    expect(run.text).toContain('SESSIONS BROKEN: violations of ');
+    expect(run.text).toMatch(/^The session of client c\d+ violates (read-your-writes|monotonic-reads):/m);
+    expect(run.text).toMatch(/\nSESSIONS BROKEN: violations of .*\n$/);
     expect(run.text).toMatch(/^LINEARIZABLE: /m);
   });
 

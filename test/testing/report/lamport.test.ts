@@ -81,7 +81,7 @@ it('draws an arrival before the message that it causes at the same time', () => 
 });
 
 it('shows the messages of a simulation, and logging them does not change the run', () => {
-  const wanted = { verbose: false, tail: false, json: false, result: false };
+  const wanted = { verbose: false, tail: false, json: false, result: 'never' } as const;
   const task = { options: { ...drawOptions(1, 'lin-kv'), ...CALM, seconds: 1 }, isStock: false, wanted };
   const { source, outcome } = runTask(task, { logsMessages: true });
   expect(outcome.traceHash).toBe(runTask(task).outcome.traceHash);

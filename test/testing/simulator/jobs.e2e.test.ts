@@ -104,7 +104,10 @@ describe('actorum sim --jobs', () => {
     );
     expect(code).toBe(1);
     expect(printed).toMatch(
-      new RegExp(`^report: ${page}\\n[^]*^replay: .*\\nwatch: file:.*#.*seed=29.*\\n$`, 'm'),
+      new RegExp(
+        `^report: ${page}\\n[^]*^replay: .*\\ninspect: .*\\nwatch: file:.*#.*seed=29.*\\n\\nFAILED: .*\\n$`,
+        'm',
+      ),
     );
     expect(readFileSync(page, 'utf8')).toContain('--seed 29 ');
     const alone = join(folder, 'alone.jsonl');
@@ -184,7 +187,7 @@ describe('actorum sim --jobs', () => {
         wanted: {
           verbose: true,
           tail: false,
-          result: false,
+          result: 'never',
           // This getter is read after the run has ended.
           get json(): boolean {
             throw new Error('a fault of ours');

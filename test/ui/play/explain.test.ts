@@ -29,7 +29,7 @@ it.each(PLANTED)(
       bug,
     ]);
     expect(status).toBe(1);
-    expect(stdout).toMatch(new RegExp(`^FAILED: .*${property}.*\\n.*\\bn\\d\\b`, 'm'));
+    expect(stdout).toMatch(new RegExp(`^FAILED: .*${property}.*\\. .*\\bn\\d\\b`, 'm'));
     const steps = [...stdout.matchAll(/^ +([\d.]+) s {2}(.*)/gm)].map(
       ([, seconds, text]) => `${Math.round(Number(seconds) * 1000)} ${text}`,
     );

@@ -42,7 +42,7 @@ export class Table {
   readonly #firstStep = new Column();
   /** Index and time of the invocation, and then of the completion. */
   readonly #moments = new Column(Float64Array);
-  /** The codes of `f`, `node` and `error`. */
+  /** The codes of `f`, `node`, `error` and `client`. */
   readonly #texts = new Column();
   // For each step:
   readonly #f = new Column(Uint8Array);
@@ -127,7 +127,9 @@ export class Table {
       const value = this.#values.decode(this.#value.get(step));
       steps.push([FUNCTIONS[this.#f.get(step)] as Use['f'], this.keyName(this.keyOf(step)), value]);
     }
-    const [f, node, error] = [0, 1, 2].map((i) => this.#values.decode(this.#texts.get(3 * id + i)));
+    const [f, node, error, client] = [0, 1, 2, 3].map((i) =>
+      this.#values.decode(this.#texts.get(4 * id + i)),
+    );
     const event = (type: HistoryEvent['type'], moment: number, value: Json): HistoryEvent => ({
       index: this.#moments.get(4 * id + moment),
       timeMs: this.#moments.get(4 * id + moment + 1),
@@ -135,6 +137,7 @@ export class Table {
       type,
       f: f as string,
       value,
+      ...(typeof client === 'string' && type === 'invoke' ? { client } : {}),
       ...(typeof node === 'string' ? { node } : {}),
       ...(typeof error === 'string' && type !== 'invoke' ? { error } : {}),
     });
@@ -157,7 +160,8 @@ export class Table {
     this.#firstLater.push(NONE);
     this.#firstStep.push(this.stepCount);
     for (const number of [event.index, event.timeMs, 0, 0]) this.#moments.push(number);
-    for (const text of [event.f, event.node ?? null, null]) this.#texts.push(this.#values.encode(text));
+    for (const text of [event.f, event.node ?? null, null, event.client ?? null])
+      this.#texts.push(this.#values.encode(text));
     for (const [f, key, value] of stepsOf(event)) {
       const step = this.#f.push(FUNCTIONS.indexOf(f));
       this.#by.push(id);
@@ -196,7 +200,7 @@ export class Table {
     this.#firstLater.set(id, this.length);
     this.#moments.set(4 * id + 2, completion.index);
     this.#moments.set(4 * id + 3, completion.timeMs);
-    this.#texts.set(3 * id + 2, this.#values.encode(completion.error ?? null));
+    this.#texts.set(4 * id + 2, this.#values.encode(completion.error ?? null));
     return state;
   }
 }

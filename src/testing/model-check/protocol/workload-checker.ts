@@ -112,7 +112,7 @@ export class WorkloadChecker {
         if (property !== null) return { property, calls };
         const outcome = clients.ended(-1, call, reply ?? 'no reply');
         if (isServed(outcome)) {
-          recorder.began(process, call);
+          recorder.began(process, call, client);
           recorder.ended(process, call, outcome);
           return null;
         }
@@ -154,7 +154,7 @@ export class WorkloadChecker {
         const process = indexOfClient(client) + index * (this.#cluster.protocol.requests.length + 1);
         const call = { node, request, operation };
         const outcome = clients.ended(-1, call, reply ?? 'no reply');
-        events.push({ time: start, add: () => recorder.began(process, call) });
+        events.push({ time: start, add: () => recorder.began(process, call, client) });
         if (reply !== null) events.push({ time: end, add: () => recorder.ended(process, call, outcome) });
       }
     }

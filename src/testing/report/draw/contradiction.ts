@@ -2,6 +2,7 @@ import { formatMs, shortened } from '../../../util/format.ts';
 import { element, escaped, line, rounded, text } from '../../../util/html/markup.ts';
 import { svg } from '../../../util/html/plot.ts';
 import { type Contradiction, KEY_DOES_NOT_EXIST, type Operation } from '../../histories/index.ts';
+import { clientOf } from '../../histories/operations.ts';
 import { actionOf, outcomeOf } from '../data.ts';
 
 const NAME = 66;
@@ -63,7 +64,8 @@ export function drawContradiction({ title, operations, culprits, labels }: Contr
   const content = [
     ...processes.map((process, row) => {
       const y = TOP + (row + 0.5) * ROW;
-      return line(NAME, y, width, y, { class: 'lane' }) + text(0, y + 5, `client ${process}`, 'lane-name');
+      const name = clientOf(shown.find((one) => one.process === process) as Operation);
+      return line(NAME, y, width, y, { class: 'lane' }) + text(0, y + 5, name, 'lane-name');
     }),
     ...[...places.values()].map((x) => line(x, 4, x, height - FOOT, { class: 'grid' })),
     ...arrows(bars),
@@ -119,12 +121,12 @@ function detailOf(operation: Operation): string {
 }
 
 function markupOf({ operation, kind, label, detail, from, to, y }: Bar): string {
-  const { key, process, invocation, completion } = operation;
+  const { key, invocation, completion } = operation;
   const isOpen = endOf(operation) === undefined;
   const until = isOpen ? 'on' : `to ${formatMs(completion?.timeMs ?? 0)}`;
   const when = `from ${formatMs(invocation.timeMs)} ${until}`;
   const onKey = key === null ? '' : `, key ${shortened(JSON.stringify(key), 26)}`;
-  const about = `${label} ${detail}${onKey}, process ${process}, ${when}`;
+  const about = `${label} ${detail}${onKey}, ${clientOf(operation)}, ${when}`;
   const appearance = { class: `action ${kind}${isOpen ? ' open' : ''}` };
   const size = { x: from, y: y - BAR / 2, width: Math.max(4, to - from), height: BAR, rx: 5 };
   return [

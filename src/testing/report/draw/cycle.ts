@@ -2,6 +2,7 @@ import { shortened } from '../../../util/format.ts';
 import { element, rounded, text } from '../../../util/html/markup.ts';
 import { svg } from '../../../util/html/plot.ts';
 import type { Contradiction } from '../../histories/index.ts';
+import { clientOf } from '../../histories/operations.ts';
 
 /** Left of the boxes, the last arrow returns to the first one. */
 const LEFT = 26;
@@ -48,7 +49,7 @@ export function drawCycle({ title, operations, labels = [], cycle = [] }: Contra
     y = bottom + ARROW + Math.max(0, reason.length - 1) * LINE;
     const isOpen = outcome === 'info';
     const at = invocation.node === undefined ? '' : ` at ${shortened(invocation.node, 10)}`;
-    const origin = `client ${process}${at}${isOpen ? ', unknown' : ''}`;
+    const origin = `${clientOf({ process, invocation })}${at}${isOpen ? ', unknown' : ''}`;
     const box = { x: LEFT, y: top, width: width - LEFT - 2, height: bottom - top, rx: 6 };
     const course =
       index < operations.length - 1

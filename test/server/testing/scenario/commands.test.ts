@@ -27,7 +27,7 @@ writeFileSync(
 );
 
 it.runIf(SOAK)('check shows the fewest events that book a seat twice', () => {
-  const { status, stdout } = actorum('check', '--actors', 'seats.ts', '--json', '--jobs', '1');
+  const { status, stdout } = actorum('check', '--actors', 'seats.ts', '--json');
   const { property, trace } = JSON.parse(stdout) as {
     property: string;
     trace: { event: { type: string } }[];
@@ -42,7 +42,7 @@ it('the output of a guard does not mix with the result of --json', () => {
     join(cwd, 'loud.mjs'),
     `import { createMachine } from 'xstate'; export const loud = ${machine};`,
   );
-  const { stdout, stderr } = actorum('check', 'loud.mjs', '--json', '--jobs', '1');
+  const { stdout, stderr } = actorum('check', 'loud.mjs', '--json');
   expect([JSON.parse(stdout).complete, stderr]).toEqual([true, expect.stringContaining('asked')]);
 });
 

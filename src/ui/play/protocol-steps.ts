@@ -1,0 +1,187 @@
+import type { Json } from '../../../machines/json.ts';
+import { isClient } from '../../maelstrom/protocol/node-actor.ts';
+import { stateText } from '../../runtime/plain-data.ts';
+import type { Operation } from '../../testing/histories/operations.ts';
+import {
+  isProtocolActor,
+  SERVICE_NAMES,
+  type SendRecord,
+  type StepRecord,
+  type TraceSink,
+} from '../../trace/format.ts';
+import { roundTime } from '../../trace/tracer.ts';
+import { shortened } from '../../util/format.ts';
+
+/** Describes the steps of a user's protocol as `check` does, and selects those that explain a failure. */
+
+export type ProtocolStep = {
+  readonly atMs: number;
+  readonly node: string;
+  /** `routine` leaves the node as it was. `stale` is a reply of a service, and `loss` a message that never arrived. */
+  readonly kind: 'change' | 'routine' | 'ignored' | 'stale' | 'loss';
+  /** The sender of its event, and the receivers of its messages. */
+  readonly partners: readonly string[];
+  readonly text: string;
+};
+
+type Body = SendRecord['body'];
+
+/** The most steps of each kind in a selection, and the most actors in a list of states. */
+const MOST = { ofOperation: 6, change: 6, ignored: 2, stale: 2, loss: 3, states: 12 } as const;
+/** The most characters of the fields of a message, of a changed field, and of all changes or messages of a step. */
+const LONGEST = { body: 100, field: 50, part: 160 } as const;
+
+export class ProtocolSteps {
+  readonly #steps: ProtocolStep[] = [];
+  readonly #inFlight = new Map<number, SendRecord>();
+  /** The latest state and context of each actor, by a name such as `n1` or `n1/child`. */
+  readonly #actors = new Map<string, { readonly state: string; readonly context: object }>();
+  /** The receiver of the latest reply of a service. A note about that reply follows it. */
+  #lastServed = '';
+
+  /** Takes the trace of the run. */
+  readonly sink: TraceSink = (record) => {
+    if (record.kind === 'step' && isProtocolActor(record.actor)) this.#addStep(record);
+    if (record.kind === 'send') this.#inFlight.set(record.id, record);
+    if (record.kind === 'send' && SERVICE_NAMES.includes(record.from)) this.#lastServed = record.to;
+    if (record.kind === 'lost') this.#addLoss(record.id, record.t);
+    if (record.kind === 'lost' || record.kind === 'receive') this.#inFlight.delete(record.id);
+    if (record.kind === 'note') {
+      const { t: atMs, text } = record;
+      this.#steps.push({ atMs, node: this.#lastServed, kind: 'stale', partners: [], text });
+    }
+    return true;
+  };
+
+  /**
+   * Selects how the nodes have handled these operations, and the latest unusual steps and changes before this time.
+   * @param nodes those that the failure names; all nodes if it names none
+   */
+  select(operations: readonly Operation[], nodes: readonly string[], untilMs: number): ProtocolStep[] {
+    const earlier = this.#steps.filter(({ atMs }) => atMs <= roundTime(untilMs));
+    const involved = [...nodes, ...operations.flatMap(({ invocation }) => invocation.node ?? [])];
+    const local = earlier.filter(({ node }) => involved.length === 0 || involved.includes(node));
+    const selected = new Set([
+      ...operations.flatMap((operation) => selectHandling(earlier, operation)),
+      ...(['change', 'ignored', 'stale', 'loss'] as const).flatMap((kind) =>
+        local.filter((step) => step.kind === kind).slice(-MOST[kind]),
+      ),
+    ]);
+    return earlier.filter((step) => selected.has(step));
+  }
+
+  /** The latest state and context of each node and its children, without the fields of a node's input. */
+  describeStates(): string[] {
+    const lines = [...this.#actors].flatMap(([name, { state, context }]) => {
+      const fields = Object.entries(context)
+        .filter(([field]) => !['id', 'nodes', 'peers'].includes(field))
+        .map(([field, value]) => `${field}=${shortened(JSON.stringify(value), LONGEST.part)}`);
+      const text = [state, ...fields].join(' ').trim();
+      return text === '' ? [] : `${name}  ${text}`;
+    });
+    return lines.slice(0, MOST.states).sort();
+  }
+
+  #addStep(record: StepRecord): void {
+    const { t: atMs, node, actor, event, effects = [], ignored } = record;
+    // The path of a child starts with that of the root.
+    const name = actor.replace(/^[^/]+/, node);
+    const isStart = record.context !== undefined;
+    if (isStart && name === node) this.#forget(node);
+    const before = this.#actors.get(name);
+    const state = stateText(record.state);
+    const context = { ...before?.context, ...record.context, ...record.changed };
+    if (record.ended) this.#actors.delete(name);
+    else this.#actors.set(name, { state, context });
+    if (isStart && effects.length === 0) return;
+
+    const changes = [...(state === before?.state ? [] : [state]), ...describeChanges(record)]
+      .join(' ')
+      .trim();
+    const sends = effects.filter(({ type }) => type === 'send');
+    const isIgnored = ignored === true && sends.length === 0;
+    // The end of a child is no message, and a parent need not handle it.
+    if (isIgnored && event.src === undefined) return;
+    const parts = [
+      name,
+      isStart && event.src === undefined ? 'starts' : describeEvent(event),
+      isIgnored ? 'IGNORED' : shortened(changes, LONGEST.part),
+      shortened(describeSends(sends), LONGEST.part),
+    ];
+    this.#steps.push({
+      atMs,
+      node,
+      kind: isIgnored ? 'ignored' : changes === '' ? 'routine' : 'change',
+      partners: [event.src, ...sends.map(({ dest }) => dest)].filter((name) => typeof name === 'string'),
+      text: parts.filter((part) => part !== '').join('  '),
+    });
+  }
+
+  /** A node restarts without its children. */
+  #forget(node: string): void {
+    for (const name of this.#actors.keys()) if (name.startsWith(`${node}/`)) this.#actors.delete(name);
+  }
+
+  #addLoss(id: number, atMs: number): void {
+    const sent = this.#inFlight.get(id);
+    if (sent === undefined || isClient(sent.to)) return;
+    const text = `${sent.to}  never gets ${describeBody(sent.body, ` from ${sent.from}`)}`;
+    this.#steps.push({ atMs, node: sent.to, kind: 'loss', partners: [], text });
+  }
+}
+
+/** The steps in which a node gets the request or sends the reply, and the last ones of that node between them. */
+function selectHandling(
+  steps: readonly ProtocolStep[],
+  { invocation, completion }: Operation,
+): ProtocolStep[] {
+  const { client = '', node, timeMs } = invocation;
+  const during = steps.filter(({ atMs }) => atMs >= timeMs && atMs <= (completion?.timeMs ?? timeMs));
+  const own = during.filter(({ partners }) => partners.includes(client));
+  const between = during
+    .slice(during.indexOf(own[0] as ProtocolStep), during.indexOf(own.at(-1) as ProtocolStep))
+    .filter((step) => step.node === node && !step.partners.some(isClient));
+  return [...own, ...between.slice(-MOST.ofOperation)];
+}
+
+function describeEvent({ src, ...body }: Body): string {
+  const { type, actorId, output, error } = body;
+  if (type.startsWith('xstate.after.')) return `after ${type.split('.')[2]}`;
+  if (!/^xstate\.(done|error)\.actor\./.test(type)) return describeBody(body, src ? ` from ${src}` : '');
+  const reply: Body = Object(output ?? error);
+  return reply.in_reply_to === undefined ? `the child ${actorId} ends` : describeEvent(reply);
+}
+
+/** `write from c1 {"key":0}`. @param partner the words after the type */
+function describeBody(
+  { type, msg_id: _own, in_reply_to: _request, ...fields }: Body,
+  partner: string,
+): string {
+  const text = Object.keys(fields).length === 0 ? '' : ` ${shortened(JSON.stringify(fields), LONGEST.body)}`;
+  return `${type}${partner}${text}`;
+}
+
+/** Shows a small field as a whole, and of a large one only the parts that have changed. */
+function describeChanges({ changed = {}, edits = [] }: StepRecord): string[] {
+  return Object.entries(changed).flatMap(([name, value]) => {
+    const own = edits.filter(({ path }) => path[0] === name);
+    const whole = JSON.stringify(value);
+    if (own.length > 0 && whole.length <= LONGEST.field) return `${name}=${whole}`;
+    return own.map(
+      ({ path, to }) => `${path.join('.')}${to === undefined ? ' removed' : `=${JSON.stringify(to)}`}`,
+    );
+  });
+}
+
+/** Joins the receivers of equal messages. */
+function describeSends(sends: readonly { readonly [field: string]: Json }[]): string {
+  const receivers = new Map<string, Json[]>();
+  for (const { dest = null, body } of sends) {
+    const text = JSON.stringify(body);
+    receivers.set(text, [...(receivers.get(text) ?? []), dest]);
+  }
+  const texts = [...receivers].map(([text, names]) =>
+    describeBody(JSON.parse(text), ` to ${names.join(', ')}`),
+  );
+  return texts.length === 0 ? '' : `sends ${texts.join('; ')}`;
+}

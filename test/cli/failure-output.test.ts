@@ -1,0 +1,83 @@
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { afterAll, describe, expect, it } from 'vitest';
+import { checkCommand } from '../../src/cli/check.ts';
+import { simCommand } from '../../src/cli/sim.ts';
+import { decisiveLast, type Headline } from '../../src/testing/workloads/workload.ts';
+import { runCommand } from '../support/command.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'actorum-output-'));
+mkdirSync(join(folder, 'node_modules'));
+symlinkSync(resolve('.'), join(folder, 'node_modules/actorum'));
+symlinkSync(resolve('node_modules/xstate'), join(folder, 'node_modules/xstate'));
+copyFileSync(new URL('failing-charts.mjs', import.meta.url), join(folder, 'charts.mjs'));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+/** Simulates a chart of failing-charts.mjs without faults. */
+async function simulate(call: string, options = '') {
+  const file = `${call.replace(/\W+/g, '-')}.mjs`;
+  writeFileSync(
+    join(folder, file),
+    `import * as charts from './charts.mjs';\nexport default charts.${call};`,
+  );
+  const line = `--protocol ${file} --seed 1 --nemesis none --time-limit 1 --latency 1 ${options}`;
+  return (await runCommand(simCommand, line.trim().split(' '), folder)).stdout;
+}
+
+const NAIVE = 'examples/protocols/naive';
+
+it.each([
+  ['sim', `--protocol ${NAIVE}/lin-kv.ts --seed 1 --time-limit 1`, /^FAILED: NOT LINEARIZABLE.*\(seed 1\)$/],
+  ['sim', `--protocol ${NAIVE}/echo.ts --seed 1 --test-count 9 --jobs 1`, /^FAILED: .*wrong-echo/],
+  ['sim', '-w echo --seed 1 --time-limit 1', /^VALID: /],
+  ['sim', '-w lww-kv --seed 3 --time-limit 0.5 --test-count 2 --jobs 1', /^OK: /],
+  ['check', `${NAIVE}/broadcast.ts --nodes 2`, /^FAILED: .*every node has every message$/],
+  ['check', 'examples/protocols/broadcast.ts --nodes 2', /^OK: /],
+  ['check', 'session --max-states 5', /^UNKNOWN: session: /],
+])('%s %s ends with its verdict, and --quiet prints only that', async (name, line, verdict) => {
+  const command = name === 'sim' ? simCommand : checkCommand;
+  const withoutTime = (text = '') => text.replace(/\([\d.]+ s\)/, '');
+  const last = (await runCommand(command, line.split(' '))).stdout.split('\n').at(-2);
+  expect(last).toMatch(verdict);
+  const quiet = await runCommand(command, [...line.split(' '), '--quiet']);
+  expect(withoutTime(quiet.stdout)).toBe(`${withoutTime(last)}\n`);
+});
+
+it('a test ends with the headline that decides its verdict', () => {
+  const good: Headline = { kind: 'good', mark: 'LINEARIZABLE', text: '' };
+  const bad: Headline = { kind: 'bad', mark: 'SESSIONS BROKEN', text: '' };
+  const unknown: Headline = { kind: 'fair', mark: 'SESSIONS UNKNOWN', text: '' };
+  expect(decisiveLast(false, [bad, unknown, good]).at(-1)).toBe(bad);
+  expect(decisiveLast('unknown', [unknown, good]).at(-1)).toBe(unknown);
+  expect(decisiveLast(true, [unknown, good]).at(-1)).toBe(good);
+});
+
+describe('a failed simulation', () => {
+  it.each(['seq-kv', 'lww-kv'])('marks a stale read of %s', async (service) => {
+    const text = await simulate(`counter('${service}')`, '--concurrency 1 --test-count 5 --jobs 1');
+    const [, seen, latest] =
+      /STALE read of key "last" by n\d: replies (.+), but the latest value is (\d+)/.exec(text) ?? [];
+    expect(latest, text).toBeDefined();
+    expect(seen).not.toBe(latest);
+  });
+
+  it('shows the fields of steps, and calls a client by one name', async () => {
+    const text = await simulate("counter('lin-kv')", '--concurrency 6 --rate 1000 --time-limit 0.1');
+    expect(text).toMatch(
+      /n\d {2}error {"code":20.*} {2}writing next=1 {2}sends write to lin-kv {"key":"last"/,
+    );
+    const operations = [...text.matchAll(/generate → (\d+) {2}\(client (c\d) at (n\d)/g)];
+    expect(operations).toHaveLength(2);
+    for (const [, id, client, node] of operations)
+      expect(text).toContain(`${node}  write_ok  idle  sends generate_ok to ${client} {"id":${id}}`);
+    expect(text).toMatch(/^inspect: npx actorum sim --protocol .* --inspect$/m);
+    expect(text).not.toMatch(/STALE|disks/);
+  });
+
+  it('names the request that the chart ignores', async () => {
+    const text = await simulate('withoutRead()', '--node-count 1');
+    expect(text).toMatch(/n1 {2}read from c\d {2}IGNORED/);
+    expect(text).toMatch(/\nFAILED: .* The chart ignores "read":.*\n$/);
+  });
+});
