@@ -45,7 +45,7 @@ it('our broadcast backs off while its hub does not respond, and then delivers ev
   const load = 'nodes=5&concurrency=5&rate=2&time-limit=20&nemesis=none';
   const { verdict, stats } = simulate('broadcast', 1, `${load}&moves=${cuts}`);
   expect(verdict.valid).toBe(true);
-  // Resending with each batch would take about 1,500 messages.
+  // Resending with each batch would take about 2,500 messages.
   expect(stats.messages.gossip).toBeLessThan(100);
 });
 
