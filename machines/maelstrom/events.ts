@@ -75,6 +75,8 @@ export type MaelstromEvent =
   | { readonly type: 'peers.received'; readonly messages: readonly (NodeMessage | RawMessage)[] }
   /** The outcomes of submitted requests. */
   | { readonly type: 'responses.ready'; readonly responses: readonly ClientResponse[] }
+  /** The chart of a protocol has replied to a client. The reply still needs its `msg_id`. */
+  | ({ readonly type: 'reply.ready' } & RawReply)
   /** End of input, SIGTERM or SIGINT. */
   | { readonly type: 'input.ended' }
   /** Responses have been sent to all requests that need no further input. */
@@ -84,6 +86,9 @@ export type MaelstromEvent =
    * do.
    */
   | { readonly type: 'node.failed'; readonly text: string };
+
+/** A reply of a protocol's chart, with `in_reply_to`. */
+export type RawReply = { readonly client: string; readonly body: { readonly [name: string]: Json } };
 
 /** The effects of the I/O chart. */
 export type MaelstromEffect =

@@ -116,6 +116,14 @@ export const maelstromIoMachine = setup({
     replyInvalid: effects('invalid.received', (context, event) => [
       errorReply(requireNodeId(context), event, context.nextMsgId, event.code, event.text),
     ]),
+    sendRawReply: effects('reply.ready', (context, { client, body }) => [
+      {
+        type: 'reply',
+        src: requireNodeId(context),
+        dest: client,
+        body: { ...body, msg_id: context.nextMsgId },
+      },
+    ]),
     countReply: update((context) => ({ nextMsgId: context.nextMsgId + 1 })),
 
     submitRequests: effects('requests.received', (_context, event) => [
@@ -204,6 +212,7 @@ export const maelstromIoMachine = setup({
     ],
     'peers.received': { actions: 'passOver' },
     'responses.ready': { actions: ['sendReplies', 'settleRequests'] },
+    'reply.ready': { actions: 'passOver' },
     'input.ended': {},
     'drain.completed': {},
     'node.failed': {},
@@ -238,6 +247,7 @@ export const maelstromIoMachine = setup({
         'requests.received': { actions: ['submitRequests', 'openRequests'] },
         'echo.received': { guard: 'expectsReply', actions: ['replyEcho', 'countReply'] },
         'peers.received': { actions: 'deliverPeers' },
+        'reply.ready': { actions: ['sendRawReply', 'countReply'] },
         'input.ended': { target: 'draining', actions: 'beginDrain' },
         'node.failed': { target: 'failed', actions: 'noteFailure' },
       },
@@ -246,6 +256,7 @@ export const maelstromIoMachine = setup({
       description:
         'Input has ended. The node finishes the requests that it can, and refuses new ones (error 11).',
       on: {
+        'reply.ready': { actions: ['sendRawReply', 'countReply'] },
         'drain.completed': { target: 'closed', actions: 'exit' },
         'node.failed': { target: 'closed', actions: ['noteFailure', 'exit'] },
       },

@@ -156,6 +156,8 @@ export class Node {
     );
     this.#core = core;
     listen(core.responses, (responses) => this.#ioActor.inbox.next({ type: 'responses.ready', responses }));
+    if (core.replies)
+      listen(core.replies, (reply) => this.#ioActor.inbox.next({ type: 'reply.ready', ...reply }));
     listen(core.replica.failures, (failure) => this.#fail(failure));
     core.start();
   }

@@ -1,10 +1,11 @@
-import { Subject } from 'rxjs';
+import { type Observable, Subject } from 'rxjs';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
 import type {
   ClientRequest,
   ClientResponse,
   NodeMessage,
   RawMessage,
+  RawReply,
 } from '../../machines/maelstrom/events.ts';
 import type { Workload } from '../../machines/operations.ts';
 import type { RaftInput } from '../../machines/raft/context.ts';
@@ -97,6 +98,8 @@ export type ReplicaOptions = {
  */
 export type NodeCore = Pick<Replica, 'responses' | 'start' | 'submit' | 'endTurn'> & {
   readonly replica: Replica;
+  /** Only the core of a protocol writes its own replies. The I/O chart numbers them. */
+  readonly replies?: Observable<RawReply>;
   /** Only the core of a user's protocol gets raw messages. */
   deliver(messages: readonly (NodeMessage | RawMessage)[]): void;
   /** Prepares a graceful stop by transferring leadership, and then calls `done`. */

@@ -119,6 +119,11 @@ export class NodeActor {
     return this.#root?.getSnapshot();
   }
 
+  /** Whether a name belongs to neither a node nor a service, and so to a client. */
+  isOutsider(name: string): boolean {
+    return !this.#input.nodes.includes(name) && !SERVICE_NAMES.includes(name);
+  }
+
   /**
    * Starts the node, or gives it a message or a timeout.
    * @param readSource replaces the clock and the random numbers of the process
@@ -420,6 +425,9 @@ export class NodeActor {
   #sendFrom(actor: AnyActorRef, { type, dest, body }: AnyEventObject): void {
     const record = this.#records.get(actor) as ActorRecord;
     if (type === 'send') {
+      // A client's request without `msg_id` gets no reply.
+      if ('in_reply_to' in Object(body) && (body.in_reply_to ?? null) === null && this.isOutsider(dest))
+        return;
       const message = this.#send(dest, body);
       record.transition?.effects.push(message);
       return;

@@ -1,5 +1,10 @@
 import { Subject } from 'rxjs';
-import type { ClientResponse, NodeMessage, RawMessage } from '../../../machines/maelstrom/events.ts';
+import type {
+  ClientResponse,
+  NodeMessage,
+  RawMessage,
+  RawReply,
+} from '../../../machines/maelstrom/events.ts';
 import type { Readings } from '../../host/virtual-globals.ts';
 import type { NodeCore, NodeOptions, Replica } from '../../replica/replica.ts';
 import { emit } from '../../runtime/chart-actor.ts';
@@ -36,6 +41,7 @@ export class ProtocolReplica implements Replica, NodeCore {
   readonly kind = 'protocol';
   readonly replica = this;
   readonly responses = new Subject<readonly ClientResponse[]>();
+  readonly replies = new Subject<RawReply>();
   readonly failures = new Subject<DiskFailure>();
   readonly isAlone = false;
   readonly #nodeId: string;
@@ -105,7 +111,10 @@ export class ProtocolReplica implements Replica, NodeCore {
     const messages = this.#outbox;
     this.#outbox = [];
     const sendAll = () => {
-      for (const { dest, body } of messages) this.#ports.wire.send(this.#nodeId, dest, body);
+      for (const { dest, body } of messages) {
+        if ('in_reply_to' in body && this.#actor.isOutsider(dest)) emit(this.replies, { client: dest, body });
+        else this.#ports.wire.send(this.#nodeId, dest, body);
+      }
     };
     if (messages.length > 0) this.#outputQueue.put(sendAll, this.#requiredSync);
     this.#outputQueue.endTurn();

@@ -49,6 +49,7 @@ const EVENTS: readonly MaelstromEvent[] = [
   },
   { type: 'responses.ready', responses: [] },
   tooMany,
+  { type: 'reply.ready', client: 'c1', body: { type: 'add_ok', in_reply_to: 2, msg_id: 9 } },
   { type: 'input.ended' },
   { type: 'drain.completed' },
   { type: 'node.failed', text: 'the disk is full' },
@@ -117,6 +118,9 @@ class Wire {
             msgId,
             this.#number(),
           ]);
+      case 'reply.ready':
+        if (this.part !== 'serving' && this.part !== 'ending') return this.#passOver(event);
+        return [[event.body.type, event.client, event.body.in_reply_to, this.#number()]];
       case 'init.received':
         return this.part === 'unnamed' ? this.#name(event) : this.#refuse(event.client, event.msgId, 14);
       case 'init.malformed':
