@@ -1,6 +1,7 @@
 import {
   childTypes,
   eventuallyAlways,
+  type Json,
   nodeTypes,
   protocol,
   type ReplyTo,
@@ -19,7 +20,7 @@ import { assign, type DoneActorEvent, enqueueActions, setup, spawnChild } from '
  */
 
 type Request = Requests['kafka'];
-type Log = { messages: number[]; committed: number | null };
+type Log = { messages: Json[]; committed: number | null };
 type Result = { key: string; log: Log };
 
 const EMPTY: Log = { messages: [], committed: null };

@@ -1,62 +1,49 @@
-import { eventuallyAlways, nodeTypes, protocol, type Requests, reply, send } from 'actorum/protocol';
+import { type Json, nodeTypes, protocol, type Requests, reply, send } from 'actorum/protocol';
 import { assertEvent, assign, enqueueActions, sendParent, setup } from 'xstate';
 
 /**
  * A last-writer-wins store with a child actor for each key (Johnson and Thomas, RFC 677, 1975). Children do not survive
- * a crash. So each reports its version to the root, which stores it and later passes it to a new child. With BUG=1,
- * nothing breaks a tie between equal timestamps.
+ * a crash. So each reports its version to the root, which stores it and later passes it to a new child. With BUG=1, the
+ * version that arrives last wins, whatever its timestamp is.
  */
-const KEEPS_TIES = Boolean(process.env.BUG);
+const IGNORES_TIMESTAMPS = Boolean(process.env.BUG);
 
-/** A null value is a tombstone. */
-type Version = { value: number | null; timeMs: number; origin: string };
-type Register = { id: string; key: number; version: Version };
-type Merge = { type: 'merge'; key: number; version: Version };
+/** `ts` is in seconds. */
+type Version = { value: Json; ts: number };
+/** `name` is the JSON of the key. */
+type Register = { name: string; version: Version | null };
+type Merge = { type: 'merge'; key: Json; version: Version };
 
-const UNWRITTEN: Version = { value: null, timeMs: 0, origin: '' };
 const MISSING_KEY = 20;
 
-function isNewer(one: Version, other: Version): boolean {
-  if (one.timeMs !== other.timeMs) return one.timeMs > other.timeMs;
-  return !KEEPS_TIES && one.origin > other.origin;
+function isNewer(one: Version, other: Version | null | undefined): boolean {
+  if (!other || IGNORES_TIMESTAMPS) return true;
+  if (one.ts !== other.ts) return one.ts > other.ts;
+  // Every node must choose the same winner of a tie.
+  return JSON.stringify(one.value) > JSON.stringify(other.value);
 }
 
 const register = setup({
   types: { context: {} as Register, input: {} as Register, events: {} as Requests['lww-kv'] | Merge },
-  actions: {
-    /** The timestamp also grows if the clock stands still or goes back. */
-    overwrite: assign(({ context: { id, version }, event }) => ({
-      version: {
-        value: event.type === 'write' ? event.value : null,
-        timeMs: Math.max(Date.now(), version.timeMs + 1),
-        origin: id,
-      },
-    })),
-    store: sendParent(({ context: { key, version } }) => ({ type: 'changed', key, version })),
-  },
+  actions: { store: sendParent(({ context }) => ({ type: 'changed', ...context })) },
 }).createMachine({
   id: 'register',
   context: ({ input }) => input,
   on: {
     write: {
-      actions: [
-        'overwrite',
-        'store',
-        reply(({ context }) => ({ type: 'write_ok', ts: context.version.timeMs / 1000 })),
-      ],
-    },
-    kv_delete: {
-      actions: [
-        'overwrite',
-        'store',
-        reply(({ context }) => ({ type: 'kv_delete_ok', ts: context.version.timeMs / 1000 })),
-      ],
+      actions: enqueueActions(({ context, event, enqueue }) => {
+        // The timestamp also grows if the clock stands still or goes back.
+        const ts = Math.max(Date.now(), Math.round(1000 * (context.version?.ts ?? 0)) + 1) / 1000;
+        enqueue.assign({ version: { value: event.value, ts } });
+        enqueue('store');
+        enqueue(reply({ type: 'write_ok', ts }));
+      }),
     },
     kv_read: {
-      actions: reply(({ context: { key, version } }) =>
-        version.value === null
-          ? { type: 'error', code: MISSING_KEY }
-          : { type: 'kv_read_ok', key, value: version.value, ts: version.timeMs / 1000 },
+      actions: reply(({ context: { version }, event: { key } }) =>
+        version === null
+          ? { type: 'error', code: MISSING_KEY, text: 'Key not found' }
+          : { type: 'kv_read_ok', key, ...version },
       ),
     },
     merge: {
@@ -66,34 +53,43 @@ const register = setup({
   },
 });
 
-type Context = { id: string; peers: string[]; versions: Record<string, Version> };
+type Context = { peers: string[]; versions: Record<string, Version> };
 
 const node = setup({
-  types: nodeTypes<'lww-kv', Context, Merge, { type: 'changed'; key: number; version: Version }>(),
+  types: nodeTypes<'lww-kv', Context, Merge, { type: 'changed'; name: string; version: Version }>(),
   actors: { register },
   actions: {
-    forwardToRegister: enqueueActions(({ context: { id, versions }, event, self, enqueue }) => {
-      const { key } = event;
-      if (!(`key ${key}` in self.getSnapshot().children))
+    forwardToRegister: enqueueActions(({ context, event, self, enqueue }) => {
+      assertEvent(event, ['write', 'kv_read', 'merge']);
+      const name = JSON.stringify(event.key);
+      if (!(`key ${name}` in self.getSnapshot().children))
         enqueue.spawnChild('register', {
-          id: `key ${key}`,
-          input: { id, key, version: versions[key] ?? UNWRITTEN },
+          id: `key ${name}`,
+          input: { name, version: context.versions[name] ?? null },
         });
-      enqueue.sendTo(`key ${key}`, event);
+      enqueue.sendTo(`key ${name}`, event);
+    }),
+    mergeEntries: enqueueActions(({ context, event, enqueue }) => {
+      assertEvent(event, 'kv_merge');
+      const newer = Object.entries(event.entries).filter(([key, version]) =>
+        isNewer(version, context.versions[JSON.stringify(key)]),
+      );
+      for (const [key, { value, ts }] of newer)
+        enqueue.raise({ type: 'merge', key, version: { value, ts }, src: event.src });
+      enqueue(reply({ type: 'kv_merge_ok', updated: newer.length }));
     }),
     keepVersion: assign(({ context, event }) => {
       assertEvent(event, 'changed');
-      return { versions: { ...context.versions, [event.key]: event.version } };
+      return { versions: { ...context.versions, [event.name]: event.version } };
     }),
     gossip: enqueueActions(({ context: { peers, versions }, enqueue }) => {
-      for (const [key, version] of Object.entries(versions))
-        enqueue(send(peers, { type: 'merge', key: Number(key), version }));
+      for (const [name, version] of Object.entries(versions))
+        enqueue(send(peers, { type: 'merge', key: JSON.parse(name), version }));
     }),
   },
 }).createMachine({
   id: 'lww',
   context: ({ input: { id, nodes, stored } }) => ({
-    id,
     peers: nodes.filter((name) => name !== id),
     versions: {},
     ...stored,
@@ -101,8 +97,8 @@ const node = setup({
   on: {
     write: { actions: 'forwardToRegister' },
     kv_read: { actions: 'forwardToRegister' },
-    kv_delete: { actions: 'forwardToRegister' },
     merge: { actions: 'forwardToRegister' },
+    kv_merge: { actions: 'mergeEntries' },
     changed: { actions: 'keepVersion' },
   },
   initial: 'serving',
@@ -114,15 +110,7 @@ export default protocol({
   workload: 'lww-kv',
   durable: ['versions'],
   requests: [
-    ['n1', { type: 'write', key: 0, value: 1 }],
-    ['n2', { type: 'write', key: 0, value: 2 }],
-  ],
-  properties: [
-    eventuallyAlways('all nodes have the same values', (nodes) => {
-      const stores = Object.values(nodes).map(({ context }) => context.versions);
-      return stores
-        .flatMap(Object.keys)
-        .every((key) => stores.every((one) => one[key]?.value === stores[0]?.[key]?.value));
-    }),
+    ['n1', { type: 'write', key: 'x', value: 'a' }],
+    ['n2', { type: 'write', key: 'x', value: 'b' }],
   ],
 });

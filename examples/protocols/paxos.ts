@@ -1,4 +1,4 @@
-import { nodeTypes, protocol, type ReplyTo, type Requests, reply, send } from 'actorum/protocol';
+import { type Json, nodeTypes, protocol, type ReplyTo, type Requests, reply, send } from 'actorum/protocol';
 import { assertEvent, assign, enqueueActions, setup } from 'xstate';
 
 /**
@@ -7,20 +7,20 @@ import { assertEvent, assign, enqueueActions, setup } from 'xstate';
  */
 const FORGETS = Boolean(process.env.BUG);
 
-type Proposal = { ballot: number; value: number | null };
+type Proposal = { ballot: number; value: Json };
 /** What an acceptor knows of one key. */
 type Slot = { promised: number; accepted: Proposal };
 type Request = Requests['lin-kv'];
-type Message = { key: number; ballot: number } & (
+type Message = { key: Json; ballot: number } & (
   | { type: 'prepare' }
   | { type: 'promise'; accepted: Proposal }
-  | { type: 'accept'; value: number | null }
+  | { type: 'accept'; value: Json }
   | { type: 'accepted' }
 );
 type Context = {
   id: string;
   nodes: readonly string[];
-  slots: Record<number, Slot>;
+  slots: Record<string, Slot>;
   /** The latest ballot of this proposer. No two nodes use the same one. */
   ballot: number;
   request: Request | null;
@@ -33,16 +33,17 @@ const NOTHING: Proposal = { ballot: 0, value: null };
 /** Maelstrom's error codes. After `timeout`, the request may still take effect. */
 const ERROR = { timeout: 0, unavailable: 11, missingKey: 20, wrongValue: 22 };
 
-function slotOf({ slots }: Context, key: number): Slot {
-  return slots[key] ?? { promised: 0, accepted: NOTHING };
+function slotOf({ slots }: Context, key: Json): Slot {
+  return slots[JSON.stringify(key)] ?? { promised: 0, accepted: NOTHING };
 }
 
 /** The register's next value, and the reply to the client. */
-function apply(request: Request, value: number | null): { value: number | null; result: ReplyTo<Request> } {
+function apply(request: Request, value: Json): { value: Json; result: ReplyTo<Request> } {
   if (request.type === 'write') return { value: request.value, result: { type: 'write_ok' } };
   if (value === null) return { value, result: { type: 'error', code: ERROR.missingKey } };
   if (request.type === 'read') return { value, result: { type: 'read_ok', value } };
-  if (request.from !== value) return { value, result: { type: 'error', code: ERROR.wrongValue } };
+  if (JSON.stringify(request.from) !== JSON.stringify(value))
+    return { value, result: { type: 'error', code: ERROR.wrongValue } };
   return { value: request.to, result: { type: 'cas_ok' } };
 }
 
@@ -60,14 +61,14 @@ const node = setup({
       assertEvent(event, 'prepare');
       const { src, key, ballot } = event;
       const { accepted } = slotOf(context, key);
-      enqueue.assign({ slots: { ...context.slots, [key]: { promised: ballot, accepted } } });
+      enqueue.assign({ slots: { ...context.slots, [JSON.stringify(key)]: { promised: ballot, accepted } } });
       enqueue(send(src, { type: 'promise', key, ballot, accepted }));
     }),
     accept: enqueueActions(({ context, event, enqueue }) => {
       assertEvent(event, 'accept');
       const { src, key, ballot, value } = event;
       enqueue.assign({
-        slots: { ...context.slots, [key]: { promised: ballot, accepted: { ballot, value } } },
+        slots: { ...context.slots, [JSON.stringify(key)]: { promised: ballot, accepted: { ballot, value } } },
       });
       enqueue(send(src, { type: 'accepted', key, ballot }));
     }),

@@ -1,4 +1,13 @@
-import { always, eventually, nodeTypes, protocol, type Requests, reply, send } from 'actorum/protocol';
+import {
+  always,
+  eventually,
+  type Json,
+  nodeTypes,
+  protocol,
+  type Requests,
+  reply,
+  send,
+} from 'actorum/protocol';
 import { assertEvent, assign, enqueueActions, raise, setup } from 'xstate';
 
 /**
@@ -22,7 +31,7 @@ type Context = {
   log: Entry[];
   /** The number of entries that this node has applied as a leader, and the registers after them. */
   committed: number;
-  values: Record<number, number>;
+  values: Record<string, Json>;
   votes: string[];
   /** How many of the leader's entries each peer is known to have. */
   matched: Record<string, number>;
@@ -37,15 +46,17 @@ function termAt(log: Entry[], length = log.length): number {
 
 /** Applies a request to the registers, and returns its reply. */
 function apply(values: Context['values'], request: Entry['request']) {
-  const value = values[request.key];
+  const key = JSON.stringify(request.key);
+  const value = values[key];
   if (request.type === 'write') {
-    values[request.key] = request.value;
+    values[key] = request.value;
     return { type: 'write_ok' } as const;
   }
   if (value === undefined) return { type: 'error', code: ERROR.missingKey } as const;
   if (request.type === 'read') return { type: 'read_ok', value } as const;
-  if (request.from !== value) return { type: 'error', code: ERROR.wrongValue } as const;
-  values[request.key] = request.to;
+  if (JSON.stringify(request.from) !== JSON.stringify(value))
+    return { type: 'error', code: ERROR.wrongValue } as const;
+  values[key] = request.to;
   return { type: 'cas_ok' } as const;
 }
 
@@ -55,6 +66,7 @@ const node = setup({
   guards: {
     hasNewerTerm: ({ context, event }) => 'term' in event && event.term > context.term,
     hasThisTerm: ({ context, event }) => 'term' in event && event.term === context.term,
+    isAlone: ({ context }) => context.peers.length === 0,
     hasMajority: ({ context }) => context.votes.length >= context.peers.length / 2,
     deservesVote({ context: { term, votedFor, log }, event }) {
       assertEvent(event, 'request_vote');
@@ -139,7 +151,7 @@ const node = setup({
   },
   initial: 'follower',
   states: {
-    follower: { after: { electionTimeout: 'candidate' } },
+    follower: { always: { guard: 'isAlone', target: 'candidate' }, after: { electionTimeout: 'candidate' } },
     candidate: {
       entry: 'campaign',
       exit: assign({ votes: [] }),

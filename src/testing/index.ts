@@ -20,7 +20,7 @@
 export * from '../maelstrom/protocol/index.ts';
 export * from '../server/testing/index.ts';
 // Two of the folders use each of these names.
-export type { CheckResult as HistoryResult, Violation as HistoryViolation } from './histories/index.ts';
+export type { CheckResult as HistoryResult, Json, Violation as HistoryViolation } from './histories/index.ts';
 export * from './histories/index.ts';
 export type { CheckResult, Model as SearchModel, Violation } from './model-check/index.ts';
 export * from './model-check/index.ts';

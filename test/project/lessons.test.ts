@@ -17,7 +17,6 @@ const MISTAKES = {
   kafka: 'inconsistent-offsets',
   'txn-rw-register': 'G1b',
   'txn-list-append': 'incompatible-order',
-  'lin-kv': 'does not hold: the replies are linearizable',
 };
 
 // After a change to the simulator, `npx vitest run lessons.test -u` updates the pages.

@@ -1,9 +1,9 @@
-import { nodeTypes, protocol, reply } from 'actorum/protocol';
+import { type Json, nodeTypes, protocol, reply } from 'actorum/protocol';
 import { assign, enqueueActions, setup } from 'xstate';
 
 /** Wrong on purpose: each node has its own logs. See docs/learn/kafka.md. */
 
-type Context = { logs: Record<string, number[]>; committed: Record<string, number> };
+type Context = { logs: Record<string, Json[]>; committed: Record<string, number> };
 
 const node = setup({ types: nodeTypes<'kafka', Context>() }).createMachine({
   id: 'naive-kafka',

@@ -1,17 +1,17 @@
-import { nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import { type Json, nodeTypes, protocol, reply, send } from 'actorum/protocol';
 import { assign, enqueueActions, setup } from 'xstate';
 
 /** Wrong on purpose: each node replies from its own copy. See docs/learn/lin-kv.md. */
 
-type Write = { key: number; value: number };
-type Context = { peers: string[]; values: Record<string, number> };
+type Write = { key: Json; value: Json };
+type Context = { peers: string[]; values: Record<string, Json> };
 type Message = { type: 'replicate' } & Write;
 
 const node = setup({
   types: nodeTypes<'lin-kv', Context, Message>(),
   actions: {
     commit: enqueueActions(({ context, enqueue }, { key, value }: Write) => {
-      enqueue.assign({ values: { ...context.values, [key]: value } });
+      enqueue.assign({ values: { ...context.values, [JSON.stringify(key)]: value } });
       enqueue(send(context.peers, { type: 'replicate', key, value }));
     }),
   },
@@ -20,12 +20,15 @@ const node = setup({
   context: ({ input }) => ({ peers: input.nodes.filter((name) => name !== input.id), values: {} }),
   on: {
     read: {
-      actions: reply(({ context, event }) => ({ type: 'read_ok', value: context.values[event.key] ?? null })),
+      actions: reply(({ context, event }) => ({
+        type: 'read_ok',
+        value: context.values[JSON.stringify(event.key)] ?? null,
+      })),
     },
     write: { actions: [{ type: 'commit', params: ({ event }) => event }, reply({ type: 'write_ok' })] },
     cas: [
       {
-        guard: ({ context, event }) => context.values[event.key] === event.from,
+        guard: ({ context, event }) => context.values[JSON.stringify(event.key)] === event.from,
         actions: [
           { type: 'commit', params: ({ event }) => ({ key: event.key, value: event.to }) },
           reply({ type: 'cas_ok' }),
@@ -34,7 +37,9 @@ const node = setup({
       { actions: reply({ type: 'error', code: 22 }) },
     ],
     replicate: {
-      actions: assign({ values: ({ context, event }) => ({ ...context.values, [event.key]: event.value }) }),
+      actions: assign({
+        values: ({ context, event }) => ({ ...context.values, [JSON.stringify(event.key)]: event.value }),
+      }),
     },
   },
 });

@@ -52,14 +52,17 @@ export type NodeSnapshots<Snapshot = AnyMachineSnapshot> = { readonly [node: str
 /** An event without the fields that a client adds. */
 export type RequestBody<Event> = Event extends unknown ? Omit<Event, 'src' | 'msg_id' | '~reply'> : never;
 
-/** A request for a node. A function computes the body from the replies that its client has got so far. */
-export type ScriptedRequest<Body = AnyEventObject> = readonly [
+/**
+ * A request for a node. A function computes the body from the replies that its client has received so far.
+ * @typeParam Type keeps the `type` that a function returns a literal, while `Body` is still being inferred
+ */
+export type ScriptedRequest<Body = AnyEventObject, Type extends string = string> = readonly [
   node: string,
-  body: Body | ((...replies: AnyEventObject[]) => Body),
+  body: Body | ((...replies: AnyEventObject[]) => Body & { type: Type }),
 ];
 
 /** The options of `protocol`. */
-export type ProtocolOptions<M extends AnyStateMachine> = {
+export type ProtocolOptions<M extends AnyStateMachine, Type extends string = string> = {
   /** The chart that every node runs. It gets a `ProtocolInput`, and each message's body with `src`. */
   readonly node: M;
   /** The workload whose clients and checker `test` and `sim` use. Optional with `properties`. */
@@ -71,8 +74,8 @@ export type ProtocolOptions<M extends AnyStateMachine> = {
    * that it sends in sequence. Clients run concurrently. A client stops after an error other than 20 and 22.
    */
   readonly requests?: readonly (
-    | ScriptedRequest<RequestBody<EventFromLogic<M>>>
-    | readonly ScriptedRequest<RequestBody<EventFromLogic<M>>>[]
+    | ScriptedRequest<RequestBody<EventFromLogic<M>>, Type>
+    | readonly ScriptedRequest<RequestBody<EventFromLogic<M>>, Type>[]
   )[];
   readonly network?: Partial<NetworkAssumptions>;
   /** Whether a crashed node restarts, which is the default, or stays down. */
@@ -126,7 +129,9 @@ const OPTION_NAMES = [
  * });
  * @throws UsageError that names the wrong option
  */
-export function protocol<M extends AnyStateMachine>(options: ProtocolOptions<M>): ProtocolDefinition {
+export function protocol<M extends AnyStateMachine, Type extends string>(
+  options: ProtocolOptions<M, Type>,
+): ProtocolDefinition {
   const {
     node,
     workload = null,

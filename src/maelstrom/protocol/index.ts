@@ -10,6 +10,7 @@
  * @module actorum/protocol
  */
 
+export type { Json } from '../../../machines/json.ts';
 export {
   type Call as RpcInput,
   type Computed,

@@ -55,13 +55,16 @@ export type RegisterOperation =
 
 /** The requests of `lin-kv`. `Extra` has further fields of each reply. */
 export type RegisterRequest<Extra = object> =
-  | RequestEvent<'read', { key: number }, { value: number | null } & Extra>
-  | RequestEvent<'write', { key: number; value: number }, Extra>
-  | RequestEvent<'cas', { key: number; from: number; to: number }, Extra>;
+  | RequestEvent<'read', { key: Json }, { value: Json } & Extra>
+  | RequestEvent<'write', { key: Json; value: Json }, Extra>
+  | RequestEvent<'cas', { key: Json; from: Json; to: Json; create_if_not_exists?: boolean }, Extra>;
+
+/** A version vector: the number of writes of each client or node. */
+export type VersionVector = Readonly<Record<string, number>>;
 
 /** The requests that the clients of each workload send, with the replies that they expect. See docs/workloads.md. */
 export type Requests = {
-  echo: RequestEvent<'echo', { echo: string }, { echo: string }>;
+  echo: RequestEvent<'echo', { echo: Json }, { echo: Json }>;
   'unique-ids': RequestEvent<'generate', object, { id: Json }>;
   broadcast:
     | RequestEvent<'topology', { topology: Record<string, string[]> }>
@@ -73,11 +76,11 @@ export type Requests = {
   'g-counter': RequestEvent<'add', { delta: number }> | RequestEvent<'read', object, { value: number }>;
   'pn-counter': Requests['g-counter'];
   kafka:
-    | RequestEvent<'send', { key: string; msg: number }, { offset: number }>
+    | RequestEvent<'send', { key: string; msg: Json }, { offset: number }>
     | RequestEvent<
         'poll',
         { offsets: Record<string, number> },
-        { msgs: Record<string, [offset: number, msg: number][]> }
+        { msgs: Record<string, [offset: number, msg: Json][]> }
       >
     | RequestEvent<'commit_offsets', { offsets: Record<string, number> }>
     | RequestEvent<'list_committed_offsets', { keys: string[] }, { offsets: Record<string, number> }>;
@@ -89,16 +92,25 @@ export type Requests = {
     | RegisterRequest<{ commit_index: number }>
     | RequestEvent<
         'ryw_read',
-        { key: number; last_write_index?: number; prefer_follower?: boolean },
-        { value: number | null; served_by: string } & (
+        { key: Json; last_write_index: number; prefer_follower?: boolean },
+        { value: Json; served_by: string } & (
           | { follower_applied_index: number; waited_ms: number }
-          | { commit_index: number; reason: 'leader_preferred' | 'follower_behind_redirected_to_leader' }
+          | { reason: 'leader_preferred' | 'follower_behind_redirected_to_leader'; commit_index?: number }
         )
       >;
   'lww-kv':
-    | RequestEvent<'write', { key: number; value: number }, { ts: number }>
-    | RequestEvent<'kv_read', { key: number }, { key: number; value: number; ts: number }>
-    | RequestEvent<'kv_delete', { key: number }, { ts: number }>;
+    | RequestEvent<'write', { key: Json; value: Json }, { ts: number }>
+    | RequestEvent<'kv_read', { key: Json }, { key: Json; value: Json; ts: number }>
+    | RequestEvent<'kv_delete', { key: Json }, { ts: number }>
+    | RequestEvent<'kv_merge', { entries: Record<string, { value: Json; ts: number }> }, { updated: number }>
+    | RequestEvent<'set_mode', { mode: 'lww' | 'vv' }>
+    | RequestEvent<'vv_write', { key: Json; value: Json; context: VersionVector }, { vc: VersionVector }>
+    | RequestEvent<
+        'vv_read',
+        { key: Json },
+        { values: readonly { value: Json; vc: VersionVector }[]; conflict: boolean }
+      >
+    | RequestEvent<'vv_delete', { key: Json; context: VersionVector }, { vc: VersionVector }>;
 };
 
 /**

@@ -63,7 +63,10 @@ export function explainLosses(
 ): Loss[] {
   const rivals = rivalsByKey(writes);
   const held = new Map(finals.flatMap(({ key, values }) => [...values].map((id) => [key, writes.get(id)])));
+  const readsByKey = new Map(reads.map(({ key }) => [key, [] as StoreRead[]]));
+  for (const read of reads) readsByKey.get(read.key)?.push(read);
   const losses = lost.map((write) => {
+    if (write.ts === undefined) return lostWithoutTimestamp(write, readsByKey.get(write.key) ?? [], writes);
     const [earlier, later] = winnersOf(write, rivals.get(write.key) ?? [], writes);
     if (earlier !== undefined) return lostToClocks(write, earlier, circumstances);
     return later === undefined
@@ -102,7 +105,6 @@ function winnersOf(
   rivals: readonly Rival[],
   writes: StoreHistory['writes'],
 ): [earlier: StoreWrite | undefined, later: StoreWrite | undefined] {
-  if (write.ts === undefined) return [undefined, undefined];
   const next = rivals.findIndex((rival) => endOf(rival.write) > write.invocation.index);
   const ended = next < 0 ? rivals : rivals.slice(0, next);
   const seen = write.saw.flatMap((id) => writes.get(id) ?? []).filter(({ ts }) => ts !== undefined);
@@ -138,8 +140,6 @@ function told(write: StoreWrite, winner: StoreWrite, reason: LossReason, when: s
 
 function unexplained(write: StoreWrite, held: StoreWrite | undefined): Loss {
   const lost = `${nodeOf(write)}'s write of ${write.id}`;
-  // Stores without timestamps must not lose any writes, so there is no further explanation.
-  if (write.ts === undefined) return { write, winner: null, reason: 'unknown', text: describeLoss(write) };
   if (held === undefined || held.ts !== undefined) {
     const text = `${lost} is gone, and the history shows no write with a larger timestamp.`;
     return { write, winner: null, reason: 'unknown', text };
@@ -148,9 +148,33 @@ function unexplained(write: StoreWrite, held: StoreWrite | undefined): Loss {
   return { write, winner: held, reason: 'unknown', text };
 }
 
-/** Describes a lost write in one line, without a reason. */
-export function describeLoss(write: StoreWrite): string {
-  return `${describeWrite(write)} is lost: no node holds it, and no client replaced it after reading it`;
+/**
+ * Without timestamps, only reads show what has replaced a write. The witness is the first read that lacks it at a node
+ * that had it. The winner is a value of that read that was never a sibling of the lost write.
+ */
+function lostWithoutTimestamp(
+  write: StoreWrite,
+  reads: readonly StoreRead[],
+  writes: StoreHistory['writes'],
+): Loss {
+  const holders = new Set<string>();
+  const siblings = new Set<string>();
+  const lost = `${describeWrite(write)} is lost`;
+  for (const witness of reads) {
+    const { node, values, invocation } = witness;
+    if (invocation.index > endOf(write)) holders.add(nodeOf(write));
+    if (values.includes(write.id)) {
+      holders.add(node);
+      for (const id of values) siblings.add(id);
+    } else if (holders.has(node)) {
+      const winner = writes.get(values.find((id) => !siblings.has(id)) ?? '');
+      if (winner === undefined) break;
+      const text = `${lost}: ${node} replaced it with ${describeWrite(winner)}, whose client had not read it`;
+      return { write, winner, witness, reason: 'unread', text };
+    }
+  }
+  const text = `${lost}: no node holds it, and no client replaced it after reading it`;
+  return { write, winner: null, reason: 'unknown', text };
 }
 
 /**

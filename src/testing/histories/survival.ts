@@ -135,7 +135,9 @@ function divergences(finals: readonly FinalRead[]): string[] {
     const other = first.get(read.key);
     if (other === undefined) first.set(read.key, read);
     if (other === undefined || sameSet(other.values, read.values)) return [];
-    const [a, b] = [other, read].map(({ node, values }) => `${node} holds ${show([...values])}`);
+    const [a, b] = [other, read].map(
+      ({ node, values }) => `${node} holds ${show([...values].map((text) => JSON.parse(text)))}`,
+    );
     return [`key ${read.key} did not converge: ${a}, ${b}`];
   });
 }

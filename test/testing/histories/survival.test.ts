@@ -105,7 +105,13 @@ describe('the verdict for vv is "illegal" when', () => {
     const result = vv(new Story().wrote(1).wrote(2).finally('n1', 2));
     expect(result).toMatchObject({ verdict: 'illegal', lost: 1, held: 1 });
     expect(result.reason).toBe(
-      'the write of 1 to key "x" at n1 (0.0 ms) is lost: no node holds it, and no client replaced it after reading it',
+      'the write of 1 to key "x" at n1 is lost: n1 replaced it with the write of 2 to key "x" at n1 (2.0 ms), whose client had not read it',
+    );
+  });
+
+  it('a write is gone, and nothing is in its place', () => {
+    expect(vv(new Story().wrote(1).finally('n1')).reason).toBe(
+      'the write of 1 to key "x" at n1 is lost: no node holds it, and no client replaced it after reading it',
     );
   });
 
@@ -132,7 +138,7 @@ describe('the verdict for vv is "illegal" when', () => {
   it('two nodes have different values', () => {
     const result = vv(new Story().wrote(1).wrote(2).finally('n1', 1, 2).finally('n2', 1));
     expect(result).toMatchObject({ verdict: 'illegal', converged: false });
-    expect(result.reason).toBe('key "x" did not converge: n1 holds ["1","2"], n2 holds ["1"]');
+    expect(result.reason).toBe('key "x" did not converge: n1 holds [1,2], n2 holds [1]');
   });
 
   it('a read returns a value that was never written', () => {

@@ -113,7 +113,7 @@ describe.concurrent('a faulty conflict store', () => {
       const { code, text, results } = await refuted('overwrite', ['--mode', 'vv']);
       expect(code).toBe(1);
       expect(survivalOf(results).lost).toBeGreaterThan(0);
-      expect(text).toMatch(/^FAILED: vv: the write of \d+ to key \d+ at n\d .* is lost: /m);
+      expect(text).toMatch(/^FAILED: vv: the write of \d+ to key "k\d+" at n\d .* is lost: /m);
     },
   );
 

@@ -1,6 +1,8 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { lwwKv } from '../../../src/testing/workloads/lww-kv.ts';
 import { replyProblem } from '../../../src/testing/workloads/replies.ts';
+import { toBasic } from '../../../src/testing/workloads/workload.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 const problem = (request: string, reply: object): string | undefined =>
   replyProblem(lwwKv('vv').replies, request, { type: `${request}_ok`, ...reply }, 'n1');
@@ -35,4 +37,36 @@ test.each([
   ['set_mode', { mode: 'vv' }, 'with the field "mode", which set_mode_ok does not have'],
 ])('%s rejects the reply %j', (request, reply, text) => {
   expect(problem(request, reply)).toContain(text);
+});
+
+describe("the clients of a user's version vectors", () => {
+  const createClients = () =>
+    toBasic(lwwKv('vv')).clients({
+      prng: new Prng(1),
+      count: 1,
+      keys: 1,
+      nodes: () => ['n1'],
+      mix: { write: 1 },
+    });
+
+  test('always send a context that covers their own writes', () => {
+    const clients = createClients();
+    for (let count = 0; count < 20; count += 1) {
+      const call = clients.next(0);
+      expect(call.request).toEqual({
+        type: 'vv_write',
+        key: 'k0',
+        value: count + 1,
+        context: count ? { c1: count } : {},
+      });
+      clients.ended(0, call, { type: 'vv_write_ok', vc: { c1: count + 1 } });
+    }
+  });
+
+  test('leave a key after a write of unknown outcome, and still read it in the end', () => {
+    const clients = createClients();
+    clients.ended(0, clients.next(0), 'no reply');
+    expect(clients.next(0).request.key).toBe('k1');
+    expect([...clients.finalCalls('n1')].map(({ request }) => request.key)).toEqual(['k0', 'k1']);
+  });
 });

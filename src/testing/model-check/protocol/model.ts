@@ -268,6 +268,10 @@ export class ProtocolModel {
   enqueue(queue: readonly Message[], arrived: readonly Message[]): Message[] | null {
     const extended = [...queue];
     for (const message of arrived) {
+      // A client takes only the first reply to a request.
+      const isSameReply = ({ dest, body }: Message) =>
+        dest === message.dest && body.in_reply_to === message.body.in_reply_to;
+      if (isClient(message.dest) && extended.some(isSameReply)) continue;
       if (queue.filter((one) => one === message).length < this.limits.copies) extended.push(message);
       // A message that the network may duplicate can arrive any number of times anyway.
       else if (!this.#isDuplicable(message)) {

@@ -1,0 +1,286 @@
+import { describe, expect, it } from 'vitest';
+import { type AnyEventObject, assign, createMachine, enqueueActions } from 'xstate';
+import { checkCommand } from '../../../../src/cli/check.ts';
+import {
+  always,
+  type ClusterStatus,
+  eventually,
+  type ProtocolDefinition,
+  protocol,
+  reply,
+  send,
+  sometimes,
+} from '../../../../src/maelstrom/protocol/index.ts';
+import { loadProtocol } from '../../../../src/maelstrom/protocol/load.ts';
+import { check } from '../../../../src/testing/model-check/check.ts';
+import { CALM, drawProtocolOptions } from '../../../../src/testing/simulator/options.ts';
+import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
+import { summarizeProtocol } from '../../../../src/testing/simulator/read-options.ts';
+import { runCommand } from '../../../support/command.ts';
+
+function define(config: object, options: object): ProtocolDefinition {
+  return protocol({ node: createMachine(config), ...options } as never);
+}
+
+function simulate(definition: ProtocolDefinition): string | null {
+  const options = { ...drawProtocolOptions(1, summarizeProtocol(definition)), ...CALM, seconds: 1 };
+  return new ProtocolRun(definition, options).run().failure;
+}
+
+async function loadExample(name: string, changes: object): Promise<ProtocolDefinition> {
+  return { ...(await loadProtocol(`examples/protocols/${name}.ts`, true)), ...changes };
+}
+
+// test/project/lessons.test.ts checks the solutions, and stores.test.ts the other workloads.
+it.each([
+  ['echo', 'wrong-echo'],
+  ['unique-ids', 'duplicate-id'],
+  ['g-set', 'lost-element'],
+  ['g-counter', 'wrong-count'],
+  ['pn-counter', 'wrong-count'],
+  ['kafka', 'inconsistent-offsets'],
+  ['txn-list-append', 'G-single-realtime'],
+  ['txn-rw-register', 'G1b'],
+])('the checker of the workload refutes the naive chart %s', async (name, anomaly) => {
+  const result = await runCommand(checkCommand, [`examples/protocols/naive/${name}.ts`, '--nodes', '2']);
+  expect(result).toMatchObject({ status: 1, stdout: expect.stringContaining(`\n${anomaly}: `) });
+});
+
+it.each([
+  ['naive/broadcast', { properties: [] }, 'every message reaches every node'],
+  ['naive/txn-rw-register', { workload: 'txn-rw-register' }, 'the transactions are strict-serializable'],
+  [
+    'txn-read-committed',
+    {
+      workload: 'txn-rw-register',
+      requests: [
+        [
+          ['n1', { type: 'txn', txn: [['w', 0, 1]] }],
+          ['n2', { type: 'txn', txn: [['r', 0, null]] }],
+        ],
+      ],
+    },
+    'the transactions are strict-serializable',
+  ],
+])('%s with %j violates its workload', async (name, changes, property) => {
+  expect(check(await loadExample(name, changes), { nodes: 2 })).toMatchObject({ property });
+});
+
+describe('the final reads', () => {
+  it('find a write that a crash has erased', async () => {
+    const volatile = await loadExample('g-counter', { durable: [], properties: [] });
+    expect(check(volatile, { nodes: 2 }).verdict).toBe('holds');
+    expect(check(volatile, { nodes: 2, crashes: 1 }).property).toBe('every node ends with the sum');
+  });
+
+  it('excuse what only a stopped node knew', async () => {
+    const stopping = await loadExample('g-counter', { failures: 'crash-stop', properties: [] });
+    expect(check(stopping, { nodes: 2, crashes: 1 }).verdict).toBe('holds');
+  });
+
+  it('wait for a slow timer', () => {
+    const slow = define(
+      {
+        context: { sum: 0 },
+        on: {
+          add: { actions: [assign({ sum: ({ event }) => event.delta }), reply({ type: 'add_ok' })] },
+          gossip: { actions: assign({ sum: ({ context, event }) => Math.max(context.sum, event.sum) }) },
+          read: { actions: reply(({ context }) => ({ type: 'read_ok', value: context.sum })) },
+        },
+        initial: 'waiting',
+        states: {
+          waiting: {
+            after: {
+              9000: {
+                target: 'waiting',
+                reenter: true,
+                actions: send('n2', ({ context }) => ({ type: 'gossip', sum: context.sum })),
+              },
+            },
+          },
+        },
+      },
+      { workload: 'g-counter', requests: [['n1', { type: 'add', delta: 1 }]] },
+    );
+    expect(check(slow, { nodes: 2 }).verdict).toBe('holds');
+  });
+
+  it.each([
+    ['is ignored', {}, 'every node ends with the sum'],
+    [
+      'is always refused',
+      { read: { actions: reply({ type: 'error', code: 11 }) } },
+      'every node ends with the sum',
+    ],
+    ['is malformed', { read: { actions: reply({ type: 'read_ok' }) } }, 'without the field "value"'],
+    ['throws', { read: { actions: () => JSON.parse('') } }, 'the chart throws'],
+  ])('fail if one %s', (_, on, text) => {
+    const definition = define(
+      { on: { add: { actions: reply({ type: 'add_ok' }) }, ...on } },
+      { workload: 'g-counter', requests: [['n1', { type: 'add', delta: 0 }]] },
+    );
+    expect(check(definition, { nodes: 1 }).property).toContain(text);
+  });
+});
+
+describe('a client with several requests', () => {
+  /** `take` returns the node's next ticket, and `show` notes one. */
+  const tickets = {
+    context: { next: 7, shown: null },
+    on: {
+      take: {
+        actions: enqueueActions(({ context, enqueue }) => {
+          enqueue(reply({ type: 'take_ok', ticket: context.next }));
+          enqueue.assign({ next: context.next + 1 });
+        }),
+      },
+      show: { actions: [assign({ shown: ({ event }) => event.ticket }), reply({ type: 'show_ok' })] },
+      refuse: {
+        actions: reply(({ event }: { event: AnyEventObject }) => ({ type: 'error', code: event.code })),
+      },
+    },
+  };
+  const take = ['n1', { type: 'take' }];
+  const show = ['n2', (taken: AnyEventObject) => ({ type: 'show', ticket: taken.ticket })];
+  const neverShows = (ticket: number) =>
+    always(
+      'it is not shown',
+      (nodes: { n2: { context: { shown: number } } }) => nodes.n2.context.shown !== ticket,
+    );
+
+  it('uses its own earlier replies, in check and in sim', () => {
+    const alone = (ticket: number) =>
+      define(tickets, { requests: [[take, show]], properties: [neverShows(ticket)] });
+    expect(check(alone(7)).trace.map(({ actor, event }) => `${actor} ${event.type}`)).toEqual([
+      'n1 take',
+      'c1 take_ok',
+      'n2 show',
+    ]);
+    expect(check(alone(8)).verdict).toBe('holds');
+    expect(simulate(alone(7))).toContain('it is not shown');
+    expect(simulate(alone(8))).toBeNull();
+    expect(
+      check(define(tickets, { requests: [[take, show], take], properties: [neverShows(8)] })).verdict,
+    ).toBe('violated');
+  });
+
+  it.each([
+    [11, 'holds'],
+    [20, 'violated'],
+  ])('after error %i, the property about its next request %s', (code, verdict) => {
+    const requests = [
+      [
+        ['n1', { type: 'refuse', code }],
+        ['n2', { type: 'show', ticket: 1 }],
+      ],
+    ];
+    const definition = define(tickets, { requests, properties: [neverShows(1)] });
+    expect(check(definition).verdict).toBe(verdict);
+    expect(simulate(definition) === null).toBe(verdict === 'holds');
+  });
+
+  it('is refused if its function returns no body', () => {
+    const definition = define(tickets, {
+      requests: [[take, ['n2', () => undefined]]],
+      properties: [neverShows(1)],
+    });
+    expect(() => check(definition)).toThrow(
+      '"requests" has no valid body for n2 after the replies [{"type":"take_ok"',
+    );
+  });
+
+  const ticketsOf = ({ history }: ClusterStatus) => history.map((call) => call.reply?.ticket);
+
+  it('appears in the history of a property, in check and in sim', () => {
+    const unique = always(
+      'tickets are unique',
+      (_, status: ClusterStatus) => new Set(ticketsOf(status)).size === status.history.length,
+    );
+    const atOneNode = define(tickets, { requests: [[take, take], take], properties: [unique] });
+    const atTwoNodes = define(tickets, {
+      requests: [[take, ['n2', { type: 'take' }]]],
+      properties: [unique],
+    });
+    expect([check(atOneNode).verdict, simulate(atOneNode)]).toEqual(['holds', null]);
+    expect(check(atTwoNodes).property).toBe('tickets are unique');
+    expect(simulate(atTwoNodes)).toContain('tickets are unique');
+  });
+
+  it('shows a property each order of calls that leave the same states', () => {
+    const precedes = (first: string) =>
+      sometimes(
+        `${first} is first`,
+        (_, { history: [a, b] }: ClusterStatus) => a?.client === first && a.end < Number(b?.start),
+      );
+    const requests = [take, ['n2', { type: 'take' }]];
+    expect(check(define(tickets, { requests, properties: [precedes('c1'), precedes('c2')] })).verdict).toBe(
+      'holds',
+    );
+  });
+
+  it('shows the history to a liveness property', () => {
+    const answered = eventually('all get replies', (_, { history }: ClusterStatus) =>
+      history.every((call) => call.reply !== null),
+    );
+    expect(check(define(tickets, { requests: [[take, show]], properties: [answered] })).verdict).toBe(
+      'holds',
+    );
+    expect(
+      check(define(tickets, { requests: [[take, ['n2', { type: 'other' }]]], properties: [answered] }))
+        .property,
+    ).toBe('all get replies');
+  });
+});
+
+describe('correct stores pass with unusual requests', () => {
+  const write = (value: unknown, context: object) => ({ type: 'vv_write', key: { a: 1 }, value, context });
+  const read = (token: number) => ['n2', { type: 'ryw_read', key: 'x', last_write_index: token }];
+
+  it.each([
+    [
+      'version-vectors',
+      'a context written by hand',
+      [
+        ['n1', write('a', {})],
+        ['n2', write({ b: null }, { c1: 1 })],
+      ],
+    ],
+    [
+      'version-vectors',
+      'two blind writes of one client',
+      [
+        [
+          ['n1', write('a', {})],
+          ['n2', write('b', {})],
+        ],
+      ],
+    ],
+    [
+      'lww',
+      'a merge',
+      [['n1', { type: 'kv_merge', entries: { x: { value: 'a', ts: 5 }, y: { value: 'b', ts: 5 } } }]],
+    ],
+    [
+      'read-your-writes',
+      'a token beyond the log',
+      [[['n1', { type: 'write', key: 'x', value: 1 }], read(15), read(1)]],
+    ],
+    [
+      'read-your-writes',
+      'a token below the last write',
+      [[['n1', { type: 'write', key: 'x', value: 1 }], read(0)]],
+    ],
+  ])('%s: %s', async (name, _, requests) => {
+    expect(check(await loadExample(name, { requests }), { nodes: 2 })).toMatchObject({ verdict: 'holds' });
+  });
+
+  it('but two writes of one value are a usage error', async () => {
+    const definition = await loadExample('version-vectors', {
+      requests: [
+        ['n1', write('a', {})],
+        ['n2', write('a', {})],
+      ],
+    });
+    expect(() => check(definition)).toThrow('"requests" writes the value "a" twice');
+  });
+});
