@@ -1,4 +1,5 @@
-import { appendFileSync, statfsSync, statSync, truncateSync } from 'node:fs';
+import { statfsSync, statSync } from 'node:fs';
+import { appendFile, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 
 /** The use of a node's file system, in bytes. */
@@ -33,12 +34,17 @@ export const SMALL_FILES_BYTES = MIB / 4;
  * Measures the space of a data directory, and decides when it counts as full. It also keeps a part of the reserve in a
  * file without content, the ballast, as CockroachDB does. Other programs cannot take that part. So the node can start
  * and delete data on a file system that they have filled.
+ *
+ * The ballast changes in the thread pool, because a write to a frozen file system blocks its thread.
  */
 export class DiskSpace {
   readonly #directory: string;
   #isFull = false;
   /** The largest argument of `ensureSpace` since the last call of `fillBallast`. */
   #requestedBytes = 0;
+  /** Resolves when the latest change of the ballast has ended. Each waits for the one before it. */
+  #latest: Promise<unknown> = Promise.resolve();
+  #isFilling = false;
 
   constructor(directory: string) {
     this.#directory = directory;
@@ -71,6 +77,27 @@ export class DiskSpace {
 
   /** Grows the ballast towards its full size, but leaves the space that recent writes have requested. */
   fillBallast(): void {
+    if (this.#isFilling) return;
+    this.#isFilling = true;
+    this.#latest = this.#latest.then(() => this.#fill());
+  }
+
+  /**
+   * Shrinks the ballast by as much as a write of this size needs.
+   * @returns whether the file system now has that space
+   */
+  ensureSpace(bytes: number): Promise<boolean> {
+    const hasSpace = this.#latest.then(() => this.#release(bytes));
+    this.#latest = hasSpace;
+    return hasSpace;
+  }
+
+  /** Waits for the changes of the ballast that have been requested. */
+  async settle(): Promise<void> {
+    await this.#latest;
+  }
+
+  async #fill(): Promise<void> {
     const keptFreeBytes = Math.max(SMALL_FILES_BYTES, this.#requestedBytes);
     this.#requestedBytes = 0;
     try {
@@ -78,23 +105,20 @@ export class DiskSpace {
       const targetBytes = Math.min(MAX_BALLAST_BYTES, Math.floor(reserveBytesOf(totalBytes) / 2));
       const addedBytes = Math.min(targetBytes - this.#fileSize(BALLAST_FILE), availableBytes - keptFreeBytes);
       if (addedBytes > 0)
-        appendFileSync(join(this.#directory, BALLAST_FILE), Buffer.alloc(addedBytes), { mode: 0o600 });
+        await appendFile(join(this.#directory, BALLAST_FILE), Buffer.alloc(addedBytes), { mode: 0o600 });
     } catch {
       // A quota, or another program, has left less space than it seemed. The next call tries again.
     }
+    this.#isFilling = false;
   }
 
-  /**
-   * Shrinks the ballast by as much as a write of this size needs.
-   * @returns whether the file system now has that space
-   */
-  ensureSpace(bytes: number): boolean {
+  async #release(bytes: number): Promise<boolean> {
     this.#requestedBytes = Math.max(this.#requestedBytes, bytes);
     try {
       const missingBytes = bytes - this.#statFileSystem().availableBytes;
       const ballastBytes = missingBytes > 0 ? this.#fileSize(BALLAST_FILE) : 0;
       if (ballastBytes > 0)
-        truncateSync(join(this.#directory, BALLAST_FILE), Math.max(0, ballastBytes - missingBytes));
+        await truncate(join(this.#directory, BALLAST_FILE), Math.max(0, ballastBytes - missingBytes));
       return missingBytes <= ballastBytes;
     } catch {
       // The directory is gone, or its device has failed. The write reports that.

@@ -37,8 +37,9 @@ export async function openDirectory(
   validate?: (superblock: Superblock) => void | Promise<void>,
 ): Promise<DurableDirectory> {
   const space = new DiskSpace(directory);
+  const hasSpace = await space.ensureSpace(SMALL_FILES_BYTES);
   const releaseLock = lockDirectory(directory, () => {
-    if (!space.ensureSpace(SMALL_FILES_BYTES) && findLockHolder(directory) === null) trimJournals(directory);
+    if (!hasSpace && findLockHolder(directory) === null) trimJournals(directory);
   });
   let database: LmdbEngine | undefined;
   try {
@@ -73,6 +74,7 @@ export async function openDirectory(
       },
       async close() {
         await engine.close();
+        await space.settle();
         releaseLock();
       },
     };
@@ -96,6 +98,6 @@ async function shrinkDatabase(database: LmdbEngine, space: DiskSpace): Promise<v
       `a copy of the data needs ${formatBytes(neededBytes)}, and ${formatBytes(freeBytes)} are free; delete more data, or free other space`,
     );
   }
-  space.ensureSpace(neededBytes);
+  await space.ensureSpace(neededBytes);
   await database.shrink();
 }

@@ -44,7 +44,7 @@ const APPEND_FLAGS = IS_SYNCED_BY_WRITE ? constants.O_RDWR | constants.O_DSYNC :
 const WRITE_FAILURE_KIND = IS_SYNCED_BY_WRITE ? 'sync' : 'io';
 
 type Done = (failure: DiskFailure | null) => void;
-type EnsureSpace = (bytes: number) => void;
+type EnsureSpace = (bytes: number) => Promise<unknown>;
 /** A storage engine with open files. `close` waits for running commits. */
 type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
 
@@ -104,7 +104,7 @@ class DirectoryJournal implements JournalFiles {
     { readonly fd: number; readonly preallocatedBytes: number; endOffset: number }
   >();
 
-  constructor(directory: string, ensureSpace: EnsureSpace = () => {}) {
+  constructor(directory: string, ensureSpace: EnsureSpace = async () => {}) {
     this.#ensureSpace = ensureSpace;
     this.#directory = directory;
     this.paths = [join(directory, 'journal.0'), join(directory, 'journal.1')];
@@ -143,7 +143,6 @@ class DirectoryJournal implements JournalFiles {
     invariant(file.endOffset % PAGE_BYTES === 0, 'no two frames share a page');
     const { fd, endOffset: start } = file;
     file.endOffset += frame.length;
-    if (file.endOffset > file.preallocatedBytes) this.#ensureSpace(frame.length);
     const writeFrom = (frameOffset: number): void => {
       write(
         fd,
@@ -162,7 +161,8 @@ class DirectoryJournal implements JournalFiles {
         },
       );
     };
-    writeFrom(0);
+    if (file.endOffset <= file.preallocatedBytes) writeFrom(0);
+    else void this.#ensureSpace(frame.length).then(() => writeFrom(0));
   }
 
   async close(path: string): Promise<void> {
@@ -189,7 +189,7 @@ class DirectoryJournal implements JournalFiles {
  */
 async function preallocate(path: string, ensureSpace: EnsureSpace): Promise<number> {
   const fd = await promisify(open)(path, 'w');
-  ensureSpace(PREALLOCATED_BYTES);
+  await ensureSpace(PREALLOCATED_BYTES);
   let position = 0;
   try {
     while (position < PREALLOCATED_BYTES) {

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
-import { renameSync, statfsSync } from 'node:fs';
-import { mkdir, open as openFile, rm } from 'node:fs/promises';
+import { statfsSync } from 'node:fs';
+import { mkdir, open as openFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
 import { invariant } from '../../../machines/assert.ts';
@@ -31,7 +31,8 @@ const FIRST_BATCH: readonly Put<Bytes>[] = [
 /**
  * A storage engine on LMDB, which stores a copy-on-write tree of pages in one file. A commit calls back after both of
  * LMDB's syncs: that of the pages, and that of the page with the new root. By default, lmdb-js would report it
- * earlier. LMDB only writes: reads go through `LmdbReader`, which verifies each page.
+ * earlier. LMDB only writes: reads go through `LmdbReader`, which verifies each page. A read transaction of
+ * LMDB would also write to its lock file, and so block the event loop while the file system is frozen.
  */
 export class LmdbEngine implements Engine<Bytes> {
   #db: Database;
@@ -45,8 +46,8 @@ export class LmdbEngine implements Engine<Bytes> {
    */
   #latestShrink: Promise<unknown> = Promise.resolve();
   defragmentation: AbortController | null = null;
-  /** Called before each commit, with an estimate of the space that it needs. */
-  beforeCommit: (bytes: number) => void = () => {};
+  /** Called and awaited before each commit, with an estimate of the space that it needs. */
+  beforeCommit: (bytes: number) => unknown = () => {};
 
   private constructor(db: Database, file: string) {
     this.#db = db;
@@ -82,9 +83,7 @@ export class LmdbEngine implements Engine<Bytes> {
 
   /** The size of the pages that hold records. The rest of the file is reused before the file grows. */
   get usedBytes(): number {
-    const { pageSize, treeBranchPageCount, treeLeafPageCount, overflowPages } =
-      this.#db.getStats() as DatabaseStats;
-    return pageSize * (treeBranchPageCount + treeLeafPageCount + overflowPages);
+    return this.#reader.usedBytes;
   }
 
   get(key: Key): Bytes | null {
@@ -157,7 +156,7 @@ export class LmdbEngine implements Engine<Bytes> {
   async #writeBatch(batch: readonly Put<Bytes>[]): Promise<void> {
     const db = this.#db;
     // In the worst case, each record changes a page of its own.
-    this.beforeCommit(
+    await this.beforeCommit(
       batch.reduce((sum, [, value]) => sum + PAGE_BYTES + (value?.length ?? 0), 16 * PAGE_BYTES),
     );
     await db.batch(() => {
@@ -166,7 +165,6 @@ export class LmdbEngine implements Engine<Bytes> {
         else db.put(encodeKey(key), value as Buffer);
       }
     });
-    db.resetReadTxn();
     this.#reader.followCommit();
   }
 
@@ -211,7 +209,7 @@ export class LmdbEngine implements Engine<Bytes> {
     try {
       const failure = await new Promise<DiskFailure | null>((done) => copy.commit(FIRST_BATCH, done));
       if (failure !== null) throw new Error(failure.text);
-      renameSync(copy.#path, this.#path);
+      await rename(copy.#path, this.#path);
     } catch (error) {
       await copy.close();
       throw error;
@@ -224,10 +222,6 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 }
 
-type DatabaseStats = Record<
-  'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages',
-  number
->;
 type CommitError = Error & { commitError?: Promise<never> };
 type NativeError = Error & { code?: number };
 

@@ -13,7 +13,7 @@ import {
 const MAGIC = 0xbeefc0de;
 /** Offsets of the fields of MDB_meta and MDB_db. */
 const META_OFFSETS = { magic: 0, pageBytes: 24, freeTree: 24, mainTree: 72, lastPage: 120, transaction: 128 };
-const TREE_OFFSETS = { flags: 4, height: 6, count: 32, root: 40 };
+const TREE_OFFSETS = { flags: 4, height: 6, branches: 8, leaves: 16, overflows: 24, count: 32, root: 40 };
 const META_BYTES = HEADER_BYTES + 144;
 /** The flags of a tree that change the order of its keys, or allow duplicates. */
 const ORDER_FLAGS = 0x7e;
@@ -26,7 +26,12 @@ const MAX_FULL_CHECK_BYTES = 64 * 1024 * 1024;
 const SLAB_PAGES = 16;
 
 /** A leaf has the height 1, and an empty tree 0. */
-export type Tree = { readonly root: number; readonly height: number; readonly count: number };
+export type Tree = {
+  readonly root: number;
+  readonly height: number;
+  readonly count: number;
+  readonly pages: number;
+};
 
 /** The database after one transaction: the tree of its records, and the tree that lists its unused pages. */
 export type Commit = {
@@ -163,6 +168,10 @@ function readTree(bytes: Buffer): Tree {
     root: readNumber64(bytes, TREE_OFFSETS.root),
     height: bytes.readUInt16LE(TREE_OFFSETS.height),
     count: readNumber64(bytes, TREE_OFFSETS.count),
+    pages:
+      readNumber64(bytes, TREE_OFFSETS.branches) +
+      readNumber64(bytes, TREE_OFFSETS.leaves) +
+      readNumber64(bytes, TREE_OFFSETS.overflows),
   };
 }
 

@@ -7,7 +7,7 @@ import type { Page } from './lmdb-page.ts';
 
 /** Enough for the leaves of about 100,000 large values, which a list of their keys reads in any order. */
 const CACHED_PAGES = 4096;
-const EMPTY_TREE: Tree = { root: 0, height: 0, count: 0 };
+const EMPTY_TREE: Tree = { root: 0, height: 0, count: 0, pages: 0 };
 
 type StoredRecord = readonly [key: Key, value: Buffer];
 
@@ -35,6 +35,11 @@ export class LmdbReader {
       this.close();
       throw error;
     }
+  }
+
+  /** The size of the pages that hold records. */
+  get usedBytes(): number {
+    return this.#commit.mainTree.pages * this.#file.pageBytes;
   }
 
   /** Switches to the commit that LMDB has just made. Call it after each commit, and stop committing if it throws. */

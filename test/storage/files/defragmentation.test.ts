@@ -55,7 +55,7 @@ async function intercept(onStep: (name: string) => void): Promise<void> {
     ['create the folder', fs.promises, 'mkdir'],
     ['sync the copy', Object.getPrototypeOf(handle), 'sync'],
     ['commit', LmdbEngine.prototype, 'commit'],
-    ['rename', fs, 'renameSync'],
+    ['rename', fs.promises, 'rename'],
     ['remove the folder', fs.promises, 'rm'],
   ] as const;
   const { fsync } = fs;
