@@ -16,7 +16,7 @@ export type LeaderLinkSettings = {
   readonly maxForwardedBytes: number;
 };
 
-/** If the leader sends no response for this long, all large requests in flight are assumed to be lost. */
+/** A large request counts as lost if the leader has sent no response for this long since it was forwarded. */
 const MAX_SILENCE_MS = 2000;
 /** After this long, a large request counts as lost, even if the leader still responds to other kinds of request. */
 const MAX_IN_FLIGHT_MS = 10_000;
@@ -101,14 +101,14 @@ export class LeaderLink {
    */
   reserveBytes(context: RequestContext, nowMs: number): boolean {
     const bytes = largeRequestBytes(context);
-    if (this.#lastResponseMs + MAX_SILENCE_MS <= nowMs) this.#largeRequestsInFlight.clear();
     let inFlightBytes = 0;
     for (const [number, request] of this.#largeRequestsInFlight) {
       // Stop counting lost requests as in flight. A lost request that has timed out is never retried, so no response
       // would ever remove it from `#largeRequestsInFlight`.
       const isLost =
         request.forwardedMs + 2 * this.#settings.retryMs <= nowMs && this.#hasLaterResponse(request);
-      if (isLost || request.forwardedMs + MAX_IN_FLIGHT_MS <= nowMs)
+      const isUnanswered = Math.max(request.forwardedMs, this.#lastResponseMs) + MAX_SILENCE_MS <= nowMs;
+      if (isLost || isUnanswered || request.forwardedMs + MAX_IN_FLIGHT_MS <= nowMs)
         this.#largeRequestsInFlight.delete(number);
       else inFlightBytes += request.bytes;
     }

@@ -57,10 +57,13 @@ export type RequestsSettings = LeaderLinkSettings & {
   readonly maxMessageBytes: number;
 };
 
+/** A large request may wait in the queue until only this much of its deadline is left for the leader. */
+const LEADER_MARGIN_MS = 180;
+
+/** The deadline suits a client of Maelstrom, which waits one second. */
 const DEFAULT_LIMITS = {
   deadlineMs: 880,
   retryMs: 300,
-  maxWaitMs: 700,
   maxForwardedBytes: 512 * 1024,
   maxOpen: 10_000,
   maxOpenBytes: 64 * 1024 * 1024,
@@ -115,7 +118,8 @@ export class Requests {
     steps?: Subject<ActorStep>,
   ) {
     this.#host = host;
-    this.#settings = { ...DEFAULT_LIMITS, ...settings };
+    const { deadlineMs = DEFAULT_LIMITS.deadlineMs } = settings;
+    this.#settings = { ...DEFAULT_LIMITS, maxWaitMs: deadlineMs - LEADER_MARGIN_MS, ...settings };
     this.#incarnation = new Incarnation(settings.incarnation);
     this.#leaderLink = new LeaderLink(this.#settings);
     this.#steps = steps;
