@@ -263,6 +263,13 @@ it('watches from the current revision after a compaction and after a restore', a
   expect(await watchFromNow(copy.client)).toEqual(['next']);
 });
 
+it('lists leases in the order in which they expire', async () => {
+  const { client } = await startServed();
+  for (const [ID, TTL] of Object.entries({ 1: 9000, 2: 1000, 3: 5000 }))
+    await client.call('lease/grant', { ID, TTL });
+  expect((await client.call('lease/leases', {})).leases).toEqual([{ ID: '2' }, { ID: '3' }, { ID: '1' }]);
+});
+
 it('counts the remaining keys for each page of a list, while its keys change', async () => {
   const { client, node } = await start();
   for (let n = 100; n < 200; n += 1) node.write(`${n}`, n);

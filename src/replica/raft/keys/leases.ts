@@ -86,9 +86,9 @@ export class Leases {
     return this.#items.get<LeaseItem>(LEASE_PREFIX + id)?.[2];
   }
 
-  /** Lists the ids of leases, as they are when the work begins. */
+  /** Lists the ids of leases, as they are when the work begins. As in etcd, the one that expires first comes first. */
   list(fits: NameBudget): Sliced<NamePage> {
-    return this.#listNames(LEASE_PREFIX, '', fits);
+    return this.#listNames(DUE_PREFIX, '', fits, dueItemName(0, '').length);
   }
 
   /** Lists the keys of a lease in order, from the key `from` on, as they are when the work begins. */
@@ -175,14 +175,15 @@ export class Leases {
     return effect;
   }
 
-  *#listNames(prefix: string, from: string, fits: NameBudget): Sliced<NamePage> {
+  /** @param skipped the number of characters to leave out at the start of each name */
+  *#listNames(prefix: string, from: string, fits: NameBudget, skipped = prefix.length): Sliced<NamePage> {
     const items = this.#items.freeze();
     try {
       const names: string[] = [];
       for (const [name, item] of walkItems(items, prefix, prefix + from)) {
         yield costOf(name.length);
         if (item === undefined) continue;
-        const suffix = name.slice(prefix.length);
+        const suffix = name.slice(skipped);
         if (!fits(suffix)) return { names, hasMore: true };
         names.push(suffix);
       }
