@@ -1,6 +1,6 @@
 import { type Command, Option, type OptionValues } from 'commander';
 import { faultHelp } from '../testing/faults/grammar.ts';
-import { FAULTS } from '../testing/faults/index.ts';
+import { ALL_FAULTS } from '../testing/faults/index.ts';
 import { CONSISTENCY_MODELS } from '../testing/histories/index.ts';
 import { NUMBERS } from '../testing/simulator/options.ts';
 import { BUG_NAMES } from '../testing/simulator/planted-bugs.ts';
@@ -134,7 +134,7 @@ const SIM = command(
   )
   .option('--tail', 'print the end of the event log even after a success')
   .option('--no-accelerate', 'run the charts with stock XState, which is slower but gives the same results')
-  .addHelpText('after', fullHelpList('Faults:', FAULTS.map(faultHelp)))
+  .addHelpText('after', fullHelpList('Faults:', ALL_FAULTS.map(faultHelp)))
   .addHelpText(
     'after',
     `

@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import { MODULE_RUNS, replyTo, type Task } from '../testing/simulator/task.ts';
-import { registerActors, registerProtocol } from './sim.ts';
+import { registerActors, registerProtocol, registerServedNodes } from './sim.ts';
 
 /** A process of `processPool` (worker-pool.ts). Its argument is the module of `--actors`, or empty. */
 
@@ -25,5 +25,6 @@ if (process.argv[2]) await registerActors(process.argv[2]);
 export default async (task: Task) => {
   const file = task.options.protocol?.file;
   if (file !== undefined && !MODULE_RUNS.has(file)) await registerProtocol(file);
+  await registerServedNodes(task.options.nemesis);
   return replyTo(task);
 };

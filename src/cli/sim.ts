@@ -6,6 +6,7 @@ import { freshSeed } from '../host/entropy.ts';
 import { playPageFile } from '../host/package.ts';
 import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
 import { loadProtocol } from '../maelstrom/protocol/load.ts';
+import { type Injection, isMemberFault } from '../testing/faults/grammar.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { Seeds } from '../testing/simulator/coverage.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from '../testing/simulator/options.ts';
@@ -19,6 +20,7 @@ import {
   type Run,
   replyTo,
   runTask,
+  SERVED_NODES,
   type Task,
   type Writes,
 } from '../testing/simulator/task.ts';
@@ -49,6 +51,7 @@ export async function simCommand(args: readonly string[], openPool = processPool
   if (given === null) return 0;
   const { actors } = given.fixed;
   if (actors !== undefined) await registerActors(actors, warn);
+  await registerServedNodes(given.fixed.nemesis);
   if (given.report !== null) openReport(given.report);
   const seed = given.seed ?? freshSeed();
   if (given.protocol !== undefined) await useProtocol(given, given.protocol, seed);
@@ -92,6 +95,13 @@ export async function registerActors(
 ): Promise<void> {
   const { loadActorRuns } = await import('../server/cli/scenarios.ts');
   MODULE_RUNS.set(file, await loadActorRuns(file, onGuess));
+}
+
+/** Lets this process perform runs with these faults, if they need the nodes of `actorum serve`. */
+export async function registerServedNodes(nemesis: readonly Injection[] = []): Promise<void> {
+  if (!nemesis.some(isMemberFault)) return;
+  const { createServedRun } = await import('../server/cli/scenarios.ts');
+  MODULE_RUNS.set(SERVED_NODES, createServedRun);
 }
 
 /** Lets this process perform runs with the protocol of a module. */

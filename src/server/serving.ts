@@ -1,5 +1,3 @@
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { filter, map, merge, type Observable, Subject, take } from 'rxjs';
 import { afterThisTurn, sleepActive } from '../host/clock.ts';
 import type { HttpAddress } from '../host/http-address.ts';
@@ -34,13 +32,12 @@ import { httpTransport } from './stores/raft/admin-transport.ts';
 import { fetchInvitation, joinCluster, NoResponse } from './stores/raft/joining.ts';
 import { NetworkNode } from './stores/raft/network-node.ts';
 import type { Invitation } from './stores/raft/served-node.ts';
+import { awaitSavedInvitation, readSavedInvitation, saveInvitation } from './stores/saved-invitation.ts';
 import type { Addresses, PeerTransport, TransportOptions } from './transport/peer-transport.ts';
 import { formatHostAndPort } from './transport/sockets.ts';
 import { openTcp, type TcpOptions } from './transport/tcp.ts';
 import { derive } from './util/live.ts';
 
-/** The file in the data directory that stores the cluster name and the addresses of the cluster's nodes. */
-const FILE = 'addresses.json';
 /**
  * How long a starting node waits for members of an existing cluster to connect to it. The wait is longer than a
  * member's reconnect delay plus one heartbeat interval.
@@ -150,6 +147,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     maxPromises: options.maxPromises,
     settings: fitToDisk(settings, storage),
   });
+  running.start();
   node = running;
   if (joinUrl === null && running.status().lastIndex === 0) explainWaiting(options, voters, log);
   logEvents(running, log);
@@ -158,6 +156,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     stopping.abort();
     await running.close();
     await transport.close();
+    await awaitSavedInvitation(options.dataDir);
     await storage.close();
   };
   const others = Object.keys(members).filter((name) => name !== id);
@@ -380,6 +379,7 @@ async function serveConflictStore(
   const stop = async () => {
     await running.close();
     await transport.close();
+    await awaitSavedInvitation(dataDir);
     await storage.close();
   };
   if (running.failure !== null) {
@@ -531,25 +531,6 @@ async function openTransport(
       `${formatOption('listen')} ${listen}: ${(error as Error).message}`,
       'choose another address',
     );
-  }
-}
-
-function saveInvitation(dataDir: string, invitation: Invitation, warn: (text: string) => void): void {
-  const file = join(dataDir, FILE);
-  try {
-    writeFileSync(`${file}.new`, JSON.stringify(invitation), { mode: 0o600 });
-    renameSync(`${file}.new`, file);
-  } catch (error) {
-    warn(`could not save the peer addresses: ${(error as Error).message}`);
-  }
-}
-
-/** Reads the cluster name and peer addresses saved by the last run; null if the file is missing or unreadable. */
-function readSavedInvitation(dataDir: string): Invitation | null {
-  try {
-    return JSON.parse(readFileSync(join(dataDir, FILE), 'utf8')) as Invitation;
-  } catch {
-    return null;
   }
 }
 

@@ -3,8 +3,8 @@ import { volatileStorage } from '../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
 import { NetworkNode } from '../../src/server/stores/raft/network-node.ts';
-import { NO_PEERS } from '../../src/server/testing/test-node/virtual-node.ts';
 import type { PeerTransport } from '../../src/server/transport/peer-transport.ts';
+import { NO_PEERS } from '../../src/server/transport/peer-transport.ts';
 import { codeOf } from './in-process.ts';
 
 /** A node of `actorum serve` without sockets, with its disk in memory, until the end of the test. */
@@ -28,6 +28,7 @@ export async function loneNode(
     clusterName: 'test',
     settings: {},
   });
+  node.start();
   onTestFinished(() => node.close().then(close));
   return { node, disk: storage.disk };
 }

@@ -29,6 +29,7 @@ export class MemoryNode implements ServedNode {
   readonly executor = codeOf().executor;
   readonly clockSkewMs = 0;
   readonly notices = NEVER;
+  readonly interruptions = NEVER;
   readonly measurements = NEVER;
   readonly #items = new StateItems();
   readonly keys: KeyStore;

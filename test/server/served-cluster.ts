@@ -12,6 +12,8 @@ type Served = { readonly process: ChildProcess; output: string };
 /** Nodes of `actorum serve` as real processes on this machine. */
 export class ServedCluster {
   readonly directory = mkdtempSync(join(tmpdir(), 'actorum-serve-'));
+  /** For some nodes, the beginning of the command line that starts them. */
+  readonly launchers = new Map<string, readonly string[]>();
   readonly #nodes = new Map<string, Served>();
   readonly #http = new Map<string, number>();
   readonly #peerPorts = new Map<string, number>();
@@ -91,7 +93,12 @@ export class ServedCluster {
       options.includes('--join') || options.includes('--cluster') ? [] : ['--cluster', this.#members];
     const common = ['--id', id, '--http', this.#address(id)];
     const place = options.includes('--store') ? [] : [...arrival, '--data-dir', join(this.directory, id)];
-    const program = [...(this.#network?.within(id) ?? []), process.execPath, BUNDLE, 'serve'];
+    const program = [
+      ...(this.#network?.within(id) ?? this.launchers.get(id) ?? []),
+      process.execPath,
+      BUNDLE,
+      'serve',
+    ];
     const [command = '', ...args] = [...program, ...common, ...place, ...options];
     const child = spawn(command, args);
     const served: Served = { process: child, output: this.output(id) };

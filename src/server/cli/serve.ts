@@ -11,6 +11,7 @@ import type { Hook } from '../http/authorization.ts';
 import { checkOptions, DEFAULTS, type NodeOptions, type ServeOptions } from '../options.ts';
 import type { Serving, UserCode } from '../running-node.ts';
 import { serve } from '../serving.ts';
+import { allowExitOnHungDisk } from '../transport/liveness.ts';
 
 /** `checkOptions` knows the ranges. */
 const amount = number(0, 1e9);
@@ -267,6 +268,7 @@ export async function serveCommand(args: readonly string[], supervisor?: Supervi
   const log = supervisor?.filter(logger) ?? logger;
   // Without such files, SIGHUP keeps its default, so that closing a terminal ends the node.
   if (options.credentials.hasFiles) process.on('SIGHUP', () => void options.credentials.reload(log, 'now'));
+  allowExitOnHungDisk();
   const userCode = await openCode(options, log, supervisor);
   const serving = await serve(options, userCode, log);
   if (serving === null) return 1;

@@ -8,7 +8,7 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
-import { interval, startWith, takeUntil } from 'rxjs';
+import { interval, takeUntil } from 'rxjs';
 import { monotonicMs } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import type { Sliced } from '../../util/sliced.ts';
@@ -16,7 +16,7 @@ import { createRateLimit } from '../http/access.ts';
 import type { AuditLog } from '../http/audit-log.ts';
 import type { Limits } from '../http/limits.ts';
 import type { UnreadBudget } from '../http/unread-budget.ts';
-import { describeStall } from '../stores/raft/health.ts';
+import { describeRemoval, findStreamObstacle } from '../stores/raft/readiness.ts';
 import { HttpError } from '../util/http-error.ts';
 import { identifyClient, listRangeDeletions } from './audit.ts';
 import { CallMetrics } from './call-metrics.ts';
@@ -159,7 +159,9 @@ export class Calls {
     });
     try {
       this.#admit(caller, this.#streams.size);
-      this.#endIfCutOff(caller, responses);
+      const obstacle = findStreamObstacle(this.member.node);
+      if (obstacle !== null) throw new RpcError(status.UNAVAILABLE, obstacle);
+      if (caller.requiresLeader) this.#endWithoutLeader(responses);
       await method.serve(this.member, this.#pace(caller, input, responses), responses);
       responses.end(null);
     } catch (error) {
@@ -173,9 +175,15 @@ export class Calls {
     for (const stream of this.#streams) stream.end(etcdError('stopped'));
   }
 
+  /** Ends all streams, because they would miss changes. Clients then resume on another member. */
+  interruptStreams(reason: string): void {
+    for (const stream of this.#streams) stream.end(new RpcError(status.UNAVAILABLE, reason));
+  }
+
   #admit(caller: Caller, count: number): void {
     if (count > this.#limits.openRequests) throw etcdError('tooManyRequests');
     this.#checkRate(caller);
+    if (this.member.isRemoved) throw new RpcError(status.UNAVAILABLE, describeRemoval(this.member.node.id));
     if (caller.requiresLeader && !this.#hasLeader) throw etcdError('noLeader');
   }
 
@@ -188,16 +196,12 @@ export class Calls {
     return this.member.node.status().leader !== null;
   }
 
-  /** Ends a stream when it would miss changes, so that its client resumes on another member. */
-  #endIfCutOff(caller: Caller, responses: ResponseStream<Response>): void {
-    const { node } = this.member;
+  #endWithoutLeader(responses: ResponseStream<Response>): void {
     let leaderlessSeconds = 0;
-    const seconds = interval(1000).pipe(startWith(0), takeUntil(responses.ended));
+    const seconds = interval(1000).pipe(takeUntil(responses.ended));
     seconds.subscribe(() => {
-      const { leader, isStalled } = node.status();
-      leaderlessSeconds = leader === null && caller.requiresLeader ? leaderlessSeconds + 1 : 0;
+      leaderlessSeconds = this.#hasLeader ? 0 : leaderlessSeconds + 1;
       if (leaderlessSeconds === LEADERLESS_SECONDS) responses.end(etcdError('noLeader'));
-      if (isStalled) responses.end(new RpcError(status.UNAVAILABLE, describeStall(node.id)));
     });
   }
 

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { ServerCredentials } from '@grpc/grpc-js';
+import { type ConnectionInjector, ServerCredentials } from '@grpc/grpc-js';
 import type { Registry } from 'prom-client';
 import { pollUntil } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
@@ -54,11 +54,11 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   const calls = new Calls(new Member(node), limits, log, auditLog, unread);
   const sockets = new Map<string, Socket>();
   const gateway = createGateway(calls, limits, unread);
-  const grpc = createGrpcServer(calls, sockets).createConnectionInjector(ServerCredentials.createInsecure());
+  const grpc = acceptGrpc(calls, sockets);
   const listener = createListener(tls, limits, (socket, isHttp2) => {
     // With TLS, this socket wraps the one of the `connection` event, and has the client's certificate.
     if (sockets.has(peerOf(socket))) sockets.set(peerOf(socket), socket);
-    if (isHttp2) grpc.injectConnection(socket);
+    if (isHttp2) grpc.accept(socket);
     else gateway.emit('connection', socket);
   });
   listener.maxConnections = limits.connections;
@@ -71,10 +71,15 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
     // A TCP probe closes its connection before the handshake.
     if (error.code !== 'ECONNRESET' || socket.authorizationError) auditLog.denials.certificate += 1;
   });
+  const interruptions = node.interruptions.subscribe((reason) => {
+    calls.interruptStreams(reason);
+    if (calls.member.isRemoved) grpc.disconnect();
+  });
   const close = async () => {
+    interruptions.unsubscribe();
     listener.close();
     calls.endStreams();
-    grpc.destroy();
+    grpc.disconnect();
     await pollUntil(() => calls.open === 0, limits.requestMs);
     gateway.close();
     await pollUntil(() => sockets.size === 0, limits.drainMs);
@@ -90,6 +95,27 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
     url: `${tls === null ? 'http' : 'https'}://${formatHostAndPort(address)}`,
     metrics: calls.metrics.registry,
     close,
+  };
+}
+
+/**
+ * Takes gRPC connections while the node is a member. etcd's Go client sends its calls to all connected endpoints in turn,
+ * and repeats no write after an error, so a removed node must not stay connected.
+ */
+function acceptGrpc(calls: Calls, sockets: ReadonlyMap<string, Socket>) {
+  const server = createGrpcServer(calls, sockets);
+  let injector: ConnectionInjector | null = null;
+  return {
+    accept(socket: Socket): void {
+      if (calls.member.isRemoved) return void socket.destroy();
+      injector ??= server.createConnectionInjector(ServerCredentials.createInsecure());
+      injector.injectConnection(socket);
+    },
+    /** Closes each connection as soon as its calls have ended. */
+    disconnect(): void {
+      injector?.destroy();
+      injector = null;
+    },
   };
 }
 

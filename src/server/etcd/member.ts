@@ -55,6 +55,11 @@ export class Member {
     this.#memberId = idOf(node.id);
   }
 
+  /** Whether the node is no member of its cluster: it was removed, or is not added yet. */
+  get isRemoved(): boolean {
+    return this.node.status().readObstacle === 'notMember';
+  }
+
   /** Builds the header of a response. */
   header(revision = Math.max(this.#reportedRevision, this.node.keys.revision)) {
     this.#reportedRevision = Math.max(this.#reportedRevision, revision);

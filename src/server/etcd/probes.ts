@@ -52,7 +52,7 @@ export async function checkHealth({ node }: Member, { service }: pb.HealthCheckR
   return { status: node.status().failure === null ? SERVING : NOT_SERVING };
 }
 
-/** Sends one status. A node that stops or stalls ends the stream. */
+/** Sends one status. A node that stops, stalls or is removed ends the stream. */
 export async function watchHealth(
   member: Member,
   request: pb.HealthCheckRequest,

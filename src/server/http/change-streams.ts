@@ -3,6 +3,7 @@ import {
   finalize,
   map,
   merge,
+  mergeWith,
   type Observable,
   pairwise,
   repeat,
@@ -18,7 +19,7 @@ import type { ChangeSink } from '../actors/actor-service.ts';
 import { ChangeHistory, type RecordedChange } from '../stores/raft/change-history.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 
-type ChangeSource = Pick<ServedNode, 'actors' | 'status'>;
+type ChangeSource = Pick<ServedNode, 'actors' | 'status' | 'interruptions'>;
 
 /** The part of an HTTP response that a stream uses. It disconnects a client that stops reading. */
 export type EventSink = Pick<ChangeSink, 'expiry'> & {
@@ -61,10 +62,10 @@ export function asEvents(response: EventSink, cursorOf: (index: number) => strin
 
 /**
  * Emits at each interval whether the node is in contact with its cluster. It is not if it has known no leader twice in a
- * row, or is stalled. Its streams should then end, because they may be missing changes.
+ * row. An interruption emits false at once. The node's streams should then end, because they may be missing changes.
  */
 export function observeContact(
-  node: Pick<ServedNode, 'status'>,
+  node: Pick<ServedNode, 'status' | 'interruptions'>,
   timers: Timers,
   name: string,
   intervalMs: number,
@@ -74,7 +75,8 @@ export function observeContact(
     map(() => node.status().leader !== null),
     startWith(true),
     pairwise(),
-    map(([before, now]) => (before || now) && !node.status().isStalled),
+    map(([before, now]) => before || now),
+    mergeWith(node.interruptions.pipe(map(() => false))),
   );
 }
 

@@ -9,6 +9,7 @@ import { scopeToTarget } from '../../wire/idempotency.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
+import { describeStall } from '../stores/raft/health.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { unavailable } from '../util/http-error.ts';
 
@@ -100,10 +101,12 @@ async function latestIndex(node: ReadNode): Promise<number> {
 
 /**
  * Waits until this node has applied the log up to `index`.
- * @throws HttpError 503 on timeout, or while a backup is being restored
+ * @throws HttpError 503 on timeout, if the node is stalled, or while a backup is being restored
  */
 async function catchUp(node: ReadNode, index: number): Promise<void> {
-  if (node.status().revision < index && !(await node.reaches(index, CATCH_UP_MS)))
+  const { revision, isStalled } = node.status();
+  if (revision < index && isStalled) throw unavailable(describeStall(node.id));
+  if (revision < index && !(await node.reaches(index, CATCH_UP_MS)))
     throw unavailable(`this node has not reached index ${index} yet`);
   if (node.status().isRestoring) throw failure(RESTORING_ERROR);
 }

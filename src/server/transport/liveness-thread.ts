@@ -2,6 +2,7 @@
 import type { Socket } from 'node:net';
 import { parentPort } from 'node:worker_threads';
 import { monotonicMs, sleep } from '../../host/clock.ts';
+import { exitIfDiskHangs } from './disk-watchdog.ts';
 import type { CheckIn } from './liveness.ts';
 import { connectOnce, readHostAndPort } from './sockets.ts';
 
@@ -14,6 +15,7 @@ parentPort?.on('message', async (checkIn: CheckIn) => {
   latest.set(identity.start, checkIn);
   await sleep(2 * intervalMs);
   for (const address of addresses) void reportWhileBlocked(checkIn, address);
+  if (checkIn.mayExit) void exitIfDiskHangs(() => latest.get(identity.start) === checkIn);
 });
 
 async function reportWhileBlocked(checkIn: CheckIn, address: string): Promise<void> {

@@ -19,6 +19,8 @@ export type CheckIn = Targets & {
   readonly intervalMs: number;
   /** For how long the thread may report. */
   readonly graceMs: number;
+  /** @see allowExitOnHungDisk */
+  readonly mayExit: boolean;
 };
 
 /**
@@ -37,6 +39,15 @@ const BUDGET = { maxMs: 15_000, refillIntervals: 3 } as const;
 
 /** All nodes of a process share one thread. Null if it cannot run, for example because a bundler has left it out. */
 let thread: Worker | null | undefined;
+let mayExit = false;
+
+/**
+ * Lets the thread end this process if a disk blocks its event loop, so that clients move to the connected peers. Only a
+ * process that exists for its node should call it.
+ */
+export function allowExitOnHungDisk(): void {
+  mayExit = true;
+}
 
 /** Has the thread watch this node's event loop, and remembers which nodes were blocked lately. */
 export class Liveness {
@@ -82,6 +93,7 @@ export class Liveness {
       identity: this.#identity,
       intervalMs: this.#intervalMs,
       graceMs: Math.min(MAX_PAUSE_MS, this.#budgetMs),
+      mayExit,
     };
     thread?.postMessage(checkIn);
   }

@@ -85,3 +85,14 @@ export const LARGE_BYTES = 64 * 1024;
 
 /** The longest queue for one node. A single longer message is sent all the same. */
 export const QUEUE_LIMIT_BYTES = 32 * 1024 * 1024;
+
+/** The transport of a node that has no network, as in tests and simulations. */
+export const NO_PEERS: PeerTransport = {
+  address: '',
+  isTransferring: false,
+  isBlocked: () => false,
+  send() {},
+  peers: () => [],
+  learn() {},
+  close: async () => {},
+};

@@ -130,6 +130,10 @@ export type FaultyNode = {
     /** All records that are durable. */
     copy(): DiskCopy;
   };
+  /** Its disk has only the reserve left. Writes still succeed. Only simulated served nodes notice it. */
+  isShortOfSpace?: boolean;
+  /** Lets no sync complete, even across restarts. Only in the simulator. @returns a function that ends this */
+  freezeDisk?(): () => void;
   /** Replaces the disk of the node by one with these records. */
   replaceDisk(records: DiskCopy): void;
   transferLeadership(to: string): void;
@@ -186,6 +190,8 @@ export type FaultyCluster = {
   draw(leader?: boolean): FaultyNode | null;
   /** Draws one of the nodes that have sent the latest messages to other nodes. */
   drawSender?(): FaultyNode | null;
+  /** Whether one of these faults has begun, and not ended. */
+  isActive?(faults: readonly Fault[]): boolean;
   /** The nodes that have crashed for good. Only for a protocol that assumes crash-stop failures. */
   readonly stopped?: Set<string> | undefined;
   /** Blocks all messages on these links. @returns a function that undoes it */

@@ -1,7 +1,8 @@
 import { Prng } from '../../util/prng.ts';
 import { inWords, numberOption, UsageError } from '../../util/usage.ts';
 import type { Fault, ParameterValue } from './fault.ts';
-import { FAULTS } from './index.ts';
+import { ALL_FAULTS, FAULTS } from './index.ts';
+import { MEMBER_FAULTS } from './members.ts';
 
 /**
  * The value of `--nemesis`: `none`, `all`, or faults separated by commas. A fault may have a parameter after `:`, and
@@ -29,14 +30,15 @@ const MAX_RATE = 100;
  * @param faults the allowed faults
  * @throws UsageError that names the wrong part, and what is allowed there
  */
-export function readNemesis(text: string, faults: readonly Fault[] = FAULTS): readonly Injection[] {
+export function readNemesis(text: string, faults: readonly Fault[] = ALL_FAULTS): readonly Injection[] {
   if (text === 'none') return [];
-  if (text === 'all') return faults.map(({ name }) => readInjection(name, faults));
+  if (text === 'all')
+    return FAULTS.filter((fault) => faults.includes(fault)).map(({ name }) => readInjection(name));
   return text.split(',').map((part) => readInjection(part.trim(), faults));
 }
 
 /** Reads one fault. @throws UsageError as `readNemesis` does */
-export function readInjection(text: string, faults: readonly Fault[] = FAULTS): Injection {
+export function readInjection(text: string, faults: readonly Fault[] = ALL_FAULTS): Injection {
   const [, name = '', parameter, rate] = /^([^:@]*)(?::([^@]*))?(?:@(.*))?$/.exec(text) ?? [];
   const fault = faults.find((one) => one.name === name);
   if (text === 'none' || text === 'all')
@@ -117,9 +119,14 @@ export function someFault(
   isSo: (fault: Fault, parameter: ParameterValue) => boolean | undefined,
 ): boolean {
   return injections.some(({ fault, parameter }) => {
-    const known = FAULTS.find(({ name }) => name === fault);
+    const known = ALL_FAULTS.find(({ name }) => name === fault);
     return known !== undefined && isSo(known, parameter) === true;
   });
+}
+
+/** Whether a fault is one of `MEMBER_FAULTS`. A run with such a fault simulates the nodes of `actorum serve`. */
+export function isMemberFault({ fault }: Injection): boolean {
+  return MEMBER_FAULTS.some(({ name }) => name === fault);
 }
 
 export function hasCrashes(injections: readonly Injection[]): boolean {

@@ -12,6 +12,7 @@ import { killAll } from './kill-all.ts';
 import { leaderChurn } from './leader-churn.ts';
 import { lostDisk } from './lost-disk.ts';
 import { rollback, rollingReplacement } from './maintenance.ts';
+import { MEMBER_FAULTS } from './members.ts';
 import { membership } from './membership.ts';
 import { bandwidth, clientLoss, duplicate, late, loss, reorder, veryLate } from './messages.ts';
 import { partition } from './partition.ts';
@@ -20,7 +21,7 @@ import { slowDisk } from './slow-disk.ts';
 import { stuckDisk } from './stuck-disk.ts';
 import { transfer } from './transfer.ts';
 
-/** All faults. Each has its own PRNG, by its position here, so new ones belong at the end. */
+/** The faults that a seed can draw. Each has its own PRNG, by its position here, so new ones belong at the end. */
 export const FAULTS: readonly Fault[] = [
   kill,
   killAll,
@@ -51,3 +52,5 @@ export const FAULTS: readonly Fault[] = [
   rollback,
   leaderChurn,
 ];
+
+export const ALL_FAULTS: readonly Fault[] = [...FAULTS, ...MEMBER_FAULTS];

@@ -10,8 +10,8 @@ import type {
   Link,
   WriteOutcome,
 } from './fault.ts';
-import type { Injection, TimedFault } from './grammar.ts';
-import { FAULTS } from './index.ts';
+import { type Injection, isMemberFault, type TimedFault } from './grammar.ts';
+import { ALL_FAULTS, FAULTS } from './index.ts';
 import { kill, killOne } from './kill.ts';
 
 export type FaultSchedulerOptions = {
@@ -95,7 +95,7 @@ export class FaultScheduler {
   begin(injections: readonly Injection[]): void {
     const { prng, load } = this.#options;
     const byTurns = injections.filter(({ perSecond }) => perSecond === null);
-    for (const fault of FAULTS) {
+    for (const fault of injections.some(isMemberFault) ? ALL_FAULTS : FAULTS) {
       const own = prng.fork();
       for (const injection of injections) {
         if (injection.fault !== fault.name) continue;
@@ -123,7 +123,7 @@ export class FaultScheduler {
 
   /** Schedules a fault of an earlier run. Call it at time 0. */
   repeat({ fault: name, parameter, atMs, seed }: TimedFault): void {
-    const fault = FAULTS.find((one) => one.name === name) as Fault;
+    const fault = ALL_FAULTS.find((one) => one.name === name) as Fault;
     const prng = new Prng(seed);
     const inject = () => this.#inject(fault, this.#clusterFor(fault, prng), parameter);
     if (atMs === 0) return this.#begin(fault, inject, null);
@@ -323,11 +323,14 @@ export class FaultScheduler {
       return senders.length === 0 ? null : prng.pick(senders);
     };
     const cut = (links: readonly Link[]) => this.#cut(links);
+    const isActive = (faults: readonly Fault[]) =>
+      [...this.#open].some((open) => faults.includes(open.fault));
     return Object.create(cluster, {
       prng: { value: prng },
       draw: { value: draw },
       drawSender: { value: drawSender },
       cut: { value: cut },
+      isActive: { value: isActive },
     });
   }
 

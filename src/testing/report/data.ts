@@ -2,7 +2,7 @@ import { group, sum } from 'd3-array';
 import { type Asked, type Service, serviceOf } from '../../util/availability.ts';
 import { formatNumber, shortened } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
-import { FAULTS } from '../faults/index.ts';
+import { ALL_FAULTS } from '../faults/index.ts';
 import { isServed, type Json, type Operation, operations } from '../histories/index.ts';
 import type { RunSource } from './source.ts';
 import { endOf } from './summary.ts';
@@ -209,7 +209,7 @@ function nodesOf({ nodes, leaderships }: RunSource, all: readonly ShownOperation
 }
 
 function shownFault({ fault, nodes, text, fromMs, toMs }: FaultBand, endMs: number): ShownFault {
-  const { colour = OTHER_COLOUR, stops } = FAULTS.find(({ name }) => name === fault) ?? {};
+  const { colour = OTHER_COLOUR, stops } = ALL_FAULTS.find(({ name }) => name === fault) ?? {};
   // The picture shows the name above the description.
   const what = text.startsWith(`${fault}: `) ? text.slice(fault.length + 2) : text;
   return {

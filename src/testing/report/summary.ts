@@ -184,7 +184,8 @@ export function majorityShare(
   cuts: RunSource['cuts'],
   { fromMs, toMs }: Period,
 ): number | null {
-  if (toMs <= fromMs || faults.some(({ fault }) => fault === 'membership')) return null;
+  if (toMs <= fromMs || faults.some(({ fault }) => fault === 'membership' || fault === 'removed-member'))
+    return null;
   const stopping = FAULTS.filter(({ stops }) => stops !== undefined).map(({ name }) => name);
   const stops = faults.filter(({ fault }) => stopping.includes(fault));
   const edges = [...stops, ...cuts].flatMap((period) => [period.fromMs, period.toMs ?? toMs]);

@@ -7,7 +7,7 @@ import type { Tracer } from '../../trace/tracer.ts';
 import type { Prng } from '../../util/prng.ts';
 import { lacksMessages } from '../faults/deploy.ts';
 import type { FaultyCluster, FaultyNode, MemberChange, WriteOutcome } from '../faults/fault.ts';
-import { someFault } from '../faults/grammar.ts';
+import { isMemberFault, someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Refusal } from './drive.ts';
 import { type HostWatcher, SimulatedHost } from './host.ts';
@@ -159,6 +159,7 @@ export class Cluster {
       rywWaitMs,
       settings: { checkpointEntries, trailingEntries, ...(isSmall && SMALL_MESSAGES) },
       joins,
+      isServed: options.nemesis.some(isMemberFault),
       isUserProtocol: options.protocol !== undefined,
       createCore: this.#options.createCore,
       ...(store === undefined ? {} : { store }),

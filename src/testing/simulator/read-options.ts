@@ -3,13 +3,14 @@ import { hasLog, isKeyValue, WORKLOADS } from '../../../machines/workloads.ts';
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { SOLUTIONS } from '../../maelstrom/solutions.ts';
 import { concurrencyOption, inWords, numberOption, oneOf, UsageError } from '../../util/usage.ts';
-import { formatNemesis, readNemesis, readTimedFaults } from '../faults/grammar.ts';
+import { formatNemesis, isMemberFault, readNemesis, readTimedFaults } from '../faults/grammar.ts';
 import { countNodes, defaultModeOf } from '../workloads/user-protocol.ts';
 import { readMoves } from './moves.ts';
 import {
   drawOptions,
   drawProtocolOptions,
   faultsFor,
+  fitToFaults,
   givenOf,
   MAX_CLIENTS,
   NUMBERS,
@@ -125,7 +126,7 @@ export function optionsFor({ fixed }: { readonly fixed: Fixed }, seed: number): 
   const { crashRate, clientsPerNode, ...others } = fixed;
   const drawn = fixed.protocol
     ? drawProtocolOptions(seed, fixed.protocol)
-    : drawOptions(seed, fixed.workload, fixed.actors !== undefined);
+    : fitToFaults(drawOptions(seed, fixed.workload, fixed.actors !== undefined), fixed.nemesis);
   const options = { ...drawn, ...others };
   if (clientsPerNode !== undefined)
     options.concurrency = Math.min(clientsPerNode * options.nodes, MAX_CLIENTS);
@@ -173,6 +174,7 @@ export function checkNames(options: SimulationOptions): void {
 /** The part after `#` of the link that replays this run; null if the page cannot replay it. */
 export function linkOf(options: SimulationOptions): string | null {
   if ((options.actors ?? options.protocol?.file ?? options.settings) !== undefined) return null;
+  if (options.nemesis.some(isMemberFault)) return null;
   return givenOf(options)
     .map(([name, text]) => `${name}=${text}`)
     .join('&');

@@ -289,7 +289,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   }
 }
 
-function workloadOf({ workload, mode }: SimulationOptions): Workload {
+export function workloadOf({ workload, mode }: SimulationOptions): Workload {
   const found = WORKLOADS.find((one) => one.name === workload && (one.mode ?? mode) === mode);
   if (found === undefined) throw new Error(`there is no workload ${workload} with mode ${mode}`);
   return found;

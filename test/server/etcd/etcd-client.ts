@@ -38,10 +38,15 @@ export class EtcdClient {
     return status === 200 ? body : { status, code: body.code, message: body.message };
   }
 
+  /** Opens a stream whose errors the caller handles. */
+  stream(path: string) {
+    return this.grpc.makeBidiStreamRequest(...describe(path), this.metadata);
+  }
+
   /** Opens a stream. `responses` collects its messages, and its error. */
   open(path: string) {
     const responses: Message[] = [];
-    const stream = this.grpc.makeBidiStreamRequest(...describe(path), this.metadata);
+    const stream = this.stream(path);
     stream.on('data', (response) => responses.push(response));
     stream.on('error', ({ code, details }: Message) => responses.push({ code, message: details }));
     onTestFinished(() => stream.cancel());

@@ -48,6 +48,7 @@ it('a snapshot takes few large chunks when the connection for large messages is 
       clusterName: 'test',
       settings,
     });
+    node.start();
     nodes.set(id, node);
     onTestFinished(() => node.close());
     return node;

@@ -36,6 +36,7 @@ it('a follower starts no election while a long message arrives', async () => {
     clusterName: 'test',
     settings: { electionTimeoutMs: 2, heartbeatMs: 1 },
   });
+  node.start();
   await expect.poll(() => askedBefore.length, { timeout: 60_000 }).toBeGreaterThan(0);
   await node.close();
   // Its first message asks for a pre-vote.

@@ -2,7 +2,6 @@ import { isRequestType, REQUESTS } from '../../../../machines/durable/requests.t
 import { listSteps } from '../../../../machines/keys/transactions.ts';
 import { type ClientOperation, ERROR, isForOwner } from '../../../../machines/operations.ts';
 import type { Snapshots } from '../../../../machines/raft/context.ts';
-import { monotonicMs } from '../../../host/clock.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { DiskUse } from '../../../storage/files/disk-space.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
@@ -14,6 +13,8 @@ const AMPLIFICATION = 3;
 const MIN_STEP_BYTES = 64 * 1024;
 const POLL_MS = 5;
 const MAX_WAIT_MS = 5000;
+/** The total size of the requests that may wait. */
+const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 
 const GROWING: ReadonlySet<string> = new Set<ClientOperation['type']>(['write', 'cas']);
 
@@ -39,8 +40,11 @@ export function canGrow(op: ClientOperation): boolean {
 
 type GrowthGateHost = {
   readonly timers: Timers;
+  nowMs(): number;
   /** Returns the disk that limits the majority. Null if none is known, or this node has failed. */
   findLimitingDisk(): MemberDisk | null;
+  /** Whether no majority has space, even with the members that lag or do not respond. */
+  isClusterFull(): boolean;
   snapshots(): Snapshots;
 };
 
@@ -48,10 +52,14 @@ type GrowthGateHost = {
  * Rejects requests that add data unless a majority has space for it. Any other member uses up its reserve, and stops.
  * A write uses most of its space only at the next checkpoint. So when a disk is nearly full, requests wait for earlier
  * ones and for checkpoints. Otherwise the writes in flight could use up the reserved space.
+ *
+ * Clients take the reason `diskFull` for a verdict on the cluster, and try no other member. So while a full minority is
+ * needed only because others lag or have not reported yet, requests wait, and then fail as unavailable.
  */
 export class GrowthGate {
   readonly #host: GrowthGateHost;
   readonly #waiting: Waiting[] = [];
+  #waitingBytes = 0;
   #openBytes = 0;
   /** The size of the log entries that the checkpoint in progress covers. */
   #checkpointingBytes = 0;
@@ -66,7 +74,10 @@ export class GrowthGate {
   /** Queues a request that adds data. Calls `run` in FIFO order if there is space, or else `done` with an error. */
   admit(op: ClientOperation, bytes: number, run: Waiting['run'], done: Waiting['done']): void {
     const counted = isForOwner(op) ? Math.max(bytes, MIN_STEP_BYTES) : bytes;
-    this.#waiting.push({ sinceMs: monotonicMs(), bytes: counted, run, done });
+    if (this.#waitingBytes > MAX_WAITING_BYTES)
+      return done(refuse('too many requests are waiting for disk space; try again later'));
+    this.#waitingBytes += counted;
+    this.#waiting.push({ sinceMs: this.#host.nowMs(), bytes: counted, run, done });
     if (this.#waiting.length === 1) this.advance();
   }
 
@@ -89,26 +100,30 @@ export class GrowthGate {
   /** Starts or rejects the queued requests in order, until one has to wait for disk space. */
   advance(): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
-      const { sinceMs, bytes, run, done } = next;
-      const limiting = this.#host.findLimitingDisk();
-      const text = limiting && refusalOf(limiting, monotonicMs() - sinceMs);
-      if (text !== null) {
-        this.#waiting.shift();
-        done({
-          outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text, reason: 'diskFull' },
-          index: null,
-        });
-        continue;
-      }
-      if (limiting !== null && this.#mustWait(bytes, limiting.disk.headroomBytes))
-        return this.#host.timers.set('growth', POLL_MS, () => this.advance());
+      const decision = this.#decide(next);
+      if (decision === 'wait') return this.#host.timers.set('growth', POLL_MS, () => this.advance());
       this.#waiting.shift();
-      this.#openBytes += bytes;
-      run((response) => {
-        this.#openBytes -= bytes;
-        done(response);
-      });
+      this.#waitingBytes -= next.bytes;
+      if (decision === 'run') this.#run(next);
+      else next.done(decision);
     }
+  }
+
+  #decide({ sinceMs, bytes }: Waiting): 'run' | 'wait' | StoreResponse {
+    const limiting = this.#host.findLimitingDisk();
+    if (limiting === null) return 'run';
+    const { id, disk } = limiting;
+    if (disk.isFull && this.#host.isClusterFull()) return refuse(describeFullDisk(id, disk), 'diskFull');
+    if (this.#host.nowMs() - sinceMs >= MAX_WAIT_MS) return refuse(describeTimeout(limiting));
+    return disk.isFull || this.#mustWait(bytes, disk.headroomBytes) ? 'wait' : 'run';
+  }
+
+  #run({ bytes, run, done }: Waiting): void {
+    this.#openBytes += bytes;
+    run((response) => {
+      this.#openBytes -= bytes;
+      done(response);
+    });
   }
 
   #mustWait(bytes: number, headroomBytes: number): boolean {
@@ -123,8 +138,14 @@ export class GrowthGate {
   }
 }
 
-function refusalOf({ id, disk }: MemberDisk, waitedMs: number): string | null {
-  if (disk.isFull) return describeFullDisk(id, disk);
-  if (waitedMs < MAX_WAIT_MS) return null;
-  return `the disk of ${id} is almost full, and pending writes may use the remaining space; try again`;
+function refuse(text: string, reason?: 'diskFull'): StoreResponse {
+  const outcome = { type: 'error', code: ERROR.temporarilyUnavailable, text } as const;
+  return { outcome: reason === undefined ? outcome : { ...outcome, reason }, index: null };
+}
+
+function describeTimeout({ id, disk }: MemberDisk): string {
+  const cause = disk.isFull
+    ? 'too few of the members with space are responding and up to date'
+    : 'pending writes may use the remaining space';
+  return `the disk of ${id} is almost full, and ${cause}; try again`;
 }

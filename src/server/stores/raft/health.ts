@@ -1,9 +1,8 @@
 import * as v from 'valibot';
 import { parseJson } from '../../../../machines/json.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
-import { isVoter, reachedByQuorum } from '../../../../machines/raft/membership.ts';
+import { isQuorum, isVoter, reachedByQuorum } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
-import { monotonicMs } from '../../../host/clock.ts';
 import type { Line } from '../../../host/lines.ts';
 import { packageVersion } from '../../../host/package.ts';
 import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
@@ -121,6 +120,7 @@ export type HealthHost = {
   readonly disk: DiskWatch | null;
   readonly scrubber: Pick<Scrubber, 'latest'>;
   readonly heapBytes: number;
+  nowMs(): number;
   notify(notice: Notice): void;
 };
 
@@ -150,14 +150,14 @@ export class HealthMonitor {
 
   /** Measures this node's health, sends the report to the other members, and logs the progress of lagging followers. */
   tick(): void {
-    const { replica } = this.#host;
+    const { replica, nowMs } = this.#host;
     const { context } = replica.raft.snapshot;
     const reachable = context.peers.filter((peer) => this.#reportOf(peer) !== null);
     this.#followers = this.#meter.measure(
       context,
       reachable,
       (to) => replica.snapshotProgressOf(to),
-      monotonicMs(),
+      nowMs(),
     );
     this.#host.disk?.tick();
     this.#deletionLimit = undefined;
@@ -215,6 +215,17 @@ export class HealthMonitor {
     if (id === undefined) return null;
     if (id === this.#host.id) return { id, disk: own as DiskUse };
     return { id, disk: decodeDiskUse(this.#reports.get(id)?.report.disk as DiskReport) };
+  }
+
+  /**
+   * True if every quorum includes a member that reports a full disk. A member that lags or sends no reports may have
+   * space, so it delays writes, but does not make the cluster full.
+   */
+  get isClusterFull(): boolean {
+    const { id: self, replica, disk } = this.#host;
+    const isFull = (id: string) => (id === self ? disk?.use : this.#reportOf(id)?.disk)?.isFull === true;
+    const { membership } = replica.raft.snapshot.context;
+    return membership.voters.length > 0 && !isQuorum(membership, (id) => !isFull(id));
   }
 
   /**
@@ -308,7 +319,7 @@ export class HealthMonitor {
     const message = v.safeParse(MESSAGE, parseJson(text));
     if (!message.success) return;
     const { report } = message.output;
-    this.#reports.set(from, { report, heardMs: monotonicMs() });
+    this.#reports.set(from, { report, heardMs: this.#host.nowMs() });
     const { leader, peers } = replica.raft.snapshot.context;
     const knowsMembers = leader !== null && replica.readGate.obstacle === null;
     if (knowsMembers && !peers.includes(from)) transport.send(from, NOT_A_MEMBER);
@@ -368,7 +379,7 @@ export class HealthMonitor {
   #reportOf(node: string): Report | null {
     if (node === this.#host.id) return this.#ownReport();
     const heard = this.#reports.get(node);
-    return heard !== undefined && monotonicMs() - heard.heardMs < STALE_MS ? heard.report : null;
+    return heard !== undefined && this.#host.nowMs() - heard.heardMs < STALE_MS ? heard.report : null;
   }
 
   #ownReport(): Report {
@@ -401,7 +412,7 @@ export class HealthMonitor {
   #logCatchUps(): void {
     const { id: self, replica, notify } = this.#host;
     const leads = replica.raft.snapshot.context.leader === self;
-    const nowMs = monotonicMs();
+    const nowMs = this.#host.nowMs();
     for (const { id, isReachable, lagEntries, catchUp } of this.#members()) {
       if (lagEntries === null || !isReachable || !(leads || id === self)) continue;
       const logged = this.#logged.get(id);

@@ -1,5 +1,5 @@
 import { type Observable, Subject } from 'rxjs';
-import { type ClientOperation, SCRUB } from '../../../../machines/operations.ts';
+import { type ClientOperation, ERROR, SCRUB } from '../../../../machines/operations.ts';
 import { isMember } from '../../../../machines/raft/membership.ts';
 import { hasActiveMajority } from '../../../../machines/raft/replication.ts';
 import type { RaftSettings } from '../../../../machines/raft/settings.ts';
@@ -11,7 +11,7 @@ import type { DirectorySpace } from '../../../replica/open-disk.ts';
 import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import { NodeStreams, type OpenedDisk } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
-import { FAILURE_DETECTOR_TIMERS, type Timers } from '../../../runtime/ports.ts';
+import { FAILURE_DETECTOR_TIMERS, type Ports, type Timers } from '../../../runtime/ports.ts';
 import type { DiskUse } from '../../../storage/files/disk-space.ts';
 import { createDivergenceError } from '../../../storage/storage-error.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
@@ -31,8 +31,8 @@ import { Bootstrap } from './bootstrap.ts';
 import { type Compaction, Compactor } from './compaction.ts';
 import { canGrow, GrowthGate } from './growth-gate.ts';
 import { type ClusterHealth, HealthMonitor, REPORT_MS } from './health.ts';
-import { CLIENT, ClusterNode, type ClusterPorts } from './node.ts';
-import { checkReadiness } from './readiness.ts';
+import { CLIENT, ClusterNode, type ClusterNodeOptions, type ClusterPorts } from './node.ts';
+import { checkReadiness, describeRemoval, findStreamObstacle } from './readiness.ts';
 import { isOutvoted, Scrubber } from './scrubber.ts';
 import type { Invitation, ServedNode } from './served-node.ts';
 
@@ -59,6 +59,12 @@ export type NetworkNodeOptions = {
   readonly heapBytes?: number;
   /** Seeds the election timeouts. Default: a random one. */
   readonly seed?: number;
+  /** What the simulator supplies: the streams that it observes, its network for Raft's messages, and its options. */
+  readonly simulated?: {
+    readonly streams: NodeStreams;
+    readonly wire: Ports['wire'];
+    readonly options: Partial<ClusterNodeOptions>;
+  };
 };
 
 type Clock = Pick<ClusterPorts, 'nowMs' | 'wallMs' | 'defer'> & {
@@ -82,7 +88,10 @@ const MAX_DELAYS = 1000;
 /** The lower limit that applies when only this node was blocked. It needs just a round trip to hear from the others. */
 const MAX_OWN_DELAYS = 20;
 
-/** The Raft node of `actorum serve`: a `ClusterNode` with real clocks and sockets, whose requests return promises. */
+/**
+ * The Raft node of `actorum serve`: a `ClusterNode` with real clocks and sockets, whose requests return promises. Call
+ * `start` before anything else.
+ */
 export class NetworkNode extends ClusterNode implements ServedNode {
   readonly progress: ProgressRelay;
   readonly syncs: Observable<number>;
@@ -104,8 +113,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   constructor(options: NetworkNodeOptions) {
     const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
-    const { space = null, isManualInit = false, heapBytes = HEAP_BYTES } = options;
-    const [streams, syncs] = [new NodeStreams(), new Subject<number>()];
+    const { space = null, isManualInit = false, heapBytes = HEAP_BYTES, simulated } = options;
+    const streams = simulated?.streams ?? new NodeStreams();
+    const syncs = new Subject<number>();
     const { clock = createHostClock((delays) => this.#expectsLateMessages(delays)) } = options;
     const { timers } = clock;
     const wire = new PeerWire(id, transport, LIN_KV, streams);
@@ -117,7 +127,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       { ...storage, disk: timed(storage.disk, (ms) => syncs.next(ms)) },
       {
         ...clock,
-        wire,
+        wire: simulated?.wire ?? wire,
         executor,
         maxPromises,
         publishProgress: progress.publish,
@@ -139,6 +149,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         types,
         store: { mode: 'lww', incarnationId: randomId(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
         open: () => {},
+        ...simulated?.options,
       },
       streams,
     );
@@ -163,15 +174,19 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       disk,
       scrubber,
       heapBytes,
+      nowMs: clock.nowMs,
       notify,
     });
     this.#gate = new GrowthGate({
       timers,
+      nowMs: clock.nowMs,
+      isClusterFull: () => this.isFull,
       findLimitingDisk: () => (this.failure === null ? this.#health.findLimitingDisk() : null),
       snapshots: () => this.replica.raft.snapshot.context.snapshots,
     });
     this.#bootstrap = new Bootstrap(this.replica, this.#health, isManualInit);
-    this.#compactor = space && disk && new Compactor(this.replica, space, disk);
+    // A compactor waits in real time.
+    this.#compactor = simulated ? null : space && disk && new Compactor(this.replica, space, disk);
     listen(streams.applied, ({ entries }) => {
       const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
       this.#health.countApplied(bytes);
@@ -182,8 +197,18 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
     });
     listen(streams.leaderChanges, () => this.#health.sendReport());
-    this.start();
+    listen(this.failures, () => this.#interruptStreams());
+  }
+
+  override start(): void {
+    super.start();
     this.#watchHealth();
+  }
+
+  #interruptStreams(): void {
+    if (!this.interruptions.observed) return;
+    const obstacle = findStreamObstacle(this);
+    if (obstacle !== null) emit(this.interruptions, obstacle);
   }
 
   /** Whether the silence of the leader, or of this leader's followers, has a cause other than a failure. */
@@ -204,6 +229,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       if (this.failure !== null) return;
       this.#watchHealth();
       this.#health.tick();
+      this.#interruptStreams();
       this.#compactor?.tick(this.#options.heapBytes ?? HEAP_BYTES);
       if (this.#compactor !== null) this.#watchScrubs();
       this.#freeHistory();
@@ -264,7 +290,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   get isFull(): boolean {
-    return this.#health.findLimitingDisk()?.disk.isFull === true;
+    return this.#health.isClusterFull;
   }
 
   protected override lacksSpace(): boolean {
@@ -292,17 +318,32 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return this.#compactor.compact();
   }
 
-  request(op: ClientOperation, requestBytes: number): Promise<StoreResponse> {
-    const bytes = requestBytes + this.#estimateResult(op);
+  request(op: ClientOperation, bytes: number): Promise<StoreResponse> {
+    return new Promise((resolve) => this.serve(op, bytes, resolve));
+  }
+
+  /** The same as `request`, with a callback. */
+  serve(op: ClientOperation, requestBytes: number, respond: (response: StoreResponse) => void): void {
     for (const tracer of this.#wire.tracers) tracer.heard(CLIENT, this.id, op);
-    return new Promise((resolve) => {
-      const done = (response: StoreResponse) => {
-        for (const tracer of this.#wire.tracers) tracer.sent(this.id, CLIENT, response.outcome);
-        resolve(response);
-      };
-      if (canGrow(op)) this.#gate.admit(op, bytes, (onResponse) => this.ask(op, bytes, onResponse), done);
-      else this.ask(op, bytes, done);
-    });
+    const done = (response: StoreResponse) => {
+      for (const tracer of this.#wire.tracers) tracer.sent(this.id, CLIENT, response.outcome);
+      respond(response);
+    };
+    if (this.#needsMembership(op)) {
+      const text = describeRemoval(this.id);
+      return done({ outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text }, index: null });
+    }
+    const bytes = requestBytes + this.#estimateResult(op);
+    if (canGrow(op)) this.#gate.admit(op, bytes, (onResponse) => this.ask(op, bytes, onResponse), done);
+    else this.ask(op, bytes, done);
+  }
+
+  /** Whether to refuse an operation because this node is no member. An operator can follow a removal through its node. */
+  #needsMembership(op: ClientOperation): boolean {
+    if (this.failure !== null || this.replica.readGate.obstacle !== 'notMember') return false;
+    if (op.type === 'members' && op.local) return false;
+    const isOperators = op.type === 'members' || op.type === 'change_members';
+    return !isOperators || this.status().leader === null;
   }
 
   /**

@@ -1,5 +1,7 @@
 import { pause } from '../../../host/clock.ts';
+import { READ_REFUSALS } from '../../../replica/raft/read-gate.ts';
 import { describeCatchUp } from './catch-up.ts';
+import { describeStall } from './health.ts';
 import type { ServedNode } from './served-node.ts';
 
 /** A node counts as ready only if it applies a committed entry within this time. */
@@ -21,6 +23,19 @@ export async function checkReadiness(
   if (node.status().isRecovering) await pause(MAX_LAG_MS / 2);
   if (node.status().isRecovering) return { obstacle: `${node.id} does not vote until it has the whole log` };
   return { index };
+}
+
+/** Returns why a node's streams would miss changes, so that their clients must resume elsewhere; otherwise null. */
+export function findStreamObstacle(node: Pick<ServedNode, 'id' | 'status'>): string | null {
+  const { failure, readObstacle, isStalled } = node.status();
+  if (failure !== null) return `${node.id} accepts no more requests: ${failure}`;
+  if (readObstacle === 'notMember') return describeRemoval(node.id);
+  return isStalled ? describeStall(node.id) : null;
+}
+
+/** The error for the clients of a node that was removed, or is not added yet. */
+export function describeRemoval(node: string): string {
+  return `${node} ${READ_REFUSALS.notMember}`;
 }
 
 function describeLag(node: ServedNode, index: number | null): string {

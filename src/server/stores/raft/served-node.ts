@@ -82,6 +82,8 @@ export type ServedNode = {
   /** How far the leader's wall clock is ahead of this node's, in milliseconds. */
   readonly clockSkewMs: number;
   readonly notices: Observable<Notice>;
+  /** Emits the reason why open streams must end: about once a second while `findStreamObstacle` returns one. */
+  readonly interruptions: Observable<string>;
   status(): NodeStatus;
   health(): ClusterHealth;
   /** Whether the cluster refuses new data, because no majority has disk space for it. */

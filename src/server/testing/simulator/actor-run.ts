@@ -1,6 +1,7 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { type Json, sameJson } from '../../../../machines/json.ts';
 import type { NodeOptions } from '../../../replica/replica.ts';
+import type { Timers } from '../../../runtime/ports.ts';
 import type { EndedCall } from '../../../testing/simulator/clients.ts';
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
 import { LogRun } from '../../../testing/simulator/log-run.ts';
@@ -23,13 +24,18 @@ import { Subscribers } from './subscribers.ts';
 /** The time between the arrival of input at a node and its turn. */
 const TURN_MS = 0.2;
 
+/** Returns the `defer` of a simulated node. */
+export function deferTurns(timers: Timers): (run: () => void) => void {
+  let turns = 0;
+  return (run) => timers.set(`turn ${++turns}`, TURN_MS, run);
+}
+
 /** Creates the node of `actorum serve` on a simulated machine. */
 export function simulatedCore(
   typesOf: (node: () => ClusterNode, build: number) => ClusterNode['actors']['types'],
 ): NonNullable<NodeOptions['createCore']> {
   return (id, ids, memory, ports, options, streams) => {
-    let turns = 0;
-    const defer = (run: () => void) => ports.timers.set(`turn ${++turns}`, TURN_MS, run);
+    const defer = deferTurns(ports.timers);
     const types = typesOf(() => node, options.build ?? 0);
     const node: ClusterNode = new ClusterNode(
       id,

@@ -16,19 +16,9 @@ import type { ServeOptions } from '../../options.ts';
 import { raftBackend } from '../../raft-backend.ts';
 import { logNotice } from '../../running-node.ts';
 import { NetworkNode } from '../../stores/raft/network-node.ts';
-import type { PeerTransport } from '../../transport/peer-transport.ts';
+import { NO_PEERS } from '../../transport/peer-transport.ts';
 import { MachineDate, sleepReally } from './test-clock.ts';
 import type { VirtualTime } from './virtual-time.ts';
-
-export const NO_PEERS: PeerTransport = {
-  address: '',
-  isTransferring: false,
-  isBlocked: () => false,
-  send() {},
-  peers: () => [],
-  learn() {},
-  close: async () => {},
-};
 
 /** A single node has no use for heartbeats, and each costs time. */
 const SETTINGS = { heartbeatMs: 30_000, electionTimeoutMs: 60_000 } as const;
@@ -81,6 +71,7 @@ export class VirtualNode {
       settings: { ...settings, ...SETTINGS },
       clock: { nowMs: time.nowMs, wallMs: time.nowMs, timers: time.createTimers(), defer: time.defer },
     });
+    node.start();
     node.notices.subscribe((notice) => logNotice(this.#log, notice));
     node.applied.subscribe(() => time.stayBusy());
     const { authorize, ...names } = access;

@@ -15,8 +15,8 @@ import type { StoreResponse } from '../../../../src/server/actors/actor-service.
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { NetworkNode } from '../../../../src/server/stores/raft/network-node.ts';
 import { SimulatedExecutor } from '../../../../src/server/testing/simulator/executor.ts';
-import { NO_PEERS } from '../../../../src/server/testing/test-node/virtual-node.ts';
 import type { Message } from '../../../../src/server/transport/peer-transport.ts';
+import { NO_PEERS } from '../../../../src/server/transport/peer-transport.ts';
 import { CHECKED, SimulatedDrive } from '../../../../src/testing/simulator/drive.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 import { runToEnd } from '../../../../src/util/sliced.ts';
@@ -94,6 +94,7 @@ class Host {
         heapBytes: this.condition.heapBytes,
         seed: this.#prng.seed(),
       });
+      this.node.start();
     });
     await until('the node starts', () => this.node !== before);
   }
@@ -154,6 +155,11 @@ async function startCluster(size: number, prng: Prng, retainedBytes: number): Pr
   return [...hosts.values()];
 }
 
+/** The error of a write that has waited in vain. It has no `reason`, so clients try again. */
+function unavailableFor(node: string) {
+  return { type: 'error', code: 11, text: expect.stringContaining(`the disk of ${node} is almost full`) };
+}
+
 afterEach(() => void vi.useRealTimers());
 
 const RUNS = Object.entries(FAULTS).flatMap(([name, fault], position) =>
@@ -209,18 +215,20 @@ it.each(RUNS)(
 );
 
 it.each(['hung disk', 'slow link'] as const)(
-  'a full disk blocks writes if the majority needs its node: %s',
+  'a full disk that the majority needs blocks writes, but does not make the cluster full: %s',
   async (fault) => {
     const [healthy, full, faulty] = (await startCluster(3, new Prng(1), 1e6)) as [Host, Host, Host];
     full.condition = { ...HEALTHY, ...FAULTS['full disk'] };
     faulty.condition = { ...HEALTHY, ...FAULTS[fault] };
     const write = () => ask(healthy.node, { type: 'write', key: 'a', value: 1 });
     for (let i = 0; i < 10; i += 1) await write();
-    await until('the cluster is full', () => write().then(() => healthy.node.isFull));
-    expect(await write()).toMatchObject({
-      reason: 'diskFull',
-      text: expect.stringContaining('the disk of n2'),
-    });
+    await until('a write is refused', () => write().then(({ type }) => type === 'error'));
+    expect(await write()).toEqual(unavailableFor('n2'));
+    expect(healthy.node.isFull).toBe(false);
+
+    healthy.condition = full.condition;
+    await until('the cluster is full', () => healthy.node.isFull);
+    expect(await write()).toMatchObject({ reason: 'diskFull' });
   },
 );
 
@@ -231,7 +239,25 @@ it('the full disk of a stalled member counts only if no majority exists without 
     await ask(healthy.node, { type: 'write', key: 'a', value: 1 });
     await vi.advanceTimersByTimeAsync(1000);
   }
-  expect(healthy.node.isFull).toBe(false);
+  const write = () => ask(healthy.node, { type: 'write', key: 'a', value: 1 });
+  expect(await write()).toMatchObject({ type: 'write_ok' });
   absent.condition = { ...HEALTHY, linkMs: 1e9 };
-  await until('the cluster is full', () => healthy.node.isFull);
+  await vi.advanceTimersByTimeAsync(PATIENCE_MS);
+  expect(await write()).toEqual(unavailableFor('n2'));
+});
+
+it('a write at a full member waits for the reports of the others after a restart', async () => {
+  const [full] = (await startCluster(3, new Prng(1), 1e6)) as [Host];
+  full.condition = { ...HEALTHY, ...FAULTS['full disk'] };
+  await full.restart(1e6);
+  expect(await ask(full.node, { type: 'write', key: 'a', value: 1 })).toMatchObject({ type: 'write_ok' });
+});
+
+it('the writes that wait for disk space take a bounded amount of memory', async () => {
+  const [full] = (await startCluster(3, new Prng(1), 1e6)) as [Host];
+  full.condition = { ...HEALTHY, ...FAULTS['full disk'], linkMs: 1e9 };
+  await full.restart(1e6);
+  const respond = vi.fn();
+  for (let i = 0; i < 100; i += 1) full.node.serve({ type: 'write', key: 'a', value: 1 }, 2 ** 20, respond);
+  expect(respond).toHaveBeenCalledTimes(35);
 });
