@@ -37,6 +37,8 @@ const BUSY_ROUND_MS = 200;
 const MAX_IN_FLIGHT = 10_000;
 /** Random numbers have so many values, which lets runs share their steps. */
 const RANDOM_VALUES = 32;
+/** A final read meets the worst of a service. Later choices are random, so that a chart that retries can finish. */
+const STALE_READS_PER_CALL = 8;
 
 export class CalmRun {
   readonly down: readonly string[];
@@ -66,6 +68,9 @@ export class CalmRun {
   /** The same for the latest choice, and for the latest reading of a clock. */
   #lastChoice = -1;
   #lastClockReading = -1;
+  #isSettling = false;
+  /** So many further choices of services take the first option, which is the stalest read. */
+  #staleReadsLeft = 0;
 
   /** @param history null if the verdict does not depend on it */
   constructor(
@@ -120,6 +125,7 @@ export class CalmRun {
         .flatMap(({ sent }) => sent)
         .find(({ dest, body }) => dest === request.src && body.in_reply_to === request.body.msg_id);
     this.#keepsHistory = false;
+    this.#staleReadsLeft = STALE_READS_PER_CALL;
     this.#messages.push(request);
     this.wait(timeoutMs, () => findReply() !== undefined);
     return findReply()?.body ?? null;
@@ -162,7 +168,7 @@ export class CalmRun {
       // A situation that returns starts a loop, unless a choice can lead elsewhere the next time.
       const loopStart = visited.get(situation) ?? -1;
       if (
-        loopStart > this.#lastClockReading &&
+        loopStart > (this.#isSettling ? this.#lastChoice : this.#lastClockReading) &&
         loopStart >= (this.#holdsSince?.step ?? Number.POSITIVE_INFINITY)
       )
         break;
@@ -177,6 +183,12 @@ export class CalmRun {
     return null;
   }
 
+  /** Like `play`, but it goes on as long as a choice may still change the nodes. */
+  settle(passed: Set<string>): Miss | null {
+    this.#isSettling = true;
+    return this.play(passed);
+  }
+
   get #hasMetGoal(): boolean {
     return this.#goal.kind === 'eventually' && this.lastHeld >= 0;
   }
@@ -184,7 +196,10 @@ export class CalmRun {
   #isSatisfied(): boolean {
     if (this.#goal.kind === 'eventually') return this.#hasMetGoal;
     const heldMs = this.#nowMs - (this.#holdsSince?.ms ?? this.#nowMs);
-    return heldMs >= Math.min(livenessHorizon(this.#longestDelayMs).stableMs, MAX_ELAPSED_MS);
+    const { stableMs, deadlineMs } = livenessHorizon(this.#longestDelayMs);
+    // Among the many runs of a search, some would be unlucky for a short time.
+    const needsLuck = this.#isSettling && this.#lastChoice > this.#lastClockReading;
+    return heldMs >= Math.min(needsLuck ? deadlineMs : stableMs, MAX_ELAPSED_MS);
   }
 
   #isOverdue(): boolean {
@@ -252,7 +267,8 @@ export class CalmRun {
     this.#lastChoice = this.#steps.length;
     this.#prng ??= new Prng(1);
     if (source === 'Math.random()') return (this.#prng.below(RANDOM_VALUES) + 0.5) / RANDOM_VALUES;
-    if (source !== 'Date.now()' && source !== 'performance.now()') return this.#prng.pick(options);
+    if (source !== 'Date.now()' && source !== 'performance.now()')
+      return this.#staleReadsLeft-- > 0 ? (options[0] as number) : this.#prng.pick(options);
     this.#lastClockReading = this.#steps.length;
     return Math.max(...READINGS[source]) + this.#nowMs;
   };

@@ -79,7 +79,7 @@ export class WorkloadChecker {
     if (!history.calls.some((call) => this.workload.toOperations(call, history.calls).length > 0))
       return null;
     const run = new CalmRun(model, this.settling as ProtocolProperty, locals, history);
-    const failure = run.play(passed);
+    const failure = run.settle(passed);
     if (failure !== null) return { property: run.error ?? this.workload.rule, miss: failure };
     if (run.hasJoinedPassed || run.hasLeft) return null;
     const settled = run.summarize();

@@ -8,6 +8,7 @@ import {
   type ProtocolDefinition,
   protocol,
   reply,
+  rpc,
   send,
   sometimes,
 } from '../../../../src/maelstrom/protocol/index.ts';
@@ -78,7 +79,52 @@ describe('the final reads', () => {
     expect(check(stopping, { nodes: 2, crashes: 1 }).verdict).toBe('holds');
   });
 
-  it('wait for a slow timer', () => {
+  it.each([
+    ['seq-kv', 'violated'],
+    ['lin-kv', 'holds'],
+  ])('of a counter in %s are as stale as that service allows', (dest, verdict) => {
+    const keepRequest = assign({ request: ({ event }) => event });
+    const respond = (body: (event: AnyEventObject) => AnyEventObject) => ({
+      target: 'idle',
+      actions: reply(
+        ({ context }) => context.request,
+        ({ event }) => body(event),
+      ),
+    });
+    const states = {
+      idle: {
+        on: {
+          add: { target: 'writing', actions: keepRequest },
+          read: { target: 'reading', actions: keepRequest },
+        },
+      },
+      writing: {
+        invoke: {
+          src: rpc,
+          input: { dest, body: { type: 'write', key: 'sum', value: 2 } },
+          onDone: respond(() => ({ type: 'add_ok' })),
+        },
+      },
+      reading: {
+        invoke: {
+          src: rpc,
+          input: { dest, body: { type: 'read', key: 'sum' } },
+          onDone: respond(({ output }) => ({ type: 'read_ok', value: output.value })),
+          onError: respond(() => ({ type: 'read_ok', value: 0 })),
+        },
+      },
+    };
+    const counter = define(
+      { initial: 'idle', states },
+      { workload: 'g-counter', requests: [['n1', { type: 'add', delta: 2 }]] },
+    );
+    expect(check(counter, { nodes: 2 }).verdict).toBe(verdict);
+  });
+
+  it.each([
+    ['a slow timer', 9000, 'n2'],
+    ['gossip to a random node', 1000, () => (Math.random() < 0.2 ? 'n2' : 'n1')],
+  ])('wait for %s', (_, delayMs, dest) => {
     const slow = define(
       {
         context: { sum: 0 },
@@ -91,10 +137,10 @@ describe('the final reads', () => {
         states: {
           waiting: {
             after: {
-              9000: {
+              [delayMs]: {
                 target: 'waiting',
                 reenter: true,
-                actions: send('n2', ({ context }) => ({ type: 'gossip', sum: context.sum })),
+                actions: send(dest, ({ context }) => ({ type: 'gossip', sum: context.sum })),
               },
             },
           },
@@ -234,7 +280,10 @@ describe('a client with several requests', () => {
 
 describe('correct stores pass with unusual requests', () => {
   const write = (value: unknown, context: object) => ({ type: 'vv_write', key: { a: 1 }, value, context });
-  const read = (token: number) => ['n2', { type: 'ryw_read', key: 'x', last_write_index: token }];
+  const read = (token: number, node = 'n2') => [
+    node,
+    { type: 'ryw_read', key: 'x', last_write_index: token },
+  ];
 
   it.each([
     [
@@ -263,7 +312,7 @@ describe('correct stores pass with unusual requests', () => {
     [
       'read-your-writes',
       'a token beyond the log',
-      [[['n1', { type: 'write', key: 'x', value: 1 }], read(15), read(1)]],
+      [[['n1', { type: 'write', key: 'x', value: 1 }], read(15), read(15, 'n1'), read(1)]],
     ],
     [
       'read-your-writes',
