@@ -174,6 +174,8 @@ function findVacuous({ reactions, workloadChecker, exercised }: ProtocolCheck): 
   const { name, rule } = workloadChecker.workload;
   if (protocol.workload !== null && !workloadChecker.isExercised)
     vacuous.set(rule, NEEDED_REQUESTS[name] ?? 'a request of the workload that succeeds');
+  if (workloadChecker.unhandledRequest !== null)
+    vacuous.set(rule, `a transition for the request "${workloadChecker.unhandledRequest}"`);
   for (const goal of protocol.properties)
     if (goal.kind === 'eventually' && !exercised.has(goal))
       vacuous.set(goal.name, 'a state in which it is false');

@@ -1,3 +1,4 @@
+import type { AnyStateMachine } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import type { ClientCall } from '../../../maelstrom/protocol/definition.ts';
 import { eventuallyAlways } from '../../../maelstrom/protocol/properties.ts';
@@ -42,6 +43,8 @@ export class WorkloadChecker {
   readonly settling: ProtocolProperty | null;
   /** Whether the checker has accepted a history in which it had something to check. */
   isExercised = false;
+  /** The type of a final read for which the chart has no transition. The workload is then not judged. */
+  unhandledRequest: string | null = null;
   /** The verdict on each history before the final reads. */
   readonly verdicts = new Map<History, Violation | null>();
   readonly #cluster: Cluster;
@@ -123,6 +126,10 @@ export class WorkloadChecker {
     };
     for (const node of nodes.filter((name) => !run.down.includes(name))) {
       for (const call of clients.finalCalls(node)) {
+        if (!hasTransitionFor(protocol.node, call.request.type)) {
+          this.unhandledRequest = call.request.type;
+          return null;
+        }
         const violation = perform(call);
         if (violation !== null) return violation;
       }
@@ -180,6 +187,10 @@ export class WorkloadChecker {
       );
     }
   }
+}
+
+function hasTransitionFor({ events }: AnyStateMachine, type: string): boolean {
+  return events.some((descriptor) => descriptor === type || descriptor.endsWith('*'));
 }
 
 /** Writes alone are always linearizable. */

@@ -146,6 +146,17 @@ describe('the headline', () => {
   });
 });
 
+it('says that a chart without a transition for the final reads was not judged by them', () => {
+  const config = { on: { add: { actions: reply({ type: 'add_ok' }) } } };
+  const options: Options = { workload: 'g-set', requests: [['n1', { type: 'add', element: 1 }]] };
+  expect(print(define(config, options))).toMatch(
+    /^no violation, but 1 property was not exercised.*it needs a transition for the request "read"/s,
+  );
+  expect(check(define({ on: { ...config.on, read: { actions: () => {} } } }, options)).verdict).toBe(
+    'violated',
+  );
+});
+
 describe('a violation of liveness', () => {
   const properties: Options['properties'] = [eventually('served', ({ n1 }) => n1?.value === 'served')];
 
