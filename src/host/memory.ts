@@ -15,6 +15,9 @@ function readOldSpaceLimit(): number {
   return Number(megabytes) * 2 ** 20 || 0.85 * getHeapStatistics().heap_size_limit;
 }
 
+/** Reading it takes several system calls. */
+let machineBytes: number | undefined;
+
 /** Whether the heap or the machine is three quarters full. The rest is for tables that double, and for a report. */
 export function isMemoryNearlyFull(): boolean {
   const limitBytes = readOldSpaceLimit();
@@ -22,6 +25,6 @@ export function isMemoryNearlyFull(): boolean {
   // About half of a search's young objects survive.
   for (const { space_name: name, space_used_size: bytes } of getHeapSpaceStatistics())
     usedBytes += name.startsWith('new_') ? bytes / 2 : bytes;
-  const machineBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  machineBytes ??= Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
   return usedBytes > 0.75 * limitBytes || residentBytes() > 0.75 * machineBytes;
 }

@@ -1,5 +1,5 @@
 import { type Choose, READINGS, scatter } from './processes.ts';
-import type { Interned } from './tables.ts';
+import { type Interned, memoize } from './tables.ts';
 
 /**
  * Enumerates the choices of one step. A service has a few options, and the search takes each. A clock has too many, so
@@ -49,9 +49,10 @@ export class Choices<Reaction extends Outcome> {
 
   /** Returns one reaction for each different outcome of a step. */
   listOutcomes(react: (choose: Choose) => Reaction): Reaction[] {
+    const reactions = this.#expand((values) => react(chooseFrom(values)), [], 0);
+    if (reactions.length === 1) return reactions;
     const outcomes = new Map<string, Reaction>();
-    for (const reaction of this.#expand((values) => react(chooseFrom(values)), [], 0))
-      if (!outcomes.has(nameOutcome(reaction))) outcomes.set(nameOutcome(reaction), reaction);
+    for (const reaction of reactions) memoize(outcomes, nameOutcome(reaction), () => reaction);
     return [...outcomes.values()];
   }
 

@@ -44,8 +44,10 @@ export function suggestBound(model: ProtocolModel): string | null {
       const repeated = findFrequent(messages, (message) => message, EVIDENT_INCREASES);
       if (repeated !== undefined && protocol.network.duplicating)
         return `${subject} with each duplicate of "${repeated.body.type}"; ignore duplicates in the chart, or set network: { duplicating: false }`;
-      // A count of votes grows with one message from each node.
-      const kind = findFrequent(messages, ({ src, body }) => `${src} ${body.type}`, EVIDENT_INCREASES);
+      // A count of votes grows with at most one message from each node.
+      const kind =
+        findFrequent(messages, ({ src, body }) => `${src} ${body.type}`, EVIDENT_INCREASES) ??
+        findFrequent(messages, ({ body }) => body.type, Math.max(EVIDENT_INCREASES, nodes.length + 1));
       if (kind !== undefined)
         return `${subject} with the message "${kind.body.type}"; bound it with "within"`;
     }
