@@ -102,8 +102,10 @@ function isAnyIn(nodes: Nodes, state: 'active' | 'detected'): boolean {
 export default protocol({
   node,
   network: { lossy: false, duplicating: false },
-  // The nodes may send work for ever, so the counters need a bound, as in the specification EWD998.tla.
-  within: (nodes) =>
+  failures: 'crash-stop',
+  // No node may crash. The nodes can send work for ever, so the counters need a bound, as in EWD998.tla.
+  within: (nodes, { down }) =>
+    down.length === 0 &&
     countWorkInFlight(nodes) <= 1 &&
     Object.values(nodes).every(({ context }) => Math.abs(context.balance) <= 1),
   properties: [

@@ -255,6 +255,14 @@ describe('the tutorial', () => {
   });
 });
 
+it.each(['three-phase-commit', 'termination', 'maekawa'])(
+  'sim keeps to the assumptions of %s',
+  async (name) => {
+    const file = save(`${name}.ts`, readFileSync(`examples/protocols/${name}.ts`, 'utf8'));
+    expect(await sim(`${file} --seed 1 --test-count 10`)).toMatchObject({ status: 0 });
+  },
+);
+
 it('only check takes --losses', async () => {
   const file = save('lossy.ts', readFileSync('examples/protocols/maekawa.ts', 'utf8'));
   expect(await check(`${file} --losses 1`)).toMatchObject(ending(1, 'never gets'));
