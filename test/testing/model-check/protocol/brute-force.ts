@@ -41,8 +41,9 @@ export function listReachableViews(generated: ReturnType<typeof generateProtocol
     if (states.size > maxStates) return null;
     const view = state.nodes.map(({ chart, isDown }) => chart.view + isDown).join(' ');
     views.add(view);
-    if (state.packets.every(isRequest) && !state.nodes.some(({ isDown }) => isDown)) quietViews.add(view);
-    if (system.isWithin(state)) system.listSuccessors(state).forEach(add);
+    if (!system.isWithin(state)) continue;
+    if (system.isQuiet(state)) quietViews.add(view);
+    system.listSuccessors(state).forEach(add);
   }
   return { views, quietViews: system.hasPerfectLinks ? quietViews : null };
 }
@@ -103,6 +104,13 @@ class System {
     const snapshots = Object.fromEntries(nodes.map(({ chart }, i) => [this.#names[i], chart.snapshot]));
     const down = this.#names.filter((_, i) => nodes[i]?.isDown);
     return this.#definition.within?.(snapshots, { down }) ?? true;
+  }
+
+  /** Whether no message can arrive any more, and no node is about to restart. */
+  isQuiet({ nodes, packets }: State): boolean {
+    const down = this.#names.filter((_, i) => nodes[i]?.isDown);
+    if (down.length > 0 && this.#definition.failures === 'crash-recovery') return false;
+    return packets.every((packet) => isRequest(packet) || down.includes(packet.dest));
   }
 
   listSuccessors(state: State): State[] {

@@ -42,8 +42,14 @@ export function compareSafety(generated: Generated): boolean {
   const { definition, bounds, prng } = generated;
   const expected = [...reference.views];
   const searches: ProtocolCheckOptions[] = [{ ...optionsOf(generated), edgesPerMove: 0 }];
-  if (SymbolicSearch.supports(new ProtocolCheck(definition, bounds).model))
+  const { model } = new ProtocolCheck(definition, bounds);
+  if (SymbolicSearch.supports(model)) {
     searches.push({ ...bounds, batch: 1, edgesPerMove: Number.POSITIVE_INFINITY });
+    const reachable = new SymbolicSearch(model, Number.POSITIVE_INFINITY, () => {}).advance(
+      Number.POSITIVE_INFINITY,
+    );
+    assert.equal(reachable?.countStates(), countWorlds(model));
+  }
   for (const options of searches) {
     const reached = new Set<string>();
     const collect = always('collect', (nodes: NodeSnapshots, status: ClusterStatus) =>
@@ -113,7 +119,7 @@ function isView(view: string) {
 }
 
 /**
- * The views in which all nodes run and no message is in flight. Liveness depends on them, and they show which messages
+ * The views in which no message is in flight and no restart is pending. Liveness depends on them, and they show which messages
  * a crash or the network can lose, while the other views cannot tell a lost message from a late one.
  */
 function listQuietViews(generated: Generated): string[] {
@@ -123,16 +129,38 @@ function listQuietViews(generated: Generated): string[] {
   const search = new ProtocolSearch(finished.model, true);
   while (!search.isComplete) search.advance();
   const nameQuiet = ({ state, isDown, queue }: Local) => {
-    if (isDown || queue.some(({ src }) => !isClient(src))) return null;
-    return state.snapshots.size === 0 ? '' : `${viewOf(rootOf(state))}false`;
+    if (
+      (isDown && generated.definition.failures === 'crash-recovery') ||
+      queue.some(({ src }) => !isClient(src))
+    )
+      return null;
+    return state.snapshots.size === 0 ? '' : viewOf(rootOf(state)) + isDown;
   };
   const combinations = new Combinations(nameQuiet);
   const views = new Set<string>();
-  for (const { leaves } of search.states) {
+  for (const { leaves } of search.states.filter(({ isOutside }) => !isOutside)) {
     const sets = leaves.map(({ locals }) => locals);
     combinations.find(sets, { id: 0 }, (locals) => !views.add(locals.map(nameQuiet).join(' ').trim()));
   }
   return [...views];
+}
+
+/** Counts the states of a model one by one, with all messages in flight. Whether these are orphans makes no difference. */
+function countWorlds(model: ProtocolModel): number {
+  const worlds = new Map<string, World>();
+  const add = (world: World) => worlds.set(`${world.locals.map(({ id }) => id)} ${world.shared.id}`, world);
+  for (const { world } of model.listBeginnings()) add(world);
+  const names = new Set<string>();
+  for (const world of worlds.values()) {
+    const parts = world.locals.map(({ state, zone, timeoutsLeft, isDown, queue }) => [
+      [state.id, zone, timeoutsLeft, isDown],
+      queue.map(({ id }) => id),
+    ]);
+    names.add(JSON.stringify([parts, world.shared.id]));
+    const transitions = world.locals.flatMap((local) => model.listTransitions(local, []));
+    for (const next of transitions.flatMap((one) => model.apply(world, one) ?? [])) add(next);
+  }
+  return names.size;
 }
 
 /** Plays a calm run from every single state of the cluster. Null if there are too many. */

@@ -18,7 +18,7 @@ import {
 import { Prng } from '../../../../src/util/prng.ts';
 
 /** Each variant but the first makes one further assumption, and sometimes the others, too. */
-export const VARIANTS = ['plain', 'within', 'synchronous', 'losses'] as const;
+export const VARIANTS = ['plain', 'within', 'synchronous', 'losses', 'crash of a sender'] as const;
 
 function drawAssumptions(seed: number, variant: (typeof VARIANTS)[number]) {
   const prng = new Prng(seed ^ 0xa55);
@@ -37,7 +37,7 @@ function drawAssumptions(seed: number, variant: (typeof VARIANTS)[number]) {
     within: (has('within') ? prng.pick(constraints) : null) ?? undefined,
     synchronous: has('synchronous'),
     losses: has('losses') ? prng.pick([0, 1, 1, 2]) : undefined,
-    crashes: variant !== 'plain' && prng.chance(0.3) ? 1 : 0,
+    crashes: variant === 'crash of a sender' || (variant !== 'plain' && prng.chance(0.3)) ? 1 : 0,
   };
 }
 
@@ -52,6 +52,7 @@ export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number
     ...(synchronous && { synchronous }),
     // With duplicates, only a run without faults could show a loss.
     ...(losses !== undefined && { duplicating: false }),
+    ...(variant === 'crash of a sender' && { lossy: false, duplicating: false, ordered: seed % 2 === 0 }),
   };
   // A queue must stay below the checker's bound on equal messages, which the reference does not have.
   const cost = network.lossy && Object.keys(network).length === 1 ? 0 : 1;
@@ -64,7 +65,7 @@ export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number
       enqueue.assign({ budget: context.budget - cost });
       const dest = nodes[(context.index + distance) % nodes.length] as string;
       enqueue(send(dest, { type, value: context[field] }));
-      if ('ordered' in network)
+      if ('ordered' in network && network.ordered)
         enqueue(send(dest, { type: type === 'p' ? 'q' : 'p', value: 1 - context[field] }));
     });
     return prng.pick<object>([
@@ -102,7 +103,13 @@ export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number
     input: { dest: 'lin-tso', body: { type: 'ts' } },
     onDone: { actions: assign(({ event }) => ({ y: event.output.ts % 2 })) },
   };
+  // A message after a restart arrives behind those that the crash has not lost.
+  const reportRestart = enqueueActions(({ context, event, enqueue }) => {
+    if (variant !== 'crash of a sender' || !('budget' in Object(event).input.stored)) return;
+    enqueue(send(nodes[(context.index + 1) % nodes.length] as string, { type: 'q', value: context.x }));
+  });
   const node = createMachine({
+    entry: reportRestart,
     context: ({ input }: { input: { id: string; stored: object } }) => ({
       index: nodes.indexOf(input.id),
       x: 0,

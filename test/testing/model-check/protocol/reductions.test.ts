@@ -1,14 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import { MORE } from '../../../support/more.ts';
+import { MORE, SOAK } from '../../../support/more.ts';
 import { compareLiveness, compareSafety } from './differential.ts';
 import { generateProtocol, VARIANTS } from './random-protocol.ts';
 
 /** The fixed seeds are the first that notice some of the bugs in scripts/mutants.list.ts. */
 const SEEDS = {
-  plain: [...Array(20 * MORE + 1).keys(), 21, 66, 74, 139, 240],
-  within: [...Array(5 * MORE).keys()],
-  synchronous: [...Array(5 * MORE).keys()],
-  losses: [...Array(5 * MORE).keys()],
+  plain: [...Array(SOAK ? 20 * MORE : 6).keys(), 21, 66, 74, 139, 240],
+  within: [...Array(SOAK ? 10 * MORE : 2).keys(), 58],
+  synchronous: [...Array(SOAK ? 10 * MORE : 2).keys(), 13],
+  losses: [...Array(SOAK ? 10 * MORE : 2).keys(), 20],
+  'crash of a sender': [...Array(SOAK ? 10 * MORE : 2).keys(), 22, 27],
 };
 
 describe.each(VARIANTS)('random protocols of the variant "%s"', (variant) => {
