@@ -8,8 +8,10 @@ import { fileURLToPath } from 'node:url';
 import { range } from 'd3-array';
 import { markdown, progress } from './script.ts';
 
+/** Paxos reaches the same combinations of nodes with and without duplicates, so Spin has one model for both. */
 const MODELS = [
   { title: 'Paxos, 5 nodes, 2 proposers', file: 'synod', nodes: 5, proposers: 2 },
+  { title: 'the same without duplicates', file: 'synod', nodes: 5, proposers: 2, isOnce: true },
   { title: 'Paxos, 3 nodes, 3 proposers', file: 'synod', nodes: 3, proposers: 3 },
   { title: 'two-phase commit, 9 nodes', file: 'commit', nodes: 9, proposers: 0 },
 ];
@@ -36,7 +38,7 @@ function expandMacros(source: string, { nodes, proposers }: Model): string {
 /** @param success matches the output of a complete search without a violation, and captures its number of states */
 function measure(model: Model, checker: string, command: readonly string[], success: RegExp) {
   progress(`${model.title}: ${checker}`);
-  const env = { ...process.env, PROPOSERS: `${model.proposers}` };
+  const env = { ...process.env, PROPOSERS: `${model.proposers}`, AT_MOST_ONCE: model.isOnce ? '1' : '' };
   const output = execFileSync('time', ['-o', 'usage', '-f', '%U %S %M', ...command], {
     cwd,
     env,
