@@ -145,6 +145,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   const start = (index: number) => pool.run(taskOf(given, optionsOf(index)));
   let last = { index: 0, result: null as Reply | null };
   let virtualSeconds = 0;
+  let unknownRuns = 0;
   let unseen: Outcome['unseen'];
   let successes: Successes = {};
   /** Acknowledged writes of lww-kv over all runs. */
@@ -159,6 +160,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
       for (const line of outcome.lines) print(line);
       seeds.learn(last.index, outcome.reached);
       virtualSeconds += outcome.virtualSeconds;
+      if (outcome.isUnknown) unknownRuns += 1;
       unseen = outcome.unseen?.filter((one) => unseen?.includes(one) ?? true) ?? unseen;
       successes = mergeSuccesses(successes, outcome.successes);
       if (outcome.failure !== null) break;
@@ -185,6 +187,12 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
     return 1;
   }
   if (json) return 0;
+  const range = `seeds ${seed} to ${seeds.last}`;
+  if (unknownRuns === runs) {
+    printDetail(given, `The last run ended with ${last.result?.outcome?.verdict}`);
+    print(`UNKNOWN: none of the ${runs} runs (${range}) could be judged; try more runs, or fewer faults.`);
+    return 0;
+  }
   if (unseen?.length) {
     const missing = given.fixed.protocol
       ? 'the protocol is missing a request'
@@ -199,7 +207,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
     printDetail(given, `${mode}: ${share} ${lost === 0 ? 'lost' : 'LOST'}.`);
   }
   const time = `${formatNumber(virtualSeconds)} virtual seconds`;
-  print(`OK: every property held in ${runs} runs (seeds ${seed} to ${seeds.last}), ${time}.`);
+  print(`OK: every property held in ${runs} runs (${range}), ${time}.`);
   return 0;
 }
 

@@ -32,6 +32,11 @@ it.each([
   ['sim', `--protocol ${NAIVE}/echo.ts --seed 1 --test-count 9 --jobs 1`, /^FAILED: .*wrong-echo/],
   ['sim', '-w echo --seed 1 --time-limit 1', /^VALID: /],
   ['sim', '-w lww-kv --seed 3 --time-limit 0.5 --test-count 2 --jobs 1', /^OK: /],
+  [
+    'sim',
+    '-w lww-kv --seed 3 --rate 1 --time-limit 0.1 --test-count 2 --jobs 1',
+    /^UNKNOWN: none of the 2 runs/,
+  ],
   ['check', `${NAIVE}/broadcast.ts --nodes 2`, /^FAILED: .*every node has every message$/],
   ['check', 'examples/protocols/broadcast.ts --nodes 2', /^OK: /],
   ['check', 'session --max-states 5', /^UNKNOWN: session: /],

@@ -27,13 +27,19 @@ export type SurvivalResult = {
   readonly lost: number;
   /** Whether all nodes had the same values for every key at the end. */
   readonly converged: boolean;
-  /** Descriptions of the first few violations. */
-  readonly violations: readonly string[];
+  /** The first few violations. */
+  readonly violations: readonly SurvivalViolation[];
   readonly violationCount: number;
   /** Explanations of some lost writes, for each reason. */
   readonly losses: readonly string[];
   /** The number of lost writes for each reason. */
   readonly lostTo: { readonly [reason in LossReason]: number };
+};
+
+type SurvivalViolation = {
+  /** `stale-value`: a value remains although a later write should have replaced it. */
+  readonly type: 'not-converged' | 'unwritten-value' | 'lost-write' | 'stale-value';
+  readonly text: string;
 };
 
 export type SurvivalOptions = {
@@ -69,14 +75,17 @@ export function checkSurvival(events: readonly HistoryEvent[], options: Survival
   const losses = explained.map(({ text }) => text);
   const lostTo = (reason: LossReason) => explained.filter((loss) => loss.reason === reason).length;
   const diverged = divergences(history.finals);
+  const unwritten = history.invented.map(
+    ({ value, node }) => `${value} was read at ${node}, but no client had written it`,
+  );
+  const ofType = (type: SurvivalViolation['type'], texts: readonly string[]) =>
+    texts.map((text) => ({ type, text }));
   const violations = [
-    ...diverged,
-    ...history.invented.map(
-      ({ value, node }) => `${value} was read at ${node}, but no client had written it`,
-    ),
+    ...ofType('not-converged', diverged),
+    ...ofType('unwritten-value', unwritten),
     ...(mode === 'vv'
-      ? [...losses, ...resurrections(history, held)]
-      : [...outranked(history, held), ...vanished(history)]),
+      ? [...ofType('lost-write', losses), ...ofType('stale-value', resurrections(history, held))]
+      : [...ofType('stale-value', outranked(history, held)), ...ofType('lost-write', vanished(history))]),
   ];
   return {
     ...verdictOf(violations, unread, outcomes.length),
@@ -201,14 +210,14 @@ function unreadKeys({ writes, finals }: StoreHistory): ReadonlySet<string> {
 }
 
 function verdictOf(
-  violations: readonly string[],
+  violations: readonly SurvivalViolation[],
   unread: ReadonlySet<string>,
   acknowledged: number,
 ): { verdict: Verdict; reason: string } {
   const [first] = violations;
   if (first !== undefined) {
     const more = violations.length === 1 ? '' : `, and ${violations.length - 1} more`;
-    return { verdict: 'illegal', reason: `${first}${more}` };
+    return { verdict: 'illegal', reason: `${first.text}${more}` };
   }
   if (unread.size > 0) {
     const [key] = unread;

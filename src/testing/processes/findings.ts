@@ -6,9 +6,9 @@ export type Finding = {
   /**
    * start: the process did not respond to init. crash: it ended later. protocol: Maelstrom would reject its output.
    * progress: the node did not recover. workload: it does not support the requests of the workload.
-   * no-success: all operations of one kind failed or timed out.
+   * no-success: all operations of one kind failed or timed out. not-converged: the nodes kept different data.
    */
-  readonly kind: 'start' | 'crash' | 'protocol' | 'progress' | 'workload' | 'no-success';
+  readonly kind: 'start' | 'crash' | 'protocol' | 'progress' | 'workload' | 'no-success' | 'not-converged';
   readonly node: string;
   readonly timeMs: number;
   readonly text: string;

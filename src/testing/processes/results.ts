@@ -133,6 +133,7 @@ const FAILURES = {
   crash: 'a node crashed',
   protocol: 'the protocol was violated',
   progress: 'a node did not recover',
+  'not-converged': 'the nodes did not converge',
   workload: 'the program does not support this workload',
   'no-success': 'one kind of operation never succeeded',
 } as const;

@@ -289,7 +289,8 @@ export class Run {
     await this.#faulty?.settled();
     if (spares.length > 0) {
       const known = await this.#faulty?.learnMembers(this.sinceStartMs() + SETTLE_TIMEOUT_MS);
-      if (!known) this.#noteLate(this.members.join(' '), 'did not report the members', SETTLE_TIMEOUT_MS);
+      if (!known)
+        this.#noteLate('progress', this.members.join(' '), 'did not report the members', SETTLE_TIMEOUT_MS);
     }
     if (nemesis.length === 0 || this.#abandoned.aborted) return;
     this.recorder.nemesis('heal', []);
@@ -329,14 +330,16 @@ export class Run {
       nowMs: this.#host.nowMs,
       limitMs,
       abandoned: this.#abandoned,
-      onLate: (node, problem) => this.#noteLate(node, problem, limitMs),
+      onLate: (node, problem) => this.#noteLate('progress', node, problem, limitMs),
       onUnsupported: (node, problem) => this.#note('workload', node, problem),
     };
     if (workload.nodesMustAgree) {
       // These calls are not in the history.
       const about = { timeoutMs: this.#timeoutMs, replies: workload.replies };
       const readers = members.map(() => this.#client(about));
-      await awaitAgreement(options, members, readers);
+      const onLate = (nodes: string, problem: string) =>
+        this.#noteLate('not-converged', nodes, problem, limitMs);
+      await awaitAgreement({ ...options, onLate }, members, readers);
       for (const reader of readers) reader.close();
     }
     if (this.#abandoned.aborted) return;
@@ -369,9 +372,9 @@ export class Run {
     this.#abandon.abort();
   }
 
-  #noteLate(node: string, problem: string, limitMs: number): void {
+  #noteLate(kind: Finding['kind'], node: string, problem: string, limitMs: number): void {
     if (this.#abandoned.aborted) return;
-    this.#note('progress', node, `${problem} within ${limitMs / 1000} s after the last fault`);
+    this.#note(kind, node, `${problem} within ${limitMs / 1000} s after the last fault`);
   }
 
   #note(kind: Finding['kind'], node: string, text: string): void {

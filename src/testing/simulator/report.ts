@@ -112,7 +112,9 @@ export function successLine({ verdict }: RunResult): string {
 
 /** The verdict on a failed run: the violated rule, and how it was violated. */
 export function failureLine({ seed }: SimulationOptions, { summary }: Pick<Diagnosis, 'summary'>): string {
-  return `FAILED: ${summary.join(' ').replace(/\s*\n\s*/g, ' ')} (seed ${seed})`;
+  const text = summary.join(' ').replace(/\s*\n\s*/g, ' ');
+  // The headline of a checker may already have this mark.
+  return `FAILED: ${text.replace(/^FAILED: /, '')} (seed ${seed})`;
 }
 
 /** The steps that led to a failure, the evidence for it, and the commands that replay the run. */

@@ -29,6 +29,8 @@ export type Outcome = {
   readonly failure: string | null;
   /** The last line about a run that has not failed. */
   readonly verdict: string;
+  /** Whether the checker could not judge the history, as when the faults let no operation succeed. */
+  readonly isUnknown: boolean;
   /** What is printed before the verdict. The lines of `--verbose` are missing if a callback took them. */
   readonly lines: readonly string[];
   /** What the run reached: see `Coverage`. */
@@ -103,6 +105,7 @@ export function runTask(
     outcome: {
       failure,
       verdict: successLine(result),
+      isUnknown: verdict.valid === 'unknown',
       lines: [...lines, ...linesAbout(result, wanted, blameDuplicates(result))],
       reached,
       unseen: verdict.details.unseen as Outcome['unseen'],

@@ -353,7 +353,7 @@ function survivalVerdict(
   return {
     valid: VALIDITY[verdict],
     headlines: [headlineOf(survival, mode)],
-    anomalies: violations.map((text) => ({ type: 'lost-write', text })),
+    anomalies: violations,
     // In mode lww, lost writes are expected. So they are notes, not anomalies.
     notes: mode === 'lww' ? losses.slice(0, SHOWN_LOSSES) : [],
     contradictions: lost === 0 ? [] : lossesIn(history, circumstances),

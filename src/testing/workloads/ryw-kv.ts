@@ -1,5 +1,5 @@
 import type { ClientCall } from '../../maelstrom/protocol/definition.ts';
-import { formatMs, formatNumber, formatShare } from '../../util/format.ts';
+import { counted, formatMs, formatNumber, formatShare } from '../../util/format.ts';
 import { percentilesOf } from '../../util/percentiles.ts';
 import type { Prng } from '../../util/prng.ts';
 import {
@@ -314,8 +314,8 @@ function headlineOf(sessions: SessionsResult, indices: IndicesResult): Headline 
 function guaranteeFigures({ guarantees }: SessionsResult, names: readonly Guarantee[]): Figure[] {
   return names.map((name) => {
     const { checked, violations } = guarantees[name];
-    const wrong = violations === 0 ? '' : `, ${formatNumber(violations)} violations`;
-    return [name, checked === 0 ? 'nothing to check' : `${formatNumber(checked)} operations checked${wrong}`];
+    const wrong = violations === 0 ? '' : `, ${counted(violations, 'violation')}`;
+    return [name, checked === 0 ? 'nothing to check' : `${counted(checked, 'operation')} checked${wrong}`];
   });
 }
 

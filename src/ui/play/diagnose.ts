@@ -35,9 +35,7 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
   const { verdict, faults } = session.run.run();
   const isFromHistory = verdict.headlines.some((headline) => headlineText(headline) === failure);
   const contradiction = isFromHistory ? verdict.contradictions[0] : undefined;
-  const sentences =
-    contradiction === undefined ? failure.split(/\. (.*)/s, 2) : [failure, contradiction.title];
-  const summary = sentences.map((sentence) => sentence.replace(/\.?$/, '.'));
+  const summary = summarize(failure, contradiction).map((sentence) => sentence.replace(/\.?$/, '.'));
   const nodes = namesIn(summary.join(' ')).filter((name) => session.run.cluster.names.includes(name));
   // Such an anomaly has no time, and lists its own events.
   if (isFromHistory && contradiction === undefined)
@@ -66,7 +64,14 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
   const diagnosis = { summary, nodes, index, t: roundTime(t), steps };
   if (contradiction !== undefined) return { ...diagnosis, operations: describeOperations(contradiction) };
   if (chart === undefined) return diagnosis;
-  return { ...diagnosis, states: chart.describeStates() };
+  const down = session.run.cluster.hosts.filter(({ isDown }) => isDown).map(({ name }) => name);
+  return { ...diagnosis, states: chart.describeStates(down) };
+}
+
+/** The violated rule, and how it was violated, unless the rule already says that. */
+function summarize(failure: string, contradiction: Contradiction | undefined): string[] {
+  if (contradiction === undefined) return failure.split(/\. (.*)/s, 2);
+  return failure.includes(contradiction.title) ? [failure] : [failure, contradiction.title];
 }
 
 /** Selects the latest election that each of these nodes has won, and all elections since this time. */

@@ -70,13 +70,16 @@ export class ProtocolSteps {
     return earlier.filter((step) => selected.has(step));
   }
 
-  /** The latest state and context of each node and its children, without the fields of a node's input. */
-  describeStates(): string[] {
+  /**
+   * The latest state and context of each node and its children, without the fields of a node's input.
+   * @param down the nodes that are down
+   */
+  describeStates(down: readonly string[]): string[] {
     const lines = [...this.#actors].flatMap(([name, { state, context }]) => {
       const fields = Object.entries(context)
         .filter(([field]) => !['id', 'nodes', 'peers'].includes(field))
         .map(([field, value]) => `${field}=${shortened(JSON.stringify(value), LONGEST.part)}`);
-      const text = [state, ...fields].join(' ').trim();
+      const text = [down.includes(name) ? '(down)' : '', state, ...fields].filter(Boolean).join(' ');
       return text === '' ? [] : `${name}  ${text}`;
     });
     return lines.slice(0, MOST.states).sort();

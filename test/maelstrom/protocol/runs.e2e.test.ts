@@ -58,6 +58,7 @@ const SIMULATED: { readonly [subject: string]: readonly Case[] } = {
     ["numbers('complete', { lossy: false })", MANY, 0, 'OK'],
     ["numbers('complete', { lossy: false })", `${MANY} --nemesis kill@1,pause@2 --sync-ms 99`, 0, 'OK'],
     ['broadcast(false)', UNTIL_FOUND, 1, 'n1 running (down)'],
+    ['broadcast(false)', UNTIL_FOUND, 1, '  n1  (down) has=false'],
     ['broadcast(true)', MANY, 0, 'failures are crash-stop'],
     ['broadcast(true)', '--nodes 5 --nemesis kill@20', 0, 'kill 2\n'],
     ['neverDown()', '--nemesis kill@2', 1, '"all are up" does not hold'],

@@ -26,7 +26,11 @@ describe.each(STORES)('the lesson $lesson', ({ lesson, solution, bounds, mistake
   });
 
   it('has a bug that sim finds', async () => {
-    expect(await runCommand(simCommand, argumentsOf(lesson, 'sim'))).toMatchObject(failure);
+    const result = await runCommand(simCommand, argumentsOf(lesson, 'sim'));
+    expect(result).toMatchObject(failure);
+    const verdict = result.stdout.trimEnd().split('\n').at(-1);
+    expect(verdict).toMatch(/^FAILED: (?!FAILED)/);
+    expect(verdict, 'the verdict repeats a sentence').not.toMatch(/(.{80}).*\1/);
   });
 
   it('has a solution that passes check and sim', async () => {

@@ -141,6 +141,15 @@ describe('the verdict for vv is "illegal" when', () => {
     expect(result.reason).toBe('key "x" did not converge: n1 holds [1,2], n2 holds [1]');
   });
 
+  it.each([
+    ['not-converged', new Story().wrote(1).finally('n1', 1).finally('n2')],
+    ['unwritten-value', new Story().wrote(1).read(7).finally('n1', 1)],
+    ['lost-write', new Story().wrote(1).finally('n1')],
+    ['stale-value', new Story().wrote(1).wrote(2, [1]).finally('n1', 1, 2)],
+  ])('there is a violation of the type %s', (type, story) => {
+    expect(vv(story)).toMatchObject({ verdict: 'illegal', violations: [{ type }] });
+  });
+
   it('a read returns a value that was never written', () => {
     expect(vv(new Story().wrote(1).read(7).finally('n1', 1)).reason).toBe(
       '7 was read at n1, but no client had written it',

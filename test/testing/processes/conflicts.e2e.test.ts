@@ -105,6 +105,7 @@ describe.concurrent('a faulty conflict store', () => {
     expect(survivalOf(results).converged).toBe(false);
     expect(text).toContain('did not hold the same data within 1 s after the last fault');
     expect(text).toMatch(/^FAILED: vv: /m);
+    expect(text).toContain('FAILED: the nodes did not converge.');
   });
 
   test.runIf(SOAK)(
@@ -121,7 +122,7 @@ describe.concurrent('a faulty conflict store', () => {
     const { code, results } = await refuted('forgets', [...KILLED, '--mode', 'vv']);
     expect(code).toBe(1);
     expect(survivalOf(results).lost).toBeGreaterThan(0);
-    expect(results.anomalies.every(({ type }) => type === 'lost-write')).toBe(true);
+    expect(results.anomalies.map(({ type }) => type)).toContain('lost-write');
   });
 
   test.runIf(SOAK)('is invalid in lww when an earlier timestamp wins', async () => {
