@@ -3,29 +3,36 @@ import { MORE, SOAK } from '../../../support/more.ts';
 import { compareLiveness, compareSafety } from './differential.ts';
 import { generateProtocol, VARIANTS } from './random-protocol.ts';
 
-/** The fixed seeds are the first that notice some of the bugs in scripts/mutants.list.ts. */
-const SEEDS = {
-  plain: [...Array(SOAK ? 20 * MORE : 6).keys(), 21, 66, 74, 139, 240],
-  within: [...Array(SOAK ? 10 * MORE : 2).keys(), 58],
-  synchronous: [...Array(SOAK ? 10 * MORE : 2).keys(), 13],
-  losses: [...Array(SOAK ? 10 * MORE : 2).keys(), 20],
-  'crash of a sender': [...Array(SOAK ? 10 * MORE : 2).keys(), 22, 27],
+/** These are small enough for the reference. The high ones are the first that notice some bugs in scripts/mutants.list.ts. */
+const SAFETY_SEEDS = {
+  plain: [0, 1, 2, 21, 66, 74, 139, 240],
+  within: [0, 1, 58],
+  synchronous: [0, 1, 13],
+  losses: [0, 1, 20],
+  'crash of a sender': [1, 22, 27],
 };
+const LIVENESS_SEEDS = { ...SAFETY_SEEDS, plain: [...SAFETY_SEEDS.plain, 3, 5] };
 
-describe.each(VARIANTS)('random protocols of the variant "%s"', (variant) => {
-  it.each([
-    ['reach the same states as without reductions, and have minimal counterexamples', compareSafety],
-    ['have the same verdict on liveness as without reductions', compareLiveness],
-  ])('%s', { timeout: 300_000 * MORE }, (_, compare) => {
-    const seeds = [...new Set(SEEDS[variant])];
-    const compared = seeds.filter((seed) => {
-      try {
-        return compare(generateProtocol(seed, variant));
-      } catch (error) {
-        throw new Error(`seed ${seed} differs`, { cause: error });
-      }
+describe.each(VARIANTS)('random protocols of the variant "%s"', { timeout: 300_000 * MORE }, (variant) => {
+  describe.each([
+    [
+      'reach the same states as without reductions, and have minimal counterexamples',
+      compareSafety,
+      SAFETY_SEEDS,
+    ],
+    ['have the same verdict on liveness as without reductions', compareLiveness, LIVENESS_SEEDS],
+  ])('%s', (_, compare, seeds) => {
+    it.each(seeds[variant])('with the seed %i', (seed) => {
+      expect(compare(generateProtocol(seed, variant)), 'the reference has completed').toBe(true);
     });
-    // The others are too large for the reference.
-    expect(compared.length).toBeGreaterThan(seeds.length / 3);
+
+    if (SOAK) {
+      it.for([...Array((variant === 'plain' ? 20 : 10) * MORE).keys()])(
+        'with the seed %i, if it is small enough',
+        (seed, { skip }) => {
+          if (!compare(generateProtocol(seed, variant))) skip('too large for the reference');
+        },
+      );
+    }
   });
 });

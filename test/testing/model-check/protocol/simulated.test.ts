@@ -8,7 +8,9 @@ import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
 import { generateProtocol, viewOf } from './random-protocol.ts';
 
-const SEEDS = Array.from({ length: SOAK ? 6 * MORE : 3 }, (_, index) => index + 1);
+/** The search must decide these. The soak adds others, of which some are too large. */
+const GATE_SEEDS = [1, 2, 3];
+const SEEDS = SOAK ? Array.from({ length: 6 * MORE }, (_, index) => index + 1) : GATE_SEEDS;
 const RUNS = 10;
 /** Some random charts never stop sending. */
 const MAX_STEPS = 100;
@@ -64,7 +66,7 @@ it.for(SEEDS)(
       return true;
     });
     const { complete } = check(collecting, { ...options, onProgress: () => missing.size === 0 });
-    if (!complete && missing.size > 0) skip('too large for a complete search');
+    if (!GATE_SEEDS.includes(seed) && !complete && missing.size > 0) skip('too large for a complete search');
     expect([...missing]).toEqual([]);
     expect(
       check(
