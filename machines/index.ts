@@ -285,6 +285,7 @@ export type {
   MaelstromEvent,
   NodeMessage,
   RawMessage,
+  RawReply,
   ReplyTo,
 } from './maelstrom/events.ts';
 export type { MaelstromIoContext, MaelstromIoInput } from './maelstrom/maelstrom-io.machine.ts';

@@ -157,5 +157,8 @@ function overall(found: readonly IndexViolation[], checked: number): { verdict: 
     return { verdict: 'illegal', reason: `${first.text.split('\n')[0]?.replace(/:$/, '')}${more}` };
   }
   if (checked === 0) return { verdict: 'unknown', reason: 'nothing was checked: no reply showed an index' };
-  return { verdict: 'ok', reason: `the indices in ${checked} replies agree with one log` };
+  return {
+    verdict: 'ok',
+    reason: `the indices in ${checked} ${checked === 1 ? 'reply' : 'replies'} agree with one log`,
+  };
 }
