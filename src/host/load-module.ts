@@ -133,6 +133,8 @@ function explained(path: string, error: unknown): UsageError {
 function reasonOf(error: unknown): string {
   const { message, stack = '' } = error instanceof Error ? error : new Error(String(error));
   const text = message.replace(/\s+/g, ' ').trim();
+  // The stack of a failed link has only the loader's own files.
+  if (text.includes('does not provide an export named')) return text;
   const place = /\((?:file:\/\/)?(\/[^()]+:\d+:\d+)\)|at (?:file:\/\/)?(\/.+:\d+:\d+)$/m.exec(stack);
   const at = place?.[1] ?? place?.[2];
   return at === undefined || text.includes(at) ? text : `${text} (${near(at)})`;

@@ -77,6 +77,16 @@ export default { own, isSame: marks === same, data };`,
   'quick/part.ts': 'type Unused = 1;\n\nexport const place = () => String(new Error("old").stack);',
   'quick/url.ts': 'export { url } from "./inner/url";',
   'quick/inner/url.ts': 'export const url: string = import.meta.url;',
+  'node_modules/compiled/index.js':
+    'Object.defineProperty(exports, "__esModule", { value: true });\nexports.default = exports["la" + "te"] = 1;',
+  'quick/default.ts': 'import one from "compiled";\nexport const y = one;',
+  'quick/renamed.ts': 'import { default as one } from "compiled";\nexport const y = one;',
+  'quick/namespace.ts': 'import * as all from "compiled";\nexport const y = all.late;',
+  'quick/copies.ts': 'export { own } from "../nested/library";',
+  'nested/package.json': '{}',
+  'nested/library.ts': 'export { own } from "machines";',
+  'nested/node_modules/machines/index.js': 'exports.own = "a second copy";',
+  'quick/unexported.mts': 'import { absent } from "machines";\nexport const y = absent;',
   'load.mjs': `import { loadModule } from './loader/load-module.mjs';
 const results = {};
 for (const name of process.argv.slice(2))
@@ -134,6 +144,10 @@ const LOADED: [string, object][] = [
   ['new/decorated.ts', { kinds: ['method'] }],
   ['vite/field.ts', { kept: true }],
   ['five/field.ts', { kept: true }],
+  ['quick/default.ts', { y: 1 }],
+  ['quick/renamed.ts', { y: 1 }],
+  ['quick/namespace.ts', { y: 1 }],
+  ['quick/copies.ts', { own: 'a second copy' }],
 ];
 
 it.each(LOADED)('loads %s', (name, exported) => {
@@ -158,6 +172,11 @@ it('loads the same exports if it may bundle', async () => {
     'old/decorated.ts',
     'vite/field.ts',
     'five/field.ts',
+    'quick/default.ts',
+    'quick/renamed.ts',
+    'quick/namespace.ts',
+    'quick/copies.ts',
+    'torn.ts',
     'poor.ts',
     'page.ts',
   ];
@@ -204,6 +223,7 @@ const REFUSED: [string, RegExp, RegExp][] = [
   ['poor.ts', /poor\.ts imports "not-installed", which was not found$/, /^install that package/],
   ['torn.ts', /torn\.ts cannot be loaded: Expected identifier .*\(torn\.ts:1:19\)$/, /syntax/],
   ['page.ts', /page\.ts cannot be loaded: document is not defined \(.*page\.ts:2:1\)$/, /browser/],
+  ['quick/unexported.mts', /does not provide an export named 'absent'$/, /syntax/],
   ['torn.mjs', /\(torn\.mjs:1:19\)$/, /syntax/],
   ['lost.mts', /^lost\.mts imports "\.\/nowhere"/, /^correct the import$/],
   ['nest/throws.ts', /throws\.ts has decorators.*emitDecoratorMetadata/, /^compile the project first/],
