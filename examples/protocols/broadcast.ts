@@ -1,4 +1,4 @@
-import { eventuallyAlways, nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import { eventuallyAlways, type Json, nodeTypes, protocol, reply, send } from 'actorum/protocol';
 import { assign, enqueueActions, not, setup } from 'xstate';
 
 /**
@@ -9,17 +9,22 @@ import { assign, enqueueActions, not, setup } from 'xstate';
 const FIRST_RETRY_MS = 500;
 const LAST_RETRY_MS = 4000;
 
-type Link = { neighbor: string; unacknowledged: number[] };
-type Context = { messages: number[]; unsent: number[]; links: Link[]; retryMs: number };
-type Message = { type: 'gossip'; messages: number[] } | { type: 'gossip_ok'; messages: number[] };
+type Link = { neighbor: string; unacknowledged: Json[] };
+type Context = { messages: Json[]; unsent: Json[]; links: Link[]; retryMs: number };
+type Message = { type: 'gossip'; messages: Json[] } | { type: 'gossip_ok'; messages: Json[] };
 
-function without(messages: number[], others: number[]): number[] {
-  const excluded = new Set(others);
-  return messages.filter((message) => !excluded.has(message));
+/** A `Set` compares objects by identity, so it gets their JSON. */
+function toKey(message: Json): number | string {
+  return typeof message === 'number' ? message : JSON.stringify(message);
+}
+
+function without(messages: Json[], others: Json[]): Json[] {
+  const excluded = new Set(others.map(toKey));
+  return messages.filter((message) => !excluded.has(toKey(message)));
 }
 
 /** Keeps the messages that are new, and queues them for all neighbors except their sender. */
-function learn({ messages, unsent, links }: Context, received: number[], src: string) {
+function learn({ messages, unsent, links }: Context, received: Json[], src: string) {
   const fresh = without(received, messages);
   return {
     messages: [...messages, ...fresh],
@@ -30,7 +35,7 @@ function learn({ messages, unsent, links }: Context, received: number[], src: st
   };
 }
 
-function dequeue(links: Link[], acknowledged: number[], src: string): Link[] {
+function dequeue(links: Link[], acknowledged: Json[], src: string): Link[] {
   return links.map((link) =>
     link.neighbor === src ? { ...link, unacknowledged: without(link.unacknowledged, acknowledged) } : link,
   );
@@ -45,8 +50,9 @@ const node = setup({
   delays: { retry: ({ context }) => context.retryMs },
   actions: {
     sendNew: enqueueActions(({ context, enqueue }) => {
+      const unsent = new Set(context.unsent.map(toKey));
       for (const { neighbor, unacknowledged } of context.links) {
-        const messages = unacknowledged.filter((message) => context.unsent.includes(message));
+        const messages = unacknowledged.filter((message) => unsent.has(toKey(message)));
         if (messages.length > 0) enqueue(send(neighbor, { type: 'gossip', messages }));
       }
       enqueue.assign({ unsent: [] });
@@ -118,7 +124,7 @@ export default protocol({
   properties: [
     eventuallyAlways('every node has every message', (nodes) => {
       const lists = Object.values(nodes).map(({ context }) => context.messages);
-      const all = new Set(lists.flat());
+      const all = new Set(lists.flat().map(toKey));
       return lists.every((messages) => messages.length === all.size);
     }),
   ],

@@ -1,4 +1,4 @@
-import { eventuallyAlways, nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import { eventuallyAlways, type Json, nodeTypes, protocol, reply, send } from 'actorum/protocol';
 import { assign, setup } from 'xstate';
 
 /**
@@ -6,11 +6,12 @@ import { assign, setup } from 'xstate';
  * is the same in any order and after any repetition, so no message needs an acknowledgement.
  */
 
-type Context = { peers: string[]; elements: number[] };
-type Message = { type: 'gossip'; elements: number[] };
+type Context = { peers: string[]; elements: Json[] };
+type Message = { type: 'gossip'; elements: Json[] };
 
-function union(ours: number[], theirs: number[]): number[] {
-  return [...new Set([...ours, ...theirs])].sort((a, b) => a - b);
+function union(ours: Json[], theirs: Json[]): Json[] {
+  const texts = new Set([...ours, ...theirs].map((element) => JSON.stringify(element)));
+  return [...texts].sort().map((text) => JSON.parse(text));
 }
 
 const node = setup({
@@ -56,7 +57,7 @@ export default protocol({
   ],
   properties: [
     eventuallyAlways('all nodes have the same set', (nodes) => {
-      const sets = Object.values(nodes).map(({ context }) => context.elements.join());
+      const sets = Object.values(nodes).map(({ context }) => JSON.stringify(context.elements));
       return new Set(sets).size === 1;
     }),
   ],

@@ -1,6 +1,7 @@
 import {
   always,
   eventuallyAlways,
+  type Json,
   type ListOperation,
   nodeTypes,
   protocol,
@@ -19,7 +20,7 @@ import { assign, enqueueActions, setup } from 'xstate';
  * or a failed comparison.
  */
 
-type Lists = Record<string, number[]>;
+type Lists = Record<string, Json[]>;
 type Request = Requests['txn-list-append'];
 type Entry = { proposer: string; requests: Request[] };
 type Context = {
@@ -34,8 +35,9 @@ type Context = {
 function execute(before: Lists, requests: Request[]) {
   const lists = { ...before };
   const perform = ([f, key, value]: ListOperation): ListOperation => {
-    if (f === 'r') return [f, key, lists[key] ?? null];
-    lists[key] = [...(lists[key] ?? []), value];
+    const name = JSON.stringify(key);
+    if (f === 'r') return [f, key, lists[name] ?? null];
+    lists[name] = [...(lists[name] ?? []), value];
     return [f, key, value];
   };
   const results = requests.map((request) => ({ request, txn: request.txn.map(perform) }));
@@ -102,7 +104,11 @@ export default protocol({
     ),
     always('nodes agree on the order of list 0', (nodes) => {
       const lists = Object.values(nodes).map(({ context }) => context.lists[0] ?? []);
-      return lists.every((a) => lists.every((b) => a.every((value, i) => i >= b.length || b[i] === value)));
+      return lists.every((a) =>
+        lists.every((b) =>
+          a.every((value, i) => i >= b.length || JSON.stringify(b[i]) === JSON.stringify(value)),
+        ),
+      );
     }),
   ],
 });

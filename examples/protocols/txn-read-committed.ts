@@ -1,4 +1,12 @@
-import { eventuallyAlways, nodeTypes, protocol, type RegisterOperation, reply, send } from 'actorum/protocol';
+import {
+  eventuallyAlways,
+  type Json,
+  nodeTypes,
+  protocol,
+  type RegisterOperation,
+  reply,
+  send,
+} from 'actorum/protocol';
 import { assign, enqueueActions, setup } from 'xstate';
 
 /**
@@ -7,7 +15,7 @@ import { assign, enqueueActions, setup } from 'xstate';
  * that of anything it has read. Gossip spreads the registers, and the higher timestamp wins.
  */
 
-type Version = { value: number; time: number; writer: string };
+type Version = { value: Json; time: number; writer: string };
 type Registers = Record<string, Version>;
 type Context = { id: string; peers: string[]; clock: number; registers: Registers };
 type Message = { type: 'gossip'; clock: number; registers: Registers };
@@ -16,8 +24,9 @@ function execute(context: Context, operations: RegisterOperation[]) {
   const clock = context.clock + 1;
   const registers = { ...context.registers };
   const txn = operations.map(([f, key, value]): RegisterOperation => {
-    if (f === 'r') return [f, key, registers[key]?.value ?? null];
-    registers[key] = { value, time: clock, writer: context.id };
+    const name = JSON.stringify(key);
+    if (f === 'r') return [f, key, registers[name]?.value ?? null];
+    registers[name] = { value, time: clock, writer: context.id };
     return [f, key, value];
   });
   return { clock, registers, txn };
@@ -81,7 +90,9 @@ export default protocol({
   ],
   properties: [
     eventuallyAlways('all nodes have the same registers', (nodes) => {
-      const copies = Object.values(nodes).map(({ context }) => JSON.stringify(context.registers));
+      const copies = Object.values(nodes).map(({ context }) =>
+        JSON.stringify(Object.entries(context.registers).sort()),
+      );
       return new Set(copies).size === 1;
     }),
   ],

@@ -1,5 +1,6 @@
 import {
   eventuallyAlways,
+  type Json,
   nodeTypes,
   protocol,
   type RegisterOperation,
@@ -18,7 +19,7 @@ import { assign, enqueueActions, setup } from 'xstate';
  * or a failed comparison.
  */
 
-type Registers = Record<string, number>;
+type Registers = Record<string, Json>;
 type Request = Requests['txn-rw-register'];
 type Context = {
   waiting: Request[];
@@ -34,8 +35,9 @@ type Context = {
 function execute({ registers, waiting }: Context) {
   const writes: Registers = {};
   const perform = ([f, key, value]: RegisterOperation): RegisterOperation => {
-    if (f === 'r') return [f, key, (key in writes ? writes[key] : registers[key]) ?? null];
-    writes[key] = value;
+    const name = JSON.stringify(key);
+    if (f === 'r') return [f, key, (name in writes ? writes[name] : registers[name]) ?? null];
+    writes[name] = value;
     return [f, key, value];
   };
   const batch = waiting.map((request) => ({ ...request, txn: request.txn.map(perform) }));

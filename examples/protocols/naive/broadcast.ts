@@ -1,12 +1,12 @@
-import { eventuallyAlways, nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import { eventuallyAlways, type Json, nodeTypes, protocol, reply, send } from 'actorum/protocol';
 import { assign, setup } from 'xstate';
 
 /** Wrong on purpose: a node sends each message only once. See docs/learn/broadcast.md. */
 
-type Context = { peers: string[]; messages: number[] };
-type Message = { type: 'gossip'; message: number };
+type Context = { peers: string[]; messages: Json[] };
+type Message = { type: 'gossip'; message: Json };
 
-function learn({ messages }: Context, message: number) {
+function learn({ messages }: Context, message: Json) {
   return { messages: [...new Set([...messages, message])] };
 }
 

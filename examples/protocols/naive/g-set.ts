@@ -1,10 +1,10 @@
-import { nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import { type Json, nodeTypes, protocol, reply, send } from 'actorum/protocol';
 import { assign, setup } from 'xstate';
 
 /** Wrong on purpose: a received set replaces the node's own. See docs/learn/g-set.md. */
 
-type Context = { peers: string[]; elements: number[] };
-type Message = { type: 'gossip'; elements: number[] };
+type Context = { peers: string[]; elements: Json[] };
+type Message = { type: 'gossip'; elements: Json[] };
 
 const node = setup({ types: nodeTypes<'g-set', Context, Message>() }).createMachine({
   id: 'naive-g-set',

@@ -1,16 +1,17 @@
-import { type ListOperation, nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import { type Json, type ListOperation, nodeTypes, protocol, reply, send } from 'actorum/protocol';
 import { assign, enqueueActions, setup } from 'xstate';
 
 /** Wrong on purpose: a node commits first, and replicates afterwards. See docs/learn/txn-list-append.md. */
 
-type Context = { peers: string[]; lists: Record<string, number[]> };
+type Context = { peers: string[]; lists: Record<string, Json[]> };
 type Message = { type: 'replicate'; txn: ListOperation[] };
 
 function execute(context: Context, operations: ListOperation[]) {
   const lists = { ...context.lists };
   const txn = operations.map(([f, key, value]): ListOperation => {
-    if (f === 'r') return [f, key, lists[key] ?? null];
-    lists[key] = [...(lists[key] ?? []), value];
+    const name = JSON.stringify(key);
+    if (f === 'r') return [f, key, lists[name] ?? null];
+    lists[name] = [...(lists[name] ?? []), value];
     return [f, key, value];
   });
   return { lists, txn };

@@ -1,10 +1,10 @@
-import { nodeTypes, protocol, type RegisterOperation, reply, send } from 'actorum/protocol';
+import { type Json, nodeTypes, protocol, type RegisterOperation, reply, send } from 'actorum/protocol';
 import { assign, enqueueActions, setup } from 'xstate';
 
 /** Wrong on purpose: each write is replicated on its own. See docs/learn/txn-rw-register.md. */
 
-type Context = { peers: string[]; registers: Record<string, number> };
-type Message = { type: 'replicate'; key: number; value: number };
+type Context = { peers: string[]; registers: Record<string, Json> };
+type Message = { type: 'replicate'; key: Json; value: Json };
 
 const node = setup({ types: nodeTypes<'txn-read-committed', Context, Message>() }).createMachine({
   id: 'naive-txn-rw-register',
@@ -14,8 +14,8 @@ const node = setup({ types: nodeTypes<'txn-read-committed', Context, Message>() 
       actions: enqueueActions(({ context, event, enqueue }) => {
         const registers = { ...context.registers };
         const txn = event.txn.map(([f, key, value]): RegisterOperation => {
-          if (f === 'r') return [f, key, registers[key] ?? null];
-          registers[key] = value;
+          if (f === 'r') return [f, key, registers[JSON.stringify(key)] ?? null];
+          registers[JSON.stringify(key)] = value;
           enqueue(send(context.peers, { type: 'replicate', key, value }));
           return [f, key, value];
         });
@@ -25,7 +25,10 @@ const node = setup({ types: nodeTypes<'txn-read-committed', Context, Message>() 
     },
     replicate: {
       actions: assign({
-        registers: ({ context, event }) => ({ ...context.registers, [event.key]: event.value }),
+        registers: ({ context, event }) => ({
+          ...context.registers,
+          [JSON.stringify(event.key)]: event.value,
+        }),
       }),
     },
   },

@@ -45,13 +45,11 @@ export type ReplyTo<Event> = Event extends unknown
 
 /** A micro-operation of `txn-list-append`. The value of a read is null in the request. */
 export type ListOperation =
-  | [f: 'r', key: number, value: readonly number[] | null]
-  | [f: 'append', key: number, value: number];
+  | [f: 'r', key: Json, value: readonly Json[] | null]
+  | [f: 'append', key: Json, value: Json];
 
 /** A micro-operation of `txn-rw-register`. The value of a read is null in the request. */
-export type RegisterOperation =
-  | [f: 'r', key: number, value: number | null]
-  | [f: 'w', key: number, value: number];
+export type RegisterOperation = [f: 'r' | 'w', key: Json, value: Json];
 
 /** The requests of `lin-kv`. `Extra` has further fields of each reply. */
 export type RegisterRequest<Extra = object> =
@@ -68,11 +66,9 @@ export type Requests = {
   'unique-ids': RequestEvent<'generate', object, { id: Json }>;
   broadcast:
     | RequestEvent<'topology', { topology: Record<string, string[]> }>
-    | RequestEvent<'broadcast', { message: number }>
-    | RequestEvent<'read', object, { messages: readonly number[] }>;
-  'g-set':
-    | RequestEvent<'add', { element: number }>
-    | RequestEvent<'read', object, { value: readonly number[] }>;
+    | RequestEvent<'broadcast', { message: Json }>
+    | RequestEvent<'read', object, { messages: readonly Json[] }>;
+  'g-set': RequestEvent<'add', { element: Json }> | RequestEvent<'read', object, { value: readonly Json[] }>;
   'g-counter': RequestEvent<'add', { delta: number }> | RequestEvent<'read', object, { value: number }>;
   'pn-counter': Requests['g-counter'];
   kafka:
@@ -121,7 +117,7 @@ export type Requests = {
  * @typeParam Message the bodies that nodes send to each other. They arrive with `src`
  * @typeParam Internal events that do not come from the network, such as those of `raise` and `sendParent`
  * @example
- * setup({ types: nodeTypes<'broadcast', { seen: number[] }, { type: 'gossip'; message: number }>() })
+ * setup({ types: nodeTypes<'broadcast', { seen: Json[] }, { type: 'gossip'; message: Json }>() })
  */
 export function nodeTypes<
   Workload extends keyof Requests,

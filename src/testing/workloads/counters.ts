@@ -1,3 +1,4 @@
+import { UsageError } from '../../util/usage.ts';
 import { checkCounter } from '../histories/index.ts';
 import {
   MAELSTROM_RULES,
@@ -34,7 +35,14 @@ function counter(name: string, about: string, leastDelta: number, mix: Mix): Pro
         const delta = leastDelta + options.prng.below(MAX_DELTA - leastDelta + 1);
         return { operation: { f: 'add', value: delta }, request: { type: 'add', delta } };
       }),
-    toOperations: ({ request }) => toUpdateOperations(request, 'add', 'delta'),
+    toOperations({ request }) {
+      if (leastDelta >= 0 && request.delta < 0)
+        throw new UsageError(
+          `"requests" adds ${request.delta} to ${about}`,
+          'use a delta of at least 0, or the workload pn-counter',
+        );
+      return toUpdateOperations(request, 'add', 'delta');
+    },
     check(history, context) {
       const result = checkCounter(history);
       const ends = [...new Set(result.finalReads)].join(', ');

@@ -84,7 +84,8 @@ function transactions(
     },
     toOperations({ request }, history) {
       if (request.type !== 'txn') return [];
-      const steps: MicroOperation[] = history.flatMap((call) => call.request.txn ?? []);
+      // The checker reports a malformed transaction.
+      const steps = history.flatMap((call) => call.request.txn).filter(isMicroOperation);
       requireUniqueWrites(steps.filter(([f]) => f !== 'r').map(([, key, value]) => [key, value]));
       return [{ f: 'txn', value: request.txn }];
     },

@@ -333,3 +333,31 @@ describe('correct stores pass with unusual requests', () => {
     expect(() => check(definition)).toThrow('"requests" writes the value "a" twice');
   });
 });
+
+it.each([
+  ['txn-rw-register', { type: 'txn', txn: [5] }, /does not fit the workload txn-rw-register.* is \[5\]/],
+  ['g-counter', { type: 'add', delta: -1 }, /adds -1 to a grow-only counter/],
+])('a request that %s does not allow is a usage error', async (name, request, message) => {
+  const definition = await loadExample(name, { requests: [['n1', request]] });
+  expect(() => check(definition, { nodes: 2 })).toThrow(message);
+});
+
+describe('keys and values may be any JSON', () => {
+  const txn = (...steps: unknown[]) => ({ type: 'txn', txn: steps });
+  const keys = ['__proto__', '1', 1, { id: 1 }];
+  const writeAndRead = (f: string) => [
+    ['n1', txn(...keys.map((key, index) => [f, key, { index }]))],
+    ['n2', txn(...keys.map((key) => ['r', key, null]))],
+  ];
+
+  it.each([
+    ['broadcast', [['n2', { type: 'broadcast', message: { list: [null] } }]]],
+    ['g-set', [{ id: 1 }, '1'].map((element) => ['n1', { type: 'add', element }])],
+    ['txn-list-append', writeAndRead('append')],
+    ['txn-rw-register', writeAndRead('w')],
+    ['txn-read-committed', writeAndRead('w')],
+  ])('in the solution %s', async (name, requests) => {
+    const definition = await loadExample(name, { requests: [requests] });
+    expect(check(definition, { nodes: 2, timeouts: 1 })).toMatchObject({ verdict: 'holds' });
+  });
+});
