@@ -29,8 +29,8 @@ export type RunData = {
   };
   /** In the order in which they began. */
   readonly operations: readonly ShownOperation[];
-  /** The number of lanes for the operations. */
-  readonly lanes: number;
+  /** The client of each lane of operations, such as `c3`; null if the history has no names of clients. */
+  readonly lanes: readonly (string | null)[];
   /** Notes on data that was left out to limit the size of the page. */
   readonly leftOut: readonly string[];
 };
@@ -60,10 +60,7 @@ export type ShownOperation = Asked & {
   /** Empty if the operation has none. */
   readonly key: string;
   readonly process: number;
-  /**
-   * After an operation of unknown outcome, a client continues with a new process number. So consecutive processes share
-   * a lane, and there are about as many lanes as clients.
-   */
+  /** An index into the lanes of the run. */
   readonly lane: number;
 };
 
@@ -75,6 +72,8 @@ const MAX_LEADERSHIPS = 5000;
 const MAX_TYPES = 7;
 /** A history may name any number of nodes. */
 const MAX_NODES = 32;
+/** With more clients, such as one for each operation, several share a lane. */
+const MAX_NAMED_LANES = 200;
 const MAX_LETTERS = 24;
 const MAX_ERROR_LETTERS = 160;
 const MAX_FAULT_LETTERS = 120;
@@ -88,7 +87,9 @@ const OTHER_COLOUR = '#6b7684';
 export function dataOf(source: RunSource, share = 1): RunData {
   const { history, load, faults, leaderships } = source;
   const endMs = endOf(source);
-  const all = shownOperations(operations(history, false), endMs);
+  const recorded = operations(history, false);
+  const lanes = assignLanes(recorded, endMs);
+  const all = shownOperations(recorded, lanes, endMs);
   const nodes = nodesOf(source, all);
   const kept = keptOperations(all, Math.floor(MAX_OPERATIONS * share));
   const leftOut = (some: number, every: number, what: string): string[] =>
@@ -107,7 +108,7 @@ export function dataOf(source: RunSource, share = 1): RunData {
     leaderships: leaderships.slice(0, MAX_LEADERSHIPS),
     messages: messagesOf(source.messages),
     operations: kept,
-    lanes: all.reduce((most, { lane }) => Math.max(most, lane + 1), 0),
+    lanes: lanes.map(({ client }) => client),
     leftOut: [
       ...leftOut(kept.length, all.length, 'operations in the timeline'),
       ...leftOut(MAX_FAULTS, faults.length, 'faults'),
@@ -116,18 +117,34 @@ export function dataOf(source: RunSource, share = 1): RunData {
   };
 }
 
-function shownOperations(all: readonly Operation[], runEndMs: number): ShownOperation[] {
-  const endOfOne = ({ completion }: Operation): number => completion?.timeMs ?? runEndMs;
+type Lane = { readonly client: string | null; readonly operations: readonly Operation[] };
+
+/**
+ * Gives each named client a lane. Without names, consecutive processes share a lane, because a client continues with a
+ * new process number after an operation of unknown outcome.
+ */
+function assignLanes(all: readonly Operation[], runEndMs: number): Lane[] {
+  const clients = group(all, ({ invocation }) => invocation.client ?? '');
+  if (!clients.has('') && clients.size <= MAX_NAMED_LANES) {
+    return [...clients]
+      .map(([client, own]) => ({ client: shortened(client, MAX_LETTERS), operations: own }))
+      .sort((a, b) => a.client.localeCompare(b.client, 'en', { numeric: true }));
+  }
   // The operations of a process do not overlap, so its last one also ends last.
   const processes = [...group(all, ({ process }) => process).values()].map((own) => ({
-    process: own[0]?.process,
+    own,
     fromMs: own[0]?.invocation.timeMs ?? 0,
-    toMs: endOfOne(own.at(-1) as Operation),
+    toMs: own.at(-1)?.completion?.timeMs ?? runEndMs,
   }));
-  const lanes = inLines(processes).flatMap((line, lane) =>
-    line.map(({ process }) => [process, lane] as const),
-  );
-  const laneOf = new Map(lanes);
+  return inLines(processes).map((line) => ({ client: null, operations: line.flatMap(({ own }) => own) }));
+}
+
+function shownOperations(
+  all: readonly Operation[],
+  lanes: readonly Lane[],
+  runEndMs: number,
+): ShownOperation[] {
+  const laneOf = new Map(lanes.flatMap((lane, index) => lane.operations.map((one) => [one, index] as const)));
   return all.map((operation) => {
     const { process, key, invocation, completion } = operation;
     const outcome = outcomeOf(operation);
@@ -140,9 +157,9 @@ function shownOperations(all: readonly Operation[], runEndMs: number): ShownOper
       error: shortened(error, MAX_ERROR_LETTERS),
       key: invocation.key === undefined ? '' : shortened(textOf(key), MAX_LETTERS),
       process,
-      lane: laneOf.get(process) ?? 0,
+      lane: laneOf.get(operation) ?? 0,
       beganMs: invocation.timeMs,
-      endedMs: endOfOne(operation),
+      endedMs: completion?.timeMs ?? runEndMs,
     };
   });
 }

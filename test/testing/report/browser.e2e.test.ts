@@ -112,7 +112,7 @@ describe.skipIf(executable === null)(
       expect(await shown(tab)).toBe(all);
       await tab.locator('[data-panel="timeline"]').focus();
       await tab.keyboard.press('n');
-      await expect.poll(() => tab.locator('.told').textContent()).toMatch(/^process \d+: |^none/);
+      await expect.poll(() => tab.locator('.told').textContent()).toMatch(/^(process |client c)\d+: |^none/);
       await tab.close();
       expect(errors).toEqual([]);
     });

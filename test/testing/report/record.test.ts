@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { KEY_DOES_NOT_EXIST } from '../../../src/testing/histories/index.ts';
 import { dataOf, MAX_OPERATIONS, packed, type RunData, unpacked } from '../../../src/testing/report/data.ts';
+import { drawTimeline } from '../../../src/testing/report/draw/timeline.ts';
 import { Tally } from '../../../src/util/tally.ts';
 import { Script, sourceWith } from './history.ts';
 
@@ -42,13 +43,25 @@ describe('the record of a run', () => {
         .op(7, { f: 'write', value: 3 }, [10, 15])
         .op(1, { f: 'read' }, [30, 31], { type: 'ok', value: 3 }),
     );
-    expect(lanes).toBe(2);
+    expect(lanes).toEqual([null, null]);
     expect(operations.map(({ process, lane }) => [process, lane])).toEqual([
       [0, 0],
       [1, 1],
       [7, 0],
       [1, 1],
     ]);
+  });
+
+  it('gives each client a lane with the name that the terminal shows', () => {
+    const data = record(
+      new Script()
+        .op(0, { f: 'write', value: 1, client: 'c10' }, [0, 10], { type: 'info', error: 'timeout' })
+        .op(1, { f: 'write', value: 2, client: 'c9' }, [11, 12])
+        .op(2, { f: 'write', value: 3, client: 'c10' }, [13, 15]),
+    );
+    expect(data.lanes).toEqual(['c9', 'c10']);
+    expect(data.operations.map(({ lane }) => lane)).toEqual([1, 0, 1]);
+    expect(drawTimeline(data, { fromMs: 0, toMs: 15, width: 600 })).toMatch(/>c9<.*>c10</s);
   });
 
   it('works for all three workloads, and for an empty run', () => {

@@ -32,7 +32,7 @@ type Stroke = { readonly y: number; readonly from: number; to: number };
 export const drawTimeline: Draw = (run, view) => {
   const { lanes, operations } = run;
   const { chosen } = view;
-  const each = laneHeight(lanes);
+  const each = laneHeight(lanes.length);
   const x = scaleOf(view);
   const inner = plotWidth(view);
   const strokes: { readonly [outcome in Outcome]: Stroke[] } = { ok: [], refused: [], fail: [], info: [] };
@@ -63,11 +63,11 @@ export const drawTimeline: Draw = (run, view) => {
       text(Math.max(0, from) + 4, y + 4, label ?? '', outcome === 'ok' ? 'in-bar on-dark' : 'in-bar'),
     );
   }
-  const names = Array.from({ length: lanes }, (_, i) => [TOP + (i + 0.5) * each, `client ${i + 1}`] as const);
+  const names = lanes.map((client, i) => [TOP + (i + 0.5) * each, client ?? `lane ${i + 1}`] as const);
   return picture(run, view, {
     name: 'timeline',
-    label: `Operations over time in ${lanes} lanes, one for each client: ${operations.length} operations.`,
-    height: TOP + Math.max(1, lanes) * each + 2,
+    label: `Operations over time in ${lanes.length} lanes, one for each client: ${operations.length} operations.`,
+    height: TOP + Math.max(1, lanes.length) * each + 2,
     left: names.filter((_, i) => each >= 12 || i % 10 === 0),
     marks: [
       ...OUTCOMES.map((outcome) => barsOf(outcome, strokes[outcome], each)),

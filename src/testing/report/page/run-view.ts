@@ -142,7 +142,7 @@ export class RunView {
     const middle = (next.beganMs + next.endedMs) / 2;
     const half = Math.max(this.#length / 2, next.endedMs - next.beganMs);
     this.#show({ fromMs: middle - half, toMs: middle + half });
-    this.#tell(describe(next));
+    this.#tell(describe(next, this.#run.lanes));
   }
 
   get #length(): number {
@@ -186,14 +186,15 @@ export class RunView {
     this.#root.style.setProperty('--pointer', `${Math.max(LEFT, x)}px`);
     const timeMs = this.#timeAt(x);
     const reachMs = (REACH * this.#length) / plotWidth(this.#view);
-    const lane = panel.dataset.panel === 'timeline' ? laneAt(event.clientY - top, this.#run.lanes) : -1;
+    const lane =
+      panel.dataset.panel === 'timeline' ? laneAt(event.clientY - top, this.#run.lanes.length) : -1;
     const distance = ({ beganMs, endedMs }: ShownOperation) =>
       Math.max(beganMs - timeMs, timeMs - endedMs, 0);
     const found = least(
       this.#run.operations.filter((one) => one.lane === lane && distance(one) <= reachMs),
       distance,
     );
-    this.#tell(found === undefined ? timeText(timeMs, this.#length) : describe(found));
+    this.#tell(found === undefined ? timeText(timeMs, this.#length) : describe(found, this.#run.lanes));
   }
 
   #tell(words: string): void {
@@ -220,9 +221,12 @@ export class RunView {
   }
 }
 
-function describe({ process, action, key, node, outcome, error, beganMs, endedMs }: ShownOperation): string {
+function describe(operation: ShownOperation, lanes: RunData['lanes']): string {
+  const { process, lane, action, key, node, outcome, error, beganMs, endedMs } = operation;
+  const client = lanes[lane] ?? null;
+  const who = client === null ? `process ${process}` : `client ${client}`;
   const where = node === '' ? '' : ` at ${node}`;
   const how = `${OUTCOMES[outcome]}${error === '' ? '' : `: ${error}`}`;
   const tookMs = (endedMs - beganMs).toFixed(1);
-  return `process ${process}: ${action}${key === '' ? '' : `, key ${key}`}${where}: ${how} after ${tookMs} ms (${(beganMs / 1000).toFixed(4)} s)`;
+  return `${who}: ${action}${key === '' ? '' : `, key ${key}`}${where}: ${how} after ${tookMs} ms (${(beganMs / 1000).toFixed(4)} s)`;
 }
