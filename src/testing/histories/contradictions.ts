@@ -5,7 +5,7 @@ import type { LinearizabilityResult } from './linearizability.ts';
 import { type Circumstances, explainLosses } from './lost-writes.ts';
 import { type Operation, operations, sessionOf } from './operations.ts';
 import type { SessionsResult } from './sessions.ts';
-import { outcomesOf } from './survival.ts';
+import { findWrongEnds, outcomesOf, type SurvivalOptions } from './survival.ts';
 
 /** A small set of operations that together violate a guarantee, as shown in a report. */
 export type Contradiction = {
@@ -79,6 +79,23 @@ export function lossesIn(events: readonly HistoryEvent[], circumstances?: Circum
       culprits: group.filter((one) => one.invocation === write.invocation),
     };
   });
+}
+
+/**
+ * The first few keys of a conflict store that have diverged, or that end with a value that should have been replaced.
+ *
+ * @throws HistoryError when the events are not a valid history, or two writes have the same value
+ */
+export function wrongEndsIn(events: readonly HistoryEvent[], mode: SurvivalOptions['mode']): Contradiction[] {
+  const all = operations(events);
+  return findWrongEnds(storeHistory(events), mode)
+    .slice(0, MOST)
+    .map(({ text, invocations }) => ({
+      title: text,
+      text,
+      operations: all.filter(({ invocation }) => invocations.includes(invocation)),
+      culprits: [],
+    }));
 }
 
 function inOrder(some: readonly Operation[]): Operation[] {

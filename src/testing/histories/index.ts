@@ -9,7 +9,7 @@
  * for (const key of keys) if (key.violation) console.log(key.violation.text);
  */
 export type { Contradiction } from './contradictions.ts';
-export { contradictionsIn, lossesIn } from './contradictions.ts';
+export { contradictionsIn, lossesIn, wrongEndsIn } from './contradictions.ts';
 export type { CounterResult, Range as CounterRange } from './counter.ts';
 export { checkCounter } from './counter.ts';
 export type { Violation } from './explanation.ts';

@@ -66,7 +66,6 @@ export type SurvivalOptions = {
 export function checkSurvival(events: readonly HistoryEvent[], options: SurvivalOptions): SurvivalResult {
   const { mode, maxShown = 20, circumstances } = options;
   const history = storeHistory(events);
-  const held = heldValues(history.finals);
   const unread = unreadKeys(history);
   const outcomes = outcomesOf(history);
   const count = (outcome: SurvivalOutcome) => outcomes.filter((one) => one.outcome === outcome).length;
@@ -78,14 +77,11 @@ export function checkSurvival(events: readonly HistoryEvent[], options: Survival
   const unwritten = history.invented.map(
     ({ value, node }) => `${value} was read at ${node}, but no client had written it`,
   );
-  const ofType = (type: SurvivalViolation['type'], texts: readonly string[]) =>
-    texts.map((text) => ({ type, text }));
-  const violations = [
-    ...ofType('not-converged', diverged),
-    ...ofType('unwritten-value', unwritten),
-    ...(mode === 'vv'
-      ? [...ofType('lost-write', losses), ...ofType('stale-value', resurrections(history, held))]
-      : [...ofType('stale-value', outranked(history, held)), ...ofType('lost-write', vanished(history))]),
+  const violations: SurvivalViolation[] = [
+    ...diverged,
+    ...unwritten.map((text) => ({ type: 'unwritten-value', text }) as const),
+    ...(mode === 'vv' ? losses : []).map((text) => ({ type: 'lost-write', text }) as const),
+    ...wrongSurvivors(history, mode),
   ];
   return {
     ...verdictOf(violations, unread, outcomes.length),
@@ -95,7 +91,7 @@ export function checkSurvival(events: readonly HistoryEvent[], options: Survival
     forgotten: count('forgotten'),
     lost: losses.length,
     converged: diverged.length === 0,
-    violations: violations.slice(0, maxShown),
+    violations: violations.slice(0, maxShown).map(({ type, text }) => ({ type, text })),
     violationCount: violations.length,
     losses: losses.slice(0, maxShown),
     lostTo: {
@@ -105,6 +101,19 @@ export function checkSurvival(events: readonly HistoryEvent[], options: Survival
       unknown: lostTo('unknown'),
     },
   };
+}
+
+/** A wrong result of the final reads of a key, and the invocations of the operations that show it. */
+type WrongEnd = SurvivalViolation & { readonly invocations: readonly HistoryEvent[] };
+
+/** The violations that final reads show, apart from lost writes and invented values. */
+export function findWrongEnds(history: StoreHistory, mode: SurvivalOptions['mode']): WrongEnd[] {
+  return [...divergences(history.finals), ...wrongSurvivors(history, mode)];
+}
+
+function wrongSurvivors(history: StoreHistory, mode: SurvivalOptions['mode']): WrongEnd[] {
+  const held = heldValues(history.finals);
+  return mode === 'vv' ? resurrections(history, held) : [...outranked(history, held), ...vanished(history)];
 }
 
 type SurvivalOutcome = 'held' | 'covered' | 'forgotten' | 'lost';
@@ -138,7 +147,7 @@ function coveredWrites(writes: StoreHistory['writes']): ReadonlySet<string> {
 }
 
 /** Describes the keys for which the nodes have different values. */
-function divergences(finals: readonly FinalRead[]): string[] {
+function divergences(finals: readonly FinalRead[]): WrongEnd[] {
   const first = new Map<string, FinalRead>();
   return finals.flatMap((read) => {
     const other = first.get(read.key);
@@ -147,7 +156,13 @@ function divergences(finals: readonly FinalRead[]): string[] {
     const [a, b] = [other, read].map(
       ({ node, values }) => `${node} holds ${show([...values].map((text) => JSON.parse(text)))}`,
     );
-    return [`key ${read.key} did not converge: ${a}, ${b}`];
+    return [
+      {
+        type: 'not-converged',
+        text: `key ${read.key} did not converge: ${a}, ${b}`,
+        invocations: [other.invocation, read.invocation],
+      },
+    ];
   });
 }
 
@@ -156,7 +171,7 @@ function sameSet(a: ReadonlySet<string>, b: ReadonlySet<string>): boolean {
 }
 
 /** Values that are there although an acknowledged write or delete had replaced them, directly or indirectly. */
-function resurrections({ writes }: StoreHistory, held: ReadonlySet<string>): string[] {
+function resurrections({ writes }: StoreHistory, held: ReadonlySet<string>): WrongEnd[] {
   const successors = new Map<string, StoreWrite[]>();
   for (const write of writes.values()) {
     for (const id of write.saw) successors.set(id, [...(successors.get(id) ?? []), write]);
@@ -167,7 +182,14 @@ function resurrections({ writes }: StoreHistory, held: ReadonlySet<string>): str
     for (let next = open.pop(); next !== undefined; next = open.pop()) {
       for (const write of successors.get(next) ?? []) {
         if (write.acknowledged && !write.forgotten) {
-          return [`${id} is held, though ${describeWrite(write)} had replaced it`];
+          const invocations = [writes.get(id) ?? [], write].flat().map(({ invocation }) => invocation);
+          return [
+            {
+              type: 'stale-value',
+              text: `${id} is held, though ${describeWrite(write)} had replaced it`,
+              invocations,
+            },
+          ];
         }
         if (!seen.has(write.id)) open.push(write.id);
         seen.add(write.id);
@@ -178,7 +200,7 @@ function resurrections({ writes }: StoreHistory, held: ReadonlySet<string>): str
 }
 
 /** Values that are there although an acknowledged write of their key has a later timestamp. */
-function outranked({ writes }: StoreHistory, held: ReadonlySet<string>): string[] {
+function outranked({ writes }: StoreHistory, held: ReadonlySet<string>): WrongEnd[] {
   const latest = new Map<string, StoreWrite>();
   for (const write of writes.values()) {
     if (write.ts === undefined || write.forgotten) continue;
@@ -189,19 +211,24 @@ function outranked({ writes }: StoreHistory, held: ReadonlySet<string>): string[
     const write = writes.get(id);
     const last = write && latest.get(write.key);
     if (write?.ts === undefined || last?.ts === undefined || last.ts <= write.ts) return [];
-    return [`${id} is held with ts ${write.ts}, though ${describeWrite(last)} has ts ${last.ts}`];
+    const text = `${id} is held with ts ${write.ts}, though ${describeWrite(last)} has ts ${last.ts}`;
+    return [{ type: 'stale-value', text, invocations: [write.invocation, last.invocation] }];
   });
 }
 
 /** Keys without a value, although no delete can have a later timestamp than an acknowledged write. */
-function vanished({ writes, finals }: StoreHistory): string[] {
+function vanished({ writes, finals }: StoreHistory): WrongEnd[] {
   const filled = new Set(finals.filter(({ values }) => values.size > 0).map(({ key }) => key));
   const deletedAt = new Map(finals.filter(({ key }) => !filled.has(key)).map(({ key }) => [key, -1]));
   for (const { f, key, ts = Number.POSITIVE_INFINITY } of writes.values())
     if (f === 'delete' && ts > (deletedAt.get(key) ?? ts)) deletedAt.set(key, ts);
   return [...writes.values()]
     .filter(({ key, ts, forgotten }) => ts !== undefined && !forgotten && ts > (deletedAt.get(key) ?? ts))
-    .map((write) => `no node has a value after ${describeWrite(write)}, though no delete has a later ts`);
+    .map((write) => ({
+      type: 'lost-write',
+      text: `no node has a value after ${describeWrite(write)}, though no delete has a later ts`,
+      invocations: [write.invocation],
+    }));
 }
 
 function unreadKeys({ writes, finals }: StoreHistory): ReadonlySet<string> {

@@ -213,7 +213,7 @@ function contradictions(source: RunSource): string {
   const { verdict, workload } = source;
   if (verdict.contradictions.length === 0) return '';
   const about =
-    workload === 'lww-kv'
+    workload === 'lww-kv' && verdict.valid !== false
       ? 'These are a few of the lost writes, each with the write that it lost to.'
       : 'Each picture shows the smallest group of operations that contradict each other.';
   return `<section class="evidence" aria-label="What is wrong">

@@ -5,7 +5,13 @@ import type { ClientCall } from '../../maelstrom/protocol/definition.ts';
 import { formatNumber, formatShare } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
 import { isFields } from '../../wire/values.ts';
-import { checkSurvival, type HistoryEvent, lossesIn, type SurvivalResult } from '../histories/index.ts';
+import {
+  checkSurvival,
+  type HistoryEvent,
+  lossesIn,
+  type SurvivalResult,
+  wrongEndsIn,
+} from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
 import { errorOutcome, requireUniqueWrites } from './maelstrom.ts';
 import { anything, type FieldRule, index, type ReplyBody, type ReplyShapes, type Shape } from './replies.ts';
@@ -350,13 +356,19 @@ function survivalVerdict(
 ): Verdict {
   const survival = checkSurvival(history, { mode, circumstances });
   const { verdict, violations, losses, lost } = survival;
+  const isIllegal = verdict === 'illegal';
+  // The losses that lww allows must not be shown as the reason for a failure.
+  const showsLosses = lost > 0 && (mode === 'vv' || !isIllegal);
   return {
     valid: VALIDITY[verdict],
     headlines: [headlineOf(survival, mode)],
     anomalies: violations,
     // In mode lww, lost writes are expected. So they are notes, not anomalies.
     notes: mode === 'lww' ? losses.slice(0, SHOWN_LOSSES) : [],
-    contradictions: lost === 0 ? [] : lossesIn(history, circumstances),
+    contradictions: [
+      ...(showsLosses ? lossesIn(history, circumstances) : []),
+      ...(isIllegal ? wrongEndsIn(history, mode) : []),
+    ],
     figures: figuresOf(survival),
     details: { survival },
   };

@@ -3,6 +3,7 @@ import { lwwKv } from '../../../src/testing/workloads/lww-kv.ts';
 import { replyProblem } from '../../../src/testing/workloads/replies.ts';
 import { toBasic } from '../../../src/testing/workloads/workload.ts';
 import { Prng } from '../../../src/util/prng.ts';
+import { Script } from '../report/history.ts';
 
 const problem = (request: string, reply: object): string | undefined =>
   replyProblem(lwwKv('vv').replies, request, { type: `${request}_ok`, ...reply }, 'n1');
@@ -68,5 +69,38 @@ describe("the clients of a user's version vectors", () => {
     clients.ended(0, clients.next(0), 'no reply');
     expect(clients.next(0).request.key).toBe('k1');
     expect([...clients.finalCalls('n1')].map(({ request }) => request.key)).toEqual(['k0', 'k1']);
+  });
+});
+
+describe('the evidence for a verdict', () => {
+  /** The values of each contradiction, after three writes and one final read for each of these results. */
+  function listEvidence(mode: 'lww' | 'vv', saw: number[], ...finals: number[][]) {
+    const script = new Script();
+    for (const value of [1, 2, 3]) {
+      const write = { f: 'write', value, saw: value === 3 ? saw : [] };
+      script.op(value, write, [2 * value, 2 * value + 1], { ts: value });
+    }
+    for (const [index, value] of finals.entries())
+      script.op(10 + index, { f: 'final_read', node: `n${index + 1}` }, [20, 21], { value });
+    const context = { isCancelled: () => false, circumstances: {} };
+    const { valid, contradictions } = lwwKv(mode).check(script.history(), context);
+    const values = contradictions.map(({ operations }) => operations.map((one) => one.completion?.value));
+    return { valid, values };
+  }
+
+  test('is the later write that should have won, and not a loss that lww allows', () => {
+    expect(listEvidence('lww', [], [2])).toEqual({ valid: false, values: [[2, 3]] });
+  });
+
+  test('is the pair of reads that differ', () => {
+    expect(listEvidence('lww', [], [3], [2]).values[0]).toEqual([[3], [2]]);
+  });
+
+  test('is the write that had replaced a sibling', () => {
+    expect(listEvidence('vv', [1], [1, 2, 3])).toEqual({ valid: false, values: [[1, 3]] });
+  });
+
+  test('is the lost writes if lww is correct', () => {
+    expect(listEvidence('lww', [], [3])).toMatchObject({ valid: true, values: { length: 2 } });
   });
 });
