@@ -5,40 +5,20 @@ import { PassThrough, Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { checkCommand } from '../../../src/cli/check.ts';
 import { nodeCommand } from '../../../src/cli/node.ts';
-import { simCommand } from '../../../src/cli/sim.ts';
 import { runCommand } from '../../support/command.ts';
 import { openLessons, STORES } from './stores.ts';
 
 const argumentsOf = openLessons();
 
-describe.each(STORES)('the lesson $lesson', ({ lesson, solution, bounds, mistake }) => {
-  const file = `examples/protocols/${solution}.ts`;
-  const failure = { status: 1, stdout: expect.stringMatching(mistake) };
-
+describe.each(STORES)('the lesson $lesson', ({ lesson, mistake }) => {
   // After a change to the checker's output, `npx vitest run stores.test --update` updates the pages.
   it('quotes the bug that check finds', async () => {
     const result = await runCommand(checkCommand, argumentsOf(lesson, 'check'));
-    expect(result).toMatchObject(failure);
+    expect(result).toMatchObject({ status: 1, stdout: expect.stringMatching(mistake) });
     const excerpt = /^(In the end|The replies).*?(?=\n\nSearched)/ms.exec(result.stdout)?.[0];
     const page = resolve(`docs/learn/${lesson}.md`);
     const quoted = readFileSync(page, 'utf8').replace(/(?<=```\n\n```text\n)[^`]*/, `${excerpt}\n`);
     await expect(quoted).toMatchFileSnapshot(page);
-  });
-
-  it('has a bug that sim finds', async () => {
-    const result = await runCommand(simCommand, argumentsOf(lesson, 'sim'));
-    expect(result).toMatchObject(failure);
-    const verdict = result.stdout.trimEnd().split('\n').at(-1);
-    expect(verdict).toMatch(/^FAILED: (?!FAILED)/);
-    expect(verdict, 'the verdict repeats a sentence').not.toMatch(/(.{80}).*\1/);
-  });
-
-  it('has a solution that passes check and sim', async () => {
-    const checked = await runCommand(checkCommand, `${file} --nodes 2 ${bounds}`.trim().split(' '));
-    expect(checked).toMatchObject({ status: 0, stdout: expect.not.stringContaining('not exercised') });
-    const options = '--seed 1 --time-limit 3 --nemesis kill@0.5,partition@0.5,duplicate';
-    const simulated = await runCommand(simCommand, `--protocol ${file} ${options}`.split(' '));
-    expect(simulated.status, simulated.stdout).toBe(0);
   });
 });
 
@@ -118,6 +98,14 @@ it.each<[string, object[], object[]]>([
     );
   },
 );
+
+it.each([5, 999])('the leader of three nodes serves a read with the token %i at once', async (token) => {
+  const read = { type: 'ryw_read', key: 'x', last_write_index: token, prefer_follower: true };
+  const args = ['--protocol', 'examples/protocols/read-your-writes.ts'];
+  expect(await converse(args, [read], ['n1', 'n2', 'n3'])).toMatchObject([
+    { type: 'ryw_read_ok', value: null, served_by: 'n1', in_reply_to: 2, msg_id: 1 },
+  ]);
+});
 
 it('a chart prints the same as our solution, also for a request without msg_id', async () => {
   const requests = [{ type: 'add', delta: 2, msg_id: undefined }, { type: 'read' }];

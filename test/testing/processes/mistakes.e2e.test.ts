@@ -57,6 +57,21 @@ describe.concurrent('a node that does not start', () => {
   });
 });
 
+test('a node whose replies lack a line break after init is told so, unlike a silent one', async () => {
+  const start = `#!${process.execPath}
+require('node:readline').createInterface({ input: process.stdin }).on('line', (line) => {
+  const { src, dest, body: { type, msg_id, echo } } = JSON.parse(line);
+  const reply = JSON.stringify({ src: dest, dest: src, body: { type: type + '_ok', in_reply_to: msg_id, echo } });
+  if (type === 'init') console.log(reply);`;
+  const options = '-w echo --nodes n1 --time-limit 0.3 --rate 100 --recovery-timeout 0.3'.split(' ');
+  const [unfinished, silent] = await Promise.all([
+    ran(['--bin', program('joined.cjs', `${start} else process.stdout.write(reply); });`), ...options]),
+    ran(['--bin', program('mute.cjs', `${start} });`), ...options]),
+  ]);
+  expect(unfinished).toMatchObject({ code: 1, text: expect.stringMatching(/n1 has an unfinished message/) });
+  expect(silent).toMatchObject({ code: 1, text: expect.not.stringContaining('line break') });
+});
+
 test('a nearly correct command line gets a suggestion', async () => {
   const file = program('node', '#!/bin/sh\n');
   await expect(ran([file])).rejects.toMatchObject({ hint: `to test this program, write --bin ${file}` });
