@@ -121,7 +121,8 @@ export class ServedCluster {
   async ready(id: string): Promise<void> {
     for (;;) {
       const { process: child, output } = this.#nodes.get(id) as Served;
-      if (child.exitCode !== null) throw new Error(`${id} has exited with ${child.exitCode}:\n${output}`);
+      if (this.hasEnded(id))
+        throw new Error(`${id} has exited with ${child.exitCode ?? child.signalCode}:\n${output}`);
       const answer = await fetch(`${this.url(id)}/ready`).catch(() => null);
       if (answer?.status === 200) return;
       await new Promise((resolve) => setTimeout(resolve, 100));

@@ -1,4 +1,4 @@
-import { closeSync, readdirSync, readFileSync, readlinkSync, write } from 'node:fs';
+import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, write } from 'node:fs';
 import { sleep } from '../../host/clock.ts';
 
 /**
@@ -13,21 +13,40 @@ const STDERR = 2;
 
 const WARNING =
   `actorum warn: the main thread has waited for a disk for ${WAIT_SECONDS.warning} s. After ${WAIT_SECONDS.exit} s, the node ` +
-  'closes its connections and exits; check the volumes of its data directory and of its log\n';
+  'closes its connections and exits if the other members are running; check the volumes of its data directory and of its log\n';
 
-/** Watches the main thread for as long as `isBlocked` holds, and ends the process if a single wait lasts too long. */
-export async function exitIfDiskHangs(isBlocked: () => boolean): Promise<void> {
-  let wait: string | null = null;
+export type WatchdogHost = {
+  isBlocked(): boolean;
+  /** Resolves within a second. Without such a majority, clients have nowhere to go, and an exit only adds a restart. */
+  isMajorityRunning(): Promise<boolean>;
+  /** Has the main thread end the process as soon as it runs again. */
+  requestExit(): void;
+};
+
+/** Watches the main thread for as long as it is blocked, and ends the process if a single wait lasts too long. */
+export async function exitIfDiskHangs(host: WatchdogHost): Promise<void> {
+  while (host.isBlocked()) {
+    const wait = identifyDiskWait();
+    if (wait === null) await sleep(1000);
+    else if (await lastsTooLong(wait, host)) return disconnectAndExit(host);
+  }
+}
+
+/** After the warning, a second counts only while a majority runs. So a freeze of all members ends none of them. */
+async function lastsTooLong(wait: string, host: WatchdogHost): Promise<boolean> {
   let seconds = 0;
-  while (isBlocked()) {
-    const before = wait;
-    wait = identifyDiskWait();
-    seconds = wait !== null && wait === before ? seconds + 1 : 0;
+  while (seconds < WAIT_SECONDS.exit) {
+    const [counts] = await Promise.all([
+      seconds < WAIT_SECONDS.warning || host.isMajorityRunning(),
+      sleep(1000),
+    ]);
+    if (identifyDiskWait() !== wait) return false;
+    if (!counts) continue;
+    seconds += 1;
     // The log may be on that disk, so this thread must not wait for it.
     if (seconds === WAIT_SECONDS.warning) write(STDERR, WARNING, () => {});
-    if (seconds === WAIT_SECONDS.exit) return disconnectAndExit();
-    await sleep(1000);
   }
+  return true;
 }
 
 /**
@@ -45,12 +64,22 @@ function identifyDiskWait(): string | null {
 }
 
 /** A signal alone would leave the sockets open, because a process keeps its files until its last thread leaves the kernel. */
-function disconnectAndExit(): void {
+function disconnectAndExit(host: WatchdogHost): void {
   try {
-    for (const fd of readdirSync('/proc/self/fd').filter(isSocket)) closeSync(Number(fd));
+    for (const fd of readdirSync('/proc/self/fd').filter(isSocket)) replaceByNullDevice(Number(fd));
   } finally {
+    // The first process of a container cannot kill itself: the kernel ignores the signal.
+    host.requestExit();
     process.kill(process.pid, 'SIGKILL');
   }
+}
+
+/** The main thread may still write to this descriptor, so no data file may get its number. */
+function replaceByNullDevice(fd: number): void {
+  closeSync(fd);
+  let opened = -1;
+  // Each call returns the lowest free number.
+  while (opened < fd) opened = openSync('/dev/null', 'r+');
 }
 
 function isSocket(fd: string): boolean {

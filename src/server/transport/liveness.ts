@@ -113,7 +113,9 @@ export class Liveness {
 function startThread(warn: (text: string) => void): Worker | null {
   const file = builtModuleFile('liveness-thread');
   if (!existsSync(file)) return null;
-  const started = new Worker(file, { execArgv: [], env: {} });
+  const started = new Worker(file, { execArgv: [], env: {}, trackUnmanagedFds: false });
+  // The thread has closed the sockets of this process, and could not kill it.
+  started.on('message', () => process.exit(1));
   started.on('error', ({ message }: Error) =>
     warn(`the liveness thread has failed, so a long pause of this node can cause an election: ${message}`),
   );

@@ -52,14 +52,25 @@ async function mountVolume(path: string) {
   };
 }
 
-/** Starts three nodes and the clients of n1, which has this role and the volume. */
-async function startCluster(role: string, { skip }: TestContext, { logsToVolume = false } = {}) {
+/** Makes a command the first process of a PID namespace, as in a container. */
+const CONTAINER = ['unshare', '--pid', '--kill-child', '--mount-proc'];
+
+/**
+ * Starts three nodes and the clients of n1, which has this role and the volume.
+ * @param loggers the nodes that write their log to the volume
+ */
+async function startCluster(
+  role: string,
+  { skip }: TestContext,
+  { loggers = [] as string[], container = [] as string[] } = {},
+) {
   const cluster = await ServedCluster.plan(IDS);
   onTestFinished(() => cluster.end());
   const path = join(cluster.directory, 'n1');
   const volume = (await mountVolume(path)) ?? skip('this user may not mount a file system');
   const redirection = ['sh', '-c', `exec "$@" 2>>${path}/lost+found/log`, 'sh'];
-  cluster.launchers.set('n1', [...volume.launcher, ...(logsToVolume ? redirection : [])]);
+  cluster.launchers.set('n1', volume.launcher);
+  for (const id of loggers) cluster.launchers.set(id, [...volume.launcher, ...container, ...redirection]);
   const ports = await freePorts(IDS.length);
   const urls = IDS.map((id, i) => ({ http: cluster.url(id), etcd: `http://127.0.0.1:${ports[i]}` }));
   const run = (id: string) => cluster.run(id, '--etcd', `127.0.0.1:${ports[IDS.indexOf(id)]}`);
@@ -104,16 +115,30 @@ describe.runIf(SOAK).each(['follower', 'leader'])('a %s on a frozen file system'
     expect(steady.clients.flatMap(({ errors }) => errors)).toEqual([]);
   });
 
-  it('disconnects its clients and exits if its log blocks the event loop', OPTIONS, async (context) => {
-    const { cluster, volume, run, steady } = await startCluster(role, context, { logsToVolume: true });
-    volume.freeze();
+  for (const [place, container] of Object.entries({ 'on a host': [], 'in a container': CONTAINER }))
+    it(`disconnects its clients and exits if its log blocks it ${place}`, OPTIONS, async (context) => {
+      const setup = { loggers: ['n1'], container };
+      const { cluster, volume, run, steady } = await startCluster(role, context, setup);
+      volume.freeze();
 
-    await steady.awaitMoves();
-    await steady.finish();
+      await steady.awaitMoves();
+      await steady.finish();
 
-    volume.thaw();
-    await expect.poll(() => cluster.hasEnded('n1'), PATIENCE).toBe(true);
-    run('n1');
-    await cluster.ready('n1');
-  });
+      volume.thaw();
+      await expect.poll(() => cluster.hasEnded('n1'), PATIENCE).toBe(true);
+      run('n1');
+      await cluster.ready('n1');
+    });
+});
+
+it.runIf(SOAK)('no member exits if a freeze blocks all of them', OPTIONS, async (context) => {
+  const { cluster, volume, steady } = await startCluster('leader', context, { loggers: IDS });
+  await steady.finish();
+  volume.freeze();
+  // Each node warns of a stranger on its peer port.
+  for (const id of IDS) fetch(`http://${cluster.peerAddress(id)}`).catch(() => {});
+  await sleep(20_000);
+  volume.thaw();
+
+  await Promise.all(IDS.map((id) => cluster.ready(id)));
 });
