@@ -48,6 +48,8 @@ export class ReadGate {
   get obstacle(): ReadObstacle | null {
     const context = this.#getRaftContext();
     const target = this.#catchUpTarget;
+    // A leader sends its data only to members, and the membership that says so may be the last part to arrive.
+    if (isRecovering(context) && context.leader !== null) return 'recovering';
     if (target === 'removed' || !isMember(context.membership, context.settings.id)) return 'notMember';
     if (isRecovering(context)) return 'recovering';
     if (target === 'unknown' || !this.#hasApplied(target)) return 'starting';

@@ -334,8 +334,18 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       return done({ outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text }, index: null });
     }
     const bytes = requestBytes + this.#estimateResult(op);
-    if (canGrow(op)) this.#gate.admit(op, bytes, (onResponse) => this.ask(op, bytes, onResponse), done);
-    else this.ask(op, bytes, done);
+    const ask = (onResponse: typeof respond) =>
+      this.ask(op, bytes, (response) => onResponse(this.#softenRefusal(response)));
+    if (canGrow(op)) this.#gate.admit(op, bytes, ask, done);
+    else ask(done);
+  }
+
+  /** A deletion that only a full minority prevents fails as unavailable, like a write in the `GrowthGate`. */
+  #softenRefusal(response: StoreResponse): StoreResponse {
+    const { outcome, index } = response;
+    if (outcome.type !== 'error' || outcome.reason !== 'noRoomToDelete' || this.isFull) return response;
+    if (!this.#health.findLimitingDisk()?.disk.isFull) return response;
+    return { outcome: { type: 'error', code: outcome.code, text: outcome.text }, index };
   }
 
   /** Whether to refuse an operation because this node is no member. An operator can follow a removal through its node. */

@@ -49,20 +49,29 @@ class Host {
   readonly #id: string;
   readonly #hosts: ReadonlyMap<string, Host>;
   readonly #prng: Prng;
-  readonly #drive: SimulatedDrive<Uint8Array>;
+  #drive: SimulatedDrive<Uint8Array>;
   readonly #timers = new NamedTimers();
 
   constructor(id: string, hosts: ReadonlyMap<string, Host>, prng: Prng) {
     this.#id = id;
     this.#hosts = hosts;
     this.#prng = prng;
-    this.#drive = new SimulatedDrive(prng, CHECKED, (run) =>
-      setTimeout(run, prng.between(0.5, 1) * this.condition.syncMs),
+    this.#drive = this.#createDrive();
+  }
+
+  #createDrive(): SimulatedDrive<Uint8Array> {
+    return new SimulatedDrive(this.#prng, CHECKED, (run) =>
+      setTimeout(run, this.#prng.between(0.5, 1) * this.condition.syncMs),
     );
   }
 
-  async restart(retainedBytes: number): Promise<void> {
-    const voters = [...this.#hosts.keys()];
+  /** Like a node of `serve` with an empty directory, it then knows no members. */
+  restartWithEmptyDisk(retainedBytes: number): Promise<void> {
+    this.#drive = this.#createDrive();
+    return this.restart(retainedBytes, []);
+  }
+
+  async restart(retainedBytes: number, voters = [...this.#hosts.keys()]): Promise<void> {
     const clock = { timers: this.#timers, nowMs: monotonicMs, wallMs, defer: setImmediate };
     const before = this.node;
     before?.stop();
@@ -73,7 +82,7 @@ class Host {
       this.node = new NetworkNode({
         id: this.#id,
         voters,
-        joins: false,
+        joins: voters.length === 0,
         clusterName: 'test',
         storage: { ...opening, isDurable: true },
         space: {
@@ -260,4 +269,32 @@ it('the writes that wait for disk space take a bounded amount of memory', async 
   const respond = vi.fn();
   for (let i = 0; i < 100; i += 1) full.node.serve({ type: 'write', key: 'a', value: 1 }, 2 ** 20, respond);
   expect(respond).toHaveBeenCalledTimes(35);
+});
+
+it('a deletion that only a full minority prevents fails as unavailable', async () => {
+  const [healthy, full, faulty] = (await startCluster(3, new Prng(1), 1e6)) as [Host, Host, Host];
+  const write = (key: string) => ask(healthy.node, { type: 'write', key, value: 1 });
+  for (let i = 0; i < 30; i += 1) await write(`jobs/${i}`);
+  full.condition = { ...HEALTHY, ...FAULTS['full disk'] };
+  faulty.condition = { ...HEALTHY, ...FAULTS['hung disk'] };
+  await until('a write is refused', () => write('a').then(({ type }) => type === 'error'));
+  const deletion = transactionOf({ type: 'delete', range: rangeOfPrefix('jobs/'), returnsPrevious: false });
+  const text = expect.stringContaining('Delete in parts');
+  expect(await ask(healthy.node, deletion)).toEqual({ type: 'error', code: 11, text });
+
+  healthy.condition = full.condition;
+  await until('the cluster is full', () => healthy.node.isFull);
+  expect(await ask(healthy.node, deletion)).toMatchObject({ reason: 'noRoomToDelete' });
+});
+
+it('a member that receives a snapshot after the loss of its disk does not count as removed', async () => {
+  const hosts = await startCluster(3, new Prng(1), 0);
+  const emptied = hosts.find(({ node }) => node.status().role === 'follower') as Host;
+  for (let i = 0; i < 30; i += 1) await ask(emptied.node, { type: 'write', key: `jobs/${i}`, value: 1 });
+  emptied.condition = { ...HEALTHY, linkMs: 50 };
+  await emptied.restartWithEmptyDisk(0);
+  await until('the leader contacts it', () => emptied.node.status().leader !== null);
+
+  expect(emptied.node.status()).toMatchObject({ membership: { voters: [] }, readObstacle: 'recovering' });
+  expect(await ask(emptied.node, { type: 'write', key: 'a', value: 1 })).toMatchObject({ type: 'write_ok' });
 });
