@@ -31,25 +31,23 @@ it('the printed options repeat such a run exactly', () => {
   expect(new ServedRun(repeated).run().traceHash).toBe(new ServedRun(options).run().traceHash);
 });
 
-const BUGS = [
+const BUGS = soakOnly(
   {
     fault: 'full-member',
     rule: 'a cluster counts as full only if no majority has space',
     plant: () => vi.spyOn(HealthMonitor.prototype, 'isClusterFull', 'get').mockReturnValue(true),
   },
-  ...soakOnly(
-    {
-      fault: 'frozen-member',
-      rule: 'a watch delivers an acknowledged write',
-      plant: () => vi.spyOn(HealthMonitor.prototype, 'isStalled', 'get').mockReturnValue(false),
-    },
-    {
-      fault: 'removed-member',
-      rule: 'a watch delivers an acknowledged write',
-      plant: () => vi.spyOn(ReadGate.prototype, 'obstacle', 'get').mockReturnValue(null),
-    },
-  ),
-];
+  {
+    fault: 'frozen-member',
+    rule: 'a watch delivers an acknowledged write',
+    plant: () => vi.spyOn(HealthMonitor.prototype, 'isStalled', 'get').mockReturnValue(false),
+  },
+  {
+    fault: 'removed-member',
+    rule: 'a watch delivers an acknowledged write',
+    plant: () => vi.spyOn(ReadGate.prototype, 'obstacle', 'get').mockReturnValue(null),
+  },
+);
 
 it.each(BUGS)(
   '$fault passes, and finds a node that keeps or misleads its clients',
