@@ -152,7 +152,11 @@ describe('the final reads', () => {
   });
 
   it.each([
-    ['is ignored', {}, 'every node ends with the sum'],
+    [
+      'is ignored',
+      { read: { guard: () => false, actions: reply({ type: 'read_ok', value: 0 }) } },
+      'every node ends with the sum',
+    ],
     [
       'is always refused',
       { read: { actions: reply({ type: 'error', code: 11 }) } },
