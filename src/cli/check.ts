@@ -11,7 +11,7 @@ import { jsonText, type Model } from '../testing/model-check/model.ts';
 import { PROTOCOLS, type ProtocolSearch } from '../testing/model-check/models/index.ts';
 import { ProtocolCheck } from '../testing/model-check/protocol/check.ts';
 import { recordTrace } from '../testing/model-check/protocol/counterexample.ts';
-import { suggestBound } from '../testing/model-check/protocol/growth.ts';
+import { predictBound, suggestBound } from '../testing/model-check/protocol/growth.ts';
 import { formatResult, summarize } from '../testing/model-check/protocol/report.ts';
 import { combine, type FinishedSearch, findDecisive, formatReport } from '../testing/model-check/report.ts';
 import type { CheckResult, Progress as SearchProgress } from '../testing/model-check/result.ts';
@@ -86,6 +86,8 @@ const MAX_STATES = 50_000_000;
 
 /** How often the check of a protocol looks for a value that grows without a bound. */
 const HINT_INTERVAL_MS = 1000;
+/** The search waits at most so long for a prediction of the bound that it needs. */
+const MAX_PREDICTION_MS = 5000;
 
 /** More than any search of a protocol needs. A faulty chart may have endless states, and a later search may find why. */
 const MAX_STATES_OF_PART = 2_000_000;
@@ -286,9 +288,15 @@ async function checkProtocol(
   const progress = new Progress();
   const showProgress = followProgress(progress, path, beganMs + seconds * 1000, options);
   let nextHintMs = beganMs + HINT_INTERVAL_MS;
+  let hasPredicted = false;
   const onProgress = (soFar: SearchProgress): boolean => {
     if (monotonicMs() >= nextHintMs) {
-      const advice = suggestBound(search.model);
+      let advice = suggestBound(search.model);
+      if (advice === null && !hasPredicted) {
+        const endMs = Math.min(monotonicMs() + MAX_PREDICTION_MS, beganMs + seconds * 1000);
+        advice = predictBound(search.model, () => monotonicMs() >= endMs);
+        hasPredicted = true;
+      }
       nextHintMs = advice === null ? monotonicMs() + HINT_INTERVAL_MS : Number.POSITIVE_INFINITY;
       if (advice !== null) {
         progress.end();

@@ -207,7 +207,13 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
     printDetail(given, `${mode}: ${share} ${lost === 0 ? 'lost' : 'LOST'}.`);
   }
   const time = `${formatNumber(virtualSeconds)} virtual seconds`;
-  print(`OK: every property held in ${runs} runs (${range}), ${time}.`);
+  // Of all that was not seen, only properties have just their name in quotes.
+  const unchecked = unseen?.filter((one) => one.startsWith('"')) ?? [];
+  const [claim, caveat] =
+    unchecked.length === 0
+      ? ['every property held', '']
+      : ['no violation', `, but no run has exercised ${unchecked.join(' or ')}`];
+  print(`OK: ${claim} in ${runs} runs (${range}), ${time}${caveat}.`);
   return 0;
 }
 

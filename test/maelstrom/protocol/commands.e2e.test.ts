@@ -263,6 +263,15 @@ it.each(['three-phase-commit', 'termination', 'maekawa'])(
   },
 );
 
+it('sim claims no goal if every run has left "within" before it could be watched', async () => {
+  const source = readFileSync('examples/protocols/termination.ts', 'utf8');
+  const file = save('leaves.ts', source.replace('down.length === 0', 'down.length < 0'));
+  const { stdout } = await sim(`${file} --seed 1 --test-count 2`);
+  expect(stdout).toMatch(
+    /\nOK: no violation in 2 runs .*, but no run has exercised "termination is detected"\.\n$/,
+  );
+});
+
 it('only check takes --losses', async () => {
   const file = save('lossy.ts', readFileSync('examples/protocols/maekawa.ts', 'utf8'));
   expect(await check(`${file} --losses 1`)).toMatchObject(ending(1, 'never gets'));

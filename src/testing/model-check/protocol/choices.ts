@@ -5,7 +5,8 @@ import { type Interned, memoize } from './tables.ts';
  * Enumerates the choices of one step. A service has a few options, and the search takes each. A clock has too many, so
  * the search takes samples. For a random number, the values depend on what the chart does with it:
  *
- * - `Math.floor(Math.random() * n)` for a small n gets one value for each item, which covers the choice.
+ * - `Math.floor(Math.random() * n)` for a small n gets one value for each item. That covers the choice if the chart
+ *   makes no other use of the number, so both ends of each item's interval must have the same outcome.
  * - A number of which small differences matter, such as a delay, gets three samples.
  * - Any other number, such as a coin, gets one sample in each of 16 equal intervals.
  */
@@ -73,9 +74,19 @@ export class Choices<Reaction extends Outcome> {
     const takeWith = (value: number) => take([...prefix, value]);
     const near = takeWith(NEAR_LOWEST[0]);
     const isFlat = haveSameOutcome(reaction, near);
-    const items = next.items === null ? null : spreadOver(next.items);
-    const selectsItem = (value: number) => takeWith(value).choices[prefix.length]?.items === next.items;
-    if (isFlat && items?.every(selectsItem)) return branch(items);
+    const { items } = next;
+    if (isFlat && items !== null) {
+      const reactions = branch(spreadOver(items));
+      const selectsOnlyItem = (one: Reaction) => {
+        const values = one.choices.map(({ value }) => value);
+        const ends = findEnds(values[prefix.length] as number, items);
+        return (
+          one.choices[prefix.length]?.items === items &&
+          ends.every((end) => haveSameOutcome(one, take(values.with(prefix.length, end))))
+        );
+      };
+      if (reactions.every(selectsOnlyItem)) return reactions;
+    }
     this.sampled.add(RANDOM);
     const isContinuous = items === null && !isFlat && !haveSameOutcome(near, takeWith(NEAR_LOWEST[1]));
     if (isContinuous || fineDraws === MAX_FINE_DRAWS) return branch(READINGS[RANDOM]);
@@ -93,6 +104,15 @@ export function countItems({ source, value }: Choice, floored: number): number |
 function spreadOver(intervals: number): number[] {
   const inner = Array.from({ length: intervals - 2 }, (_, index) => (index + 1.5) / intervals);
   return [LOWEST, ...inner, HIGHEST];
+}
+
+/** The least and the greatest value that select the same item as this one. */
+function findEnds(value: number, items: number): number[] {
+  const item = Math.floor(value * items);
+  return [
+    item === 0 ? LOWEST : item / items + LOWEST,
+    item === items - 1 ? HIGHEST : (item + 1) / items - LOWEST,
+  ];
 }
 
 /** After the given values, it takes the first option, and finally scattered numbers, which end a loop of attempts. */

@@ -1,8 +1,10 @@
 import { greatest } from 'd3-array';
 import { ROOT } from '../../../maelstrom/protocol/node-actor.ts';
 import { counted } from '../../../util/format.ts';
-import type { ProtocolModel } from './model.ts';
-import type { ProcessState, Reaction, Reactions } from './reactions.ts';
+import { Prng } from '../../../util/prng.ts';
+import { ProtocolModel, type World } from './model.ts';
+import { createCluster } from './processes.ts';
+import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
 import { fingerprint, memoize } from './tables.ts';
 
 /** Explains why a search has no end, and which bound would give it one. */
@@ -11,6 +13,8 @@ import { fingerprint, memoize } from './tables.ts';
 const GROWTH_SAMPLE = 2000;
 /** A value that has grown so often for one reason, and has never shrunk, probably has no bound. */
 const EVIDENT_INCREASES = 4;
+/** A long run is not the shortest way to its states, so it needs more increases as evidence. */
+const LONG_RUN = { increases: 10, steps: 400, stepsBack: 40, stepsTried: 10_000 };
 
 /** Names the field and the message with the most different values. */
 export function findGrowth({ states, messages }: Reactions): string[] {
@@ -30,7 +34,7 @@ export function findGrowth({ states, messages }: Reactions): string[] {
 }
 
 /** Says what keeps growing in the longest history of a node, and what would bound it. Null if that is not evident. */
-export function suggestBound(model: ProtocolModel): string | null {
+export function suggestBound(model: ProtocolModel, increases = EVIDENT_INCREASES): string | null {
   const { nodes, protocol } = model.reactions.cluster;
   if (model.overflow !== null && model.hasUnboundedTimeouts)
     return `copies of the message "${model.overflow.body.type}" pile up while timers fire; add --timeouts 2`;
@@ -38,19 +42,72 @@ export function suggestBound(model: ProtocolModel): string | null {
     for (const [name, steps] of listIncreases(state)) {
       const subject = `${name} of ${nodes[state.process]} keeps growing`;
       const timeouts = steps.filter(({ input }) => input.type === 'timer');
-      if (model.hasUnboundedTimeouts && timeouts.length >= EVIDENT_INCREASES)
+      if (model.hasUnboundedTimeouts && timeouts.length >= increases)
         return `${subject} when a timer fires; add --timeouts 1, or bound it with "within"`;
       const messages = steps.flatMap(({ input }) => (input.type === 'message' ? input : []));
-      const repeated = findFrequent(messages, (message) => message, EVIDENT_INCREASES);
+      const repeated = findFrequent(messages, (message) => message, increases);
       if (repeated !== undefined && protocol.network.duplicating)
         return `${subject} with each duplicate of "${repeated.body.type}"; ignore duplicates in the chart, or set network: { duplicating: false }`;
       // A count of votes grows with at most one message from each node.
       const kind =
-        findFrequent(messages, ({ src, body }) => `${src} ${body.type}`, EVIDENT_INCREASES) ??
-        findFrequent(messages, ({ body }) => body.type, Math.max(EVIDENT_INCREASES, nodes.length + 1));
+        findFrequent(messages, ({ src, body }) => `${src} ${body.type}`, increases) ??
+        findFrequent(messages, ({ body }) => body.type, Math.max(increases, nodes.length + 1));
       if (kind !== undefined)
         return `${subject} with the message "${kind.body.type}"; bound it with "within"`;
     }
+  }
+  return null;
+}
+
+/**
+ * Like `suggestBound`, for a search that is too wide to get deep. It looks at one long run, and leaves the search as it is.
+ * @param shouldStop called before each step
+ */
+export function predictBound({ reactions, limits }: ProtocolModel, shouldStop: () => boolean): string | null {
+  const { protocol, nodes } = reactions.cluster;
+  const model = new ProtocolModel(new Reactions(createCluster(protocol, nodes), () => {}), {
+    ...limits,
+    crashes: 0,
+    copies: Number.POSITIVE_INFINITY,
+  });
+  try {
+    playLongRun(model, shouldStop);
+  } catch (error) {
+    // The search reports these when it gets there.
+    if (!(error instanceof CutOff || error instanceof Nondeterminism)) throw error;
+  }
+  return suggestBound(model, LONG_RUN.increases);
+}
+
+/** Takes random steps. When the run ends, it goes on from one of the last states of the longest run so far. */
+function playLongRun(model: ProtocolModel, shouldStop: () => boolean): void {
+  const prng = new Prng(1);
+  const [beginning] = model.listBeginnings();
+  if (beginning === undefined || beginning.starts.some(({ effect }) => effect?.error)) return;
+  let longest = [beginning.world];
+  let run = [beginning.world];
+  for (let tried = 0; tried < LONG_RUN.stepsTried && run.length < LONG_RUN.steps; tried += 1) {
+    if (shouldStop()) return;
+    const next = takeRandomStep(model, run.at(-1) as World, prng);
+    if (next !== null) {
+      run.push(next);
+      continue;
+    }
+    if (run.length >= longest.length) longest = run;
+    run = longest.slice(0, Math.max(1, longest.length - prng.below(LONG_RUN.stepsBack)));
+  }
+}
+
+/** Null if no step is possible. */
+function takeRandomStep(model: ProtocolModel, world: World, prng: Prng): World | null {
+  if (model.limits.constraint?.holdsIn(world.locals) === false) return null;
+  const transitions = world.locals.flatMap((local, process) => {
+    const inbox = [...world.duplicable].filter(({ dest }) => model.indexOf(dest) === process);
+    return model.listTransitions(local, inbox);
+  });
+  for (const transition of prng.shuffled(transitions)) {
+    const next = transition.effect?.error ? null : model.apply(world, transition);
+    if (next !== null) return next;
   }
   return null;
 }

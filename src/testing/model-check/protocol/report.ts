@@ -232,6 +232,9 @@ function formatHeadline(check: ProtocolCheck, propertyCount: number, vacuousCoun
   const scope = check.model.limits.constraint?.wasReached ? ' up to the bounds of "within"' : '';
   const [unseen, ...moreUnseen] = listUnseen(check);
   const others = moreUnseen.length > 0 ? ` and ${moreUnseen.length} more` : '';
+  const { workload, unhandledRequest } = check.workloadChecker;
+  if (unhandledRequest !== null)
+    return `the workload ${workload.name} was not checked, because the chart has no transition for its final "${unhandledRequest}"`;
   const caveats = [
     ...(vacuousCount > 0
       ? [`${counted(vacuousCount, 'property was', 'properties were')} not exercised`]

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type AnyMachineSnapshot, assign, enqueueActions, raise } from 'xstate';
+import { type AnyEventObject, type AnyMachineSnapshot, assign, enqueueActions, raise } from 'xstate';
 import {
   always,
   eventually,
@@ -12,6 +12,7 @@ import {
   ProtocolCheck,
   type ProtocolCheckOptions,
 } from '../../../../src/testing/model-check/protocol/check.ts';
+import { predictBound } from '../../../../src/testing/model-check/protocol/growth.ts';
 import { formatResult } from '../../../../src/testing/model-check/protocol/report.ts';
 import { define, type Options, startingWith } from './define.ts';
 
@@ -62,6 +63,19 @@ describe('a random choice', () => {
       return [Math.floor(first * 2), Math.floor(second * 5)];
     };
     expect(listResults(draw).results.size).toBe(10);
+  });
+
+  it.each([
+    ['a second choice', 6, (number: number) => Math.floor(number * 6) % 3],
+    ['a comparison', 3, (number: number) => number < 0.7],
+    ['a choice after another draw', 10, (number: number) => (pick(2) ? Math.floor(number * 8) : null)],
+  ])('counts as sampled if its number also decides %s', (_, outcomes, reuse) => {
+    const { sampled, results } = listResults(() => {
+      const number = Math.random();
+      return [Math.floor(number * 2), reuse(number)];
+    });
+    expect(sampled).toEqual(['some values of Math.random()']);
+    expect(results.size).toBe(outcomes);
   });
 
   it('counts as sampled among more items', () => {
@@ -150,7 +164,7 @@ it('says that a chart without a transition for the final reads was not judged by
   const config = { on: { add: { actions: reply({ type: 'add_ok' }) } } };
   const options: Options = { workload: 'g-set', requests: [['n1', { type: 'add', element: 1 }]] };
   expect(print(define(config, options))).toMatch(
-    /^no violation, but 1 property was not exercised.*it needs a transition for the request "read"/s,
+    /^the workload g-set was not checked, because the chart has no transition for its final "read"\n/,
   );
   expect(check(define({ on: { ...config.on, read: { actions: () => {} } } }, options)).verdict).toBe(
     'violated',
@@ -209,4 +223,37 @@ it.each([
 ])('after few states, an endless search says: %s', (advice, config, network) => {
   const result = check(define(config, { ...ANYTHING, network }), { nodes: 2, maxStates: 30 });
   expect(result).toMatchObject({ verdict: 'unknown', advice: expect.stringContaining(advice) });
+});
+
+describe('one long run', () => {
+  /** n1 and n2 outbid each other, unless the message "yield" overtakes a bid. */
+  function predict(options: Options) {
+    const bid = enqueueActions(({ context, event, enqueue }) => {
+      const { type, src, ballot: beaten = 0 } = event as AnyEventObject;
+      const rival = type === 'go' ? 'n2' : src;
+      const ballot = beaten + 1;
+      enqueue.assign({ ballot: Math.max(ballot, context.ballot ?? 0) });
+      enqueue(send(rival, { type: 'bid', ballot }));
+      enqueue(send(rival, { type: 'yield', ballot }));
+    });
+    const isAhead = ({ context, event }: { context: { ballot?: number }; event: { ballot: number } }) =>
+      event.ballot > (context.ballot ?? 0);
+    const on = { go: { actions: bid }, bid: { actions: bid }, yield: { guard: isAhead, target: 'beaten' } };
+    const config = { initial: 'bidding', states: { bidding: { on }, beaten: {} } };
+    const definition = define(config, {
+      ...ANYTHING,
+      network: { lossy: false, duplicating: false },
+      ...options,
+    });
+    let steps = 0;
+    return predictBound(new ProtocolCheck(definition, { nodes: 2 }).model, () => ++steps > 1500);
+  }
+
+  it('predicts the bound before the search has begun, although most runs end early', () => {
+    expect(predict({})).toMatch(/"ballot" of n\d keeps growing with the message "bid"/);
+  });
+
+  it('predicts none if the protocol has that bound', () => {
+    expect(predict({ within: ({ n1 }) => (n1?.context.ballot ?? 0) < 12 })).toBeNull();
+  });
 });
