@@ -38,7 +38,7 @@ export type {
 export { checkSessions, GUARANTEES } from './sessions.ts';
 export type { SetResult } from './set.ts';
 export { checkSet } from './set.ts';
-export type { SurvivalOptions, SurvivalResult } from './survival.ts';
+export type { SurvivalOptions, SurvivalResult, SurvivalViolation } from './survival.ts';
 export { checkSurvival } from './survival.ts';
 export type { TransactionsOptions, TransactionsResult } from './transactions/check.ts';
 export { checkTransactions } from './transactions/check.ts';

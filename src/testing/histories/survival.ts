@@ -36,7 +36,7 @@ export type SurvivalResult = {
   readonly lostTo: { readonly [reason in LossReason]: number };
 };
 
-type SurvivalViolation = {
+export type SurvivalViolation = {
   /** `stale-value`: a value remains although a later write should have replaced it. */
   readonly type: 'not-converged' | 'unwritten-value' | 'lost-write' | 'stale-value';
   readonly text: string;
