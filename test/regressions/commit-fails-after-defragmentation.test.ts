@@ -18,5 +18,5 @@ it('a defragmented database has a free list, and no additional record', async ()
 
   const file = new LmdbFile(join(directory, 'data.mdb'));
   onTestFinished(() => file.close());
-  expect(file.readCommits().latest).toMatchObject({ main: { count: 1 }, free: { height: 1 } });
+  expect(file.readCommits().latest).toMatchObject({ mainTree: { count: 1 }, freeTree: { height: 1 } });
 });

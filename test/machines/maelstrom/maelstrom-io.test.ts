@@ -242,7 +242,7 @@ describe('draining and closed', () => {
   });
 });
 
-// One event of every kind, with and without a `msgId`. With a failure, they cover every transition.
+// One event of every kind, with and without a `msgId`. With a chart's reply and a failure, they cover every transition.
 const EVENTS: MaelstromEvent[] = [
   init,
   { ...init, msgId: null } as MaelstromEvent,
@@ -259,7 +259,11 @@ const EVENTS: MaelstromEvent[] = [
   inputEnded,
   drained,
 ];
-const ALL_EVENTS: MaelstromEvent[] = [...EVENTS, { type: 'node.failed', text: 'the disk is full' }];
+const ALL_EVENTS: MaelstromEvent[] = [
+  ...EVENTS,
+  { type: 'reply.ready', client: 'c1', body: { type: 'add_ok', in_reply_to: 5 } },
+  { type: 'node.failed', text: 'the disk is full' },
+];
 
 describe('the whole chart', () => {
   it('declares every event, for one state or for all', () => {

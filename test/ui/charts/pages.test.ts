@@ -73,9 +73,7 @@ describe('a page', () => {
     expect(row('raft', 'vote.request')).toContain('RequestVote (paper figure 2).');
     expect(row('raft', 'vote.request')).toContain('`transfer`: The leader itself asked for this election');
     expect(row('raft', 'apply')).toContain('`entries: Entry[]`');
-    expect(row('raft', 'mayVoteFor')).toContain(
-      'One vote in each term, for a candidate whose log is up to date',
-    );
+    expect(row('raft', 'mayVoteFor')).toContain('once in each term, for a candidate whose log is up to date');
     expect(row('raft', 'progress')).toContain('what it knows of each follower');
     expect(row('raft', 'ReplicationState')).toContain("'probing' \\| 'replicating' \\| 'snapshot'");
     expect(row('session', 'isNews')).toContain('The reply has a higher index than all before it.');
