@@ -398,7 +398,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     const expectTexts = (selector: string) =>
       expect.poll(() => page.locator(selector).allTextContents(), SOON);
     await page.goto(await show('check', 'test/ui/inspect/counter.mjs', '--nodes', '1', '--inspect'));
-    await expectTexts('.failure h2').toEqual(['Does not hold: ids differ']);
+    await expectTexts('.failure h2').toEqual(['Does not hold: the ids are unique']);
     await expectTexts('[data-field="issued"] dd').toEqual([
       expect.stringMatching(/70 more, 71, .* 101, 101 ]$/),
     ]);
