@@ -37,7 +37,7 @@ const LESSONS = {
   'pn-counter': ['ends at', ''],
   kafka: ['two messages', ''],
   'txn-list-append': ['(G2)', '--latency 30 --max-txn-length 2 --max-writes-per-key 1 --time-limit 10'],
-  'txn-rw-register': ['(G1b)', '--latency 20 --latency-dist uniform --max-txn-length 2'],
+  'txn-rw-register': ['(G1b)', '--latency 20 --latency-dist uniform --max-txn-length 2 --time-limit 15'],
 };
 
 const executable = findBrowser();
