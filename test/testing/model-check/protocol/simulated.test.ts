@@ -8,7 +8,7 @@ import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
 import { generateProtocol, viewOf } from './random-protocol.ts';
 
-/** The search must decide these. The soak adds others, of which some are too large. */
+/** The search must finish for these seeds. The soak adds more seeds, and skips charts that are too large. */
 const GATE_SEEDS = [1, 2, 3];
 const SEEDS = SOAK ? Array.from({ length: 6 * MORE }, (_, index) => index + 1) : GATE_SEEDS;
 const RUNS = 10;
