@@ -1,4 +1,5 @@
 import { type JsonText, TYPES_MARK } from '../../../machines/json.ts';
+import { binaryKindOf, decodeBytes, encodeBytes, isBinary, isBinaryKind, isBuffer } from './bytes.ts';
 
 /**
  * How dates, maps and the like travel: as plain JSON, with a field `$types` that says what each such value was. Nodes and
@@ -22,10 +23,25 @@ const KINDS: readonly (readonly [kind: string, of: abstract new (...args: never[
   ['RegExp', RegExp],
   ['URL', URL],
   ['Error', Error],
-  ['Uint8Array', Uint8Array],
 ];
 
+/** Takes the place of a `Buffer`, whose `toJSON` would build an array of all bytes before a replacer sees it. */
+class BufferView extends Uint8Array {}
+
+function hideBuffer(value: unknown): unknown {
+  if (!isBuffer(value)) return value;
+  return new BufferView(value.buffer as ArrayBuffer, value.byteOffset, value.byteLength);
+}
+
+/** Returns a container, or a copy of it if one of its own values is a `Buffer`. */
+function hideBuffers(container: object): object {
+  if (Array.isArray(container)) return container.some(isBuffer) ? container.map(hideBuffer) : container;
+  if (!Object.values(container).some(isBuffer)) return container;
+  return Object.fromEntries(Object.entries(container).map(([name, field]) => [name, hideBuffer(field)]));
+}
+
 function kindOf(value: unknown, keepsUndefined: boolean): string | undefined {
+  if (isBinary(value)) return value instanceof BufferView ? 'Buffer' : binaryKindOf(value);
   if (typeof value === 'object') return KINDS.find(([, of]) => value instanceof of)?.[0];
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
   return typeof value === 'bigint'
@@ -53,8 +69,8 @@ export class Repeats {
 }
 
 /**
- * A value in plain JSON. Maps and sets become lists, large integers strings, errors their fields and their cause, and an
- * object within itself null. The rest follows `JSON.stringify`.
+ * A value in plain JSON. Maps and sets become lists, large integers strings, bytes Base64, errors their fields and their
+ * cause, and an object within itself null. The rest follows `JSON.stringify`.
  *
  * @param types gets the kinds of the changed values, with paths that begin with `root`
  * @param onLoss called for each value that `types` cannot bring back
@@ -70,7 +86,10 @@ export function plainText(
   /** The objects from the root to the current one: each as it was given, and as it is written. */
   const outer: (readonly [given: object, written: object, name: string, isRepeated: boolean])[] = [];
   const pathOf = (name: string) => [...root, ...[...outer.map((one) => one[2]), name].slice(1)];
-  const text = JSON.stringify(value, function (this: Fields, name, given: unknown) {
+  const text = JSON.stringify(hideBuffer(value), function (this: Fields, name, json: unknown) {
+    const original = this[name];
+    const binary = isBinary(original) ? original : json;
+    const given = isBinary(binary) ? encodeBytes(binary) : json;
     while (outer.length > 0 && outer.at(-1)?.[1] !== this) outer.pop();
     const length =
       (Array.isArray(this) ? 2 : name.length + 5) + (typeof given === 'string' ? given.length : 0);
@@ -79,7 +98,6 @@ export function plainText(
         `${pathOf(name).slice(0, 6).join('.')} has shared or circular objects, which JSON would repeat too often; refer to them by id`,
       );
     if (types !== undefined) {
-      const original = this[name];
       // In a request, an undefined field counts as missing, as options and schemas expect.
       const kind = kindOf(original, onLoss === undefined || Array.isArray(this));
       if (kind !== undefined) types.push([kind, ...pathOf(name)]);
@@ -95,7 +113,7 @@ export function plainText(
       onLoss?.('a circular reference', pathOf(name));
       return null;
     }
-    const written =
+    const container =
       given instanceof Map || given instanceof Set
         ? [...given]
         : given instanceof Error
@@ -106,8 +124,9 @@ export function plainText(
               ...('cause' in given && { cause: given.cause }),
             }
           : given;
+    const written = hideBuffers(container);
     // `toJSON` may return a new object each time.
-    const identity = this[name] as object;
+    const identity = original as object;
     outer.push([given, written, name, outer.at(-1)?.[3] || repeats.seen.has(identity)]);
     repeats.seen.add(identity);
     return written;
@@ -149,7 +168,7 @@ export function bodyOf(
   const types: Types = [];
   const refuse = (what: string, path: readonly string[]) => {
     throw new TypeError(
-      `${[name, ...path].filter(Boolean).join('.')} is ${what}, which cannot be sent; send plain data, dates, maps or sets`,
+      `${[name, ...path].filter(Boolean).join('.')} is ${what}, which cannot be sent; send plain data, dates, maps, sets or bytes`,
     );
   };
   const body = plainText(value, types, [], refuse);
@@ -172,19 +191,15 @@ function restored(kind: unknown, plain: unknown): unknown {
   if (typeof plain === 'string') {
     if (kind === 'Date' && !Number.isNaN(Date.parse(plain))) return new Date(plain);
     if (kind === 'BigInt') return BigInt(plain);
+    if (isBinaryKind(kind)) return decodeBytes(kind, plain);
     if (kind === 'URL') return new URL(plain);
     const end = plain.lastIndexOf('/');
     if (kind === 'RegExp') return new RegExp(plain.slice(1, end), plain.slice(end + 1));
   } else if (Array.isArray(plain)) {
     if (kind === 'Map') return new Map(plain);
     if (kind === 'Set') return new Set(plain);
-  } else if (isPlain(plain)) {
-    if (kind === 'Error')
-      return Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(plain));
-    // The JSON of Node's `Buffer` has the bytes as `data`.
-    if (kind === 'Uint8Array')
-      return Uint8Array.from((Array.isArray(plain.data) ? plain.data : Object.values(plain)) as number[]);
-  }
+  } else if (isPlain(plain) && kind === 'Error')
+    return Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(plain));
   throw new Error(`the value is not a valid ${String(kind)}`);
 }
 

@@ -1,4 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
+import { isBinaryKind } from '../../client/wire/bytes.ts';
 import type { Types } from '../../client/wire/rich-json.ts';
 
 /**
@@ -6,7 +7,11 @@ import type { Types } from '../../client/wire/rich-json.ts';
  * moves with its value.
  */
 
-const MARK = /^\$(Date|Map|Set|BigInt|RegExp|URL|Error|Uint8Array|undefined|NaN|-?Infinity)$/;
+const MARK = /^\$(Date|Map|Set|BigInt|RegExp|URL|Error|undefined|NaN|-?Infinity)$/;
+
+function isMarkName(name: string): boolean {
+  return MARK.test(name) || (name.startsWith('$') && isBinaryKind(name.slice(1)));
+}
 
 function mapped(value: Json, visit: (inner: Json, name: string) => Json): Json {
   if (typeof value !== 'object' || value === null) return value;
@@ -31,7 +36,7 @@ export function unmarked(given: Json): Json {
   const $types: string[][] = [];
   const visit = (value: Json, path: readonly string[]): Json => {
     const [first, ...others] = typeof value === 'object' && value !== null ? Object.entries(value) : [];
-    const isMark = first !== undefined && others.length === 0 && path.length > 0 && MARK.test(first[0]);
+    const isMark = first !== undefined && others.length === 0 && path.length > 0 && isMarkName(first[0]);
     if (isMark) $types.push([first[0].slice(1), ...path]);
     return mapped(isMark ? first[1] : value, (inner, name) => visit(inner, [...path, name]));
   };

@@ -56,6 +56,7 @@ export const VALUES: readonly (() => unknown)[] = [
   () => [Number.NaN, -0, Number.NEGATIVE_INFINITY, undefined],
   () => Object.assign(new TypeError('odd', { cause: 7 }), { status: 503 }),
   () => new Point(3),
+  () => [Uint8Array.of(1, 2), new Set([Float32Array.of(0.5)])],
   () => JSON.parse('{"__proto__": 1}'),
   () => {
     const ring: Any = { list: [] };

@@ -63,7 +63,7 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
   it.runIf(SOAK)('the largest actors are copied through each node, without an election', async () => {
     const { store: url = '', storeSchema = '' } = store === 'Raft' ? {} : await newSchema();
     const place = store === 'Raft' ? [] : ['--store', url, '--store-schema', storeSchema];
-    // These also limit an export. That of the bytes takes 15 CPU seconds on a slow machine.
+    // These also limit an export, which can take seconds on a slow machine.
     const timeouts = ['--step-timeout-ms', '290000', '--executor-timeout-ms', '300000'];
     const options = ['--actors', 'test/server/support/fan-out.ts', ...timeouts, ...place];
     const nodes = await ServedCluster.start(['n1', 'n2', 'n3'], ...options);

@@ -1,3 +1,4 @@
+import { isBinary } from '../../../client/wire/bytes.ts';
 import { createEmpty, define } from '../../../util/containers.ts';
 
 /**
@@ -124,7 +125,7 @@ class Selection {
     if (typeof value === 'string' || value instanceof URL) return this.#text(value, path);
     // Return nested errors unchanged: the codec filters their fields when it serializes them.
     if (typeof value !== 'object' || value === null || isError(value) || isRejection(value)) return value;
-    if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {
+    if (isBinary(value)) {
       if (value.byteLength > MAX_SIZE) return this.#leaveOut(path);
       this.#size += value.byteLength;
     }

@@ -1,3 +1,11 @@
+import {
+  type Binary,
+  binaryKindOf,
+  decodeBytes,
+  encodeBytes,
+  isBinaryKind,
+  isBuiltInBinary,
+} from '../../../client/wire/bytes.ts';
 import type { Types } from '../../../client/wire/rich-json.ts';
 import { define } from '../../../util/containers.ts';
 import { isRejection } from './error-fields.ts';
@@ -14,6 +22,8 @@ export type Path = readonly string[];
 export type Patches = {
   /** The paths of dates, which the JSON has as ISO strings. */
   readonly dates?: readonly Path[] | undefined;
+  /** The binary values, which the JSON has as Base64. */
+  readonly bytes?: readonly (readonly [kind: string, path: Path])[] | undefined;
   /** The fields whose value is `undefined`, each with its position among the keys of its object. */
   readonly unset?: readonly (readonly [position: number, path: Path])[] | undefined;
   readonly refs?: readonly (readonly [address: readonly string[], path: Path])[] | undefined;
@@ -33,6 +43,7 @@ const MAX_DATE_TEXTS = 10_000;
 /** One traversal of a value. It copies only the containers that lead to a patched value. */
 export class Splitter {
   readonly dates: Path[] = [];
+  readonly bytes: (readonly [kind: string, path: Path])[] = [];
   readonly unset: (readonly [position: number, path: Path])[] = [];
   readonly refs: (readonly [address: readonly string[], path: Path])[] = [];
   /** The values that need devalue. The JSON has null in their place. */
@@ -57,6 +68,7 @@ export class Splitter {
     if (prototype === Array.prototype) return this.#splitArray(value as unknown[]);
     if (prototype === Date.prototype) return this.#splitDate(value as Date);
     if (isPlainObject(value)) return this.#splitObject(value as Fields);
+    if (isBuiltInBinary(value)) return this.#splitBytes(value);
     const address = this.#addressOf?.(value);
     if (address === undefined) return this.#leaveOut(value);
     this.refs.push([address, this.#copyPath()]);
@@ -100,6 +112,12 @@ export class Splitter {
     if (!isOrdinary || !this.#claim(date)) return this.#leaveOut(date);
     this.dates.push(this.#copyPath());
     return dateTexts.get(date.getTime()) ?? date.toISOString();
+  }
+
+  #splitBytes(value: Binary): unknown {
+    if (!this.#claim(value)) return this.#leaveOut(value);
+    this.bytes.push([binaryKindOf(value), this.#copyPath()]);
+    return encodeBytes(value);
   }
 
   #splitAt(name: string | number, value: unknown): unknown {
@@ -157,8 +175,9 @@ export type Revivers = {
 
 /** Applies patches to parsed JSON, in place. */
 export function applyPatches(root: object, patches: Patches, revivers: Revivers): void {
-  const { dates = [], unset = [], refs = [], others } = patches;
+  const { dates = [], bytes = [], unset = [], refs = [], others } = patches;
   for (const path of dates) reviveDate(root, path, 0);
+  for (const [kind, path] of bytes) reviveBytes(root, kind, path, 0);
   for (const [address, path] of refs) setAt(root, path, revivers.refOf(address));
   if (others !== undefined) {
     const values = revivers.parseOthers(others.text);
@@ -167,9 +186,13 @@ export function applyPatches(root: object, patches: Patches, revivers: Revivers)
   insertUnset(root, unset);
 }
 
-/** Restores the dates that a field `$types` lists. A view has no `Patches.dates`, because that would repeat them. */
-export function reviveDates(root: object, types: Types): void {
-  for (const entry of types) if (entry[0] === 'Date') reviveDate(root, entry, 1);
+/** Restores the dates and bytes that a field `$types` lists. The `Patches` of a view do not repeat them. */
+export function applyTypes(root: object, types: Types): void {
+  for (const entry of types) {
+    const [kind] = entry;
+    if (kind === 'Date') reviveDate(root, entry, 1);
+    else if (isBinaryKind(kind)) reviveBytes(root, kind, entry, 1);
+  }
 }
 
 export function setAt(root: object, path: Path, value: unknown): void {
@@ -192,6 +215,12 @@ function reviveDate(root: object, path: Path, start: number): void {
   // An invalid date is null here, and another patch restores it.
   if (text === null) return;
   holder[name] = new Date(dateTimes.get(text) ?? parseDate(text));
+}
+
+function reviveBytes(root: object, kind: string, path: Path, start: number): void {
+  const holder = findHolder(root, path, start);
+  const name = path[path.length - 1] as string;
+  holder[name] = decodeBytes(kind, holder[name] as string);
 }
 
 function parseDate(text: string): number {

@@ -6,7 +6,7 @@ import { plainText, Repeats, type Types, withTypes } from '../../../client/wire/
 import { storageFault } from '../../../wire/values.ts';
 import { ChildIndex, decodeDetails, encodeDetails } from './details.ts';
 import type { Indexed } from './indexes.ts';
-import { type Path, reviveDates, setAt } from './patches.ts';
+import { applyTypes, type Path, setAt } from './patches.ts';
 import type {
   ChildData,
   ChildRecord,
@@ -51,18 +51,22 @@ export function encodeView(
     if (isShown(path)) types.push(['Date', ...path]);
     else hiddenDates.push(path);
   }
+  for (const [kind, path] of patches.bytes ?? []) if (isShown(path)) types.push([kind, ...path]);
   for (const [, path] of patches.unset ?? []) if (isShown(path)) types.push(['undefined', ...path]);
   const repeats = patches.others && new Repeats();
   for (const [position, path] of (patches.others?.paths ?? []).entries())
     if (isShown(path))
       setAt(plain, path, JSON.parse(plainText(copies[position], types, path, undefined, repeats)));
   const dates = hiddenDates.length === 0 ? undefined : hiddenDates;
+  const hiddenBytes = patches.bytes?.filter(([, path]) => !isShown(path));
+  const bytes = hiddenBytes?.length ? hiddenBytes : undefined;
+  const hasPatches = dates || bytes || patches.unset || patches.refs || patches.others;
   const json = viewText(value, status, plain.context, plain.output);
   const view = withTypes(json, types);
   if (types.length > 0) latestTypes = { types, suffix: view.slice(json.length - 1) };
   return {
     view,
-    patches: dates || patches.unset || patches.refs || patches.others ? { ...patches, dates } : undefined,
+    patches: hasPatches ? { ...patches, dates, bytes } : undefined,
     events: events && JSON.stringify(plain.$events),
   };
 }
@@ -77,7 +81,7 @@ export function decodeView(codec: Codec, view: JsonText, { patches, events }: De
   const hasOutput = status !== 'error' && (output !== null || $types[0]?.[0] === 'null');
   const $events = events === undefined ? undefined : JSON.parse(events);
   const data = { value, status, context, output: hasOutput ? output : undefined, $events };
-  reviveDates(data, $types);
+  applyTypes(data, $types);
   if (patches !== undefined) codec.patch(data, patches, refs);
   return data;
 }

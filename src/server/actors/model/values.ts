@@ -1,4 +1,5 @@
 import { DevalueError, parse, stringify } from 'devalue';
+import { binaryKindOf, decodeBytes, encodeBytes, isBinary } from '../../../client/wire/bytes.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import { define, isObject, replaceObjects } from '../../../util/containers.ts';
 import { UsageError } from '../../../util/usage.ts';
@@ -165,6 +166,7 @@ export class Codec {
     if (plain === fields && unset.length === 0) return { plain, patches: undefined, copies: [] };
     const patches = {
       dates: unlessEmpty(dates),
+      bytes: unlessEmpty(splitter.bytes),
       unset: unlessEmpty(unset),
       refs: unlessEmpty(splitter.refs),
     };
@@ -242,7 +244,8 @@ export class Codec {
         }),
         Instance: objects((one) => this.#reduce(one, refs)),
         Temporal: objects((one) => this.#reduceTemporal(one)),
-        Buffer: objects((one) => isBuffer(one) && [one.toString('base64')]),
+        // devalue would store the whole buffer of a view, and would take a `Buffer` for a `Uint8Array`.
+        Bytes: objects((one) => isBinary(one) && [binaryKindOf(one), encodeBytes(one)]),
         Entries: objects((one) => this.#reduceEntries(one, refs)),
         Refused: objects(checkContainer),
       });
@@ -270,7 +273,7 @@ export class Codec {
       Ref: (address) => refs?.refOf(address),
       Instance: reviving((fields: Fields) => this.#create(fields), fillInstance),
       Temporal: (stored) => this.#temporal.decode(stored),
-      Buffer: ([base64]) => Buffer.from(base64, 'base64'),
+      Bytes: ([kind, base64]) => decodeBytes(kind, base64),
       Entries: reviving(
         () => ({}),
         (object, entries: readonly (readonly [string, unknown] | undefined)[]) => {
@@ -345,8 +348,8 @@ export class Codec {
 }
 
 /**
- * Decodes a stored value for display, without running user code. Class instances become plain objects, and actor refs
- * become addresses.
+ * Decodes a stored value for display, without running user code. Class instances become plain objects, actor refs
+ * become addresses, and bytes stay Base64.
  * @returns undefined if the text cannot be decoded this way
  */
 export function decodePlain(text: string): unknown {
@@ -356,11 +359,13 @@ export function decodePlain(text: string): unknown {
       Ref: refOf,
       Instance: ({ $class, $hidden, $data, stack, ...fields }: Fields) => $data ?? fields,
       Temporal: ([, text]) => text,
-      Buffer: ([base64]) => base64,
+      Bytes: ([, base64]) => base64,
       Entries: Object.fromEntries,
     });
   try {
-    return decodeWith(text, (root, patches) => applyPatches(root, patches, { refOf, parseOthers }));
+    return decodeWith(text, (root, patches) =>
+      applyPatches(root, { ...patches, bytes: undefined }, { refOf, parseOthers }),
+    );
   } catch {
     return undefined;
   }
@@ -431,10 +436,6 @@ function hasSymbolData(value: object): boolean {
   return Object.getOwnPropertySymbols(value).some((key) => key !== INSPECT);
 }
 
-function isBuffer(value: object): value is Buffer {
-  return typeof Buffer === 'function' && Buffer.isBuffer(value);
-}
-
 /**
  * The maximum length of a value that the history, a log or a trace shows, in characters. Events sent over HTTP are always
  * shorter than this, but an import can be longer.
@@ -460,7 +461,7 @@ export function isLongerThan(root: unknown, limit: number): boolean {
     if (part === undefined || typeof part === 'function') return false;
     length += 1 + (typeof name === 'string' ? name.length + 3 : 0);
     if (!isObject(part)) length += String(part).length;
-    else if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) length += 2 * part.byteLength;
+    else if (isBinary(part)) length += (4 * part.byteLength) / 3;
     else objects.add(part);
     return length > limit;
   };

@@ -1,8 +1,9 @@
 import * as v from 'valibot';
 import { canonical } from '../../../../machines/json.ts';
+import { decodeBytes, encodeBytes, isBinary, isBinaryKind } from '../../../client/wire/bytes.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import { define } from '../../../util/containers.ts';
-import { hash } from '../../../util/hash.ts';
+import { crc32, hash } from '../../../util/hash.ts';
 import { isFields } from '../../../wire/values.ts';
 import type { Path } from '../model/patches.ts';
 import type { Codec, Refs } from '../model/values.ts';
@@ -10,10 +11,20 @@ import type { Codec, Refs } from '../model/values.ts';
 /**
  * An export is JSON, which changes dates, `undefined`, class instances, shared objects and more. So the export has these
  * values a second time, in the codec's encoding. Each has a hash of its JSON, so that an import respects a later edit.
+ * Bytes need no second copy, because their Base64 is exact.
  */
 
 export const EXACT_VALUES = v.object({
   places: v.array(v.object({ path: v.array(v.string()), hash: v.number() })),
+  bytes: v.optional(
+    v.array(
+      v.object({
+        path: v.array(v.string()),
+        kind: v.custom<string>(isBinaryKind, 'it must name a binary class, such as "Uint8Array"'),
+        checksum: v.number(),
+      }),
+    ),
+  ),
   /** The fields whose value is `undefined`, as in `Patches`. */
   unset: v.array(v.tuple([v.number(), v.array(v.string())])),
   /** The encoded list of the values at those places. */
@@ -25,14 +36,19 @@ type Fields = { [name: string]: unknown };
 /** Lists the values within `root` that JSON changes, or that only look like refs. Returns undefined if there are none. */
 export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactValues | undefined {
   const { plain, patches } = codec.split(root, String, refs);
-  const { dates = [], unset = [], others } = patches ?? {};
+  const { dates = [], bytes = [], unset = [], others } = patches ?? {};
   const paths = [...dates, ...(others?.paths ?? []), ...findMarkers(plain, [])].filter(
     (path) => refs.addressOf(Object(readPath(root, path))) === undefined,
   );
-  if (paths.length + unset.length === 0) return undefined;
+  if (paths.length + bytes.length + unset.length === 0) return undefined;
   const values = paths.map((path) => readPath(root, path));
   return {
     places: paths.map((path, at) => ({ path: [...path], hash: hashJson(values[at]) })),
+    bytes: bytes.map(([kind, path]) => ({
+      path: [...path],
+      kind,
+      checksum: crc32(readPath(plain, path) as string),
+    })),
     unset: unset.map(([position, path]) => [position, [...path]]),
     text: codec.stringify(values, String, refs),
   };
@@ -45,7 +61,7 @@ export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactVa
 export function applyExactValues(
   codec: Codec,
   root: object,
-  { places, unset, text }: ExactValues,
+  { places, bytes = [], unset, text }: ExactValues,
   refs: Refs,
 ): readonly unknown[] {
   const values = codec.parse(text, refs);
@@ -59,6 +75,13 @@ export function applyExactValues(
     );
   });
   codec.patch(root, { unset: missing });
+  for (const { path, kind, checksum } of bytes) {
+    const value = readPath(root, path);
+    // A client without the class has sent the same bytes as a `Uint8Array`.
+    const base64 = isBinary(value) ? encodeBytes(value) : value;
+    if (typeof base64 !== 'string' || crc32(base64) !== checksum) continue;
+    define(readPath(root, path.slice(0, -1)) as object, path.at(-1) as string, decodeBytes(kind, base64));
+  }
   // Find all holders first. A path must not lead through a restored ref, into an actor.
   const holders = places.map(({ path, hash }) =>
     hashJson(readPath(root, path)) === hash ? readPath(root, path.slice(0, -1)) : undefined,
@@ -85,10 +108,5 @@ function readPath(root: unknown, path: Path): unknown {
 }
 
 function hashJson(value: unknown): number {
-  if (value === undefined) return 0;
-  const text = plainText(value);
-  if (!text.includes('"Buffer"')) return hash(0, canonical(JSON.parse(text)));
-  // The client turns a `Buffer` into a `Uint8Array`, whose JSON has another form.
-  const json = JSON.parse(text, (_, one) => (one?.type === 'Buffer' ? { ...one.data } : one));
-  return hash(0, canonical(json));
+  return value === undefined ? 0 : hash(0, canonical(JSON.parse(plainText(value))));
 }

@@ -251,7 +251,7 @@ class Saver {
     // The parent has already received the child's results in events, and rarely reads these fields from the child.
     // So if one cannot be stored, drop it instead of failing the step. Reading a dropped field throws an error.
     const results = [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])];
-    // Bytes are stored more compactly than JSON shows them.
+    // The codec can be more compact than JSON, because devalue stores equal strings once.
     const huge = results.filter((name) => isLongerThan(data[name], 1.5 * MAX_ROW_LENGTH));
     try {
       const text = huge.length === 0 ? encode() : null;
