@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import {
+  type AnyActorRef,
   type AnyStateMachine,
   assign,
   createActor,
@@ -219,4 +220,41 @@ it('needs create, replace and operate for an import, and backup and an unlimited
   expect(await Promise.all(['read', 'backup', 'backup part', 'backup read'].map(get))).toEqual([
     403, 403, 403, 200,
   ]);
+});
+
+it.each(['promise', 'machine'])('a copy cannot read the lost output of a %s either', async (kind) => {
+  const output = () => ({ close() {} });
+  const file =
+    kind === 'promise'
+      ? fromPromise(async () => output())
+      : createMachine({ initial: 'done', states: { done: { type: 'final' } }, output });
+  const scan: AnyStateMachine = createMachine(
+    {
+      context: { file: null as AnyActorRef | null, output: null },
+      entry: assign({ file: ({ spawn }) => spawn('file', { id: 'file' }) }),
+      initial: 'loading',
+      states: {
+        loading: { on: { 'xstate.done.actor.file': 'loaded' } },
+        loaded: {
+          on: { READ: { actions: assign({ output: ({ context }) => context.file?.getSnapshot().output }) } },
+        },
+      },
+    },
+    { actors: { file } },
+  );
+  const { ask } = await ownNodes({ scan });
+  await ask('PUT', '/actors/scan/a', {});
+  await ask('GET', '/actors/scan/a?state=loaded');
+  const { body: exported } = await ask('GET', '/actors/scan/a/export');
+  const readCopy = async (id: string) => {
+    await ask('PUT', `/actors/scan/${id}`, exported);
+    return (await ask('POST', `/actors/scan/${id}`, { type: 'READ' })).body;
+  };
+  expect((await readCopy('b')).text).toContain('output.close of the child "file" cannot be stored');
+  expect((await ask('GET', '/actors/scan/b/export')).body).toEqual(exported);
+
+  exported.snapshot.children.file.snapshot.output = 'filled in';
+  expect((await readCopy('c')).context.output).toBe('filled in');
+  exported.snapshot.children.file.actorum.lost = { status: 'no' };
+  expect(await ask('PUT', '/actors/scan/d', exported)).toMatchObject({ status: 400 });
 });

@@ -138,6 +138,7 @@ class Exporter {
       id: child.id === slot ? undefined : child.id,
       isRunning: isImplied ? undefined : isRunning,
       isUnread: this.#live.children.get(child.sessionId)?.unread && true,
+      lost: xstate.snapshotOf(child).$lost,
     });
     return omitUndefined({
       snapshot,

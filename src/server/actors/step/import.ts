@@ -9,7 +9,7 @@ import type { Actor, Snapshot } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import { applyExactValues, EXACT_VALUES } from './exact-values.ts';
 import type { LiveActor } from './live-actor.ts';
-import { checkValue, enter, restore } from './restore.ts';
+import { checkValue, enter, markLost, restore } from './restore.ts';
 import { save } from './save.ts';
 
 /**
@@ -67,7 +67,15 @@ const CHILD = v.object({
   systemId: v.nullish(v.string()),
   syncSnapshot: v.nullish(v.boolean()),
   actorum: v.optional(
-    v.partial(v.object({ id: v.string(), isRunning: v.boolean(), isUnread: v.boolean() })),
+    v.partial(
+      v.object({
+        id: v.string(),
+        isRunning: v.boolean(),
+        isUnread: v.boolean(),
+        /** The fields of the snapshot that could not be stored, each with the reason. */
+        lost: v.record(v.picklist(['output', 'error', 'input', 'context']), v.string()),
+      }),
+    ),
     {},
   ),
 });
@@ -173,6 +181,8 @@ class Importer {
   readonly #systemIds: Set<string | undefined>;
   /** The objects within the exact values of an export. None of them stands for a ref. */
   readonly #exact = new Set<object>();
+  /** The fields that the original of a child could not store, and that the request has not filled in. */
+  readonly #lost = new Map<Actor, { readonly [field: string]: string }>();
   /** The id that the root had in its former process, once a ref has shown it. */
   #rootId: string | undefined;
 
@@ -195,6 +205,7 @@ class Importer {
     this.#restoreValues(root, body);
     live.phase = 'loading';
     for (const part of this.#parts) this.#fill(part);
+    for (const [child, lost] of this.#lost) markLost(child, lost);
     const running = this.#parts.filter(({ isRunning }) => isRunning);
     for (const { actor } of running) actor.start();
     // XState would start the finished children of an actor again, so it gets them only now.
@@ -320,6 +331,8 @@ class Importer {
       isRunning && logic !== null,
     );
     parent.children.set(place, part);
+    const lost = Object.entries(own.lost ?? {}).filter(([field]) => snapshot[field] === undefined);
+    if (lost.length > 0) this.#lost.set(actor, Object.fromEntries(lost));
     if (own.isRunning === undefined && !isRunning && snapshot.status === 'active')
       Object.assign(snapshot, { status: 'stopped' });
     if (!part.isRunning) return;

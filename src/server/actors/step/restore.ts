@@ -334,12 +334,7 @@ class Loader implements StoredChildren {
       const { $events: _, ...stored } = decode();
       live.adoptUnread(actor, { ...stored, value: record.value }, record);
     }
-    const snapshot = xstate.snapshotOf(actor);
-    if ($lost !== undefined) snapshot.$lost = $lost;
-    for (const [name, text] of Object.entries($lost ?? {})) {
-      const get = refusing(() => new Unstorable(text));
-      Object.defineProperty(snapshot, name, { get, enumerable: false, configurable: true });
-    }
+    if ($lost !== undefined) markLost(actor, $lost);
     this.#start(actor);
   }
 
@@ -566,4 +561,17 @@ export function enter(live: LiveActor, actor: Actor, node: AnyStateNode, ids?: r
     child.start();
   }
   return hasStarted;
+}
+
+/**
+ * Makes each field of a child's snapshot that could not be stored throw when it is read.
+ * @param lost the message of the error, by the name of the field
+ */
+export function markLost(child: Actor, lost: NonNullable<ChildData['$lost']>): void {
+  const snapshot = xstate.snapshotOf(child);
+  snapshot.$lost = lost;
+  for (const [name, text] of Object.entries(lost)) {
+    const get = refusing(() => new Unstorable(text));
+    Object.defineProperty(snapshot, name, { get, enumerable: false, configurable: true });
+  }
 }
