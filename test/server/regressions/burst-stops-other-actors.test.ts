@@ -3,7 +3,7 @@
  * backlog belonged to one actor. After a broadcast, an unrelated actor waited for all receivers.
  */
 import { expect, it } from 'vitest';
-import { createMachine, enqueueActions, fromCallback } from 'xstate';
+import { createMachine, enqueueActions, fromCallback, type MachineContext } from 'xstate';
 import { MemoryOwner } from '../actors/memory-owner.ts';
 
 /** More than the owner loads for one sender, or for the timers of one type. */
@@ -60,3 +60,33 @@ it.each(['a broadcast', 'many senders', 'timers', 'results', 'requests'])(
     expect(pings.toSorted()).toEqual(['customer', 'customer', 'message', 'message', 'result', 'timer']);
   },
 );
+
+it('a request that waits for a timer and its earlier event does not wait for the rest of a broadcast', async () => {
+  let steps = 0;
+  const seen: string[] = [];
+  const note = {
+    guard: ({ context }: { context: MachineContext }) => context.id === 'last',
+    actions: ({ event }: { event: { type: string } }) => seen.push(event.type),
+  };
+  const customer = createMachine({
+    id: 'customer',
+    context: ({ input }) => input as MachineContext,
+    after: { 100000: note },
+    on: { NEWS: [note, { actions: () => (steps += 1) }], UPGRADE: note },
+  });
+  const owner = new MemoryOwner([customer], { nowMs: () => 10 * steps });
+  owner.hasExecutorProcess = true;
+  const names = [...CUSTOMERS.slice(0, 150), 'customer/last'];
+  for (const name of names) owner.begin(name, { type: 'create' });
+  await owner.settle();
+  // The owner has memory for 16 of these events.
+  const event = JSON.stringify({ type: 'NEWS', text: 'x'.repeat(1_000_000) });
+  for (const to of names) owner.outbox.set(to, { id: to, from: 'list/a', to, event, sentMs: owner.wallMs });
+  owner.wallMs += 200_000;
+  owner.crash();
+  while (steps < 10) await owner.run(1);
+
+  owner.begin('customer/last', { type: 'send', event: '{"type":"UPGRADE"}' });
+  while (seen.length < 3 && steps < 100) await owner.run(1);
+  expect(seen).toEqual(['NEWS', 'xstate.after.100000.customer', 'UPGRADE']);
+});

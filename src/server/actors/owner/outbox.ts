@@ -32,9 +32,9 @@ type Window = {
 
 /** The message counts and the delivery state for one receiver. The messages themselves are in the store. */
 type Mailbox = { -readonly [Field in Exclude<keyof MailboxCounts, 'sender'>]: MailboxCounts[Field] } & {
-  /** The flow of the latest sender, or of a timer that waits for these messages. */
+  /** The flow of the latest sender, or of the work that waits for these messages. */
   flow: Flow;
-  /** The due time of that timer, or null. */
+  /** The due time of a timer that waits for these messages, or null. */
   timerDueMs: number | null;
   /** Whether there are dead letters that this owner has not yet tried to redeliver. */
   hasUntried: boolean;
@@ -129,12 +129,16 @@ export class Outbox {
     return this.#isFull(name) || this.#store.share?.isFull(name) === true;
   }
 
-  /** Reports whether a timer must wait, because undelivered messages may be older. If so, `releaseTimer` follows. */
-  delaysTimer(name: string, dueMs: number): boolean {
+  /**
+   * Reports whether a timer must wait, because undelivered messages may be older. If so, `releaseTimer` follows.
+   * @param waiting the kinds of work that wait for the timer, such as `send`. The mailbox is loaded in the first turn
+   * that any of them gets, so none waits for the other receivers of a broadcast
+   */
+  delaysTimer(name: string, dueMs: number, waiting: readonly string[]): boolean {
     const mailbox = this.#mailboxes.get(name);
     if (mailbox === undefined || !hasUndelivered(mailbox)) return false;
     mailbox.timerDueMs = dueMs;
-    this.#joinFlow(mailbox, flowOf(name, 'timer/'));
+    for (const kind of new Set(waiting)) this.#joinFlow(mailbox, flowOf(name, `${kind}/`));
     this.#fill();
     return true;
   }

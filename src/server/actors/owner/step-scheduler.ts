@@ -322,14 +322,14 @@ export class StepScheduler {
       actor.queue = [...new Set([...ahead, ...actor.queue])];
       return true;
     }
-    const { length } = actor.queue;
-    if (!queue.holds(name) || (later === undefined && outbox.delaysTimer(name, timer.dueMs))) {
+    const waiting = actor.queue.map((one) => one.cause.type);
+    if (!queue.holds(name) || (later === undefined && outbox.delaysTimer(name, timer.dueMs, waiting))) {
       // Repairs never wait. Nor does an event if only a repair can unblock the messages.
       const isStuck = outbox.isBlocked(name) && !this.#backPressure.holdsMessages(name);
       if (isStuck || !EVENTS.includes(cause.type)) return true;
       this.#host.freeTimerQuota(name);
       // The next job schedules the actor again. A synchronous store has queued it already.
-      if (actor.queue.length > length) queue.schedule(actor);
+      if (actor.queue.length > waiting.length) queue.schedule(actor);
       else actor.isScheduled = false;
       return false;
     }
