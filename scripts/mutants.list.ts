@@ -344,6 +344,22 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'timers keep their order',
   },
+  {
+    name: 'the date of a fast leader delays the events behind it',
+    file: 'src/replica/raft/outbox-tables.ts',
+    search: 'if (sentMs >= latestMs) return',
+    replace: 'if (latestMs >= 0) return',
+    test: 'test/server/regressions/fast-clock-lets-a-timer-overtake.test.ts',
+    title: 'a leader with a fast clock',
+  },
+  {
+    name: 'a request waits for the other receivers of a broadcast',
+    file: 'src/server/actors/owner/step-scheduler.ts',
+    search: 'timer.dueMs, waiting)',
+    replace: "timer.dueMs, ['due'])",
+    test: 'test/server/regressions/burst-stops-other-actors.test.ts',
+    title: 'the rest of a broadcast',
+  },
   // A timer survives a restart.
   {
     name: 'a restart loses the timers of actors in the checkpoint',

@@ -18,9 +18,9 @@ export type Renewal = {
   /** The number of partitions, and how many have no owner. */
   readonly total: number;
   readonly free: number;
-  /** The number of sessions, and how many of them are older than this one. */
+  /** The number of sessions that share them, and how many of those are older than this one. Null if it is leaving. */
   readonly sessions: number;
-  readonly rank: number;
+  readonly rank: number | null;
   /** The partitions of this session. */
   readonly owned: readonly number[];
 };
@@ -40,8 +40,8 @@ export type OwnershipEvent =
   | { readonly type: 'tick' }
   | { readonly type: 'joined' }
   | { readonly type: 'join.failed' }
-  /** `awaitsPromises`: promises still run in the partitions above the share, and may finish first. */
-  | ({ readonly type: 'renewed'; readonly awaitsPromises?: boolean } & Renewal)
+  /** `busy` lists the partitions whose running promises may still finish before they move. */
+  | ({ readonly type: 'renewed'; readonly busy?: readonly number[] } & Renewal)
   /** `claims` are all that the session has now. */
   | { readonly type: 'acquired'; readonly claims: readonly Claim[] }
   /** All steps in the surplus are committed. */
@@ -73,7 +73,19 @@ export type OwnershipEffect =
 
 /** The number of partitions that a session should have. The shares of all sessions add up to the total. */
 export function shareOf({ total, sessions, rank }: Renewal): number {
-  return Math.floor(total / sessions) + (rank < total % sessions ? 1 : 0);
+  return rank === null ? 0 : Math.floor(total / sessions) + (rank < total % sessions ? 1 : 0);
+}
+
+/** Chooses the partitions to give up, idle ones first. The `idle` ones can move now, the `waiting` ones later. */
+export function splitSurplus(
+  held: readonly Claim[],
+  share: number,
+  busy: readonly number[] = [],
+): { readonly idle: readonly Claim[]; readonly waiting: readonly Claim[] } {
+  const isBusy = ([partition]: Claim) => busy.includes(partition);
+  const isIdle = (claim: Claim) => !isBusy(claim);
+  const surplus = [...held.filter(isBusy), ...held.filter(isIdle)].slice(share);
+  return { idle: surplus.filter(isIdle), waiting: surplus.filter(isBusy) };
 }
 
 const { update, effects, guard } = chartActions<OwnershipContext, OwnershipEvent, OwnershipEffect>();
@@ -91,7 +103,9 @@ export const ownershipMachine = setup({
     clearTick: update(() => ({ isDue: false })),
     noteStop: update(() => ({ isStopping: true })),
     hold: update('acquired', (_context, { claims }) => ({ held: claims })),
-    chooseSurplus: update('renewed', ({ held }, renewal) => ({ surplus: held.slice(shareOf(renewal)) })),
+    chooseSurplus: update('renewed', ({ held }, renewal) => ({
+      surplus: splitSurplus(held, shareOf(renewal), renewal.busy).idle,
+    })),
     chooseAll: update(({ held }) => ({ surplus: held })),
     forgetSurplus: update(({ held, surplus }) => ({ held: held.filter((one) => !has(surplus, one)) })),
     clearSurplus: update(() => ({ surplus: [] })),
@@ -120,9 +134,10 @@ export const ownershipMachine = setup({
       ({ held }, renewal) =>
         renewal.owned.length > held.length || (renewal.free > 0 && held.length < shareOf(renewal)),
     ),
+    /** A partition above the share moves as soon as no promise runs in it, whatever runs in the others. */
     mayRelease: guard(
       'renewed',
-      ({ held }, renewal) => held.length > shareOf(renewal) && !renewal.awaitsPromises,
+      ({ held }, renewal) => splitSurplus(held, shareOf(renewal), renewal.busy).idle.length > 0,
     ),
   },
 }).createMachine({

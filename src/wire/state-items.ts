@@ -8,6 +8,7 @@ import { isCount, isFields, isListOf, isStorable } from './values.ts';
 const count = v.custom<number>(isCount);
 const summary = v.object({ value: v.string(), status: v.string(), version: v.string(), stamp: v.string() });
 const typed = v.object({ type: v.string() });
+const mailboxDates = v.tuple([v.number(), v.array(v.tuple([count, v.number()]))]);
 /** The idempotency records of a client. */
 const results = v.array(v.tuple([count, v.tuple([count, typed, v.number(), v.optional(v.string())])]));
 const delta = v.nullable(v.custom(isTextDelta));
@@ -78,7 +79,7 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['waiting/', v.tuple([count, v.string()])],
   ['dead-letters/', v.tuple([count, v.string()])],
   ['keyed/', v.tuple([count, v.string()])],
-  ['mailboxes/', v.tuple([count, v.tuple([v.string(), count, count, count])])],
+  ['mailboxes/', v.tuple([count, v.tuple([v.string(), count, count, count, mailboxDates])])],
 ];
 
 /**

@@ -22,7 +22,7 @@ import { hasItem, type ItemReader, type StateItems, takeExisting, walkItems } fr
  * | `waiting/receiver/order`     | the id of a message that waits           |
  * | `dead-letters/receiver/order` | the id of a dead letter                  |
  * | `keyed/key/id`               | the id of a message with that key        |
- * | `mailboxes/receiver/`        | `[receiver, waiting, characters, dead letters]` |
+ * | `mailboxes/receiver/`        | `[receiver, waiting, characters, dead letters, dates]` |
  *
  * The last four are indexes. They let the leader count, page and discard messages without reading their events.
  */
@@ -43,8 +43,14 @@ type MessageItem = readonly [revision: number, readonly [position: number, Outbo
 type IndexItem = readonly [number, id: string];
 type MailboxItem = readonly [
   number,
-  readonly [to: string, waiting: number, characters: number, deadLetters: number],
+  readonly [to: string, waiting: number, characters: number, deadLetters: number, dates: Dates],
 ];
+/**
+ * The date of a mailbox's latest message, and each waiting message whose date is earlier than that of its predecessor.
+ * That happens after a leader with a fast clock. Such a message shows that all before it were stored by its date.
+ */
+type Dates = readonly [latestMs: number, reversals: readonly (readonly [revision: number, sentMs: number])[]];
+type Mailbox = MailboxCounts & { readonly dates: Dates };
 type MessageBackupRecord = Extract<BackupRecord, { message: object }>;
 
 /** Stores the outbox in the replicated state. */
@@ -67,10 +73,11 @@ export class OutboxTables {
         [position, { ...message, isDeadLetter: true, ...(isRefused && { isRefused }) }],
       ]);
     }
-    for (const [position, message] of sent.entries()) this.#insert([revision, [position, message]]);
+    for (const [position, message] of sent.entries())
+      this.#insert([revision, [position, message]], (dates) => addDate(dates, revision, message.sentMs));
   }
 
-  /** Imports one record from a backup. */
+  /** Imports one record from a backup. Those do not come in the order of a mailbox, so they show no reversal. */
   importRecord({ message, index, place }: MessageBackupRecord): void {
     this.#remove(message.id);
     this.#insert([index, [place, message]]);
@@ -107,16 +114,16 @@ export class OutboxTables {
       yield 2;
       if (item !== undefined && items.get(OUTBOX_PREFIX + item[1]) === undefined) items.set(name, undefined);
     }
-    const { waiting, characters } = scope === 'all' ? { waiting: 0, characters: 0 } : this.countsOf(to);
-    this.#putCounts({ to, waiting, characters, deadLetters: 0 });
+    if (scope === 'all') this.#putMailbox(createMailbox(to));
+    else this.#putMailbox({ ...readMailbox(items, to), deadLetters: 0 });
   }
 
-  #insert(item: MessageItem): void {
+  #insert(item: MessageItem, updateDates = (dates: Dates) => dates): void {
     const [, [, message]] = item;
     this.#items.add(OUTBOX_PREFIX + message.id, item);
     this.#items.add(indexItemName(item), [0, message.id]);
     this.#indexKey(message, [0, message.id]);
-    this.#addToCounts(message, 1);
+    this.#updateMailbox(message, 1, updateDates);
   }
 
   #remove(id: string): MessageItem | undefined {
@@ -125,7 +132,7 @@ export class OutboxTables {
     this.#items.set(OUTBOX_PREFIX + id, undefined);
     this.#items.set(indexItemName(item), undefined);
     this.#indexKey(item[1][1], undefined);
-    this.#addToCounts(item[1][1], -1);
+    this.#updateMailbox(item[1][1], -1, (dates) => dropReversals(dates, item[0]));
     return item;
   }
 
@@ -134,21 +141,26 @@ export class OutboxTables {
     if (key !== null) this.#items.set(keyPrefixOf(key.clientId) + message.id, entry);
   }
 
-  #addToCounts({ to, event, isDeadLetter }: OutboxMessage, difference: 1 | -1): void {
-    const counts = { ...this.countsOf(to) };
-    if (isDeadLetter) counts.deadLetters += difference;
+  #updateMailbox(
+    { to, event, isDeadLetter }: OutboxMessage,
+    difference: 1 | -1,
+    updateDates: (dates: Dates) => Dates,
+  ): void {
+    const mailbox = { ...readMailbox(this.#items, to) };
+    if (isDeadLetter) mailbox.deadLetters += difference;
     else {
-      counts.waiting += difference;
-      counts.characters += difference * event.length;
+      mailbox.waiting += difference;
+      mailbox.characters += difference * event.length;
+      mailbox.dates = updateDates(mailbox.dates);
     }
-    this.#putCounts(counts);
+    this.#putMailbox(mailbox);
   }
 
-  #putCounts({ to, waiting, characters, deadLetters }: MailboxCounts): void {
+  #putMailbox({ to, waiting, characters, deadLetters, dates }: Mailbox): void {
     const name = receiverPrefixOf(MAILBOXES_PREFIX, to);
     const exists = this.#items.get(name) !== undefined;
     if (waiting + deadLetters > 0)
-      this.#items[exists ? 'set' : 'add'](name, [0, [to, waiting, characters, deadLetters]]);
+      this.#items[exists ? 'set' : 'add'](name, [0, [to, waiting, characters, deadLetters, dates]]);
     else if (exists) this.#items.set(name, undefined);
   }
 }
@@ -172,18 +184,23 @@ export class OutboxView {
       yield item?.[1][1] ?? null;
   }
 
-  /** Returns one receiver's oldest messages or dead letters, up to the query's limits on count and size. */
+  /**
+   * Returns one receiver's oldest messages or dead letters, up to the query's limits on count and size. None is dated
+   * later than a message that waits behind it.
+   */
   *read({ to, isDeadLetter, after, limit, characters }: MessageQuery): Sliced<readonly OutboxMessage[]> {
     const previous = after === null ? undefined : this.#items.get<MessageItem>(OUTBOX_PREFIX + after);
     const prefix = receiverPrefixOf(isDeadLetter ? DEAD_LETTERS_PREFIX : WAITING_PREFIX, to);
     const from = previous === undefined ? prefix : `${prefix}${sortKeyOf(previous)}\0`;
     const page = yield* takeExisting(walkItems<IndexItem>(this.#items, prefix, from), limit);
+    const [, reversals] = readMailbox(this.#items, to).dates;
     const messages: OutboxMessage[] = [];
     let totalCharacters = 0;
     for (const [, [, id]] of page) {
       if (totalCharacters >= characters) break;
-      const [, [, message]] = this.#items.get<MessageItem>(OUTBOX_PREFIX + id) as MessageItem;
-      messages.push(message);
+      const [revision, [, message]] = this.#items.get<MessageItem>(OUTBOX_PREFIX + id) as MessageItem;
+      const [, sentMs = message.sentMs] = reversals.find(([later]) => later > revision) ?? [];
+      messages.push(sentMs < message.sentMs ? { ...message, sentMs } : message);
       totalCharacters += message.event.length;
     }
     return messages;
@@ -191,7 +208,28 @@ export class OutboxView {
 }
 
 function readCounts(items: ItemReader, to: string): MailboxCounts {
-  return decodeCounts(items.get<MailboxItem>(receiverPrefixOf(MAILBOXES_PREFIX, to)) ?? [0, [to, 0, 0, 0]]);
+  const { dates: _, ...counts } = readMailbox(items, to);
+  return counts;
+}
+
+function readMailbox(items: ItemReader, to: string): Mailbox {
+  const item = items.get<MailboxItem>(receiverPrefixOf(MAILBOXES_PREFIX, to));
+  return item === undefined ? createMailbox(to) : { ...decodeCounts(item), dates: item[1][4] };
+}
+
+function createMailbox(to: string): Mailbox {
+  return { to, waiting: 0, characters: 0, deadLetters: 0, dates: [0, []] };
+}
+
+/** Notes the date of a new message. The reversals stay sorted by both revision and date. */
+function addDate([latestMs, reversals]: Dates, revision: number, sentMs: number): Dates {
+  if (sentMs >= latestMs) return [sentMs, reversals];
+  return [sentMs, [...reversals.filter(([, earlierMs]) => earlierMs < sentMs), [revision, sentMs]]];
+}
+
+/** Forgets the reversals that no message precedes once delivery has reached `revision`. */
+function dropReversals([latestMs, reversals]: Dates, revision: number): Dates {
+  return [latestMs, reversals.filter(([later]) => later > revision)];
 }
 
 /** Whether a message has this idempotency key, or any key. Such messages come from a backup of PostgreSQL. */

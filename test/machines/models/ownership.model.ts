@@ -12,30 +12,32 @@ type Machine = typeof ownershipMachine;
 const TOTAL = 3;
 const claimsOf = (count: number) => Array.from({ length: count }, (_, partition): Claim => [partition, 7]);
 
-/** With one session the share is 3. With two it is 2 for the older, and 1 for the younger. */
+/** With one session the share is 3. With two it is 2 for the older, and 1 for the younger. A leaving one has none. */
 const RANKS = [
   { sessions: 1, rank: 0, share: 3 },
   { sessions: 2, rank: 0, share: 2 },
   { sessions: 2, rank: 1, share: 1 },
+  { sessions: 1, rank: null, share: 0 },
 ];
 
-function answersTo(state: string, held: number): readonly OwnershipEvent[] {
+function answersTo(state: string, held: readonly Claim[]): readonly OwnershipEvent[] {
   if (state === 'joining') return [{ type: 'joined' }, { type: 'join.failed' }];
-  if (state === 'acquiring')
-    return [held, TOTAL].map((count) => ({ type: 'acquired', claims: claimsOf(count) }));
+  if (state === 'acquiring') return [held, claimsOf(TOTAL)].map((claims) => ({ type: 'acquired', claims }));
   if (state === 'draining') return [{ type: 'drained' }];
   if (state === 'releasing' || state === 'leaving') return [{ type: 'released' }];
   if (state !== 'renewing') return [];
   return RANKS.flatMap(({ sessions, rank }) =>
-    [Math.max(0, held - 1), held, TOTAL].flatMap((count) =>
+    [held.slice(0, -1), held, claimsOf(TOTAL)].flatMap((claims) =>
       [0, 1].flatMap((free): OwnershipEvent[] => {
-        const owned = claimsOf(count).map(([partition]) => partition);
+        const owned = claims.map(([partition]) => partition);
         const renewed = { type: 'renewed', total: TOTAL, free, sessions, rank, owned } as const;
-        return [renewed, { ...renewed, awaitsPromises: true }];
+        return [renewed, { ...renewed, busy: [1, 2] }];
       }),
     ),
   );
 }
+
+const isNotIn = (claims: readonly Claim[]) => (claim: Claim) => claims.every(([one]) => one !== claim[0]);
 
 const stateOf = (value: unknown) =>
   typeof value === 'string' ? value : (value as { member: string }).member;
@@ -50,7 +52,7 @@ const model: Model<Machine> = {
           { type: 'tick' },
           { type: 'stop' },
           ...(typeof value === 'string' ? [] : [{ type: 'lost' } as const]),
-          ...answersTo(stateOf(value), context.held.length),
+          ...answersTo(stateOf(value), context.held),
         ],
   serialize: ({ value, context }) => JSON.stringify([value, context]),
 };
@@ -92,16 +94,17 @@ const reference: Reference<Machine> = () => {
     else if (event.type === 'renewed') {
       const { share = 0 } =
         RANKS.find(({ sessions, rank }) => sessions === event.sessions && rank === event.rank) ?? {};
+      const idle = held.filter(([partition]) => !event.busy?.includes(partition));
       if (event.owned.length < held.length) abandon('outside', wait);
       else if (event.owned.length > held.length || (event.free > 0 && held.length < share))
         enter('acquiring', { type: 'acquire', share });
-      else if (held.length > share && !event.awaitsPromises) drain(held.slice(share));
+      else if (held.length > share && idle.length > 0) drain(idle.slice(share - held.length));
       else enter('serving', wait);
     } else if (event.type === 'acquired') {
-      enter('serving', { type: 'adopt', claims: event.claims.slice(held.length) }, wait);
+      enter('serving', { type: 'adopt', claims: event.claims.filter(isNotIn(held)) }, wait);
       held = event.claims;
     } else if (event.type === 'drained') {
-      held = held.slice(0, held.length - surplus.length);
+      held = held.filter(isNotIn(surplus));
       const isLast = isStopping && held.length === 0;
       enter(isLast ? 'leaving' : 'releasing', { type: 'release', claims: surplus, isLast });
     } else if (state === 'leaving') abandon('stopped');
@@ -120,7 +123,7 @@ const reference: Reference<Machine> = () => {
 
 export const ownershipTests = chartTests<Machine>({
   machine: ownershipMachine,
-  worlds: [{ model, states: 80 }],
+  worlds: [{ model, states: 160 }],
   walks: [{ model, seed: 1, count: 40, steps: 30 }],
   reference,
 });

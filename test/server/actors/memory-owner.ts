@@ -112,9 +112,10 @@ export class MemoryOwner {
     this.#schedule.after(0, () => this.crash());
   }
 
-  /** @see Owner.windDown */
-  windDown(): boolean | undefined {
-    return this.#owner?.windDown(() => true);
+  /** Prepares to hand all actors over in at most `leftMs`. Returns true while promises run. */
+  windDown(leftMs = 6000): boolean {
+    this.#owner?.windDown({ partOf: () => 0, leftMs });
+    return this.#owner?.callingActors.length !== 0;
   }
 
   /** Ends the executor, as if its process had died. The owner stays. */

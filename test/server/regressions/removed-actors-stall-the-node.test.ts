@@ -48,7 +48,7 @@ it('a new leader takes over its mailboxes in several turns', async () => {
   await cluster.run(50);
   for (const { node } of cluster.hosts)
     for (let id = 0; id < MANY; id += 1)
-      node?.raftReplica?.state.items.set(`mailboxes/t/${id}/`, [0, [`t/${id}`, 1, 1, 0]]);
+      node?.raftReplica?.state.items.set(`mailboxes/t/${id}/`, [0, [`t/${id}`, 1, 1, 0, [0, []]]]);
   const turns: number[] = [];
   let added = 0;
   const endTurn = () => {

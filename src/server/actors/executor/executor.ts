@@ -74,7 +74,7 @@ export class Executor {
   failure: string | null = null;
   /** The number of times that an executor has crashed or was killed, and had to be restarted. */
   restarts = 0;
-  /** Set when the node begins to shut down. From then on, failed and new promises are left to the next owner. */
+  /** Set when the node begins to shut down. From then on, failed promises and most new ones are left to the next owner. */
   isDraining = false;
   readonly #launch: Launch;
   readonly #timers: Timers;

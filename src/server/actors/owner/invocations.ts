@@ -10,6 +10,7 @@ import type { AttemptOutcome } from '../step/actor-monitor.ts';
 import { type Edit, formatName } from '../step/step.ts';
 import { CrashPolicy } from './crash-policy.ts';
 import type { Backlog, OwnerHost } from './ports.ts';
+import { type Handover, type RunningPromise, WindDown } from './wind-down.ts';
 
 type InvocationsHost = OwnerHost & {
   epochOf(name: string): string;
@@ -99,8 +100,7 @@ export class Invocations {
   readonly #running = new Map<number, OpenInvocation>();
   /** Interns the `Source` objects that the executor reports, because `#slots` tells sources apart by identity. */
   readonly #sources = new Map<string, Source>();
-  /** Reports whether an actor will soon move to another process. If so, its new promises are not started here. */
-  #isLeaving: (name: string) => boolean = () => false;
+  readonly #windDown = new WindDown();
   readonly #crashPolicy: CrashPolicy;
   /** Invocations that may not start yet, because their actor is moving or `#crashPolicy` holds it back. */
   readonly #parked = new Set<OpenInvocation>();
@@ -283,19 +283,25 @@ export class Invocations {
     return culprit;
   }
 
-  /**
-   * Stops starting promises for the actors that will move to another process. `isLeaving` replaces any earlier
-   * predicate.
-   * @returns whether any promises of those actors are still running, or have a result that is not committed yet
-   */
-  windDown(isLeaving: (name: string) => boolean): boolean {
-    this.#isLeaving = isLeaving;
+  /** The promises that are running, or whose result is not committed yet. */
+  get runningPromises(): readonly RunningPromise[] {
+    const { executor, isBusy, wallMs } = this.#host;
+    if (executor.problem !== null) return [];
+    const nowMs = wallMs();
+    return this.#listOpen()
+      .filter(({ source, phase }) => source.isPromise && phase !== 'waiting')
+      .filter(({ actor, phase }) => phase !== 'ended' || isBusy(actor.name))
+      .map(({ actor: { name }, source, phase, beganMs }) => ({
+        name,
+        source,
+        ageMs: phase === 'running' ? nowMs - beganMs : 0,
+      }));
+  }
+
+  /** @see Owner.windDown */
+  windDown(handover: Handover | null): void {
+    this.#windDown.update(handover, handover === null ? [] : this.runningPromises);
     this.#unpark();
-    if (this.#host.executor.problem !== null) return false;
-    return this.#listOpen().some(({ actor, source, phase }) => {
-      if (!source.isPromise || phase === 'waiting' || !isLeaving(actor.name)) return false;
-      return phase !== 'ended' || this.#host.isBusy(actor.name);
-    });
   }
 
   /**
@@ -347,7 +353,10 @@ export class Invocations {
 
   #mustWait({ actor, source }: OpenInvocation): boolean {
     if (this.#crashPolicy.holdsBack(actor.name)) return true;
-    return source.isPromise && (this.#host.executor.isDraining || this.#isLeaving(actor.name));
+    if (!source.isPromise) return false;
+    return this.#windDown.isActive
+      ? this.#windDown.holdsBack(actor.name, source)
+      : this.#host.executor.isDraining;
   }
 
   #unpark(): void {
@@ -565,13 +574,10 @@ export class Invocations {
     if (attemptId === null) return;
     this.#running.delete(attemptId);
     executor.send({ type: 'stop', id: attemptId });
-    if (source.isPromise)
-      measure?.({
-        kind: 'attempt',
-        source: source.name,
-        outcome,
-        ms: Math.max(0, wallMs() - beganMs),
-      });
+    if (!source.isPromise) return;
+    const ms = Math.max(0, wallMs() - beganMs);
+    if (outcome === 'resolved') this.#windDown.noteDuration(source, ms);
+    measure?.({ kind: 'attempt', source: source.name, outcome, ms });
   }
 
   #stop(open: OpenInvocation): void {

@@ -39,6 +39,7 @@ import { refuseDuringDeploy } from './reads.ts';
 import { StepScheduler } from './step-scheduler.ts';
 import type { ActorStore } from './store.ts';
 import { TimerPoller } from './timers.ts';
+import type { Handover } from './wind-down.ts';
 
 /** A job that has a result, which is not yet committed. */
 type CompletedJob = {
@@ -231,13 +232,17 @@ export class Owner {
     if (hasSteps || this.#inbox.length + this.#unsent.length > 0 || this.#invocations.hasUnsaved) wake();
   }
 
+  /** The actors that have a promise that is running, or whose result is not committed yet. */
+  get callingActors(): readonly string[] {
+    return this.#invocations.runningPromises.map(({ name }) => name);
+  }
+
   /**
-   * Prepares to hand actors over to another process. Their running promises may finish, but new promises wait for the
-   * next owner. `isLeaving` replaces any earlier predicate.
-   * @returns whether any promises of those actors are still running, or have a result that is not committed yet
+   * Prepares to hand actors over to another process, by letting their promises run out (see `WindDown`). Call it
+   * regularly until they have moved, and then with null.
    */
-  windDown(isLeaving: (name: string) => boolean): boolean {
-    return this.#invocations.windDown(isLeaving);
+  windDown(handover: Handover | null): void {
+    this.#invocations.windDown(handover);
   }
 
   /**

@@ -53,7 +53,10 @@ export type ActorStore = {
    * callback of any later commit runs.
    */
   scan(done: (names: readonly string[], arrivals: readonly MailboxCounts[]) => void): void;
-  /** Reads one receiver's messages in commit order. Only messages that `scan` has already counted are returned. */
+  /**
+   * Reads one receiver's messages in commit order. Only messages that `scan` has already counted are returned. A timer
+   * passes all messages from the first late one on, so the store corrects the dates of a sender whose clock was fast.
+   */
   readMessages(query: MessageQuery, done: (messages: readonly OutboxMessage[]) => void): void;
   /**
    * Finds up to `limit` actors that have a timer due at or before `nowMs`. An actor is not reported again until its row

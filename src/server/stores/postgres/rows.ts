@@ -369,10 +369,11 @@ export class Writes {
     this.#requests.push(key, series, number, index, hash, encodeOutcome(outcome), toText(actor), retentionMs);
   }
 
-  #send({ isDeadLetter, ...message }: OutboxMessage, index: number, position: number): void {
+  #send(given: OutboxMessage, index: number, position: number): void {
+    const { isDeadLetter, sentMs, ...message } = given;
     const { id, to, event } = message;
     this.#sent.push(toText(id), toText(to), partitionOf(to), index, position);
     this.#sent.push(event.length, isDeadLetter === true, JSON.stringify(message));
-    this.#sent.push(toText(keyOfMessage(message)?.clientId ?? ''), toText(message.from));
+    this.#sent.push(toText(keyOfMessage(given)?.clientId ?? ''), toText(message.from), sentMs);
   }
 }

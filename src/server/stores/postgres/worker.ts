@@ -6,6 +6,7 @@ import {
   type OwnershipEvent,
   ownershipMachine,
   shareOf,
+  splitSurplus,
 } from '../../../../machines/durable/ownership.machine.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '../../../host/clock.ts';
 import { randomId } from '../../../host/entropy.ts';
@@ -51,6 +52,8 @@ export type Topology = {
     readonly worker: string;
     /** The names of this worker's actors that have a full mailbox. */
     readonly full: readonly string[];
+    /** The worker is shutting down, so the others take its share of the partitions. */
+    readonly isLeaving: boolean;
   }[];
   readonly owners: readonly (string | null)[];
 };
@@ -152,8 +155,10 @@ export class Worker {
   #hasLoggedObstacle = false;
   #isAwake = false;
   #isLeaving = false;
-  /** The time at which this worker began waiting for running promises before a handover; null if it is not waiting. */
-  #windingDownMs: number | null = null;
+  /** The number of partitions that this worker should have, as of its latest renewal. */
+  #share = PARTITIONS;
+  /** The time at which partitions move even if their promises still run, on the monotonic clock. */
+  #moveByMs = 0;
   #codes: readonly Code[] = [];
   #skipped: Topology['skipped'] = [];
   /** Lost commits below this index have already been reported. This prevents reporting the same data loss twice. */
@@ -242,11 +247,17 @@ export class Worker {
     this.#ownership?.store.fetchMessages();
   }
 
-  /** Shuts the worker down: lets running promises finish, commits pending steps, and releases all partitions. */
+  /** Shuts the worker down. It releases each partition once its promises have finished and its steps are committed. */
   async stop(): Promise<void> {
+    if (!this.#isLeaving) this.#moveByMs = monotonicMs() + this.#options.stopTimeoutMs;
     this.#isLeaving = true;
     this.#options.executor.isDraining = true;
-    while (this.failure === null && this.#awaitsPromises(() => true)) await sleep(PROMISES_POLL_MS);
+    const mustWait = () => this.failure === null && this.#listBusy().length > 0;
+    // The renewal tells the other workers that this one is leaving.
+    if (mustWait()) this.rebalance();
+    while (mustWait()) await sleep(PROMISES_POLL_MS);
+    // The last long promise may have ended since the latest poll. No short one must start from now on.
+    this.#pollPromises();
     this.#tell({ type: 'stop' });
     return new Promise((resolve) => this.#stopped.subscribe(resolve));
   }
@@ -259,29 +270,46 @@ export class Worker {
     this.#tell({ type: 'stop' });
   }
 
+  /** Lists the partitions in which promises run. There are none to wait for once the stop timeout has expired. */
+  #listBusy(): readonly number[] {
+    if (monotonicMs() >= this.#moveByMs) return [];
+    return [...new Set(this.owner?.callingActors.map(partitionOf))];
+  }
+
+  /** Notes this worker's share. The stop timeout counts from the latest change that has left it a surplus. */
+  #setShare(share: number): void {
+    const isWaiting = this.#isLeaving || (share === this.#share && this.partitions > share);
+    if (!isWaiting) this.#moveByMs = monotonicMs() + this.#options.stopTimeoutMs;
+    this.#share = share;
+  }
+
   /**
-   * Starts no new promises for the actors that will move to another worker, and lets their running ones finish.
-   * @returns true while some of those promises are running and the stop timeout has not expired
+   * Lets the promises run out in the partitions that will move, and repeats that until they have moved.
+   * @returns the busy partitions, if any partition will move
    */
-  #awaitsPromises(isLeaving: (name: string) => boolean): boolean {
-    this.#windingDownMs ??= monotonicMs();
-    const isRunning = this.#ownership?.owner.windDown(isLeaving) === true;
-    return isRunning && monotonicMs() < this.#windingDownMs + this.#options.stopTimeoutMs;
+  #windDown({ owner, session }: Ownership): readonly number[] {
+    if (this.partitions <= this.#share && !this.#isLeaving) {
+      owner.windDown(null);
+      return [];
+    }
+    const busy = this.#listBusy();
+    const { idle, waiting } = splitSurplus(this.#chart.snapshot.context.held, this.#share, busy);
+    const surplus = new Set([...idle, ...waiting].map(([partition]) => partition));
+    // A leaving worker has a share only if no other one stays. It then releases all its partitions together.
+    const movesAsOne = this.#isLeaving && this.#share > 0;
+    const partOf = (name: string) => {
+      if (movesAsOne) return 0;
+      return surplus.has(partitionOf(name)) ? partitionOf(name) : null;
+    };
+    owner.windDown({ partOf, leftMs: this.#moveByMs - monotonicMs() });
+    session.timers.set('wind-down', PROMISES_POLL_MS, () => this.#pollPromises());
+    return busy;
   }
 
-  /** Prepares to release the partitions beyond this worker's fair share. Returns true while their promises run. */
-  #windDownSurplus(share: number): boolean {
-    if (this.#isLeaving) return !this.isStopping;
-    const surplus = new Set(this.#chart.snapshot.context.held.slice(share).map(([partition]) => partition));
-    if (surplus.size > 0) return this.#awaitsPromises((name) => surplus.has(partitionOf(name)));
-    this.#endWindDown();
-    return false;
-  }
-
-  #endWindDown(): void {
-    if (this.#windingDownMs === null || this.#isLeaving) return;
-    this.#windingDownMs = null;
-    this.#ownership?.owner.windDown(() => false);
+  #pollPromises(): void {
+    if (this.#ownership === null) return;
+    const busy = this.#windDown(this.#ownership);
+    if (splitSurplus(this.#chart.snapshot.context.held, this.#share, busy).idle.length > 0) this.rebalance();
   }
 
   get #tickMs(): number {
@@ -465,7 +493,8 @@ export class Worker {
     });
   }
 
-  async #renew({ session, store, owner }: Ownership): Promise<void> {
+  async #renew(ownership: Ownership): Promise<void> {
+    const { session, store, owner } = ownership;
     const { database, leaseMs } = this.#options;
     const topology = await session.callAndRenew(() =>
       this.clock.read(() =>
@@ -475,6 +504,7 @@ export class Worker {
           leaseMs,
           session.confirmedIndex,
           JSON.stringify(owner.fullMailboxes),
+          this.#isLeaving,
         ),
       ),
     );
@@ -496,14 +526,18 @@ export class Worker {
     // Poll the outbox on every lease renewal, in case a notification from the sending worker was lost.
     store.fetchMessages();
     this.#wake();
+    const staying = sessions.filter(({ isLeaving }) => !isLeaving);
+    const sharing = staying.length > 0 ? staying : sessions;
+    const rank = sharing.findIndex((one) => one.session === session.id);
     const renewal = {
       total: PARTITIONS,
       free: owners.filter((one) => one === null).length,
-      sessions: sessions.length,
-      rank: sessions.findIndex((one) => one.session === session.id),
+      sessions: sharing.length,
+      rank: rank === -1 ? null : rank,
       owned: owners.flatMap((one, partition) => (one === session.id ? partition : [])),
     };
-    this.#tell({ type: 'renewed', ...renewal, awaitsPromises: this.#windDownSurplus(shareOf(renewal)) });
+    this.#setShare(shareOf(renewal));
+    this.#tell({ type: 'renewed', ...renewal, busy: this.#windDown(ownership) });
   }
 
   async #acquire({ session, store }: Ownership, share: number): Promise<void> {
@@ -533,7 +567,6 @@ export class Worker {
     const { database, log } = this.#options;
     owner.drop();
     store.drop();
-    this.#endWindDown();
     await session.retry(() =>
       isLast
         ? database.call('end_sessions', [session.id])
@@ -548,7 +581,6 @@ export class Worker {
     this.#ownership = null;
     if (session.hasCommitted) this.#known = { session: session.id, index: session.confirmedIndex };
     owner.close();
-    this.#windingDownMs = null;
     session.close();
     this.events.next({ type: 'abandoned', inDoubt: store.inDoubt });
   }

@@ -316,7 +316,8 @@ export class ClusterNode implements NodeCore {
     this.executor.isDraining = true;
     const wait = () => {
       if (this.failure !== null) return done();
-      if (this.#durable.windDown() && nowMs() < endMs) timers.set('handover', PROMISES_POLL_MS, wait);
+      if (this.#durable.windDown(endMs - nowMs()) && nowMs() < endMs)
+        timers.set('handover', PROMISES_POLL_MS, wait);
       else this.#transfer(done);
     };
     wait();

@@ -163,9 +163,11 @@ export class RaftActors implements ActorHooks {
     else this.#host.timers.set('actor commits', 20, this.#host.wake);
   }
 
-  /** Starts no new promises, so that running ones can finish before a shutdown. Returns true while any still run. */
-  windDown(): boolean {
-    return this.#ownership?.owner.windDown(() => true) ?? false;
+  /** Lets the promises run out before a shutdown in at most `leftMs`. Returns true while any still run. */
+  windDown(leftMs: number): boolean {
+    const owner = this.#ownership?.owner;
+    owner?.windDown({ partOf: () => 0, leftMs });
+    return owner !== undefined && owner.callingActors.length > 0;
   }
 
   /** Prepares for a graceful shutdown, so that it is not counted as a crash of the running invocations. */

@@ -323,20 +323,24 @@ export class Replay {
   /** A timer follows the messages that were stored before it was due, and precedes those that were sent later. */
   #checkTimerOrder(actor: string, index: number, { type, key }: RecordedCause, dueMs: number): void {
     if (type !== 'timer' && type !== 'message') return;
-    const oldest = [...this.#outbox.values()].find(({ to, isDeadLetter }) => to === actor && !isDeadLetter);
-    if (oldest?.storedMs === undefined) return;
-    const { id, from, sentMs, storedMs } = oldest;
-    if (type === 'timer' && Math.max(sentMs, storedMs) < dueMs)
+    const waiting = [...this.#outbox.values()].filter(
+      ({ to, isDeadLetter }) => to === actor && !isDeadLetter,
+    );
+    const early = waiting.find(({ sentMs, storedMs = dueMs }) => Math.max(sentMs, storedMs) < dueMs);
+    if (type === 'timer' && early !== undefined)
       throw new Finding(
         'reordered',
         actor,
-        `a timer of ${actor} overtook an event of ${from} at index ${index}`,
+        `a timer of ${actor} overtook an event of ${early.from} at index ${index}`,
       );
-    if (key === id && Math.min(sentMs, storedMs) > dueMs)
+    // A message may precede the timer for the sake of an earlier date behind it.
+    const areAllLate = waiting.every(({ sentMs, storedMs = dueMs }) => Math.min(sentMs, storedMs) > dueMs);
+    const [oldest] = waiting;
+    if (areAllLate && oldest !== undefined && key === oldest.id)
       throw new Finding(
         'reordered',
         actor,
-        `an event of ${from} overtook a timer of ${actor} at index ${index}`,
+        `an event of ${oldest.from} overtook a timer of ${actor} at index ${index}`,
       );
   }
 

@@ -55,7 +55,9 @@ create table sessions (
   awaited_by timestamptz,
   -- The index of the session's latest commit. The next commit must present it, so that none is skipped.
   last_index bigint not null,
-  full_mailboxes json not null default '[]'
+  full_mailboxes json not null default '[]',
+  -- The worker is shutting down, so the others take its share of the partitions.
+  is_leaving boolean not null default false
 ) with (fillfactor = 30);
 create index on sessions (joined_at) where ended_at is null;
 create index on sessions (ended_at) where ended_at is not null;
@@ -225,7 +227,8 @@ create function topology() returns json language plpgsql stable $settings as $$ 
     'skipped', (select coalesce(json_agg(json_build_array(lower(r), upper(r))), '[]') from unnest(skipped) r),
     'codes', (select coalesce(json_agg(code::json), '[]') from (select distinct code from sessions where ended_at is null) s),
     'sessions', (select coalesce(json_agg(json_build_object(
-        'session', session, 'process', process, 'worker', worker, 'address', address, 'full', full_mailboxes) order by joined_at, session), '[]')
+        'session', session, 'process', process, 'worker', worker, 'address', address, 'full', full_mailboxes,
+        'isLeaving', is_leaving) order by joined_at, session), '[]')
       from sessions where ended_at is null),
     'owners', (select json_agg(session order by partition) from partitions)) from store where is_one);
 end $$;
@@ -326,9 +329,10 @@ begin
   update store set version = common where is_one and version < common;
 end $$;
 
-create function renew(own text, lease_ms int, known_index bigint, mailboxes json) returns json language plpgsql $settings as $$ begin
+create function renew(own text, lease_ms int, known_index bigint, mailboxes json, leaves boolean)
+returns json language plpgsql $settings as $$ begin
   if current_setting('synchronous_commit') = 'off' then perform set_config('synchronous_commit', 'on', true); end if;
-  update sessions set expires_at = clock_timestamp() + lease_ms * interval '1 ms', full_mailboxes = mailboxes
+  update sessions set expires_at = clock_timestamp() + lease_ms * interval '1 ms', full_mailboxes = mailboxes, is_leaving = leaves
     where session = own and ended_at is null and last_index >= known_index
       and present_server() = (select server from store where is_one);
   if not found then return null; end if;
@@ -437,9 +441,12 @@ begin
     fields := string_to_array(sent, E'\x01,');
     insert into outbox (position, id, receiver, partition, index, place, characters, is_dead_letter, message, client_id, sender)
     select batch_position, fields[at + 0], fields[at + 1], fields[at + 2]::smallint, fields[at + 3]::bigint,
-      fields[at + 4]::int, fields[at + 5]::int, fields[at + 6]::boolean, fields[at + 7], nullif(fields[at + 8], ''),
-      fields[at + 9]
-    from generate_series(1, cardinality(fields), 10) at;
+      fields[at + 4]::int, fields[at + 5]::int, fields[at + 6]::boolean,
+      -- No message is dated later than it was stored. A timer would pass it, and with it all the messages behind it.
+      left(fields[at + 7], -1) || ',"sentMs":'
+        || least(fields[at + 10]::numeric, floor(extract(epoch from statement_timestamp()) * 1000)::bigint) || '}',
+      nullif(fields[at + 8], ''), fields[at + 9]
+    from generate_series(1, cardinality(fields), 11) at;
   end if;
   if taken is not null then
     fields := string_to_array(taken, E'\x01,');
