@@ -407,12 +407,10 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const page = found.items.filter(needsStep).map((item) => item.actor);
   // Delete and replace cannot be undone, so they skip an actor that has changed since it was listed.
   const isConditional = isFiltered && (type === 'remove' || type === 'replace');
-  const results = await Promise.allSettled(
+  const results = await callAll(
+    { ...caller, openCursors: null, isRich: false, headers: null },
     page.map(({ id, index }) =>
-      callActor(
-        { ...caller, openCursors: null, isRich: false, headers: null },
-        buildRepair(type, { actor, id, ...(isConditional && { ifIndex: index }), ...repetition }, fields),
-      ),
+      buildRepair(type, { actor, id, ...(isConditional && { ifIndex: index }), ...repetition }, fields),
     ),
   );
   const refused = results.flatMap((result, position) => {
@@ -438,4 +436,24 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
     next,
     index: Math.max(found.index, ...indexes),
   };
+}
+
+/**
+ * Runs calls concurrently. Those that a busy owner has not applied are repeated for as long as others succeed. If the
+ * client had to repeat the request instead, it would select other actors in place of the changed ones.
+ */
+async function callAll(
+  caller: Caller,
+  calls: readonly ActorCall[],
+): Promise<PromiseSettledResult<{ readonly index: number }>[]> {
+  const results = await Promise.allSettled(calls.map((call) => callActor(caller, call)));
+  const isPostponed = results.map(
+    (result) => result.status === 'rejected' && result.reason?.code === ERROR.temporarilyUnavailable,
+  );
+  const postponed = calls.filter((_, position) => isPostponed[position]);
+  if (postponed.length === 0 || postponed.length === calls.length) return results;
+  const repeated = (await callAll(caller, postponed)).values();
+  return results.map((result, position) =>
+    isPostponed[position] ? (repeated.next().value ?? result) : result,
+  );
 }

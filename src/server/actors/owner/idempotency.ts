@@ -96,7 +96,8 @@ export class Deduplicator {
     this.#host.submit(name, op, {
       idempotencyKey,
       plain: isPlainKey(idempotencyKey) ? { refusalKey } : undefined,
-      hash: hash(0, `${op.type} ${ifIndex} ${name} ${op.payloadHash ?? getPayload(op)}`),
+      // The precondition is left out, because a retry may have read the actor again, after the original has changed it.
+      hash: hash(0, `${op.type} ${name} ${op.payloadHash ?? getPayload(op)}`),
       ifIndex,
       startByMs,
       storedResult: null,
