@@ -631,3 +631,70 @@ describe('cost', () => {
     expect(limited).not.toContain('secret');
   });
 });
+
+describe("a state that targets its parent's history", () => {
+  /** Serves a machine that has taken such a transition once. `running` has the keys of its invocations. */
+  async function enterAgain(reenter: boolean) {
+    const running = new Set<string>();
+    const src = fromCallback(({ self }) => {
+      running.add(self.sessionId);
+      return () => running.delete(self.sessionId);
+    });
+    const count = (field: string) => assign({ [field]: ({ context }: Any) => context[field] + 1 });
+    const working = {
+      entry: count('entries'),
+      exit: count('exits'),
+      invoke: { src },
+      after: { 3600000: { actions: count('timeouts') } },
+      on: { AGAIN: { target: 'last', reenter } },
+    };
+    const served = await serve(
+      machine({
+        context: { entries: 0, exits: 0, timeouts: 0 },
+        initial: 'open',
+        states: {
+          open: {
+            initial: 'working',
+            on: { CLOSE: 'closed' },
+            states: { working, last: { type: 'history' } },
+          },
+          closed: { on: { END: 'ended' } },
+          ended: { type: 'final' },
+        },
+      }),
+    );
+    await expect.poll(() => running.size, PATIENT).toBe(1);
+    const [first] = running;
+    await served.actor.send({ type: 'AGAIN' });
+    const runs = (keys: unknown[]) =>
+      expect.poll(() => [...running].sort(), PATIENT).toEqual(keys.toSorted());
+    const keys = (await served.actor.getSnapshot())?.invocations.map(({ key }) => key) ?? [];
+    return { ...served, first, keys, runs };
+  }
+
+  it.each([false, true])(
+    'is entered again without an exit, as in XState (restarts: %s)',
+    async (restarts) => {
+      const { actor, restart, reaches, first, keys, runs } = await enterAgain(false);
+      if (restarts) await restart();
+      expect(new Set(keys).size).toBe(2);
+      await runs(keys);
+      await actor.fire();
+      await actor.fire();
+      await reaches({ context: { entries: 2, exits: 0, timeouts: 2 }, timers: [] });
+      await actor.send({ type: 'CLOSE' });
+      if (restarts) await restart();
+      await runs([first]);
+      await actor.send({ type: 'END' });
+      await runs([]);
+    },
+  );
+
+  it('is exited first with `reenter`', async () => {
+    const { actor, reaches, keys, runs } = await enterAgain(true);
+    await reaches({ context: { entries: 2, exits: 1 }, timers: { length: 1 }, invocations: { length: 1 } });
+    await runs(keys);
+    await actor.send({ type: 'CLOSE' });
+    await runs([]);
+  });
+});
