@@ -33,6 +33,9 @@ targets. The exit code is 1 if a request or a part has failed.
   contexts-postgres  the same on one worker
   workflows          sequences and fan-outs on one worker. Rates count their calls, and latencies whole workflows
   dbos               the same on DBOS, which is installed from the npm registry
+  workflows-1ms      sequences on one worker, behind a proxy that adds 1 ms to each round trip to the database. The
+                     proxy's CPU time counts as that of the clients
+  dbos-1ms           the same on DBOS
   uncached           20 times as many actors of 2 kB on 3 nodes
   workers            a machine that computes 1 ms per event, on one worker and on two
   failover           how long writes stop after a kill -9 of the leader

@@ -12,7 +12,7 @@ import { listMaintenance } from './maintenance.ts';
 import type { HttpRequest } from './sockets.ts';
 import { listWorkloads, measureWorkload, Pods, type Workload } from './store.ts';
 import { type Cluster, fetchJson, type System } from './systems.ts';
-import { type LoadRow, type Row, WHAT, WORKFLOWS } from './tables.ts';
+import { DISTANT_WORKFLOWS, type LoadRow, type Row, WHAT, WORKFLOWS } from './tables.ts';
 import {
   CLIENTS,
   type Clients,
@@ -309,9 +309,11 @@ async function workers(bench: Bench): Promise<void> {
 /** Runs one workflow from its start to its result. */
 type RunWorkflow = (type: string, id: string, size: number) => Promise<{ readonly output: number }>;
 
-async function workflowRows(bench: Bench, name: string, run: RunWorkflow): Promise<void> {
+type Workflows = typeof WORKFLOWS | typeof DISTANT_WORKFLOWS;
+
+async function workflowRows(bench: Bench, name: string, loads: Workflows, run: RunWorkflow): Promise<void> {
   let begun = 0;
-  for (const { what, type, size, clients } of WORKFLOWS) {
+  for (const { what, type, size, clients } of loads) {
     let problem: string | null = null;
     const call = async () => {
       const { output } = await run(type, `w${begun++}`, size);
@@ -325,17 +327,25 @@ async function workflowRows(bench: Bench, name: string, run: RunWorkflow): Promi
   }
 }
 
-async function workflows(bench: Bench): Promise<void> {
+async function workflows(bench: Bench, name: string, loads: Workflows): Promise<void> {
   const url = await bench.system.worker();
-  await workflowRows(bench, WHAT.oneWorker, async (type, id, size) => {
+  await workflowRows(bench, name, loads, async (type, id, size) => {
     await fetchJson(`${url}/actors/${type}/${id}`, { input: { size } }, 'PUT');
     return fetchJson(`${url}/actors/${type}/${id}?wait=60s`);
   });
 }
 
-async function dbos(bench: Bench): Promise<void> {
+async function dbos(bench: Bench, name: string, loads: Workflows): Promise<void> {
   const url = await bench.system.dbos();
-  await workflowRows(bench, WHAT.dbos, (type, id, size) => fetchJson(url, { type, id, size }));
+  await workflowRows(bench, name, loads, (type, id, size) => fetchJson(url, { type, id, size }));
+}
+
+/** Runs the workflows of one system with a database that is as far away as one in another availability zone. */
+async function distant(bench: Bench, name: string, run: typeof workflows): Promise<void> {
+  const addedMs = await bench.system.delayDatabase(1);
+  progress('');
+  process.stderr.write(`${name}: the proxy adds ${addedMs.toFixed(2)} ms to a round trip\n`);
+  await run(bench, name, DISTANT_WORKFLOWS);
 }
 
 async function failover(bench: Bench, system: string, cluster: Cluster, put: HttpRequest): Promise<void> {
@@ -386,8 +396,10 @@ export const PARTS = {
   'contexts-3': { run: contextsOnNodes },
   'contexts-row': { needs: 'PostgreSQL', run: contextsInRows },
   'contexts-postgres': { needs: 'PostgreSQL', run: contextsOnPostgres },
-  workflows: { needs: 'PostgreSQL', run: workflows },
-  dbos: { needs: 'PostgreSQL', run: dbos },
+  workflows: { needs: 'PostgreSQL', run: (bench) => workflows(bench, WHAT.oneWorker, WORKFLOWS) },
+  dbos: { needs: 'PostgreSQL', run: (bench) => dbos(bench, WHAT.dbos, WORKFLOWS) },
+  'workflows-1ms': { needs: 'PostgreSQL', run: (bench) => distant(bench, WHAT.distantWorker, workflows) },
+  'dbos-1ms': { needs: 'PostgreSQL', run: (bench) => distant(bench, WHAT.distantDbos, dbos) },
   uncached: { run: uncached },
   workers: { needs: 'PostgreSQL', run: workers },
   failover: { run: async (bench) => failover(bench, WHAT.keys, await bench.system.actorum(3, 'keys'), PUT) },

@@ -15,7 +15,10 @@ import {
 import { rm } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { Worker } from 'node:worker_threads';
+import pg from 'pg';
 import { monotonicMs, sleep } from '../../src/host/clock.ts';
+import { median } from '../../src/util/percentiles.ts';
 import { etcdOptions, type Member, planMembers } from '../../test/server/support/etcd.ts';
 import { measureMemory } from '../../test/support/memory.ts';
 import { freePorts } from '../../test/support/ports.ts';
@@ -54,6 +57,8 @@ export class System {
   readonly #dir: string;
   readonly #processes = new Set<ChildProcess>();
   #database: PostgresServer | null = null;
+  /** Stands between the servers and the database, if that is to be distant. */
+  #proxy: { readonly thread: Worker; readonly port: string } | null = null;
   #crash: Error | null = null;
 
   /** @param dir an empty folder @param node the path of the Node that runs the servers */
@@ -98,9 +103,22 @@ export class System {
     });
   }
 
+  /**
+   * Adds latency to each round trip between the database and the servers that start afterwards.
+   * @returns the measured median of the added latency, in milliseconds
+   */
+  async delayDatabase(latencyMs: number): Promise<number> {
+    const nearMs = await measureRoundTripMs(await this.#databaseUrl('admin'));
+    const workerData = { port: (await this.#postgres()).port, latencyMs };
+    const thread = new Worker(await bundleOf('peers/distant-database.ts', this.#dir), { workerData });
+    const [port] = await once(thread, 'message');
+    this.#proxy = { thread, port };
+    return (await measureRoundTripMs(await this.#databaseUrl('admin'))) - nearMs;
+  }
+
   /** Adds a worker of the PostgreSQL store, and waits until all have equal shares. @returns its URL */
   async worker(): Promise<string> {
-    const store = (await this.#postgres()).url;
+    const store = await this.#databaseUrl('app');
     const [{ http }] = (await planMembers(1)) as [Member];
     const { url, start } = this.#server(
       PROGRAM,
@@ -131,7 +149,7 @@ export class System {
   }
 
   async #startApplication(file: string): Promise<string> {
-    const database = (await this.#postgres()).urlOf('admin');
+    const database = await this.#databaseUrl('admin');
     const [{ http }] = (await planMembers(1)) as [Member];
     const args = [file, new URL(`http://${http}`).port, database];
     const { url, start } = this.#server('node', args, http, '/ready');
@@ -186,6 +204,7 @@ export class System {
   /** Sends its signals before it first waits, so it also works while the process exits. */
   async stop(): Promise<void> {
     await Promise.all([...this.#processes].map((child) => this.#kill(child)));
+    await this.#proxy?.thread.terminate();
     await this.#database?.crash();
     this.#database?.end();
     this.#database = null;
@@ -195,6 +214,12 @@ export class System {
     // PostgreSQL's default. Tests use less.
     this.#database ??= await PostgresServer.start('shared_buffers=128MB');
     return this.#database;
+  }
+
+  async #databaseUrl(user: string): Promise<string> {
+    const url = new URL((await this.#postgres()).urlOf(user));
+    if (this.#proxy !== null) url.port = this.#proxy.port;
+    return url.href;
   }
 
   #pids(): number[] {
@@ -242,6 +267,19 @@ export class System {
     }
     throw new Error(`the benchmark has waited a minute for ${what}`);
   }
+}
+
+async function measureRoundTripMs(url: string): Promise<number> {
+  const client = new pg.Client(url);
+  await client.connect();
+  const times: number[] = [];
+  while (times.length < 300) {
+    const beganMs = monotonicMs();
+    await client.query('select 1');
+    times.push(monotonicMs() - beganMs);
+  }
+  await client.end();
+  return median(times);
 }
 
 const flags = (options: Record<string, string>) =>

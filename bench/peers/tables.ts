@@ -11,6 +11,8 @@ export const WHAT = {
   twoWorkers: 'actors, PostgreSQL, 2 workers',
   rowPerActor: 'XState, a row per actor',
   dbos: 'DBOS',
+  distantWorker: 'actors, PostgreSQL 1 ms away',
+  distantDbos: 'DBOS, PostgreSQL 1 ms away',
 
   sockets: '64 sockets',
   oneSocket: 'one socket',
@@ -36,6 +38,12 @@ export const WORKFLOWS = [
   { what: '1,000 promises at once', type: 'promises', size: 1000, clients: 1, target: 0.5 },
   { what: '100 child machines', type: 'children', size: 100, clients: 1, target: 1.5 },
   { what: '1,000 child machines', type: 'children', size: 1000, clients: 1, target: 1 },
+] as const;
+
+/** Those with a distant database. One client waits for every round trip, whereas many overlap theirs. */
+export const DISTANT_WORKFLOWS = [
+  WORKFLOWS[0],
+  { what: '100 calls in sequence', type: 'sequence', size: 100, clients: 1, target: 1 },
 ] as const;
 
 /** The workloads of store.ts, each with its target as a ratio to etcd's rate. */
@@ -125,6 +133,16 @@ export function ratiosOf(rows: readonly Row[]): RatioRow[] {
           'perSecond',
           find(WHAT.oneWorker, what),
           find(WHAT.dbos, what),
+          target,
+        ] as const,
+    ),
+    ...DISTANT_WORKFLOWS.map(
+      ({ what, target }) =>
+        [
+          `${what}, 1 ms away, beside DBOS`,
+          'perSecond',
+          find(WHAT.distantWorker, what),
+          find(WHAT.distantDbos, what),
           target,
         ] as const,
     ),
