@@ -8,6 +8,7 @@ import { RequestFailed } from './request-failed.ts';
 import { refusal } from './responses.ts';
 import { eventsFrom, failureOf, RenewalGrace } from './stream.ts';
 import { AT_ONCE } from './watch.ts';
+import type { ProgressMark } from './wire/progress.ts';
 import { RICH_JSON, revive } from './wire/rich-json.ts';
 import { DELTA_JSON, type DeltaBase, expandSnapshot } from './wire/snapshot-deltas.ts';
 
@@ -19,8 +20,10 @@ export type Followed = {
   readonly since: number | string;
   /** Comes from the read before the stream, and lets its first snapshot be a delta. */
   readonly base?: DeltaBase | undefined;
+  /** Whether the progress events begin with the earlier ones of the attempts that are running. */
+  readonly replay?: boolean | undefined;
   /** Called with each event that an invocation emits. */
-  readonly onProgress?: ((event: never) => void) | undefined;
+  readonly onProgress?: ((event: never, mark: ProgressMark) => void) | undefined;
   /** Called with an index up to which no snapshot will come, because steps are hidden or no longer stored. */
   readonly onReached?: ((index: number) => void) | undefined;
   /** Called when the connection is made, and when it is lost. */
@@ -29,7 +32,7 @@ export type Followed = {
 
 export type Listeners = Pick<Followed, 'onConnection' | 'onProgress' | 'onReached'>;
 
-type Watcher = Pick<Followed, 'type' | 'id' | keyof Listeners> & {
+type Watcher = Pick<Followed, 'type' | 'id' | 'replay' | keyof Listeners> & {
   base?: Followed['base'];
   /** The serial of its last progress event, or 0. A new connection continues after that. */
   serial: number;
@@ -44,7 +47,7 @@ type Watcher = Pick<Followed, 'type' | 'id' | keyof Listeners> & {
 /** An event of `POST /actors`: a snapshot's cursor, a progress event or a refusal for the actor at this place of the request. */
 type Line = { readonly actor: number } & (
   | { readonly cursor?: string }
-  | { readonly serial: number; readonly event: Json }
+  | { readonly serial: number; readonly mark: ProgressMark; readonly event: Json }
   | { readonly status: number; readonly error: Json }
 );
 
@@ -178,11 +181,12 @@ class SharedStream {
       path: '/actors',
       headers: { accept: ACCEPTED_STREAM },
       body: JSON.stringify({
-        actors: asked.map(({ type, id, since, serial, base }) => ({
+        actors: asked.map(({ type, id, since, serial, replay, base }) => ({
           type,
           id,
           since,
           serial,
+          replay,
           base: base?.hash,
         })),
       }),
@@ -223,7 +227,7 @@ class SharedStream {
       if (line === null || watcher === undefined || !this.#watchers.has(watcher)) return;
       if ('event' in line) {
         watcher.serial = line.serial;
-        return watcher.onProgress?.(revive(line.event) as never);
+        return watcher.onProgress?.(revive(line.event) as never, line.mark);
       }
       if (!('status' in line)) {
         const text = expandSnapshot(texts[line.actor] ?? '', sent);

@@ -16,7 +16,7 @@ import {
 } from './options.ts';
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import { pagesOf, partOf, type ReadOptions, read, type WatchOptions } from './reads.ts';
-import { ClusterActorRef } from './ref.ts';
+import { ClusterActorRef, type Emission, listen } from './ref.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import { ActorSnapshot, ExplainedSnapshot, HistoryStep } from './snapshots.ts';
@@ -29,6 +29,7 @@ import {
   type CreateFields,
   type ExportedActor,
 } from './wire/machine-types.ts';
+import type { ProgressMark } from './wire/progress.ts';
 import { bodyOf, revive } from './wire/rich-json.ts';
 import { deriveBase, expandSnapshot } from './wire/snapshot-deltas.ts';
 
@@ -57,6 +58,11 @@ export type RefOptions<M extends AnyStateMachine = AnyStateMachine> = CallOption
    * `input` is missing.
    */
   readonly create?: boolean | undefined;
+  /**
+   * Whether the ref also gets the progress events that the running attempts have already emitted, as far as the node
+   * still has them. Add listeners as soon as you have the ref. Default: false.
+   */
+  readonly replay?: boolean | undefined;
 };
 
 const SEND_OPTIONS = ['ifUnchanged', ...CHANGE_OPTIONS];
@@ -73,7 +79,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   readonly id: string;
   readonly #connection: Connection;
   readonly #target: Target;
-  readonly #emitted: Observable<EmittedFrom<M>>;
+  readonly #emitted: Observable<Emission<M>>;
   readonly #signal: AbortSignal | undefined;
   /** Resolves when all earlier events have their outcome; null if they have. */
   #sent: Promise<unknown> | null = null;
@@ -87,9 +93,9 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
         takeUntil(aborts(options.signal, connection.closed)),
       );
     super(observe);
-    this.#emitted = new Observable<EmittedFrom<M>>((subscriber) =>
-      observe(AT_ONCE, { onProgress: (event) => subscriber.next(event) })
-        .pipe(concatMap(({ emitted }) => emitted))
+    this.#emitted = new Observable<Emission<M>>((subscriber) =>
+      observe(AT_ONCE, { onProgress: (event, mark) => subscriber.next({ event, mark }) })
+        .pipe(concatMap(({ emitted }) => emitted.map((event) => ({ event }))))
         .subscribe(subscriber),
     );
     this.id = id;
@@ -107,8 +113,8 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 404 if the actor does not exist and is not created
    */
   async ref(options: RefOptions<M> = {}): Promise<ClusterActorRef<M>> {
-    checkOptionNames('ref', options, ['input', 'create', ...CALL_OPTIONS]);
-    const { input, create, ...call } = options;
+    checkOptionNames('ref', options, ['input', 'create', 'replay', ...CALL_OPTIONS]);
+    const { input, create, replay, ...call } = options;
     const [connection, target] = [this.#connection, this.#target];
     const read = () => readActor<M>(connection, target, { ...call, consistency: 'linearizable' });
     let found = await read();
@@ -134,7 +140,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
         name: target.key,
         send: (event, options) => this.send(event as never, options),
         changes: (listeners) =>
-          skippingGaps<M>(connection, target, { since, base, ...listeners }, snapshot.index).pipe(
+          skippingGaps<M>(connection, target, { since, base, replay, ...listeners }, snapshot.index).pipe(
             takeUntil(aborts(this.#signal, connection.closed)),
           ),
       },
@@ -321,19 +327,17 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /**
-   * Listens for events that the actor or its invocations emit from now on. Use `*` for all event types.
+   * Listens for events that the actor or its invocations emit from now on. Use `*` for all event types. An event
+   * of an invocation comes with a mark, which tells its attempt from the others.
    *
    * @example
    * order.on('paid', ({ amount }) => console.log(amount));
    */
   on<T extends EmittedFrom<M>['type'] | '*'>(
     type: T,
-    handle: (event: EmittedFrom<M> & (T extends '*' ? unknown : { type: T })) => void,
+    handle: (event: EmittedFrom<M> & (T extends '*' ? unknown : { type: T }), mark?: ProgressMark) => void,
   ): { unsubscribe(): void } {
-    const subscription = this.#emitted.subscribe((event) => {
-      if (type === '*' || event.type === type) handle(event as never);
-    });
-    return { unsubscribe: () => subscription.unsubscribe() };
+    return listen(this.#emitted, type, handle);
   }
 }
 

@@ -81,3 +81,4 @@ export type {
   SchemaPaths,
   StatePath,
 } from './wire/machine-types.ts';
+export type { ProgressMark } from './wire/progress.ts';

@@ -12,6 +12,7 @@ import type { Listeners } from './actor-streams.ts';
 import { LONGEST_DEADLINE_MS } from './options.ts';
 import type { CallOptions } from './perform.ts';
 import { ActorSnapshot } from './snapshots.ts';
+import type { ProgressMark } from './wire/progress.ts';
 
 /** A ref's snapshot. It has the machine's own snapshot type, so components written for local actors accept it. */
 export type RefSnapshot<M extends AnyStateMachine> = SnapshotFrom<M> &
@@ -43,6 +44,12 @@ export type Remote<M extends AnyStateMachine> = {
   changes(listeners: Listeners): Observable<ActorSnapshot<M>>;
 };
 
+/** An emitted event. It has a mark if an invocation has emitted it, and none if a step has. */
+export type Emission<M extends AnyStateMachine> = {
+  readonly event: EmittedFrom<M>;
+  readonly mark?: ProgressMark;
+};
+
 export type Listener<T> = Observer<T> | ((value: T) => void);
 export type Unsubscribable = { unsubscribe(): void };
 
@@ -50,6 +57,21 @@ export type Unsubscribable = { unsubscribe(): void };
 const detached = (subscription: Subscription): Unsubscribable => ({
   unsubscribe: () => subscription.unsubscribe(),
 });
+
+/** Calls `handle` with the events of one type, or with all for `*`. */
+export function listen<M extends AnyStateMachine>(
+  emissions: Observable<Emission<M>>,
+  type: string,
+  handle: (event: never, mark?: ProgressMark) => void,
+): Unsubscribable {
+  const subscription = emissions.subscribe(({ event, mark }) => {
+    if (type !== '*' && event.type !== type) return;
+    // As in XState, the event of a step is the only argument.
+    if (mark === undefined) handle(event as never);
+    else handle(event as never, mark);
+  });
+  return detached(subscription);
+}
 
 /** An observable value that works with `useSelector` from `@xstate/react`. */
 export class Store<T> {
@@ -93,7 +115,7 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
   readonly #remote: Remote<M>;
   readonly #connection = new Store<ConnectionState>({ status: 'connecting', pending: 0 });
   readonly #snapshots = new Subject<RefSnapshot<M>>();
-  readonly #emitted = new Subject<EmittedFrom<M>>();
+  readonly #emitted = new Subject<Emission<M>>();
   readonly #refusals = new Subject<RefusedEvent<M>>();
   readonly #subscription: Subscription | undefined;
   #snapshot: RefSnapshot<M>;
@@ -113,7 +135,7 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
     }
     const onConnection = (isConnected: boolean) =>
       this.#update({ status: isConnected ? 'connected' : 'reconnecting' });
-    const onProgress = (event: EmittedFrom<M>) => this.#emitted.next(event);
+    const onProgress = (event: EmittedFrom<M>, mark: ProgressMark) => this.#emitted.next({ event, mark });
     const onReached = (index: number) => this.#reach(index);
     this.#subscription = remote.changes({ onConnection, onProgress, onReached }).subscribe({
       next: (snapshot) => this.#take(snapshot),
@@ -172,11 +194,21 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
     return detached(subscription);
   };
 
-  /** Listens for events of this type that the actor or its invocations emit from now on. Use `*` for all event types. */
-  readonly on: ActorRef<RefSnapshot<M>, EventFromLogic<M>, EmittedFrom<M>>['on'] = (type, handle) =>
-    detached(
-      this.#emitted.subscribe((event) => (type === '*' || event.type === type) && handle(event as never)),
-    );
+  /**
+   * Listens for events of this type that the actor or its invocations emit from now on. Use `*` for all event types.
+   * An event of an invocation comes with a mark, which tells its attempt from the others.
+   *
+   * @example
+   * ref.on('token', ({ text }, mark) => {
+   *   if (mark?.attemptId !== attemptId) draft = '';
+   *   attemptId = mark?.attemptId;
+   *   draft += text;
+   * });
+   */
+  readonly on = <T extends EmittedFrom<M>['type'] | '*'>(
+    type: T,
+    handle: (event: EmittedFrom<M> & (T extends '*' ? unknown : { type: T }), mark?: ProgressMark) => void,
+  ): Unsubscribable => listen(this.#emitted, type, handle);
 
   /** Registers a listener that is called whenever `send` fails. */
   readonly onRefused = (handle: (refused: RefusedEvent<M>) => void): Unsubscribable =>
@@ -224,7 +256,7 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
     // A deleted actor has no value and no context, and selectors would throw.
     const isDeleted = status === 'stopped' && snapshot.value === null;
     this.#show(isDeleted ? refSnapshot(this.#snapshot, { status, index, emitted }) : refSnapshot(snapshot));
-    for (const event of emitted) this.#emitted.next(event);
+    for (const event of emitted) this.#emitted.next({ event });
     this.#reach(index);
     if (status === 'done' || status === 'stopped') this.#close();
   }

@@ -78,7 +78,7 @@ export function follow(
       return eventsFrom(connection, node, { ...request, headers }, demand).pipe(
         mergeMap(({ id, event, data }) => {
           grace.reset();
-          if (event === 'progress') return [];
+          if (event === 'progress' || event === 'attempt') return [];
           if (data !== undefined) texts.push(data);
           if (id === undefined) return [];
           // Events without data show how far the stream is. Libraries for server-sent events hide them.

@@ -194,3 +194,11 @@ export function takePage<T>(
   }
   return { items, hasMore: false };
 }
+
+/** How much of one actor's progress a node keeps, as `sizeOfProgress` counts it. That is about 20,000 short events. */
+export const MAX_RECENT_PROGRESS = 5_000_000;
+
+/** Estimates the memory of a progress event in bytes. */
+export function sizeOfProgress({ name, event }: ProgressEvent): number {
+  return 200 + name.length + event.length;
+}

@@ -183,6 +183,8 @@ export class StreamDisclosure {
   readonly #unseen: Unseen | null;
   /** What the client may see of the progress events that follow the step `index`. */
   #progress: { readonly index: number; readonly shown: ProgressAccess } | null = null;
+  /** Progress events that follow an earlier step than this need the `history` permission. */
+  #firstReadable = 0;
 
   private constructor(read: Permission, cursors: ActorCursors | null, unseen: Unseen | null) {
     this.#read = read;
@@ -238,25 +240,27 @@ export class StreamDisclosure {
       return read.caller.isRich ? event : withoutTypes(event);
     };
     if (this.#unseen !== null && index < Math.max(this.#unseen.first, this.#unseen.last)) return null;
-    if (read.isUnconditional) return format('all');
+    const needsHistory = index < this.#firstReadable;
+    if (read.isUnconditional && !needsHistory) return format('all');
     if (this.#progress?.index === index) return format(this.#progress.shown);
     return async () => {
-      this.#progress = { index, shown: await findProgressAccess(read, index) };
+      const isHidden = needsHistory && !(await allowsPastProgress(read, index));
+      this.#progress = { index, shown: isHidden ? 'nothing' : await findProgressAccess(read, index) };
       return format(this.#progress.shown);
     };
   }
 
   /**
-   * Returns the earliest step whose past progress events a stream may replay. A client can make up its serial, so it
-   * gets none from before the step at which its stream begins.
+   * Prepares the stream for progress events from before the request. Those that precede the step at which the stream
+   * begins need the `history` permission. The actor may have replaced a deleted one, whose steps `readStep` cannot find.
    * @param start the index after which the stream begins
    */
-  async findFirstReplayed(start: number): Promise<number> {
+  async guardPastProgress(start: number): Promise<void> {
     const { caller, type, id } = this.#read;
-    if (caller.ask === null) return 0;
+    if (caller.ask === null) return;
     const { outcome } = await caller.actors.read(type.name, id, null);
     if (outcome.type !== 'read_actor_ok') throw failure(outcome);
-    return Math.min(outcome.written || start, start);
+    this.#firstReadable = Math.min(outcome.written || start, start);
   }
 
   /** Returns the cursor from which the client can resume the stream after `index`. */
@@ -285,6 +289,14 @@ async function findProgressAccess(read: Permission, index: number): Promise<Prog
     .findLimit({ text })
     .then((limit): ProgressAccess => (limit === null || limit.show.includes('emitted') ? 'all' : 'type'));
   return (await unlessForbidden(access)) ?? 'nothing';
+}
+
+async function allowsPastProgress({ caller, type, id }: Permission, index: number): Promise<boolean> {
+  // An anonymous client may be allowed to read, and get a 401 only for the history.
+  const access = await findProgressAccess(new Permission(caller, 'history', type, id), index).catch(
+    (error) => (isDenial(error) ? 'nothing' : Promise.reject(error)),
+  );
+  return access === 'all';
 }
 
 /** Reads an actor's view after the step `index`. Returns null if the store no longer has it. */

@@ -1,9 +1,9 @@
 import type { JsonText } from '../../../machines/json.ts';
-import type { ChangeSink } from '../actors/actor-service.ts';
+import { type ChangeSink, MAX_RECENT_PROGRESS, sizeOfProgress } from '../actors/actor-service.ts';
 import type { ProgressEvent } from '../actors/owner/ports.ts';
 
-/** What may wait for one slow watcher. It misses further progress events, but no snapshot. */
-const MAX_WAITING = { events: 10_000, characters: 1024 * 1024 } as const;
+/** What may wait for one slow watcher: a whole replay, and a little more. It misses further events, but no snapshot. */
+const MAX_WAITING_SIZE = 1.2 * MAX_RECENT_PROGRESS;
 
 export type MergedSink = ChangeSink & {
   /** Sends a progress event. If it returns false, the stream pauses until the `drain` event. */
@@ -20,7 +20,7 @@ export function mergeProgress(
   watch: (listener: (progress: ProgressEvent) => void) => () => void,
 ): ChangeSink {
   const waiting: ProgressEvent[] = [];
-  let characters = 0;
+  let waitingSize = 0;
   /** All steps up to this index have been passed on. */
   let reached = -1;
   let nextStep: { readonly index: number; readonly data: JsonText } | null = null;
@@ -31,7 +31,7 @@ export function mergeProgress(
       const [first] = waiting;
       if (first !== undefined && first.index <= reached) {
         waiting.shift();
-        characters -= first.event.length;
+        waitingSize -= sizeOfProgress(first);
         hasCapacity = sink.emit(first);
       } else if (nextStep !== null) {
         const { index, data } = nextStep;
@@ -47,9 +47,9 @@ export function mergeProgress(
     return hasCapacity;
   };
   const offer = (progress: ProgressEvent) => {
-    if (waiting.length >= MAX_WAITING.events || characters >= MAX_WAITING.characters) return;
+    if (waitingSize >= MAX_WAITING_SIZE) return;
     waiting.push(progress);
-    characters += progress.event.length;
+    waitingSize += sizeOfProgress(progress);
     flush();
   };
   return {

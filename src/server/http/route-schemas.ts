@@ -61,6 +61,7 @@ export const PARAMETERS = {
   after: ['The `next` of the previous page', TEXT],
   at: ['Lists the keys as they were at this recent index, such as the `index` of the first page', INDEX],
   lease: ['The id of a lease to attach the key to', TEXT],
+  replay: ['Starts the stream with the earlier progress events of the running attempts', FLAG],
   since: ['Starts the stream or long poll after this index or cursor', CURSOR],
   tag: ['A tag of an active state', TEXT],
   wait: [
@@ -209,7 +210,7 @@ export const OPERATIONS: Operations = {
     {
       id: 'getActor',
       summary: 'Reads an actor, waits for a state, or streams its snapshots',
-      query: QUERIES.actor,
+      query: [...QUERIES.actor, 'replay'],
       headers: READ,
       response: named('Snapshot'),
       media: EVENTS,
@@ -307,7 +308,9 @@ export const OPERATIONS: Operations = {
       id: 'watchActors',
       summary: 'Streams the snapshots of several actors',
       body: fields({
-        actors: listOf(fields({ type: TEXT, id: TEXT }, { since: CURSOR, serial: INDEX, base: INDEX })),
+        actors: listOf(
+          fields({ type: TEXT, id: TEXT }, { since: CURSOR, serial: INDEX, replay: FLAG, base: INDEX }),
+        ),
       }),
       media: EVENTS,
     },

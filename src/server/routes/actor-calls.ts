@@ -291,6 +291,14 @@ export async function readActor(read: Permission, seen: number | null): Promise<
   return { text, written, index, cursor, absent };
 }
 
+/** Reads the number of the running attempt for each of an actor's invocation keys, or of the next one if it waits. */
+export async function readRunningAttempts({ caller, type, id }: Permission): Promise<Map<string, number>> {
+  const { details = '{}' } = await readOrFail(caller.actors, type.name, id, null);
+  const invocations: readonly { key: string; attempts: number; waiting: boolean }[] =
+    JSON.parse(details).invocations ?? [];
+  return new Map(invocations.map(({ key, attempts, waiting }) => [key, waiting ? attempts + 1 : attempts]));
+}
+
 /** Reads the JSON of an actor's current state, for the `snapshot()` function of the `authorize` hook. */
 export async function readView(actors: ActorService, type: string, id: string): Promise<string | null> {
   return (await readOrFail(actors, type, id, null)).view;

@@ -72,8 +72,11 @@ export function addActorRoutes(routes: RouteContext): void {
       if (matchSuffix(request, ['export']) !== null) return exportOne(routes, caller, request, reply);
       const { actor, id } = parseTarget(request);
       const isStream = wantsEvents(request);
-      const query = parseQuery(request, isStream ? ['since'] : QUERIES.actor);
-      if (isStream) return watchOne(routes, caller, { type: actor, id }, request, reply);
+      const query = parseQuery(request, isStream ? ['since', 'replay'] : QUERIES.actor);
+      if (isStream) {
+        const replay = parseFlag(query.replay, 'replay');
+        return watchOne(routes, caller, { type: actor, id, replay }, request, reply);
+      }
       if (Object.keys(query).some((name) => name !== 'since'))
         return waitFor(routes, caller, { type: actor, id }, query, reply);
       return read(caller, actor, id, request, reply);

@@ -1,6 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
+import type { ProgressMark } from '../../client/wire/progress.ts';
 import { DELTA_JSON, deriveBase } from '../../client/wire/snapshot-deltas.ts';
 import { NamedTimers, yieldToEventLoop } from '../../host/clock.ts';
 import { isCount, isFields } from '../../wire/values.ts';
@@ -20,13 +21,13 @@ import type { RouteContext } from '../http/route-context.ts';
 import { beginEvents, parseSince } from '../http/route-helpers.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { HttpError, malformed, unavailable } from '../util/http-error.ts';
-import { admit, checkStatus, readActor } from './actor-calls.ts';
+import { admit, checkStatus, readActor, readRunningAttempts } from './actor-calls.ts';
 
 /** The three ways to watch actors: a stream for one actor, a stream for many, and a long poll for a condition. */
 
 type ActorSink = ChangeSink & {
   /** Sends a progress event. If omitted, the stream has only snapshots. */
-  emit?(event: JsonText, serial: number): boolean;
+  emit?(event: JsonText, progress: Pick<ProgressEvent, 'serial' | 'mark'>): boolean;
   /** Called in place of `change` for a step that the client may not see. */
   skip?(): boolean;
   /** Runs `decide`, an `authorize` check, once the client can receive more data. If omitted, checks run at once. */
@@ -43,27 +44,36 @@ type Watched = {
   readonly base: number | null;
   /** The serial of the last progress event that the client has, or 0. Null if it wants none from before this request. */
   readonly serial: number | null;
+  /** Whether the client also wants the earlier progress events of the attempts that are running. */
+  readonly replay: boolean;
 };
 
 /** Streams one actor's snapshots, after the index in `Last-Event-ID` or `since`, or else from now on. */
 export async function watchOne(
   routes: RouteContext,
   caller: Caller,
-  { type, id }: Pick<Watched, 'type' | 'id'>,
+  { type, id, replay }: Pick<Watched, 'type' | 'id' | 'replay'>,
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const since = parseSince(request);
-  const { index, open, cursorOf } = await prepareAdmitted(await admit(caller, 'read', type, id), since);
+  const read = await admit(caller, 'read', type, id);
+  const { index, open, cursorOf } = await prepareAdmitted(read, since, { serial: replay ? 0 : null, replay });
   const response = beginEvents(routes, reply, { 'actorum-index': index });
   if (response === null) return reply;
   const events = asEvents(response, cursorOf);
   const deltas = createEncoder(caller);
   response.on('close', () => deltas?.close());
+  let previous: ProgressMark | null = null;
   open({
     ...events,
     change: (at, data) => events.change(at, deltas?.encode(data) ?? data),
-    emit: (event) => response.write(formatProgress(event)),
+    emit(event, { mark }) {
+      const continues = mark.attemptId === previous?.attemptId && mark.position === previous.position + 1;
+      previous = mark;
+      const heading = continues ? '' : `event: attempt\ndata: ${toJson(mark)}\n\n`;
+      return response.write(heading + formatProgress(event));
+    },
   });
   return reply;
 }
@@ -94,7 +104,7 @@ async function prepareMany(
       const read = await admit(caller, 'read', actor.type, actor.id);
       const present = withBase.has(actor) ? (await readActor(read, null)).text : null;
       const base = present === null ? undefined : deriveBase(JSON.parse(present));
-      const stream = await prepareAdmitted(read, actor.since, actor.serial);
+      const stream = await prepareAdmitted(read, actor.since, actor);
       return { ...stream, deltas: createEncoder(caller, base?.hash === actor.base ? base.text : undefined) };
     } catch (error) {
       // On overload or an outage, fail the whole request, so that the client tries another node.
@@ -117,15 +127,16 @@ async function prepareMany(
 async function prepareAdmitted(
   read: Permission,
   since: Cursor | null,
-  serial: number | null = null,
+  { serial, replay }: Pick<Watched, 'serial' | 'replay'> = { serial: null, replay: false },
 ): Promise<ActorStream> {
   const [{ index, open }, disclosure] = await StreamDisclosure.open(read, since);
-  const firstReplayed = serial ? await disclosure.findFirstReplayed(index) : 0;
+  if (serial || replay) await disclosure.guardPastProgress(index);
+  const running = replay ? await readRunningAttempts(read) : null;
   const isWanted = (progress: ProgressEvent, isPast: boolean) => {
-    if (isPast && progress.index < firstReplayed) return false;
     // Whatever follows a step that the client lacks is new to it.
     if (serial !== null && progress.index > index) return true;
-    return serial ? progress.serial > serial : !isPast;
+    if (serial) return progress.serial > serial;
+    return !isPast || progress.mark.attempt >= (running?.get(progress.key) ?? Number.POSITIVE_INFINITY);
   };
   const watchProgress = (listener: (progress: ProgressEvent) => void) =>
     read.caller.actors.watchProgress(nameOf(read.type.name, read.id), (progress, isPast) => {
@@ -170,7 +181,7 @@ function filterSink(sink: ActorSink, disclosure: StreamDisclosure): MergedSink {
     change: (at, data) =>
       pass(disclosure.decide(at, data), (text) => (text === null ? skip() : sink.change(at, text))),
     emit: (progress) =>
-      pass(disclosure.decideProgress(progress), (text) => text === null || emit(text, progress.serial)),
+      pass(disclosure.decideProgress(progress), (text) => text === null || emit(text, progress)),
     progress: (at) => !hasFailed && sink.progress(at),
     on(event, listener) {
       if (event === 'close') return sink.on(event, listener);
@@ -292,7 +303,8 @@ export async function watchMany(
         reached = 0;
         return true;
       },
-      emit: (event, serial) => offer(formatProgress(jsonObject({ actor, serial, event }))),
+      emit: (event, { serial, mark }) =>
+        offer(formatProgress(jsonObject({ actor, serial, mark: toJson(mark), event }))),
       progress(index) {
         if (index <= reached) return offer(actor === closers.keys().next().value ? ': keep-alive\n\n' : null);
         reached = index;
@@ -333,17 +345,21 @@ function parseWatchedActors(request: FastifyRequest): readonly Watched[] {
       since = '',
       base = null,
       serial = null,
+      replay = false,
     } = isFields(one) ? one : { type: null, id: null };
     if (typeof type !== 'string' || typeof id !== 'string' || !(isCount(since) || typeof since === 'string'))
       throw malformed(
         `actors[${position}] must have the strings "type" and "id", and may have the index "since"`,
       );
+    if (typeof replay !== 'boolean')
+      throw malformed(`actors[${position}].replay is ${JSON.stringify(replay)}; it takes true or false`);
     return {
       type,
       id,
       since: parseCursor(String(since), `actors[${position}].since`),
       base: isCount(base) ? base : null,
       serial: isCount(serial) ? serial : null,
+      replay,
     };
   });
 }

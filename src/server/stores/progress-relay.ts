@@ -1,23 +1,36 @@
 import * as v from 'valibot';
 import { parseJson, toJson } from '../../../machines/json.ts';
-import { monotonicMs } from '../../host/clock.ts';
+import { monotonicMs, wallMs } from '../../host/clock.ts';
 import type { Line } from '../../host/lines.ts';
-import type { ProgressEvent } from '../actors/owner/ports.ts';
+import { MAX_RECENT_PROGRESS, sizeOfProgress } from '../actors/actor-service.ts';
+import type { EmittedProgress, ProgressEvent } from '../actors/owner/ports.ts';
 import type { PeerTransport } from '../transport/peer-transport.ts';
 
 const PREFIX = '{"progress":';
 const MESSAGE = v.object({
-  progress: v.object({ name: v.string(), index: v.number(), serial: v.number(), event: v.string() }),
+  progress: v.object({
+    name: v.string(),
+    index: v.number(),
+    serial: v.number(),
+    key: v.string(),
+    mark: v.object({ attemptId: v.string(), attempt: v.number(), position: v.number() }),
+    event: v.string(),
+  }),
 });
 /** A peer with a longer queue gets no progress events, so that they cannot crowd out heartbeats and requests. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
-/** Recent events stay in memory for clients that are still connecting: in two generations, each up to this size. */
-const GENERATION = { ms: 30_000, characters: 4 * 1024 * 1024, overhead: 100 } as const;
+/** The recent events of an actor are forgotten when it has emitted none for this long. */
+const MAX_SILENCE_MS = 300_000;
+/** The limit for the recent events of all actors, as `sizeOfProgress` counts them. */
+const MAX_TOTAL_SIZE = 4 * MAX_RECENT_PROGRESS;
 
-type Generation = {
-  readonly byName: Map<string, ProgressEvent[]>;
-  readonly endMs: number;
-  characters: number;
+/** The latest events of one actor, for watchers that connect late. */
+type RecentEvents = {
+  readonly events: ProgressEvent[];
+  /** The last of `events` for each invocation key. */
+  readonly latest: Map<string, ProgressEvent>;
+  size: number;
+  expiryMs: number;
 };
 type Listener = (progress: ProgressEvent, isPast: boolean) => void;
 
@@ -25,7 +38,9 @@ type Listener = (progress: ProgressEvent, isPast: boolean) => void;
 export class ProgressRelay {
   readonly #getTransport: () => PeerTransport | null;
   readonly #listeners = new Map<string, Set<Listener>>();
-  #generations: readonly Generation[] = [];
+  /** The recent events by actor. The actor that has been silent for the longest time comes first. */
+  readonly #recent = new Map<string, RecentEvents>();
+  #size = 0;
 
   constructor(getTransport: () => PeerTransport | null) {
     this.#getTransport = getTransport;
@@ -33,10 +48,8 @@ export class ProgressRelay {
 
   /** Implements `ActorService.watchProgress`. */
   readonly watch = (name: string, listener: Listener): (() => void) => {
-    for (const { byName, endMs } of this.#generations) {
-      if (monotonicMs() > endMs + GENERATION.ms) continue;
-      for (const progress of byName.get(name) ?? []) listener(progress, true);
-    }
+    this.#evict();
+    for (const progress of this.#recent.get(name)?.events ?? []) listener(progress, true);
     const listeners = this.#listeners.get(name) ?? new Set();
     this.#listeners.set(name, listeners.add(listener));
     return () => {
@@ -44,7 +57,10 @@ export class ProgressRelay {
     };
   };
 
-  readonly publish = (progress: ProgressEvent): void => {
+  readonly publish = (emitted: EmittedProgress): void => {
+    // A hybrid logical clock, in microseconds. The previous owner's clock may have been ahead of this one.
+    const previous = this.#recent.get(emitted.name)?.events.at(-1)?.serial ?? 0;
+    const progress = { ...emitted, serial: Math.max(previous + 1, 1000 * wallMs()) };
     this.#deliver(progress);
     const transport = this.#getTransport();
     if (transport === null) return;
@@ -64,21 +80,46 @@ export class ProgressRelay {
   }
 
   #deliver(progress: ProgressEvent): void {
+    const latest = this.#recent.get(progress.name)?.latest.get(progress.key);
+    // A deposed owner may go on for a moment. Its events must not mix with those of the next attempt.
+    if (latest !== undefined && progress.mark.attempt < latest.mark.attempt) return;
     for (const listener of this.#listeners.get(progress.name) ?? []) listener(progress, false);
-    const generation = this.#openGeneration();
-    generation.characters += GENERATION.overhead + progress.name.length + progress.event.length;
-    const events = generation.byName.get(progress.name) ?? [];
-    events.push(progress);
-    generation.byName.set(progress.name, events);
+    this.#keep(progress);
+    this.#evict();
   }
 
-  #openGeneration(): Generation {
-    const latest = this.#generations.at(-1);
-    if (latest !== undefined && monotonicMs() < latest.endMs && latest.characters < GENERATION.characters)
-      return latest;
-    const next = { byName: new Map(), endMs: monotonicMs() + GENERATION.ms, characters: 0 };
-    this.#generations = [...this.#generations.slice(-1), next];
-    return next;
+  #keep(progress: ProgressEvent): void {
+    const { name, key } = progress;
+    const recent: RecentEvents = this.#recent.get(name) ?? {
+      events: [],
+      latest: new Map(),
+      size: 0,
+      expiryMs: 0,
+    };
+    this.#forget(name);
+    recent.events.push(progress);
+    recent.latest.set(key, progress);
+    recent.size += sizeOfProgress(progress);
+    recent.expiryMs = monotonicMs() + MAX_SILENCE_MS;
+    while (recent.size > MAX_RECENT_PROGRESS) {
+      const oldest = recent.events.shift() as ProgressEvent;
+      recent.size -= sizeOfProgress(oldest);
+      if (recent.latest.get(oldest.key) === oldest) recent.latest.delete(oldest.key);
+    }
+    this.#recent.set(name, recent);
+    this.#size += recent.size;
+  }
+
+  #evict(): void {
+    for (const [name, { expiryMs }] of this.#recent) {
+      if (this.#size <= MAX_TOTAL_SIZE && monotonicMs() < expiryMs) return;
+      this.#forget(name);
+    }
+  }
+
+  #forget(name: string): void {
+    this.#size -= this.#recent.get(name)?.size ?? 0;
+    this.#recent.delete(name);
   }
 }
 

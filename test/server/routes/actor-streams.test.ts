@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { type AnyEventObject, assign, createMachine, fromPromise } from 'xstate';
-import { connect } from '../../../src/client/index.ts';
+import { type Cluster, connect, type ProgressMark } from '../../../src/client/index.ts';
 import { DELTA_JSON } from '../../../src/client/wire/snapshot-deltas.ts';
 import type { Authorize } from '../../../src/server/index.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -13,13 +13,17 @@ const LONG = Array.from({ length: 4000 }, (_, at) => `ü😀${at}`).join(' ');
 
 /** Returns a machine, and the running calls of its invocation. */
 function buildChat() {
-  const calls: { emit(event: AnyEventObject): void; end(): void }[] = [];
-  const src = fromPromise(({ emit }) => new Promise<void>((end) => calls.push({ emit, end })));
+  const calls: { emit(event: AnyEventObject): void; end(): void; fail(): void }[] = [];
+  const src = fromPromise(({ emit }) => new Promise<void>((end, fail) => calls.push({ emit, end, fail })));
   const chat = createMachine({
     context: { text: LONG, count: 0, owner: 'ann' },
+    meta: { sources: { answer: { retries: 1, backoffMs: 1 } } },
     initial: 'idle',
     on: { SET: { actions: assign(({ event: { type: _, ...fields } }) => fields) } },
-    states: { idle: { on: { ASK: 'answering' } }, answering: { invoke: { src, onDone: 'idle' } } },
+    states: {
+      idle: { on: { ASK: 'answering' } },
+      answering: { invoke: { id: 'answer', src, onDone: 'idle' } },
+    },
   });
   const awaitCall = async (number: number) => {
     await expect.poll(() => calls.length, PATIENT).toBeGreaterThan(number);
@@ -69,6 +73,20 @@ async function openStream(url: string, headers: Record<string, string> = {}, bod
     .pipeTo(sink)
     .catch(() => {});
   return stream;
+}
+
+/** Opens a ref, and lists its tokens as `attempt.position text`. */
+async function followTokens(client: Cluster, replay: boolean) {
+  const ref = await client.actor('chat', 'a').ref({ replay });
+  const tokens: string[] = [];
+  const attemptIds = new Set<string>();
+  ref.on('token', ({ text }, mark) => {
+    const { attemptId, attempt, position } = mark as ProgressMark;
+    tokens.push(`${attempt}.${position} ${text}`);
+    attemptIds.add(attemptId);
+  });
+  await expect.poll(() => ref.connection.getSnapshot().status, PATIENT).toBe('connected');
+  return { attemptIds, expect: (...all: string[]) => expect.poll(() => tokens, PATIENT).toEqual(all) };
 }
 
 it('sends the client deltas, a whole snapshot after a restart, and plain consumers whole snapshots', async () => {
@@ -197,11 +215,68 @@ it('lets authorize decide on deltas and on progress, by the step before each eve
   expect(bob.text).not.toContain('for-ann');
 });
 
-it('replays no progress of earlier steps, or of a deleted actor, to a client that forges a serial number', async () => {
+it('marks each attempt, and replays only the running one to a new ref that asks for it', async () => {
   const { chat, awaitCall } = buildChat();
-  const { urls, client, ask } = await ownNodes({ chat }, 1, {
-    authorize: ({ action }) => action !== 'history',
+  const { urls, client, restart } = await ownNodes({ chat });
+  const open = (replay: boolean) => followTokens(connectRecording(urls[0] as string).client, replay);
+  const emit = async (call: number, text: string) => (await awaitCall(call)).emit({ type: 'token', text });
+  const actor = client.actor('chat', 'a');
+  const witness = await open(false);
+  await actor.send({ type: 'ASK' });
+  await emit(0, 'finished');
+  (await awaitCall(0)).end();
+  await expect.poll(async () => (await actor.getSnapshot())?.value, PATIENT).toBe('idle');
+  await actor.send({ type: 'ASK' });
+  await emit(1, 'failed');
+  (await awaitCall(1)).fail();
+  await emit(2, 'a');
+  await actor.send({ type: 'SET', count: 1 });
+  await emit(2, 'b');
+  await witness.expect('1.0 finished', '1.0 failed', '2.0 a', '2.1 b');
+
+  const [replaying, plain] = [await open(true), await open(false)];
+  const stream = await openStream(`${urls[0]}/actors/chat/a?replay=true`);
+  await emit(2, 'c');
+  await replaying.expect('2.0 a', '2.1 b', '2.2 c');
+  await plain.expect('2.2 c');
+  await stream.until('"c"');
+  expect(stream.text.match(/event: attempt|"attempt":.*\d|"text":"\w+"/g)).toEqual([
+    'event: attempt',
+    '"attempt":2,"position":0',
+    ...['a', 'b', 'c'].map((text) => `"text":"${text}"`),
+  ]);
+
+  await restart();
+  await emit(3, 'again');
+  await replaying.expect('2.0 a', '2.1 b', '2.2 c', '3.0 again');
+  await expect.poll(() => witness.attemptIds.size, PATIENT).toBe(4);
+});
+
+it('replays an answer of 15,000 tokens in full', async () => {
+  const { chat, awaitCall } = buildChat();
+  const { client } = await ownNodes({ chat });
+  await client.actor('chat', 'a').send({ type: 'ASK' });
+  const call = await awaitCall(0);
+  const emitHalf = () => {
+    for (let count = 0; count < 7500; count += 1) call.emit({ type: 'token', text: 'word' });
+  };
+  emitHalf();
+  // An actor may emit 10,000 events a second.
+  const emittedMs = performance.now();
+  await expect.poll(() => performance.now(), PATIENT).toBeGreaterThan(emittedMs + 1000);
+  emitHalf();
+  const ref = await client.actor('chat', 'a').ref({ replay: true });
+  let next = 0;
+  ref.on('token', (_, mark) => {
+    if (mark?.position === next) next += 1;
   });
+  await expect.poll(() => next, PATIENT).toBe(15_000);
+});
+
+it('replays the events from before the latest step only with the history permission', async () => {
+  const { chat, awaitCall } = buildChat();
+  const authorize: Authorize = ({ action, headers }) => action !== 'history' || headers.user === 'ann';
+  const { urls, client, ask } = await ownNodes({ chat }, 1, { authorize });
   const witness = await openStream(`${urls[0]}/actors/chat/a`);
   const emitAfter = async (event: AnyEventObject, call: number, text: string) => {
     await client.actor('chat', 'a').send(event);
@@ -212,11 +287,17 @@ it('replays no progress of earlier steps, or of a deleted actor, to a client tha
   await ask('DELETE', '/actors/chat/a');
   await emitAfter({ type: 'ASK' }, 1, 'of-earlier');
   await emitAfter({ type: 'SET', count: 1 }, 1, 'of-present');
-  const stream = await openStream(
-    `${urls[0]}/actors`,
-    {},
-    { actors: [{ type: 'chat', id: 'a', serial: 1 }] },
-  );
-  await stream.until('of-present');
-  expect(stream.text.match(/of-\w+/g)).toEqual(['of-present']);
+  const listTokens = async (user: string, position: object) => {
+    const actors = [{ type: 'chat', id: 'a', ...position }];
+    const stream = await openStream(`${urls[0]}/actors`, { user }, { actors });
+    await stream.until('of-present');
+    return stream.text.match(/of-\w+/g);
+  };
+  // A client can make up its serial.
+  for (const position of [{ replay: true }, { serial: 1 }]) {
+    expect(await listTokens('ann', position)).toEqual(['of-earlier', 'of-present']);
+    expect(await listTokens('bob', position)).toEqual(['of-present']);
+  }
+  const refused = await ask('POST', '/actors', { actors: [{ type: 'chat', id: 'a', replay: 1 }] });
+  expect(refused.body.text).toBe('actors[0].replay is 1; it takes true or false');
 });

@@ -1,6 +1,7 @@
 import { invariant } from '../../../../machines/assert.ts';
 import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
+import type { ProgressMark } from '../../../client/wire/progress.ts';
 import { DueQueue } from '../../../util/due-queue.ts';
 import { hash } from '../../../util/hash.ts';
 import type { ActorReport, StepReport } from '../executor/protocol.ts';
@@ -47,6 +48,8 @@ type OpenInvocation = {
   seenInCommit: number;
   /** The id of the running attempt. Each retry or restart is a new attempt. */
   attemptId: number | null;
+  /** The mark of the running attempt's latest progress event, or null before the first. */
+  mark: ProgressMark | null;
   /** The wall-clock time at which the latest attempt began. */
   beganMs: number;
   /** Whether a previous owner of the actor had already started this invocation. */
@@ -120,7 +123,6 @@ export class Invocations {
    * tick's quota (`RESUMING.starts`), so recovery slows down when the store is slow.
    */
   readonly #resuming = new Set<OpenInvocation>();
-  #progressSerial = 0;
   #weight = 0;
   #isTicking = false;
   #isStopping = false;
@@ -234,15 +236,16 @@ export class Invocations {
   }
 
   onProgress({ id, event }: Extract<ActorReport, { type: 'progress' }>): void {
-    const actor = this.#running.get(id)?.actor;
-    if (actor === undefined) return;
-    this.#progressSerial = Math.max(this.#progressSerial + 1, Math.floor(1000 * this.#host.wallMs()));
-    this.#host.publishProgress?.({
-      name: actor.name,
-      index: actor.index,
-      serial: this.#progressSerial,
-      event,
-    });
+    const open = this.#running.get(id);
+    if (open === undefined) return;
+    const { actor, child, invocation } = open;
+    const { key } = child;
+    const { attempts: attempt } = invocation;
+    open.mark =
+      open.mark === null
+        ? { attemptId: `${(hash(0, key) >>> 0).toString(36)}-${attempt}`, attempt, position: 0 }
+        : { ...open.mark, position: open.mark.position + 1 };
+    this.#host.publishProgress?.({ name: actor.name, index: actor.index, key, mark: open.mark, event });
   }
 
   onSettled({ id, outcome, retriedError }: Extract<ActorReport, { type: 'settled' }>): void {
@@ -390,6 +393,7 @@ export class Invocations {
       phase: 'waiting',
       seenInCommit: actor.commits,
       attemptId: null,
+      mark: null,
       beganMs: 0,
       isInherited,
       weight: 0,
@@ -518,6 +522,7 @@ export class Invocations {
     invariant(open.attemptId === null, 'an invocation runs one attempt at a time');
     open.phase = 'running';
     open.attemptId = id;
+    open.mark = null;
     open.beganMs = wallMs();
     this.#running.set(id, open);
     this.#resuming.delete(open);

@@ -1,4 +1,5 @@
 import type { JsonText } from '../../../../machines/json.ts';
+import type { ProgressMark } from '../../../client/wire/progress.ts';
 import type { ActorStep } from '../../../runtime/chart-actor.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { Notice } from '../../../wire/notice.ts';
@@ -15,7 +16,7 @@ export type OwnerHost = {
   /** The maximum number of invoked promises that run concurrently; the rest wait. Defaults to `MAX_PROMISES`. */
   readonly maxPromises?: number | undefined;
   /** Sends a progress event to the actor's watchers. Omitted if the host has no clients that watch. */
-  readonly publishProgress?: ((progress: ProgressEvent) => void) | undefined;
+  readonly publishProgress?: ((progress: EmittedProgress) => void) | undefined;
   /** Receives measurements for the metrics. */
   readonly measure?: ((measurement: Measurement) => void) | undefined;
   /**
@@ -68,7 +69,12 @@ export type ProgressEvent = {
   readonly name: string;
   /** The index of the actor's latest committed step. Watchers get the event after that step, if they may read it. */
   readonly index: number;
-  /** Grows with each event. It starts at the owner's time in microseconds, so it keeps growing under the next owner. */
+  /** Grows with each event of the actor, also under its next owner. `ProgressRelay` assigns it. */
   readonly serial: number;
+  /** The key of the invocation. Watchers do not get it, because `authorize` may hide it. */
+  readonly key: string;
+  readonly mark: ProgressMark;
   readonly event: JsonText;
 };
+
+export type EmittedProgress = Omit<ProgressEvent, 'serial'>;

@@ -16,7 +16,7 @@ import { ChartActor, listen } from '../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import { counted } from '../../../util/format.ts';
 import { Owner } from '../../actors/owner/owner.ts';
-import type { OwnerHost, ProgressEvent } from '../../actors/owner/ports.ts';
+import type { EmittedProgress, OwnerHost } from '../../actors/owner/ports.ts';
 import { unavailable } from '../../util/http-error.ts';
 import { type Code, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
@@ -79,7 +79,7 @@ export type WorkerEvent =
   /** This worker needs partitions or has released some, so the other workers should rebalance. */
   | { readonly type: 'rebalance' }
   | { readonly type: 'adopted' }
-  | { readonly type: 'progress'; readonly progress: ProgressEvent }
+  | { readonly type: 'progress'; readonly progress: EmittedProgress }
   /**
    * The worker's session has ended, and its pending requests will never complete. Requests to the actors in `inDoubt`
    * may have been committed; all others were not.
@@ -471,7 +471,7 @@ export class Worker {
       timers: session.timers,
       wallMs,
       hasOtherCode: this.hasOtherCode,
-      publishProgress: (progress: ProgressEvent) => this.events.next({ type: 'progress', progress }),
+      publishProgress: (progress: EmittedProgress) => this.events.next({ type: 'progress', progress }),
       observer: () => null,
       wake: () => this.#wake(),
     };
