@@ -495,6 +495,31 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/stores/postgres/store.test.ts',
     title: 'is fenced',
   },
+  // A long state is rebuilt from texts that other rows hold.
+  {
+    name: 'PostgreSQL deletes the base of a long view that only the actor needs',
+    file: 'src/server/stores/postgres/migrations/0001-initial.sql',
+    search: '(select view_base from actor_rows where name = actor),',
+    replace: '',
+    test: 'test/server/stores/postgres/long-texts.test.ts',
+    title: 'keep their base',
+  },
+  {
+    name: "a child's data keeps its delta from an earlier context",
+    file: 'src/server/actors/model/child-data.ts',
+    search: ' && base === readParentText(child.parent, before as DataSource)',
+    replace: '',
+    test: 'test/server/testing/simulator/actor-run.test.ts',
+    title: 'long contexts',
+  },
+  {
+    name: "a pause keeps the deltas of children from the actor's earlier view",
+    file: 'src/server/actors/model/record.ts',
+    search: 'details: moveDetails(row, view), ',
+    replace: '',
+    test: 'test/server/regressions/each-turn-writes-the-whole-conversation.test.ts',
+    title: 'a call keeps the input',
+  },
   // A read on PostgreSQL needs a lease.
   {
     name: 'worker reads without a lease',

@@ -68,6 +68,11 @@ export function measureDelta([, pieces]: TextDelta): number {
   return measurePieces(pieces);
 }
 
+/** Returns the length of the text that a delta builds. */
+export function lengthAfter([, pieces]: TextDelta): number {
+  return pieces.reduce((sum, piece) => sum + lengthOfPiece(piece), 0);
+}
+
 export function isTextDelta(value: unknown): value is TextDelta {
   if (!Array.isArray(value) || value.length !== 2 || !isCount(value[0]) || !Array.isArray(value[1]))
     return false;
@@ -142,7 +147,7 @@ function isSurrogate(text: string, at: number, half: typeof HIGH | typeof LOW): 
 }
 
 /** Appends a piece, or extends the last one if the new one continues it. */
-function appendPiece(pieces: DeltaPiece[], piece: DeltaPiece): void {
+export function appendPiece(pieces: DeltaPiece[], piece: DeltaPiece): void {
   if (lengthOfPiece(piece) === 0) return;
   const last = pieces.at(-1);
   if (typeof last === 'string' && typeof piece === 'string') pieces[pieces.length - 1] = last + piece;
@@ -156,7 +161,7 @@ function slicePiece(piece: DeltaPiece, from: number, to: number): DeltaPiece {
   return [piece[0] + from, Math.min(piece[1], piece[0] + to)];
 }
 
-function lengthOfPiece(piece: DeltaPiece): number {
+export function lengthOfPiece(piece: DeltaPiece): number {
   return typeof piece === 'string' ? piece.length : piece[1] - piece[0];
 }
 

@@ -7,7 +7,7 @@ import { workers } from '../stores/postgres/workers.ts';
 
 it.runIf(hasPostgres)('a step that only emits does not rewrite the stored context', async () => {
   const chat = createMachine({
-    context: { text: randomBytes(20_000).toString('hex'), count: 0 },
+    context: { text: randomBytes(3500).toString('hex'), count: 0 },
     on: { TOKEN: { actions: emit({ type: 'token' }) }, COUNT: { actions: assign({ count: 1 }) } },
   });
   const { client, sql } = await workers(1, { chat });

@@ -5,14 +5,33 @@ const lineOf = (number: number) => `line ${number} of a long context, ${(number 
 const linesFrom = (first: number, count: number) =>
   Array.from({ length: count }, (_, i) => lineOf(first + i));
 
+const join = (lines: readonly string[]) => new TextEncoder().encode(lines.join());
+
+/** It shares its context with its parent, which goes on changing. It fails unless its lines and bytes stay as they were. */
+const review = createMachine({
+  types: {} as { input: { lines: string[] } },
+  context: ({ input: { lines } }) => ({ lines, end: join(lines).slice(-64) }),
+  initial: 'reading',
+  states: {
+    reading: { after: { 200: 'read' } },
+    read: {
+      type: 'final',
+      entry: ({ context: { lines, end } }) => {
+        if (!(end instanceof Uint8Array) || `${end}` !== `${join(lines).slice(-64)}`)
+          throw new Error('the review has other lines than it was given');
+      },
+    },
+  },
+});
+
 /** Its steps make deltas of every kind, new bases, and views too short for a delta. It keeps few steps. */
 const notes = createMachine({
   id: 'notes',
   meta: { history: 5 },
-  context: { edits: 0, lines: linesFrom(0, 50) },
+  context: { edits: 0, lines: linesFrom(0, 70) },
   initial: 'editing',
   states: {
-    editing: { after: { 300: 'saved' } },
+    editing: { invoke: { src: review, input: ({ context: { lines } }) => ({ lines }), onDone: 'saved' } },
     saved: { on: { EDIT: 'editing' } },
   },
   on: {

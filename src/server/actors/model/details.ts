@@ -112,7 +112,7 @@ type EncodedChild = readonly [
   id: string,
   src: string,
   flags: number,
-  data: string,
+  data: ChildRecord['data'],
   parent: string | null,
   value: Json,
   declared: number | null,

@@ -1,4 +1,5 @@
 import type { AnyEventObject } from 'xstate';
+import type { TextDelta } from '../../../../machines/durable/changes.ts';
 import type { Json } from '../../../../machines/json.ts';
 import type { Patches } from './patches.ts';
 
@@ -67,8 +68,8 @@ export type ChildRecord = MachineRecord & {
   /** The key of the machine's declarations in `Details.declarations`. */
   readonly declared?: number | undefined;
   readonly invocation?: Invocation | undefined;
-  /** The child's `ChildData`, encoded by `values.ts`. */
-  readonly data: string;
+  /** The child's `ChildData`, encoded by `values.ts`, or a delta that builds it. See `child-data.ts`. */
+  readonly data: string | TextDelta;
   /** The keys of the children that `data` refers to. A finished child is stored for as long as it has a ref. */
   readonly refs?: readonly string[] | undefined;
 };
@@ -154,6 +155,8 @@ export type Details = MachineRecord & {
   /** The stack trace of the error that caused the suspension. */
   readonly stack?: string;
   readonly isPaused?: true;
+  /** Set if the store has found the texts of the row damaged, and has replaced them. No code can load such an actor. */
+  readonly isDamaged?: true;
   /** What the view and `events` lack to restore the `RootData` exactly. */
   readonly patches?: Patches | undefined;
   /** The plain JSON of the root's `DelayedEvents`. */

@@ -1,9 +1,10 @@
-import type { ActorRow, ActorSummary } from '../../../../machines/durable/changes.ts';
+import type { ActorRow, ActorSummary, Listing } from '../../../../machines/durable/changes.ts';
 import type { Resting } from '../../../../machines/durable/durable-actor.machine.ts';
 import { type Json, type JsonText, jsonObject, toJson, withoutTypes } from '../../../../machines/json.ts';
 import type { ActorView } from '../../../../machines/operations.ts';
 import { plainText, Repeats, type Types, withTypes } from '../../../client/wire/rich-json.ts';
 import { storageFault } from '../../../wire/values.ts';
+import { type DataSource, readData, shareData, sharesData } from './child-data.ts';
 import { ChildIndex, decodeDetails, encodeDetails } from './details.ts';
 import type { Indexed } from './indexes.ts';
 import { applyTypes, type Path, setAt } from './patches.ts';
@@ -153,7 +154,24 @@ export function withStatus(row: ActorRow, status: 'error' | 'paused', output: st
   const { value, context, $types = [] } = JSON.parse(row.view) as ActorView & { readonly $types?: Types };
   const types = $types.filter(([, field]) => field === 'context');
   const view = withTypes(viewText(value, status, context, output), types);
-  return { ...row, view, summary: { ...row.summary, status } };
+  return { ...row, view, details: moveDetails(row, view), summary: { ...row.summary, status } };
+}
+
+/** Returns the details of a row for another view. They differ if a child shares data with the view. */
+function moveDetails(row: ActorRow, view: JsonText): string {
+  const details = parseDetails(row);
+  if (!details.children?.some(sharesData)) return row.details;
+  const before = { view: row.view, index: ChildIndex.of(details) };
+  return encodeDetails({ ...details, children: shareData(details.children, view, before) });
+}
+
+export const DAMAGED = 'its stored state has a wrong checksum; restore it from a backup or an export';
+
+/** Returns the row that stands for an actor whose texts are damaged. It can only be listed, inspected and deleted. */
+export function damagedRow({ summary, fields }: Listing): ActorRow {
+  const view = viewText(JSON.parse(summary.value), 'error', null, DAMAGED);
+  const details = encodeDetails({ isDamaged: true });
+  return { view, details, dueMs: null, needsRecovery: false, summary, fields };
 }
 
 /** Returns a copy of the row with its status set to `paused`. */
@@ -169,8 +187,8 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): Jso
   const details = parseDetails(row);
   const { version = null, timers = [], children = [], suspended, stack = null } = details;
   const machines = children.filter(({ value }) => value !== undefined);
-  const contexts = decodeChildContexts(machines);
   const index = ChildIndex.of(details);
+  const contexts = decodeChildContexts(machines, { view: row.view, index });
   const idOf = (key?: string) => (key === undefined ? undefined : index.get(key)?.id);
   return toJson({
     version,
@@ -206,11 +224,11 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): Jso
 const MAX_SHOWN = 100_000;
 
 /** Decodes the children's contexts as plain JSON, stopping once their total size exceeds `MAX_SHOWN`. */
-function decodeChildContexts(machines: readonly ChildRecord[]): readonly Json[] {
+function decodeChildContexts(machines: readonly ChildRecord[], source: DataSource): readonly Json[] {
   const contexts: Json[] = [];
   let size = 0;
-  for (const { data } of machines) {
-    const context = (decodePlain(data) as ChildData | undefined)?.context ?? null;
+  for (const machine of machines) {
+    const context = (decodePlain(readData(machine, source)) as ChildData | undefined)?.context ?? null;
     size += measure(context, MAX_SHOWN - size);
     if (size > MAX_SHOWN) return contexts;
     contexts.push(JSON.parse(plainText(context)));

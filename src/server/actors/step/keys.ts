@@ -1,7 +1,13 @@
 import { sha256 } from '@noble/hashes/sha2.js';
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js';
 
-const KEY_BYTES = 12;
+const KEY_DIGITS = 24;
+
+/** The text includes a child's input, which can be long. Node hashes it ten times as fast as the portable code. */
+function hashText(text: string): string {
+  const crypto = globalThis.process?.getBuiltinModule?.('node:crypto');
+  return crypto?.hash('sha256', text) ?? bytesToHex(sha256(utf8ToBytes(text)));
+}
 
 /**
  * Derives the keys of a step's timers, children and messages from the stored cause of that step. A restore brings the
@@ -19,9 +25,9 @@ export class DerivedKeys {
 
   /** @param work says what is started. Its position does not count, because a restored step may start other work, too */
   create(work: readonly unknown[]): string {
-    const text = JSON.stringify([this.#cause, work]);
-    const count = this.#counts.get(text) ?? 0;
-    this.#counts.set(text, count + 1);
-    return `${bytesToHex(sha256(utf8ToBytes(text)).subarray(0, KEY_BYTES))}.${count}`;
+    const digest = hashText(JSON.stringify([this.#cause, work])).slice(0, KEY_DIGITS);
+    const count = this.#counts.get(digest) ?? 0;
+    this.#counts.set(digest, count + 1);
+    return `${digest}.${count}`;
   }
 }

@@ -4,6 +4,7 @@ import { richText } from '../../../client/wire/rich-json.ts';
 import { replaceObjects } from '../../../util/containers.ts';
 import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';
 import { Capture } from '../model/capture.ts';
+import type { DataSource } from '../model/child-data.ts';
 import type { ChildIndex } from '../model/details.ts';
 import {
   type ChildRecord,
@@ -88,6 +89,8 @@ export type LiveChild = {
 export type StoredChildren = {
   readonly details: Details;
   readonly index: ChildIndex;
+  /** What the data of the children is rebuilt from. It may be null after `release`. */
+  readonly source: DataSource | null;
   /** Returns a new ref to a stored child, which is not loaded yet. */
   createRef(record: ChildRecord): Actor;
   /** Reports whether these are the `snapshot.children` of a machine as it was loaded. */

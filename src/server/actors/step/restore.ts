@@ -2,12 +2,14 @@ import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import type { Json, JsonText } from '../../../../machines/json.ts';
 import { define } from '../../../util/containers.ts';
+import { type DataSource, readData, sharesData } from '../model/child-data.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';
 import { ChildIndex } from '../model/details.ts';
 import { isActiveIn, type Migration, runMigrations } from '../model/migration.ts';
 import {
   type ChildData,
   type ChildRecord,
+  DAMAGED,
   type Details,
   decodeView,
   type MachineRecord,
@@ -85,6 +87,7 @@ type StoredMachine = MachineRecord & Pick<Details, 'declared'> & { readonly valu
 class Loader implements StoredChildren {
   details: Details;
   index: ChildIndex;
+  source: DataSource | null;
   hasChanged = false;
   readonly dropped: string[] = [];
   /** The states whose timers and invocations must start after loading. If `ids` is given, only those start. */
@@ -106,7 +109,9 @@ class Loader implements StoredChildren {
 
   constructor(live: LiveActor, row: ActorRow, replacement: Replacement | undefined) {
     this.details = parseDetails(row, live.name);
+    if (this.details.isDamaged) throw new Error(DAMAGED);
     this.index = ChildIndex.of(this.details);
+    this.source = { view: row.view, index: this.index };
     this.#live = live;
     this.#view = row.view;
     this.#replacement = replacement;
@@ -122,7 +127,7 @@ class Loader implements StoredChildren {
     live.timers = this.details.timers?.slice() ?? [];
     this.#loadRoot();
     if (this.#isLazy) this.#registerChildren();
-    else for (const record of this.index.all) this.#loadChild(live.findStored(record), record);
+    else for (const record of this.index.all) this.#loadChild(live.findStored(record), record, this.source);
     live.phase = 'stepping';
   }
 
@@ -142,10 +147,12 @@ class Loader implements StoredChildren {
       xstate.identify(child, record.id, record.key);
       return child;
     }
+    // The ref may outlive `release`. It keeps the row in memory only if it needs it.
+    const source = sharesData(record) ? this.source : null;
     return xstate.createLazyChild(parent, record.id, record.key, (child) =>
       this.#loadLater(() => {
         xstate.completeChild(child);
-        this.#loadChild(child, record);
+        this.#loadChild(child, record, source);
       }),
     );
   }
@@ -155,6 +162,8 @@ class Loader implements StoredChildren {
   }
 
   release(): void {
+    // A `snapshot.children` that was read before can still create refs.
+    if (this.#lazySlots === undefined || !this.index.all.some(sharesData)) this.source = null;
     this.details = {};
     this.index = ChildIndex.of(this.details);
     this.#view = null;
@@ -292,9 +301,10 @@ class Loader implements StoredChildren {
     this.#rebindChildren(actor, nodes, (id) => matches.get(id));
   }
 
-  #loadChild(actor: Actor, record: ChildRecord): void {
+  #loadChild(actor: Actor, record: ChildRecord, source: DataSource | null): void {
     const live = this.#live;
-    const decode = () => live.types.codec.decode(record.data, live) as ChildData;
+    const text = readData(record, source as DataSource);
+    const decode = () => live.types.codec.decode(text, live) as ChildData;
     const { $lost, $events, ...data } = decode();
     if ($events !== undefined) live.addDelayedEvents(actor, $events);
     if (this.#isForStep) live.observe(actor);

@@ -3,6 +3,7 @@ import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { canonical, type Json } from '../../../../machines/json.ts';
 import type { ActorView } from '../../../../machines/operations.ts';
 import { hash } from '../../../util/hash.ts';
+import { shareData } from '../model/child-data.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';
 import type { Indexed } from '../model/indexes.ts';
 import {
@@ -82,7 +83,7 @@ class Saver {
       pathOf,
       this.#collectRefs(referenced),
     );
-    const children = this.#saveChildren(referenced);
+    const children = shareData(this.#saveChildren(referenced), view, this.#live.stored?.source ?? null);
     const parts = timers.length + children.length;
     if (parts > MAX_PARTS) throw new Unstorable(TOO_MANY_PARTS);
     const details: Details = {

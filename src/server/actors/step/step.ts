@@ -648,8 +648,8 @@ export type Shown = {
 /** Reports whether the current code would load the actor unchanged, without a migration. This runs no user code. */
 export function isCurrent(types: ActorTypes, name: string, row: ActorRow): boolean {
   const type = types.get(splitName(name)[0]);
-  const { version = '', code, timers, children } = parseDetails(row, name);
-  if (type === undefined || version !== type.version) return false;
+  const { version = '', code, timers, children, isDamaged } = parseDetails(row, name);
+  if (type === undefined || isDamaged || version !== type.version) return false;
   if (timers !== undefined || children !== undefined) return code === types.fingerprint;
   const value = parseValue(row);
   return resolveNodes(type.machine, value)?.every(({ path }) => isActiveIn(value, path)) === true;

@@ -16,7 +16,7 @@ import {
   toText,
   Writes,
 } from './rows.ts';
-import { VIEW_BYTES, VISIBLE_REQUESTS, WHOLE_VIEW } from './schema.ts';
+import { selectTexts, TEXT_BYTES, VIEW_BYTES, VISIBLE_REQUESTS, WHOLE_VIEW } from './schema.ts';
 import type { Worker } from './worker.ts';
 
 /** The number of rows that a backup fetches in one round trip, by the size of a row. One row can reach 12 MB. */
@@ -84,8 +84,10 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
     }
   }
   yield* all<ActorColumns>(
-    'select * from $schema.actor_rows',
-    'octet_length(view) + octet_length(details) + octet_length(listing)',
+    `select name, index, since_ms, first_step, next_step, due_ms, needs_recovery, listing, ${selectTexts('long_text')},
+       ${TEXT_BYTES} as text_bytes
+     from $schema.actor_rows`,
+    'text_bytes + octet_length(listing)',
     (columns) => ({
       actor: fromText(columns.name),
       index: columns.index,
@@ -215,6 +217,6 @@ async function begin(query: Query): Promise<boolean> {
   // Check again, because a worker may have committed before its session ended.
   if (!(await isEmpty())) return false;
   // Remove the leftover history of deleted actors, whose primary keys could collide with those of the restored history.
-  await query('delete from $schema.steps; delete from $schema.garbage');
+  await query('delete from $schema.steps; delete from $schema.long_texts; delete from $schema.garbage');
   return true;
 }

@@ -13,6 +13,7 @@ import type { ActorType } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
 import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
+import { selectTexts, TEXT_BYTES } from './schema.ts';
 
 /** This file finds actors by their indexed fields (`meta.indexes`), using the table `index_entries`. */
 
@@ -48,11 +49,11 @@ const LOOKUP = `
       where entry > g.prefix || '/' || $3 and entry < g.prefix || '0' order by entry limit $4) e
     order by e.id limit $4),
   found as (
-    select a.*, not $5 or coalesce(sum(octet_length(view) + octet_length(details)) over (
+    select a.*, not $5 or coalesce(sum(${TEXT_BYTES}) over (
       order by name rows between unbounded preceding and 1 preceding), 0) <= ${PAGE_CHARACTERS} as fits
     from page, lateral (select * from $schema.actor_rows where name = $1 || page.id offset 0) a)
   select name, index, since_ms, due_ms, needs_recovery, fits, listing,
-    case when $5 and fits then view end as view, case when $5 and fits then details end as details,
+    ${selectTexts('intact_text', '$5 and fits')},
     case when row_number() over (order by name) = 1 then (select coalesce(json_agg(g), '[]') from (${SELECT_GROUPS}) g) end as groups
   from (select) one left join found on true order by name`;
 

@@ -35,7 +35,7 @@ import {
   type Select,
 } from './lookups.ts';
 import { type ActorColumns, decodeRowColumns, decodeStepColumns, partitionOf, toText } from './rows.ts';
-import { VIEW_BYTES, WHOLE_VIEW } from './schema.ts';
+import { selectTexts, TEXT_BYTES, VIEW_BYTES, WHOLE_VIEW } from './schema.ts';
 import type { Topology } from './worker.ts';
 
 type Reads = Pick<
@@ -131,9 +131,9 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
       const range = beforeMs === undefined ? 'name > $3' : '(since_ms, name) > ($4, $3) and since_ms <= $5';
       const rows = await query<ActorColumns & { fits: boolean }>(
         `select name, index, since_ms, due_ms, needs_recovery, fits, listing,
-           ${withRows ? 'case when fits then view end as view, case when fits then details end as details' : 'null'}
+           ${withRows ? selectTexts('intact_text', 'fits') : 'null'}
          from (
-           select *, ${earlier(withRows ? 'octet_length(view) + octet_length(details)' : '0', order)} <= ${PAGE_CHARACTERS} as fits
+           select *, ${earlier(withRows ? TEXT_BYTES : '0', order)} <= ${PAGE_CHARACTERS} as fits
            from (
              select a.* from unnest($1::text[]) g (summary), lateral (
                select * from $schema.actor_rows where summary = g.summary collate "C" and ${range} order by ${order} limit $2) a
@@ -217,7 +217,7 @@ function openActorReads(database: Database, read: Query, host: ReadHost): Pick<R
   );
   const readRow: Reads['readRow'] = async (type, id) => {
     const found = await find(nameOf(type, id));
-    return { row: found.view === null ? null : decodeRowColumns(found), index: found.position };
+    return { row: found.listing === null ? null : decodeRowColumns(found), index: found.position };
   };
   const readActor: Reads['read'] = async (type, id) => {
     const name = nameOf(type, id);
@@ -231,7 +231,7 @@ function openActorReads(database: Database, read: Query, host: ReadHost): Pick<R
       outcome: withDeadLetters(outcome, JSON.parse(found.oldest), found.dead_letters),
       index: found.position,
     });
-    if (found.view === null) return responseWith(ABSENT);
+    if (found.listing === null) return responseWith(ABSENT);
     const row = decodeRowColumns(found);
     const actor = await new Promise<Shown | Refusal>((resolve) => showActor(host, name, row, resolve));
     if ('code' in actor) return { outcome: actor, index: null };

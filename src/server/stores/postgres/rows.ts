@@ -33,6 +33,8 @@ import {
   type StoredActor,
   timeField,
 } from '../../../wire/stored-actors.ts';
+import { damagedRow } from '../../actors/model/record.ts';
+import { type LoadedText, type LongText, loadLongText, writeLongText } from './long-texts.ts';
 import { SEPARATOR } from './schema.ts';
 import { type Base, extendBase, formatDelta } from './step-views.ts';
 
@@ -91,9 +93,12 @@ export type PostgresActor = StoredActor & {
   readonly born: number;
   readonly key: string;
   readonly base?: Base | undefined;
+  /** How its texts are stored, if they are long. */
+  readonly longView?: LongText | undefined;
+  readonly longDetails?: LongText | undefined;
 };
 
-/** A row of `actor_rows`. */
+/** A row of `actor_rows` with its whole texts. A long text that is damaged is null. */
 export type ActorColumns = {
   readonly name: string;
   readonly index: number;
@@ -104,12 +109,18 @@ export type ActorColumns = {
   readonly due_ms: number | null;
   readonly needs_recovery: boolean;
   readonly summary: string;
-  readonly view: JsonText;
-  readonly details: string;
+  readonly view: JsonText | null;
+  readonly details: string | null;
   readonly listing: string;
 };
 
-export function decodeActor(columns: ActorColumns): PostgresActor {
+/** An existing actor as the SQL function `load_actors` returns it. */
+export type LoadedColumns = ActorColumns & {
+  readonly long_view: LoadedText | null;
+  readonly long_details: LoadedText | null;
+};
+
+export function decodeActor(columns: LoadedColumns): PostgresActor {
   const {
     index,
     born,
@@ -119,18 +130,27 @@ export function decodeActor(columns: ActorColumns): PostgresActor {
     summary: key,
   } = columns;
   const row = decodeRowColumns(columns);
-  return { row, index, sinceMs, firstStep, nextStep, born, key };
+  const actor = { row, index, sinceMs, firstStep, nextStep, born, key };
+  const { view, details, long_view: longView, long_details: longDetails } = columns;
+  if (view === null || details === null || (longView === null && longDetails === null)) return actor;
+  return {
+    ...actor,
+    longView: longView ? loadLongText(longView) : undefined,
+    longDetails: longDetails ? loadLongText(longDetails) : undefined,
+  };
 }
 
 export function decodeRowColumns(
   columns: Pick<ActorColumns, 'view' | 'details' | 'listing'> & Partial<ActorColumns>,
 ): ActorRow {
+  const listing = decodeListing(JSON.parse(columns.listing));
+  if (columns.view === null || columns.details === null) return damagedRow(listing);
   return {
     view: fromText(columns.view),
     details: fromText(columns.details),
     dueMs: columns.due_ms ?? null,
     needsRecovery: columns.needs_recovery ?? false,
-    ...decodeListing(JSON.parse(columns.listing)),
+    ...listing,
   };
 }
 
@@ -168,7 +188,7 @@ type Count = { readonly type: string; readonly summary: ActorSummary; readonly c
  */
 type List = (string | number | boolean | null)[];
 
-const GARBAGE_DELAYS = { outcomes: '0', steps: '1 minute', tombstone: '1 hour' } as const;
+const GARBAGE_DELAYS = { outcomes: '0', bases: '0', steps: '1 minute', tombstone: '1 hour' } as const;
 
 /** Collects the rows that one transaction writes. */
 export class Writes {
@@ -178,6 +198,7 @@ export class Writes {
   readonly #originals = new Map<string, ActorRow | null>();
   readonly #counts = new Map<string, Count>();
   readonly #steps: List = [];
+  readonly #appended: List = [];
   readonly #garbage: List = [];
   readonly #requests: List = [];
   readonly #sent: List = [];
@@ -240,10 +261,12 @@ export class Writes {
     for (const [name, actor] of this.#actors) {
       if (actor === null) deleted.push(toText(name));
       else {
-        const { row, index, born, firstStep, nextStep, sinceMs, key } = actor;
+        const { row, index, born, firstStep, nextStep, sinceMs, key, longView, longDetails } = actor;
         rows.push(toText(name), partitionOf(name), index, born, firstStep, nextStep, sinceMs);
-        rows.push(row.dueMs, row.needsRecovery, key, toText(row.view), toText(row.details));
-        rows.push(JSON.stringify(encodeListing(row)));
+        rows.push(row.dueMs, row.needsRecovery, key, JSON.stringify(encodeListing(row)));
+        rows.push(longView?.column ?? toText(row.view), longView?.base ?? null);
+        rows.push(longDetails?.column ?? toText(row.details), longDetails?.base ?? null);
+        rows.push((longView ? row.view.length : 0) + (longDetails ? row.details.length : 0));
       }
     }
     for (const [key, { type, summary, count }] of this.#counts)
@@ -258,6 +281,7 @@ export class Writes {
       this.#requests,
       ...messages,
       ...this.#listEntries(),
+      this.#appended,
     ].map((list) => (list.length === 0 ? null : list.join(SEPARATOR)));
   }
 
@@ -272,12 +296,12 @@ export class Writes {
     return lists;
   }
 
-  #advance(
-    { name, timeMs, delta, emitted, step }: ActorChange,
-    row: ActorRow,
-    own: number,
-    before: PostgresActor | null,
-  ): PostgresActor {
+  #advance(change: ActorChange, row: ActorRow, own: number, before: PostgresActor | null): PostgresActor {
+    const { name, timeMs, delta, emitted, step } = change;
+    const longView = this.#writeText(change, 'view', own, before?.row, before?.longView);
+    const longDetails = this.#writeText(change, 'details', own, before?.row, before?.longDetails);
+    if (before?.longDetails && before.longDetails.base !== longDetails?.base)
+      this.#discard('bases', name, own);
     const { summary } = row;
     const was = before?.row.summary;
     const key =
@@ -295,7 +319,8 @@ export class Writes {
       firstStep = first;
       // Store the step as a delta from an earlier step, its base. A base cannot be deleted while a step needs it, so
       // start a new base after `part` steps. Also start one when the deltas together are larger than the full view.
-      if (base && before && delta?.view && number - base.number < part && base.weight < row.view.length)
+      if (longView !== undefined) base = undefined;
+      else if (base && before && delta?.view && number - base.number < part && base.weight < row.view.length)
         base = extendBase(base, before.row.view, delta.view);
       else base = { index: own, number, delta: null, weight: 0 };
       this.#step(
@@ -304,17 +329,35 @@ export class Writes {
         number,
         before?.index ?? 0,
         { cause, view: row.view, emitted: emitted ?? '[]' },
-        base,
+        longView ?? base,
         isSameSummary(was, summary),
       );
     } else if (row.view !== before?.row.view) base = undefined;
     if (emitted !== undefined) index = own;
-    return { row, index, sinceMs, firstStep, nextStep, born, key, base };
+    return { row, index, sinceMs, firstStep, nextStep, born, key, base, longView, longDetails };
+  }
+
+  /** Appends to the base of a text what a change has added. Returns undefined if the text is short. */
+  #writeText(
+    { name, row, delta }: ActorChange,
+    field: 'view' | 'details',
+    index: number,
+    before: ActorRow | undefined,
+    stored: LongText | undefined,
+  ): LongText | undefined {
+    const change = { before: before?.[field] ?? '', after: (row as ActorRow)[field], delta: delta?.[field] };
+    const written = writeLongText(stored, change, index);
+    if (written === undefined) return undefined;
+    const { text, appended } = written;
+    // No escaping is needed, because both texts consist of the output of `JSON.stringify`.
+    if (appended !== '') this.#appended.push(toText(name), field, text.base, text.baseBytes, appended);
+    return text;
   }
 
   #delete(name: string, index: number, before: PostgresActor): null {
     this.#step(name, index, -1, before.index, { cause: '{}', view: DELETED_VIEW, emitted: '[]' });
     this.#discard('steps', name, index, before.nextStep);
+    if (before.longDetails !== undefined) this.#discard('bases', name, index);
     this.#discard('tombstone', name, index);
     this.#discard('outcomes', name, index);
     return null;
@@ -339,14 +382,15 @@ export class Writes {
     number: number,
     before: number,
     { cause, view, emitted }: StoredStep,
-    base?: Base,
+    base?: Base | LongText,
     keepsState = false,
   ): void {
     this.#steps.push(toText(name), index, number, before, toText(cause));
     // The delta's offsets stay valid after escaping, because `toText` never changes the output of `JSON.stringify`.
-    if (base?.delta == null) this.#steps.push(toText(view), toText(emitted), null, null);
-    else this.#steps.push(formatDelta(base.delta, view), toText(emitted), base.index, view.length);
-    this.#steps.push(keepsState);
+    if (base?.delta == null) this.#steps.push(toText(view), null, null, null);
+    else if ('column' in base) this.#steps.push(base.column, null, base.base, view.length);
+    else this.#steps.push(formatDelta(base.delta, view), base.index, null, view.length);
+    this.#steps.push(toText(emitted), keepsState);
   }
 
   /** Schedules garbage collection of an actor's data up to `index`. Of its steps, those from `firstStep` on stay. */

@@ -38,10 +38,26 @@ export function mayBeCut(texts: readonly string[]): boolean {
 }
 
 /** SQL that returns the full view (the client-visible state) of the `steps` row `s`, applying its delta if needed. */
-export const WHOLE_VIEW = `case when s.base is null then s.view else $schema.apply_delta(
+export const WHOLE_VIEW = `case when s.long_base is not null then $schema.long_text(s.name, 'view', s.long_base, s.view)
+  when s.base is null then s.view else $schema.apply_delta(
   (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end`;
 /** SQL that returns the approximate size of the full view of the `steps` row `s`, without applying its delta. */
 export const VIEW_BYTES = 'coalesce(s.length, octet_length(s.view))';
+
+/**
+ * SQL for the columns `view` and `details` of a row of `actor_rows`, as whole texts.
+ * @param read the SQL function that rebuilds a long text. If that is damaged, one fails and the other returns null
+ * @param condition both columns are null unless this holds
+ */
+export function selectTexts(read: 'long_text' | 'intact_text', condition = 'true'): string {
+  const select = (
+    field: string,
+  ) => `case when not (${condition}) then null when ${field}_base is null then ${field}
+    else $schema.${read}(name, '${field}', ${field}_base, ${field}) end as ${field}`;
+  return `${select('view')}, ${select('details')}`;
+}
+/** SQL that returns the approximate size of those two texts, without applying their deltas. */
+export const TEXT_BYTES = 'octet_length(view) + octet_length(details) + long_length';
 
 /** SQL for the outcome of the `requests` row `r` once it is erased, in the form of `encodeOutcome` in rows.ts. */
 const ERASED_OUTCOME = `case when starts_with(r.outcome, '{') then '${JSON.stringify(ERASED.refusal)}'

@@ -5,8 +5,10 @@ import { composeDeltas, measureDelta } from '../../../wire/delta.ts';
 /**
  * This file delta-encodes the views (client-visible actor states) in the table `steps`. A step stores either its full
  * view, or a delta from an earlier full view, called its base. The SQL function `apply_delta` decodes it. Offsets are
- * in UTF-8 bytes, because PostgreSQL cannot count UTF-16 code units.
+ * in UTF-8 bytes, because PostgreSQL cannot count UTF-16 code units. A long view has its base in `long-texts.ts`.
  */
+
+const CHECKSUM_DIGITS = 8;
 
 /** The step from which an actor's next views are delta-encoded. It is only cached, so a load starts a new base. */
 export type Base = {
@@ -30,14 +32,21 @@ export function extendBase(
 }
 
 /** Serializes a delta for the SQL function `apply_delta`, with a checksum of the resulting `view`. */
-export function formatDelta([, pieces]: TextDelta, view: string): string {
-  const checksum = hash('sha256', view).slice(0, 8);
+export function formatDelta([, pieces]: TextDelta, view: string | Buffer): string {
+  const checksum = hash('sha256', view).slice(0, CHECKSUM_DIGITS);
   const toUtf8 = (piece: DeltaPiece) =>
     isAscii(piece) ? piece : Buffer.from(piece as string, 'latin1').toString();
   return checksum + JSON.stringify(pieces.map(toUtf8));
 }
 
-function countInBytes(before: string, delta: TextDelta): TextDelta {
+/** The reverse of `formatDelta`. It drops the checksum, which only the database verifies. */
+export function parseDelta(column: string): TextDelta {
+  const pieces: readonly DeltaPiece[] = JSON.parse(column.slice(CHECKSUM_DIGITS));
+  return [0, pieces.map((piece) => (typeof piece === 'string' ? toBytes(piece) : piece))];
+}
+
+/** Converts a delta from the text `before` to offsets in bytes, and to literals with one character per byte. */
+export function countInBytes(before: string, delta: TextDelta): TextDelta {
   const [checksum, pieces] = delta;
   if (isAscii(before) && pieces.every(isAscii)) return delta;
   const offsets = pieces.flatMap((piece) => (typeof piece === 'string' ? [] : piece)).sort((a, b) => a - b);
@@ -49,10 +58,14 @@ function countInBytes(before: string, delta: TextDelta): TextDelta {
     previous = offset;
   }
   const convert = (piece: DeltaPiece): DeltaPiece => {
-    if (typeof piece === 'string') return Buffer.from(piece).toString('latin1');
+    if (typeof piece === 'string') return toBytes(piece);
     return [bytesAt.get(piece[0]) as number, bytesAt.get(piece[1]) as number];
   };
   return [checksum, pieces.map(convert)];
+}
+
+function toBytes(text: string): string {
+  return Buffer.from(text).toString('latin1');
 }
 
 /** False if the piece is literal text with a non-ASCII character. A range of the old text counts as ASCII. */

@@ -22,6 +22,7 @@ import {
   decodeOutcome,
   encodeClientId,
   fromText,
+  type LoadedColumns,
   type PostgresActor,
   partitionOf,
   toText,
@@ -534,13 +535,13 @@ export class PostgresStore implements ActorStore {
     );
     if (missing.size === 0) return;
     type Row = { readonly has_keys: boolean } & (
-      | ActorColumns
-      | { readonly name: string; readonly view: null }
+      | LoadedColumns
+      | { readonly name: string; readonly listing: null }
     );
     const rows = await this.#rows<Row>('load_actors', [[...missing.keys()]]);
     for (const row of rows) {
       const entry = missing.get(row.name) as Entry;
-      entry.stored = row.view === null ? null : decodeActor(row);
+      entry.stored = row.listing === null ? null : decodeActor(row);
       entry.keys = row.has_keys ? null : [];
     }
     if (rows.length < missing.size) return this.#readRows(loads);

@@ -24,6 +24,7 @@ const FILES = [
   'client/ref',
   'server/regressions/restore-bills-under-new-keys',
   'server/regressions/deleted-actor-stays-in-its-keys',
+  'server/regressions/each-turn-writes-the-whole-conversation',
 ];
 
 describe.runIf(hasPostgres).each(FILES)('%s', async (file) => {

@@ -284,7 +284,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     await expect(sql('select context from $schema.history')).rejects.toThrow('wrong checksum');
     expect(await ask('GET', '/actors/long/a/history')).toMatchObject({
       status: 503,
-      body: { text: expect.stringMatching(/^a step of a history is damaged/) },
+      body: { text: expect.stringMatching(/^a stored state is damaged/) },
     });
   });
 

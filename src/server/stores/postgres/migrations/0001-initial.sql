@@ -87,13 +87,29 @@ create table actor_rows (
   view text not null,
   details text not null,
   -- The summary and the indexed fields, as the JSON of an EncodedListing.
-  listing text not null
+  listing text not null,
+  -- If one of these is set, view or details holds only a delta from that base in long_texts. long_length is the total
+  -- length of the texts that such deltas build.
+  view_base bigint,
+  details_base bigint,
+  long_length int not null default 0
 ) with (fillfactor = 70);
 -- These indexes are partial, so that the planner cannot pick one of them for a lookup by name and scan it whole.
 create index on actor_rows (summary, name) where summary is not null;
 create index on actor_rows (summary, since_ms, name) where summary is not null;
 create index on actor_rows (due_ms, name) where due_ms is not null;
 create index on actor_rows (partition) where needs_recovery;
+
+-- The bases of long views and details; see long-texts.ts. A base is named after the commit index at which it began, and
+-- is the concatenation of its parts. stop is the offset in bytes at which a part ends. No row is ever updated.
+create table long_texts (
+  base bigint,
+  stop int,
+  name text collate "C",
+  field text collate "C",
+  part text not null,
+  primary key (name, field, base, stop)
+);
 
 -- Counts actors by type and summary (state, status, version). Each worker updates its own shard, to avoid locks.
 create table summaries (
@@ -124,6 +140,8 @@ create table steps (
   length int,
   -- Whether the actor has the same state value and status as before this step.
   keeps_state boolean not null default false,
+  -- Takes the place of base if the view is long, and names a base in long_texts.
+  long_base bigint,
   primary key (name, index)
 );
 
@@ -131,12 +149,13 @@ create table steps (
 do $$ begin
   if exists (select from pg_settings where name = 'default_toast_compression' and 'lz4' = any(enumvals)) then
     execute 'alter table actor_rows alter view set compression lz4, alter details set compression lz4';
+    execute 'alter table long_texts alter part set compression lz4';
     execute 'alter table steps alter view set compression lz4';
   end if;
 end $$;
 
 -- An actor's data up to index that sweep removes when it is due: 'steps' numbered below first_step, the 'tombstone' of
--- its deletion, or the 'outcomes' in its idempotency records. Steps wait, so that slow streams can catch up.
+-- its deletion, unused 'bases', or the 'outcomes' in its idempotency records. Steps wait, so that slow streams can catch up.
 create table garbage (
   due timestamptz not null,
   index bigint,
@@ -215,7 +234,7 @@ create function awaits_leases() returns boolean language plpgsql $settings as $$
 end $$;
 
 create function abort_restore() returns void language plpgsql $settings as $$ begin
-  truncate actor_rows, summaries, index_entries, steps, garbage, requests;
+  truncate actor_rows, long_texts, summaries, index_entries, steps, garbage, requests;
   -- Delete only the restored messages, which have position 0. Applications may have sent others during the restore.
   delete from outbox where position = 0;
   update store set restore_time = null, restore_parts = -1 where is_one;
@@ -360,24 +379,33 @@ end $$;
 -- them.
 create function write(batch_position bigint,
   new_rows text, deleted text, counts text, new_steps text, old_steps text, new_requests text, sent text,
-  taken text, kept text, discarded text, old_entries text, new_entries text) returns void language plpgsql $settings as $$
+  taken text, kept text, discarded text, old_entries text, new_entries text, appended text) returns void language plpgsql $settings as $$
 declare
   fields text[];
 begin
   if new_rows is not null then
     fields := string_to_array(new_rows, E'\x01,');
-    insert into actor_rows (name, partition, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details, listing)
+    insert into actor_rows (name, partition, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, listing,
+      view, view_base, details, details_base, long_length)
     select fields[at + 0], fields[at + 1]::smallint, fields[at + 2]::bigint, fields[at + 3]::bigint,
       fields[at + 4]::bigint, fields[at + 5]::bigint, fields[at + 6]::bigint, nullif(fields[at + 7], '')::float8,
-      fields[at + 8]::boolean, fields[at + 9], fields[at + 10], fields[at + 11], fields[at + 12]
-    from generate_series(1, cardinality(fields), 13) at
+      fields[at + 8]::boolean, fields[at + 9], fields[at + 10], fields[at + 11], nullif(fields[at + 12], '')::bigint,
+      fields[at + 13], nullif(fields[at + 14], '')::bigint, fields[at + 15]::int
+    from generate_series(1, cardinality(fields), 16) at
     on conflict (name) do update set
       index = excluded.index, born = excluded.born, first_step = excluded.first_step, next_step = excluded.next_step,
       since_ms = excluded.since_ms, due_ms = excluded.due_ms, needs_recovery = excluded.needs_recovery,
       summary = excluded.summary, listing = excluded.listing,
+      view_base = excluded.view_base, details_base = excluded.details_base, long_length = excluded.long_length,
       -- Assigning a column to itself keeps its TOAST pointer. An equal new value would be written to the WAL again.
       view = case when actor_rows.view = excluded.view then actor_rows.view else excluded.view end,
       details = case when actor_rows.details = excluded.details then actor_rows.details else excluded.details end;
+  end if;
+  if appended is not null then
+    fields := string_to_array(appended, E'\x01,');
+    insert into long_texts (name, field, base, stop, part)
+    select fields[at + 0], fields[at + 1], fields[at + 2]::bigint, fields[at + 3]::int, fields[at + 4]
+    from generate_series(1, cardinality(fields), 5) at;
   end if;
   if deleted is not null then
     fields := string_to_array(deleted, E'\x01,');
@@ -400,11 +428,11 @@ begin
   end if;
   if new_steps is not null then
     fields := string_to_array(new_steps, E'\x01,');
-    insert into steps (name, index, number, before, cause, view, emitted, base, length, keeps_state)
+    insert into steps (name, index, number, before, cause, view, base, long_base, length, emitted, keeps_state)
     select fields[at + 0], fields[at + 1]::bigint, fields[at + 2]::bigint, fields[at + 3]::bigint, fields[at + 4],
-      fields[at + 5], fields[at + 6], nullif(fields[at + 7], '')::bigint, nullif(fields[at + 8], '')::int,
-      fields[at + 9]::boolean
-    from generate_series(1, cardinality(fields), 10) at;
+      fields[at + 5], nullif(fields[at + 6], '')::bigint, nullif(fields[at + 7], '')::bigint,
+      nullif(fields[at + 8], '')::int, fields[at + 9], fields[at + 10]::boolean
+    from generate_series(1, cardinality(fields), 11) at;
   end if;
   if old_steps is not null then
     fields := string_to_array(old_steps, E'\x01,');
@@ -459,7 +487,7 @@ end $$;
 create function commit_changes(
   own text, lease_ms int, previous bigint, latest bigint, touched smallint[], epochs bigint[],
   new_rows text, deleted text, counts text, new_steps text, old_steps text, new_requests text, sent text,
-  taken text, kept text, discarded text, old_entries text, new_entries text
+  taken text, kept text, discarded text, old_entries text, new_entries text, appended text
 ) returns boolean language plpgsql $settings as $$
 declare
   stored bigint;
@@ -472,10 +500,28 @@ begin
     if stored is distinct from previous or cardinality(touched) <> (
       select count(*) from unnest(touched, epochs) t (partition, epoch) join partitions p using (partition, epoch)
       where p.session = own) then return false; end if;
-    perform write(case when sent is not null then nextval('outbox_position') end, new_rows, deleted, counts, new_steps, old_steps, new_requests, sent, taken, kept, discarded, old_entries, new_entries);
+    perform write(case when sent is not null then nextval('outbox_position') end, new_rows, deleted, counts, new_steps, old_steps, new_requests, sent, taken, kept, discarded, old_entries, new_entries, appended);
   end if;
   update sessions set last_index = latest, expires_at = clock_timestamp() + lease_ms * interval '1 ms' where session = own;
   return true;
+end $$;
+
+-- Rebuilds a long view or long details from a base in long_texts and a delta.
+create function long_text(actor text, own_field text, own_base bigint, delta text) returns text language plpgsql stable $settings as $$ begin
+  return apply_delta((
+    select string_agg(t.part, '' order by t.stop) from long_texts t where t.name = actor and t.field = own_field and t.base = own_base), delta);
+end $$;
+
+-- Like long_text, but returns null if the text is corrupt, so that a query for many actors does not fail.
+create function intact_text(actor text, own_field text, own_base bigint, delta text) returns text language plpgsql stable as $$ begin
+  return $schema.long_text(actor, own_field, own_base, delta);
+exception when data_corrupted or data_exception then return null;
+end $$;
+
+-- Returns what the owner needs to continue the base of a long text, as a LoadedText of long-texts.ts.
+create function describe_text(actor text, own_field text, own_base bigint, delta text) returns json language plpgsql stable $settings as $$ begin
+  return json_build_array(own_base,
+    (select t.stop from long_texts t where t.name = actor and t.field = own_field and t.base = own_base order by t.stop desc limit 1), delta);
 end $$;
 
 -- Loads actors by name, and stops early at a size limit. A missing actor has null columns. has_keys is true if the
@@ -483,15 +529,20 @@ end $$;
 -- row type would make a call wait for a lock before lock_timeout applies.
 create function load_actors(names text[]) returns table (
   name text, has_keys boolean, index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint,
-  due_ms numeric, needs_recovery boolean, summary text, view text, details text, listing text
+  due_ms numeric, needs_recovery boolean, summary text, view text, details text, listing text, long_view json, long_details json
 ) language plpgsql stable $settings set extra_float_digits = 3 as $$
 declare
   bytes int := 0;
 begin
-  for name, has_keys, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details, listing in
+  for name, has_keys, index, born, first_step, next_step, since_ms, due_ms, needs_recovery, summary, view, details, listing,
+    long_view, long_details in
     select n.name,
       coalesce((select starts_with(key, n.name || E'\n') from requests where key > n.name || E'\n' order by key limit 1), false),
-      a.index, a.born, a.first_step, a.next_step, a.since_ms, a.due_ms::text::numeric, a.needs_recovery, a.summary, a.view, a.details, a.listing
+      a.index, a.born, a.first_step, a.next_step, a.since_ms, a.due_ms::text::numeric, a.needs_recovery, a.summary,
+      case when a.view_base is null then a.view else intact_text(a.name, 'view', a.view_base, a.view) end,
+      case when a.details_base is null then a.details else intact_text(a.name, 'details', a.details_base, a.details) end, a.listing,
+      case when a.view_base is not null then describe_text(a.name, 'view', a.view_base, a.view) end,
+      case when a.details_base is not null then describe_text(a.name, 'details', a.details_base, a.details) end
     from unnest(names) n (name) left join lateral (select * from actor_rows a where a.name = n.name offset 0) a on true
   loop
     return next;
@@ -502,7 +553,7 @@ end $$;
 
 -- Returns the view of a step, or null if the step is trimmed or corrupt.
 create function intact_view(actor text, step_index bigint) returns text language plpgsql stable $settings as $$ begin
-  return (select case when s.base is null then s.view else $schema.apply_delta(
+  return (select case when s.long_base is not null then long_text(s.name, 'view', s.long_base, s.view) when s.base is null then s.view else $schema.apply_delta(
   (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end from steps s where s.name = actor and s.index = step_index);
 exception when data_corrupted then return null;
 end $$;
@@ -633,6 +684,17 @@ returns table (name text, due_ms numeric) language plpgsql stable $settings set 
   end loop;
 end $$;
 
+-- Deletes the bases of an actor that began up to an index, and that neither its row nor a step needs. A concurrent commit
+-- uses only the bases that the row has already, or later ones.
+create function delete_bases(actor text, most_index bigint) returns void language plpgsql $settings as $$ begin
+  if not exists(select from long_texts where name = actor) then return; end if;
+  delete from long_texts where name = actor and field = 'details'
+    and base < least(most_index + 1, (select details_base from actor_rows where name = actor));
+  delete from long_texts where name = actor and field = 'view'
+    and base < least(most_index + 1, (select view_base from actor_rows where name = actor),
+      (select long_base from steps where name = actor and long_base is not null order by index limit 1));
+end $$;
+
 -- Garbage-collects a batch of old idempotency records, history steps and sessions. Returns true if more remain. All
 -- transactions that called send before settled_ms have ended, so only records that expired before then are deleted.
 create function sweep(floor_keys text[], floor_series text[], floors bigint[], settled_ms bigint, most int)
@@ -675,6 +737,9 @@ begin
       -- Keep any step that a remaining step's delta is based on, and all later steps, so that streams see no gap.
       select min(base) into oldest_base from steps where name = old.name and index <= old.index and number >= old.first_step;
       delete from steps where name = old.name and index <= least(old.index, oldest_base - 1) and number between 0 and old.first_step - 1;
+      perform delete_bases(old.name, old.index);
+    elsif old.kind = 'bases' then
+      perform delete_bases(old.name, old.index);
     else
       delete from steps where name = old.name and index = old.index;
       update partitions set purged_index = old.index where partition = old.partition and purged_index < old.index;
@@ -696,7 +761,7 @@ begin
   return most in (cardinality(expired), swept, erased);
 end $$;
 
--- Rebuilds a step's view from its base and a delta. The delta is 8 hex digits of the result's SHA-256, followed by a
+-- Rebuilds a text from its base and a delta. The delta is 8 hex digits of the result's SHA-256, followed by a
 -- JSON array of literal strings and byte ranges of the base.
 create function apply_delta(base text, delta text) returns text language plpgsql stable as $$
 declare
@@ -707,7 +772,7 @@ begin
       else substr(source, (piece ->> 0)::int + 1, (piece ->> 1)::int - (piece ->> 0)::int) end, '' order by place)
     into built from json_array_elements(substr(delta, 9)::json) with ordinality p (piece, place);
   if left(encode(sha256(built), 'hex'), 8) is distinct from left(delta, 8) then
-    raise 'a step of a history is damaged: its rebuilt state has a wrong checksum' using errcode = 'XX001';
+    raise 'a stored state is damaged: its rebuilt text has a wrong checksum' using errcode = 'XX001';
   end if;
   return convert_from(built, 'UTF8');
 end $$;
@@ -741,7 +806,9 @@ declare
   own text;
 begin
   for own, "position", index, since_ms, view, details, listing, dead_letters in
-    select names[p.place], p.position, a.index, a.since_ms, a.view, a.details, a.listing,
+    select names[p.place], p.position, a.index, a.since_ms,
+      case when a.view_base is null then a.view else intact_text(a.name, 'view', a.view_base, a.view) end,
+      case when a.details_base is null then a.details else intact_text(a.name, 'details', a.details_base, a.details) end, a.listing,
       (select count(*) from outbox o where o.receiver = names[p.place] and o.is_dead_letter)
     from positions(names, homes) p
     left join lateral (select * from actor_rows where name = names[p.place] offset 0) a on true order by p.place
@@ -785,6 +852,7 @@ begin
     select w.place, s.index, greatest(s.before, (select floor from store where is_one)),
       case
         when w.is_brief and s.keeps_state then ''
+        when s.long_base is not null then long_text(s.name, 'view', s.long_base, s.view)
         when s.base is null then s.view
         else $schema.apply_delta((select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view)
       end, s.emitted
@@ -811,6 +879,7 @@ exception when data_exception or program_limit_exceeded then
   end;
 end $$;
 
+-- The views read long_texts themselves. Within a function, that would need a privilege of their readers.
 create view actors as
   select replace(replace(split_part(name, '/', 1), '%2F', '/'), '%25', '%') as type,
     substr(name, strpos(name, '/') + 1) as id,
@@ -821,7 +890,9 @@ create view actors as
     to_timestamp(nullif(since_ms, 0) / 1000.0) as since,
     to_timestamp(case when due_ms < 9e15 then due_ms / 1000 when due_ms is not null then 'infinity' end) as next_timer,
     index
-  from actor_rows, as_jsonb(view) snapshot;
+  from actor_rows a, as_jsonb(case when a.view_base is null then a.view else $schema.apply_delta(
+    (select string_agg(t.part, '' order by t.stop) from long_texts t where t.name = a.name and t.field = 'view' and t.base = a.view_base),
+    a.view) end) snapshot;
 
 create view history as
   select replace(replace(split_part(name, '/', 1), '%2F', '/'), '%25', '%') as type,
@@ -829,7 +900,9 @@ create view history as
     s.index, to_timestamp((step ->> 'time')::numeric / 1000) as time, step ->> 'cause' as cause, step -> 'event' as event,
     snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context,
     coalesce(step -> 'earlierEvents', '[]') as earlier_events
-  from steps s join actor_rows a using (name), as_jsonb(case when s.base is null then s.view else $schema.apply_delta(
+  from steps s join actor_rows a using (name), as_jsonb(case when s.long_base is not null then $schema.apply_delta(
+    (select string_agg(t.part, '' order by t.stop) from long_texts t where t.name = s.name and t.field = 'view' and t.base = s.long_base),
+    s.view) when s.base is null then s.view else $schema.apply_delta(
   (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end) snapshot, as_jsonb(s.cause) step
   where s.index >= a.born and s.number >= a.first_step;
 
