@@ -168,7 +168,7 @@ test.each([
   [() => {}, 'event.note.0 is a Function'],
   [Symbol('a'), 'event.note.0 is a Symbol'],
   [Promise.resolve(), 'event.note.0 is a Promise'],
-  [new Map([['a', new Float32Array(1)]]), 'event.note.0.0.1 is a Float32Array'],
+  [new Map([['a', new WeakMap()]]), 'event.note.0.0.1 is a WeakMap'],
   [{ toJSON: () => 1 }, 'event.note.0 is an object with toJSON'],
 ])('an event that serialization would change is not sent: %s', async (value, text) => {
   const actor = cluster.actor('order', 'exact');
