@@ -142,6 +142,12 @@ export class HealthMonitor {
   /** The members that were stalled or catching up at the latest tick. */
   #lagging: readonly MemberHealth[] = [];
   #deletionLimit: number | undefined;
+  /** The latest result of `findLimitingDisk`, which each write asks for. A report or a tick clears it. */
+  #limitingDisk: {
+    readonly own: DiskUse | undefined;
+    readonly membership: object;
+    readonly result: MemberDisk | null;
+  } | null = null;
   #hasLoggedLackOfSpace = false;
 
   constructor(host: HealthHost) {
@@ -165,6 +171,7 @@ export class HealthMonitor {
     this.#lagging = this.#members().filter(
       ({ id, catchUp }) => catchUp !== null || this.#reportOf(id)?.isStalled,
     );
+    this.#limitingDisk = null;
     this.#logLackOfSpace();
     this.sendReport();
     this.#logCatchUps();
@@ -211,6 +218,14 @@ export class HealthMonitor {
   /** Returns the fullest disk of the majority that has the most space; null if no member has a disk. */
   findLimitingDisk(): MemberDisk | null {
     const own = this.#host.disk?.use;
+    const { membership } = this.#host.replica.raft.snapshot.context;
+    const known = this.#limitingDisk;
+    if (known !== null && known.own === own && known.membership === membership) return known.result;
+    this.#limitingDisk = { own, membership, result: this.#chooseLimitingDisk(own) };
+    return this.#limitingDisk.result;
+  }
+
+  #chooseLimitingDisk(own: DiskUse | undefined): MemberDisk | null {
     const id = this.#findQuorumLimit(own?.headroomBytes, (report) => report.disk?.roomBytes)?.id;
     if (id === undefined) return null;
     if (id === this.#host.id) return { id, disk: own as DiskUse };
@@ -320,6 +335,7 @@ export class HealthMonitor {
     if (!message.success) return;
     const { report } = message.output;
     this.#reports.set(from, { report, heardMs: this.#host.nowMs() });
+    this.#limitingDisk = null;
     const { leader, peers } = replica.raft.snapshot.context;
     const knowsMembers = leader !== null && replica.readGate.obstacle === null;
     if (knowsMembers && !peers.includes(from)) transport.send(from, NOT_A_MEMBER);

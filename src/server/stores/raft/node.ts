@@ -54,6 +54,9 @@ export type ClusterNodeOptions = NodeOptions & {
   readonly epochNonce?: number;
 };
 
+type RaftSnapshot = RaftReplica['raft']['snapshot'];
+type Standing = Pick<NodeStatus, 'role' | 'match'> & { readonly snapshot: RaftSnapshot };
+
 const MINUTE_MS = 60 * 1000;
 /** How often the leader checks for expired idempotency records. */
 const EXPIRY_MS = 10_000;
@@ -120,6 +123,8 @@ export class ClusterNode implements NodeCore {
   #isStopped = false;
   #lastId = 0;
   #restore: RestoreStatus;
+  /** Each request asks for the status, and Raft's snapshot changes only with each batch. */
+  #standing: Standing | null = null;
   /**
    * The current value of the replicated minute counter that drives idempotency record expiry, and the local monotonic
    * time at which this node first saw that value.
@@ -281,17 +286,15 @@ export class ClusterNode implements NodeCore {
 
   status(): NodeStatus {
     const { state, raft } = this.replica;
-    const { context, value } = raft.snapshot;
+    const { context } = raft.snapshot;
     const { leader, term, membership, log, commitIndex } = context;
-    const name = typeof value === 'string' ? value : Object.keys(value)[0];
-    const isLearner = name === 'follower' && !isVoter(membership, this.id);
+    if (this.#standing?.snapshot !== raft.snapshot) this.#standing = describeStanding(this.id, raft.snapshot);
     return {
       leader,
-      role:
-        name === 'leader' ? 'leader' : isLearner ? 'learner' : name === 'follower' ? 'follower' : 'candidate',
+      role: this.#standing.role,
       term,
       membership,
-      match: matchOf(context),
+      match: this.#standing.match,
       lastIndex: lastIndex(log),
       commitIndex,
       appliedIndex: state.appliedIndex,
@@ -477,4 +480,11 @@ export class ClusterNode implements NodeCore {
       index === null || this.#isStopped ? undefined : this.#expireRecords(SWEEP_MS),
     );
   }
+}
+
+function describeStanding(id: string, snapshot: RaftSnapshot): Standing {
+  const match = matchOf(snapshot.context);
+  if (snapshot.matches('leader')) return { snapshot, match, role: 'leader' };
+  if (!snapshot.matches('follower')) return { snapshot, match, role: 'candidate' };
+  return { snapshot, match, role: isVoter(snapshot.context.membership, id) ? 'follower' : 'learner' };
 }
