@@ -98,6 +98,7 @@ async function writeRaft(name: 'raft-log' | 'raft-checkpoint'): Promise<void> {
   const { ask } = node;
   await ask('PUT', '/kv/plain', 'first', IDEMPOTENT);
   await ask('POST', '/txn', { success: [{ type: 'put', key: 'plain', value: 'second' }] });
+  await ask('PUT', '/kv/large', { text: 'é'.repeat(600) });
   const { id } = await ask('POST', '/leases', { ttlMs: 3_600_000 });
   await ask('PUT', `/kv/leased?lease=${id}`, id);
   await createActors(node);

@@ -178,6 +178,47 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/storage/corruption.test.ts',
     title: 'a flipped bit in any byte of any record',
   },
+  {
+    name: 'disk: checksum of a single value not compared',
+    file: 'src/storage/string-reader.ts',
+    search: 'crc32(bytes) !== fields[first + 2]',
+    replace: 'crc32(bytes) < 0',
+    test: 'test/storage/checkpoints.test.ts',
+    title: 'is reported if a bit of it flips',
+  },
+  {
+    name: 'disk: a value read from another version of its block',
+    file: 'src/storage/string-reader.ts',
+    search: 'record.key !== findKey()',
+    replace: 'false',
+    test: 'test/storage/checkpoints.test.ts',
+    title: 'is that of the checkpoint that is read',
+  },
+  // Pages and blocks are the same on all nodes, and keep every key and value.
+  {
+    name: 'keys: the pages of a removed group left out of the index',
+    file: 'src/replica/raft/keys/pages.ts',
+    search: 'changedGroups.add(this.#groupStarts.nextLowerKey(start) as Bytes)',
+    replace: 'void start',
+    test: 'test/replica/raft/key-layout.test.ts',
+    title: 'keeps every key and value',
+  },
+  {
+    name: 'keys: sparse blocks forgotten in a restart',
+    file: 'src/replica/raft/keys/value-blocks.ts',
+    search: 'if (isSparse(usage)) this.#sparseBlocks.push(block);',
+    replace: '',
+    test: 'test/replica/raft/key-layout.test.ts',
+    title: 'keeps every key and value',
+  },
+  {
+    name: 'keys: sparse blocks never purged',
+    file: 'src/replica/raft/keys/value-blocks.ts',
+    search: 'const PURGE_FACTOR = 2;',
+    replace: 'const PURGE_FACTOR = 0;',
+    test: 'test/replica/raft/key-layout.test.ts',
+    title: 'take at most about twice',
+  },
   // A failed sync acknowledges nothing.
   {
     name: 'disk: a failed sync treated as successful',

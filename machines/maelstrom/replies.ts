@@ -116,6 +116,7 @@ export function outcomeFields(outcome: ClientOutcome): Body {
     case 'renew_leases_ok':
     case 'read_lease_ok':
     case 'compact_ok':
+    case 'purge_ok':
     case 'expire_keys_ok':
     case SCRUB_OK:
     case 'restore_ok':

@@ -35,7 +35,7 @@ export function listEdits(isNext: string): readonly Edit[] {
     ],
     // All records on disk except the superblock.
     ['src/storage/records.ts', 'const maxBytes = ', `if (key[0] !== 'B') text = ${mark('text')}; $&`],
-    ['src/wire/packing.ts', 'decodeText(bytes, start)', `$&${unmark}`],
+    ['src/wire/packing.ts', 'decodeText(bytes, start, bytes.length)', `$&${unmark}`],
     // The log entries of actors.
     [
       'machines/durable/encoding.ts',

@@ -126,6 +126,11 @@ export type SnapshotReader = {
   /** The value of one item; undefined if it does not exist. @throws StorageError when its record is corrupt */
   get(key: string): Json | undefined;
   /**
+   * One element of an item that is a list. In a list of strings, a long one is read without the others.
+   * @throws StorageError when the record is corrupt
+   */
+  getElement(key: string, position: number): Json | undefined;
+  /**
    * The items whose keys begin with `prefix`, from the key `from` on, in the order of their code units. The caller must
    * end the iteration within its turn. A removed item whose record is still there has the value undefined, so that the
    * caller can limit its work.

@@ -146,7 +146,7 @@ export class DiskContents<V> {
     if (from <= last) draft.garbage.push({ range: logRange(from, last), beforeBatch: draft.batch });
     const lastIndex = from + entries.length - 1;
     const key = logKey(from, lastIndex, draft.batch);
-    const put: Put<V> = [key, this.#codec.encode(key, entries as unknown as Json)];
+    const put: Put<V> = [key, this.#codec.encodeEntries(key, entries as unknown as Json[])];
     draft.appendLogRecord(entries.length === 0 ? null : { first: from, last: lastIndex, put }, from);
     this.#superblock = { ...this.#superblock, last: lastIndex };
   }

@@ -20,6 +20,7 @@ import type { Codec } from './records.ts';
 import { findLogRecord, type LogRecord, type RecoveredState } from './recovery.ts';
 import { Scrubber } from './scrubber.ts';
 import { StorageError } from './storage-error.ts';
+import { StringReader } from './string-reader.ts';
 import { emptySuperblock, type Identity, type Superblock, type Tally } from './superblock.ts';
 import { latestVersions, openState, readItemRecord, TallyCheck } from './table.ts';
 
@@ -38,6 +39,7 @@ export class DurableDisk<V> implements Disk {
   readonly #codec: Codec<V>;
   readonly #contents: DiskContents<V>;
   readonly #garbageQueue: GarbageQueue<V>;
+  readonly #stringReader: StringReader<V>;
   readonly #callbacks = new CallbackQueue();
   /** The open readers, each with the batch whose state it sees. */
   readonly #batchByReader = new Map<SnapshotReader, number>();
@@ -75,6 +77,7 @@ export class DurableDisk<V> implements Disk {
     this.#codec = codec;
     this.#contents = new DiskContents(engine, codec, superblock);
     this.#durableSuperblock = superblock;
+    this.#stringReader = new StringReader(engine, codec);
     this.#garbageQueue = new GarbageQueue(engine);
   }
 
@@ -139,10 +142,18 @@ export class DurableDisk<V> implements Disk {
     if (checkpoint === null) return null;
     const tallies = this.#chunkTallies.get(checkpoint) ?? new Map();
     this.#chunkTallies.set(checkpoint, tallies);
-    const reader = openState(this.#engine, this.#codec, checkpoint, state, tallies, () => {
-      this.#batchByReader.delete(reader);
-      this.#releaseReaderGarbage();
-    });
+    const reader = openState(
+      this.#engine,
+      this.#codec,
+      checkpoint,
+      state,
+      tallies,
+      this.#stringReader,
+      () => {
+        this.#batchByReader.delete(reader);
+        this.#releaseReaderGarbage();
+      },
+    );
     this.#batchByReader.set(reader, state.batch);
     return reader;
   }

@@ -25,6 +25,8 @@ export type Engine<V> = {
   /** The running defragmentation, which blocks all commits until it ends or is aborted. */
   readonly defragmentation?: { abort(): void } | null;
   get(key: Key): V | null;
+  /** A part of a value that consists of bytes; null if there is no record. The next read may overwrite the result. */
+  slice(key: Key, start: number, end: number): Uint8Array | null;
   /** The record with the greatest key in [from, to); null if there is none. It may read all keys of the range. */
   last(from: Key, to: Key): readonly [key: Key, value: V] | null;
   /** The records in [from, to), in ascending order. The caller must finish the iteration before the next commit. */

@@ -145,6 +145,10 @@ export class JournaledEngine implements Engine<Bytes> {
     return this.#layeredReader.get(key);
   }
 
+  slice(key: Key, start: number, end: number): Bytes | null {
+    return this.#layeredReader.slice(key, start, end);
+  }
+
   last(from: Key, to: Key): readonly [key: Key, value: Bytes] | null {
     return this.#layeredReader.last(from, to);
   }

@@ -13,6 +13,10 @@ export class MemoryEngine<V> implements Engine<V> {
     return this.#records.get(key) ?? null;
   }
 
+  slice(key: Key, start: number, end: number): Uint8Array | null {
+    return (this.get(key) as Uint8Array | null)?.subarray(start, end) ?? null;
+  }
+
   last(from: Key, to: Key): readonly [key: Key, value: V] | null {
     const record = this.#records.nextLowerPair(to);
     return record === undefined || record[0] < from ? null : record;
@@ -45,7 +49,7 @@ type Bytes = Uint8Array;
 /** Marks a removed key in a layer. */
 const REMOVAL_MARKER: Bytes = new Uint8Array(0);
 
-type EngineReader = Pick<Engine<Bytes>, 'get' | 'last' | 'range' | 'keys'>;
+type EngineReader = Pick<Engine<Bytes>, 'get' | 'slice' | 'last' | 'range' | 'keys'>;
 
 /** Changes in memory on top of an engine. They hide earlier changes and the records of the engine. */
 export class Layer {
@@ -85,6 +89,15 @@ export class LayeredReader implements EngineReader {
     for (const layer of this.#getLayers()) {
       const value = layer.get(key);
       if (value !== null) return value === REMOVAL_MARKER ? null : value;
+    }
+    return null;
+  }
+
+  /** A removed record is empty here. Readers use only records that their checkpoint keeps. */
+  slice(key: Key, start: number, end: number): Bytes | null {
+    for (const layer of this.#getLayers()) {
+      const part = layer.slice(key, start, end);
+      if (part !== null) return part;
     }
     return null;
   }

@@ -1,15 +1,21 @@
 import type { Json } from '../../machines/json.ts';
 import { crc32 } from '../util/hash.ts';
-import { pack, unpack } from '../wire/packing.ts';
+import { locateStrings, pack, packList, type StringLocation, unpack } from '../wire/packing.ts';
 import type { Key } from './engine.ts';
+
+export type CheckedLocation = StringLocation & { readonly checksum: number };
 
 /** Converts the content of records to the values of an engine, and detects corruption. */
 export type Codec<V> = {
   encode(key: Key, content: Json): V;
   /** Like `encode`, for content that is given as JSON text. */
   encodeText(key: Key, text: string): V;
+  /** Like `encode`, for log entries, which this process may have encoded or received before. */
+  encodeEntries(key: Key, entries: readonly Json[]): V;
   /** The content; undefined if this value was not written under this key. */
   decode(key: Key, value: V): Json | undefined;
+  /** Lists the long strings of an intact value, with their checksums. They can be read without the rest. */
+  locateStrings(value: V): readonly CheckedLocation[];
   /** A 32-bit fingerprint of a value. `sizeOf` returns the approximate size of its content in bytes. */
   fingerprint(value: V): number;
   sizeOf(value: V): number;
@@ -47,10 +53,20 @@ export class ChecksumCodec implements Codec<Uint8Array> {
     return withChecksum(key, this.#slab.subarray(start, end));
   }
 
+  encodeEntries(key: Key, entries: readonly Json[]): Uint8Array {
+    return withChecksum(key, packList(entries, { headBytes: CHECKSUM_BYTES }));
+  }
+
   decode(key: Key, value: Uint8Array): Json | undefined {
     if (value.length <= CHECKSUM_BYTES || checksumOf(key, value) !== this.fingerprint(value))
       return undefined;
     return unpack(value, CHECKSUM_BYTES);
+  }
+
+  locateStrings(value: Uint8Array): readonly CheckedLocation[] {
+    return locateStrings(value, CHECKSUM_BYTES).map(({ position, start, end }) => {
+      return { position, start, end, checksum: crc32(value.subarray(start, end)) };
+    });
   }
 
   fingerprint(value: Uint8Array): number {
@@ -71,14 +87,14 @@ function checksumOf(key: Key, record: Uint8Array): number {
   return crc32(record.subarray(CHECKSUM_BYTES), crc32(key));
 }
 
-/** Writes the checksum into the first bytes of the record, and returns the record. */
+/** Writes the checksum into the first bytes of the record, and returns the record. `slice` copies the result. */
 function withChecksum(key: Key, record: Uint8Array): Uint8Array {
   const crc = checksumOf(key, record);
   record[0] = crc >>> 24;
   record[1] = crc >>> 16;
   record[2] = crc >>> 8;
   record[3] = crc;
-  return record;
+  return new Uint8Array(record.buffer, record.byteOffset, record.length);
 }
 
 /** Records in memory. They need no checksum, because they end with the process. */
@@ -91,8 +107,16 @@ export class PlainCodec implements Codec<Json> {
     return JSON.parse(text) as Json;
   }
 
+  encodeEntries(_key: Key, entries: readonly Json[]): Json {
+    return entries;
+  }
+
   decode(_key: Key, value: Json): Json {
     return value;
+  }
+
+  locateStrings(_value: Json): readonly CheckedLocation[] {
+    return [];
   }
 
   fingerprint(_value: Json): number {

@@ -20,6 +20,7 @@ import {
 } from './keys.ts';
 import type { Codec } from './records.ts';
 import { createCorruptionError } from './storage-error.ts';
+import type { StringReader } from './string-reader.ts';
 import { EMPTY_TALLY, isValidBatch, type Superblock, type Tally, type Validity } from './superblock.ts';
 
 /** `readAll` yields chunks of about this size. A chunk of `read` also ends when it has skipped this many bytes. */
@@ -105,6 +106,47 @@ type Chunk = ReturnType<SnapshotReader['read']>;
 /** Long names with the same prefix are stored in the order of their hashes. Those before `next` are sorted. */
 type LongNameGroup = { readonly names: SortedMap<null>; nextKey: Key };
 
+/** Creates the functions that read single items of the state at a checkpoint. */
+function createLookups<V>(
+  engine: Engine<V>,
+  codec: Codec<V>,
+  state: Superblock['state'],
+  strings: StringReader<V>,
+): Pick<SnapshotReader, 'get' | 'getElement'> {
+  const table = stateTable(state.generation);
+
+  function get(name: string): Json | undefined {
+    const record = findRecord(name);
+    return record === null ? undefined : readItemRecord(codec, record)?.[1];
+  }
+
+  function getElement(name: string, position: number): Json | undefined {
+    const known = strings.read(name, position, state, () => findKey(name));
+    if (known !== null) return known;
+    const record = findRecord(name);
+    if (record === null) return undefined;
+    const list = readItemRecord(codec, record)?.[1] as readonly Json[] | undefined;
+    if (list?.every((element) => typeof element === 'string')) strings.remember(name, state, record);
+    return list?.[position];
+  }
+
+  function findKey(name: string): Key | undefined {
+    const { from, to } = versionRange(table, name);
+    return [...engine.keys(from, to)].findLast((key) => isValidBatch(batchOf(key), state));
+  }
+
+  function findRecord(name: string): readonly [key: Key, value: V] | null {
+    const versions = versionRange(table, name);
+    const { from } = versions;
+    // While this reader is open, each later checkpoint may add a version.
+    let record = engine.last(from, itemKey(versions, state.batch + 1));
+    while (record !== null && !isValidBatch(batchOf(record[0]), state)) record = engine.last(from, record[0]);
+    return record;
+  }
+
+  return { get, getElement };
+}
+
 /**
  * Reads the state at a checkpoint. The disk keeps this state until the reader is closed.
  * @param tallies maps the end of each chunk to the tally of the items up to it. All readers of a checkpoint share it, so
@@ -117,10 +159,12 @@ export function openState<V>(
   checkpoint: Checkpoint,
   state: Superblock['state'],
   tallies: Map<string, Tally>,
+  strings: StringReader<V>,
   onClose: () => void,
 ): SnapshotReader {
   const table = stateTable(state.generation);
   const largeGroups = new Map<string, LongNameGroup>();
+  const { get, getElement } = createLookups(engine, codec, state, strings);
 
   /**
    * An item of a later checkpoint counts as removed, so that a reader can pause between any number of those. Returns
@@ -182,15 +226,6 @@ export function openState<V>(
     } while (after !== null);
   }
 
-  function get(name: string): Json | undefined {
-    const versions = versionRange(table, name);
-    const { from } = versions;
-    // While this reader is open, each later checkpoint may add a version.
-    let record = engine.last(from, itemKey(versions, state.batch + 1));
-    while (record !== null && !isValidBatch(batchOf(record[0]), state)) record = engine.last(from, record[0]);
-    return record === null ? undefined : readItemRecord(codec, record)?.[1];
-  }
-
   function* scan(prefix: string, from: string): Iterable<ScannedItem> {
     for (let range = prefixRange(table, prefix, from); range.from < range.to; ) {
       let groupPrefix: string | null = null;
@@ -232,7 +267,7 @@ export function openState<V>(
     return false;
   }
 
-  return { checkpoint, count: state.count, get, scan, read, readAll, close: onClose };
+  return { checkpoint, count: state.count, get, getElement, scan, read, readAll, close: onClose };
 }
 
 /** The key of a version of an item, and its fingerprint; null for the record of a removal. */

@@ -61,6 +61,7 @@ export class VolatileDisk implements Disk {
       checkpoint,
       count: state.size,
       get: (key) => state.get(key),
+      getElement: (key, position) => (state.get(key) as readonly Json[] | undefined)?.[position],
       *scan(prefix, from) {
         for (const item of state.entries(from)) {
           if (!item[0].startsWith(prefix)) return;

@@ -308,6 +308,8 @@ function isOutcome(value: unknown): boolean {
       return isListOf(value.ttlsMs, isCount);
     case 'read_lease_ok':
       return isCount(value.ttlMs) && isCount(value.remainingMs);
+    case 'purge_ok':
+      return isNullOr(value.next, isCount);
     case 'compact_ok':
     case 'write_ok':
     case 'cas_ok':

@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { parseJson } from '../../machines/json.ts';
 import type { RestoreOperation } from '../../machines/operations.ts';
 import { isTextDelta } from './delta.ts';
-import { isKeyItem, isLeaseId, isWritable } from './key-shapes.ts';
+import { isKeyItem, isKeyPage, isLeaseId, isWritable } from './key-shapes.ts';
 import { isCount, isFields, isListOf, isStorable } from './values.ts';
 
 const count = v.custom<number>(isCount);
@@ -60,10 +60,12 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
       v.array(count),
       v.pipe(v.array(v.string()), v.nonEmpty()),
       v.array(v.number()),
-      v.array(v.string()),
+      v.array(count),
     ]),
   ],
-  ['span/', v.tuple([count, count])],
+  ['values-used/', v.array(count)],
+  ['values-open', v.tuple([count, count])],
+  ['page-index/', v.tuple([v.array(v.string()), v.array(count)])],
   ['revisions', v.tuple([count, count, v.number(), count])],
   ['once/', v.tuple([count, count, results, count])],
   ['expiry/', v.tuple([count, v.array(v.string())])],
@@ -90,7 +92,9 @@ export function isStateItem(value: unknown): boolean {
   if (!isPair(value)) return false;
   const [name, item] = value;
   if (typeof name !== 'string') return false;
-  if (name.startsWith('kv/') || name.startsWith('key/')) return isKeyItem(item);
+  if (name.startsWith('key/')) return isKeyItem(item);
+  if (name.startsWith('page/')) return isPair(item) && isKeyPage(item[1], name.slice('page/'.length));
+  if (name.startsWith('values/')) return isListOf(item, isStorable);
   if (name.startsWith('replaced/')) return isListOf(item, (one) => one === null || isKeyItem(one));
   // A register is stored with its index around its value, which may use all levels.
   const isStored = isPair(item) && isCount(item[0]) && isStorable(item[1]);

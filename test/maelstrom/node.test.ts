@@ -25,6 +25,7 @@ class Drive implements Engine<Uint8Array> {
   failure: DiskFailure | null = null;
 
   get: Engine<Uint8Array>['get'] = (key) => this.#records.get(key);
+  slice: Engine<Uint8Array>['slice'] = (key, start, end) => this.#records.slice(key, start, end);
   last: Engine<Uint8Array>['last'] = (from, to) => this.#records.last(from, to);
   range: Engine<Uint8Array>['range'] = (from, to) => this.#records.range(from, to);
   keys: Engine<Uint8Array>['keys'] = (from, to) => this.#records.keys(from, to);

@@ -131,6 +131,56 @@ it('a cluster rejects growth before a disk is full, serves all other requests, a
   }
 });
 
+it('a full node frees the space of deleted values whose neighbours remain', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan(['n1']);
+  if (mountSmallDisk(cluster, 'n1', 40) === null) skip('this user may not mount a file system');
+  await cluster.run('n1');
+  await cluster.ready('n1');
+  const url = cluster.url('n1');
+  const value = 'x'.repeat(15_000);
+  let count = 0;
+  const put = () => {
+    count += 1;
+    const prefixes = ['kept', 'kept', 'deleted', 'kept', 'deleted', 'kept', 'deleted', 'kept'];
+    const success = prefixes.map((prefix, i) => ({ type: 'put', key: `${prefix}/${count}/${i}`, value }));
+    return ask(url, 'POST', '/txn', JSON.stringify({ success }));
+  };
+  const fillUp = async () => {
+    let written = 0;
+    while ((await put()).status === 200) written += 1;
+    return written;
+  };
+  let written = 0;
+  const isFull = async () => {
+    written += await fillUp();
+    return (await ask(url, 'GET', '/metrics')).text.includes('actorum_disk_full 1\n');
+  };
+  await expect.poll(isFull, PATIENCE).toBe(true);
+  const deletion = JSON.stringify({ success: [{ type: 'delete', prefix: 'deleted/' }] });
+  await expect.poll(() => ask(url, 'POST', '/txn', deletion), PATIENCE).toMatchObject({ status: 200 });
+  await expect.poll(() => cluster.node('n1').keys.unpurgedBytes, PATIENCE).toBeGreaterThan(0);
+  await expect
+    .poll(() => cluster.node('n1').keys.unpurgedBytes, PATIENCE)
+    .toBeLessThan(written * value.length);
+  await expect.poll(put, PATIENCE).toMatchObject({ status: 200 });
+  expect(await ask(url, 'GET', '/kv/kept%2F1%2F3')).toMatchObject({ text: JSON.stringify(value) });
+});
+
+it('a compaction removes a deleted value from the state, although its neighbours remain', async () => {
+  const cluster = await EmbeddedCluster.start(['n1']);
+  for (const key of ['before', 'secret', 'after'])
+    await cluster.ask('n1', 'PUT', `/kv/${key}`, key.repeat(200));
+  await cluster.ask('n1', 'POST', '/compact', {});
+  await cluster.ask('n1', 'DELETE', '/kv/secret');
+  await cluster.ask('n1', 'POST', '/compact', {});
+  const items = JSON.stringify([...cluster.node('n1').replica.state.items.scan('')]);
+  expect(['before', 'secret', 'after'].map((key) => items.includes(key.repeat(200)))).toEqual([
+    true,
+    false,
+    true,
+  ]);
+});
+
 it.for([...soakOnly('n3'), 'n1'])(
   'the only member that runs out of space stops itself, and catches up once it has more (leader: %s)',
   async (leader, { skip }) => {

@@ -1,9 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Json } from '../../machines/json.ts';
-import { rangeOfPrefix } from '../../machines/keys/values.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import { STRING_KEY_PREFIX, walkKeys } from '../../src/replica/raft/keys/key-items.ts';
-import { StateItems } from '../../src/replica/raft/state-items.ts';
+import { StateItems, walkItems } from '../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../src/runtime/ports.ts';
 import type { DurableDisk } from '../../src/storage/durable-disk.ts';
 import { ChecksumCodec } from '../../src/storage/records.ts';
@@ -232,27 +230,71 @@ describe('a snapshot that is being received', () => {
 it.each([
   ['letters', 'p'.repeat(2000)],
   ['high bytes', '\xff'.repeat(620)],
-])('keys with a long common prefix of %s are listed in order, and incrementally', (_, prefix) => {
+])('names with a long common prefix of %s are listed in order, and incrementally', (_, prefix) => {
   const { engine, disk } = begun();
   const state = new StateItems();
   const keys = Array.from({ length: MANY }, (_, i) => prefix + i).sort();
   const after = `${prefix.slice(0, 100)}\u00ff${prefix}`;
-  for (const key of ['a', ...keys.slice(0, -1), after]) state.set(STRING_KEY_PREFIX + key, 1);
+  for (const key of ['a', ...keys.slice(0, -1), after]) state.set(`names/${key}`, 1);
   disk.checkpoint(at(2), state.takeChanges(), () => {});
   finish(engine);
   state.reset(disk.openSnapshot() as SnapshotReader);
-  state.set(STRING_KEY_PREFIX + keys.at(-1), 1);
-  state.set(STRING_KEY_PREFIX + keys.shift(), undefined);
+  state.set(`names/${keys.at(-1)}`, 1);
+  state.set(`names/${keys.shift()}`, undefined);
   const open = vi.spyOn(ChecksumCodec.prototype, 'decode');
   onTestFinished(() => open.mockRestore());
   let longestStep = 0;
   const list = (start: string) =>
-    Array.from(walkKeys(state, rangeOfPrefix(start)), ([key, item]) => {
+    Array.from(walkItems(state, `names/${start}`), ([name, item]) => {
       longestStep = Math.max(longestStep, open.mock.calls.splice(0).length);
-      return item === undefined ? [] : [key];
+      return item === undefined ? [] : [name.slice('names/'.length)];
     }).flat();
 
   expect(list('')).toEqual(['a', ...keys, after]);
   expect(list(`${prefix}1`)).toEqual(keys.filter((key) => key.startsWith(`${prefix}1`)));
   expect(longestStep).toBeLessThan(MANY);
+});
+
+describe('one string of a list', () => {
+  const list = ['a'.repeat(1000), 'short', 'c'.repeat(1000)];
+  const readAll = (reader: SnapshotReader) =>
+    [0, 1, 2, 3].map((position) => reader.getElement('list', position));
+
+  function store(index: number, value: Json | undefined, { engine, disk } = begun()) {
+    disk.checkpoint(at(index), [{ name: 'list', value }], () => {});
+    finish(engine);
+    return { engine, disk, reader: disk.openSnapshot() as SnapshotReader };
+  }
+
+  it('is read without the others, once its record is verified', () => {
+    const { reader } = store(2, list);
+    expect(readAll(reader)).toEqual([...list, undefined]);
+    const decode = vi.spyOn(ChecksumCodec.prototype, 'decode');
+    onTestFinished(() => decode.mockRestore());
+    expect(reader.getElement('list', 2)).toBe(list[2]);
+    expect(decode).not.toHaveBeenCalled();
+  });
+
+  it.each([[['', 'b'.repeat(999), 'd'.repeat(1000)]], [undefined]])(
+    'is that of the checkpoint that is read',
+    (next) => {
+      const first = store(2, list);
+      const second = store(3, next, first);
+      for (let round = 0; round < 2; round += 1) {
+        expect(readAll(first.reader)).toEqual([...list, undefined]);
+        expect(readAll(second.reader)).toEqual([0, 1, 2, 3].map((position) => next?.[position]));
+      }
+    },
+  );
+
+  it.each(['before', 'after'])('is reported if a bit of it flips %s the first read', (when) => {
+    const { engine, reader } = store(2, list);
+    if (when === 'after') readAll(reader);
+    const [, record] = [...engine.range('S', 'T')].find(([key]) => key.includes('list')) as [
+      string,
+      Uint8Array,
+    ];
+    record[record.length - 1] = 'b'.charCodeAt(0);
+    expect(() => reader.getElement('list', 2)).toThrow(/state item "list" .* is corrupt/);
+  });
 });

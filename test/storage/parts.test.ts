@@ -1,5 +1,6 @@
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { Json } from '../../machines/json.ts';
 import { MAX_KEY_BYTES } from '../../src/storage/engine.ts';
 import {
   batchOf,
@@ -16,6 +17,7 @@ import {
 } from '../../src/storage/keys.ts';
 import { MemoryEngine } from '../../src/storage/memory-engine.ts';
 import { ChecksumCodec } from '../../src/storage/records.ts';
+import { pack, packList, unpack } from '../../src/wire/packing.ts';
 import { codePoint } from '../support/code-point.ts';
 import { MORE } from '../support/more.ts';
 
@@ -58,6 +60,36 @@ describe('a record', () => {
       }),
     );
     expect(codec.encode('L1', [{ binary }]).length).toBeLessThan(binary.length + 40);
+  });
+
+  it('has the bytes of log entries that were sent or received before, in any grouping', () => {
+    const codec = new ChecksumCodec();
+    const stringify = vi.spyOn(JSON, 'stringify');
+    onTestFinished(() => stringify.mockRestore());
+    const property = fc.property(fc.array(fc.nat({ max: 3 }), { maxLength: 5 }), (counts) => {
+      const batches = counts.map((count, batch) =>
+        Array.from({ length: count }, (_, i) => ({ batch, value: '\xff'.repeat(300 * i) })),
+      );
+      const messages = batches.map((entries) => packList(entries, { first: 'envelope' }));
+      const received = messages.flatMap((message) => (unpack(message) as Json[]).slice(1));
+      stringify.mockClear();
+      const records = [batches.flat(), received].map((entries) => codec.encodeEntries('L1', entries));
+      expect(stringify).not.toHaveBeenCalled();
+      records.push(codec.encodeEntries('L1', [{}, ...received.slice(1)]));
+      expect(records.map((record) => codec.decode('L1', record))).toEqual([
+        batches.flat(),
+        batches.flat(),
+        [{}, ...batches.flat().slice(1)],
+      ]);
+    });
+    fc.assert(property);
+  });
+
+  it('is malformed if it lacks its last bytes', () => {
+    const entries = [{ value: 'a'.repeat(300) }, { value: 'b'.repeat(300) }];
+    for (const bytes of [pack(entries) as Uint8Array, packList(entries)])
+      for (let length = 2; length < bytes.length; length += 1)
+        expect(unpack(bytes.subarray(0, length)), `${length} bytes`).toBeUndefined();
   });
 
   it('is not overwritten by later records', () => {

@@ -29,6 +29,10 @@ export class CrashEngine implements Engine<Uint8Array> {
     return this.records.get(key);
   }
 
+  slice(key: Key, start: number, end: number) {
+    return this.records.slice(key, start, end);
+  }
+
   last(from: Key, to: Key) {
     return this.records.last(from, to);
   }

@@ -20,7 +20,7 @@ const PINNED_RECORD_BYTES = 100;
 type AppliedStateHost = {
   /** The memory that an open snapshot may pin before its transfer restarts with the latest one. Default: unlimited. */
   readonly maxPinnedBytes?: number;
-  /** Called when the checkpoint at `index` has become durable, with the number of its items. */
+  /** Called when the checkpoint at `index` has become durable, with the number of its items and keys. */
   onCheckpoint(index: number, items: number): void;
   /** Flushes pending messages and writes. Called after an asynchronous disk callback. */
   endTurn(): void;
@@ -55,7 +55,7 @@ const EMPTY_CHUNK = { after: '', items: [], next: '' } as const;
 const MAX_EMPTY_CHUNKS = 25;
 /**
  * Each chunk takes a round trip and a sync, in which busy clients write about one message. So that the transfer catches
- * up, a state with more than `items` items is sent in chunks of up to `messages` messages.
+ * up, a state with more than `items` items and keys is sent in chunks of up to `messages` messages.
  */
 const LARGE_CHUNK = { items: 1000, messages: 4 } as const;
 
@@ -172,10 +172,15 @@ export class AppliedState {
       else reader?.close();
       this.state.keys.deletedBytes.markSaved();
       this.isCheckpointing = false;
-      this.#host.onCheckpoint(checkpoint.index, reader?.count ?? 0);
+      this.#host.onCheckpoint(checkpoint.index, this.#weigh(reader));
       if (isAsyncCallback) this.#host.endTurn();
     });
     isAsyncCallback = true;
+  }
+
+  /** Counts the items of a checkpoint, and the keys as well, because dozens of them share an item. */
+  #weigh(reader: SnapshotReader | null): number {
+    return (reader?.count ?? 0) + this.state.keys.count;
   }
 
   #limitPinnedMemory(changes: readonly StateChange[]): void {
@@ -231,7 +236,7 @@ export class AppliedState {
       // If a transfer of this checkpoint is already in progress, treat a request for its first chunk as a retransmission.
       // Raft restarts the transfer when a follower is silent, but the follower may just be busy receiving a large item.
       if (transfer?.index !== checkpoint.index || (after !== null && after !== transfer.after)) {
-        const { items, next } = readChunk(reader, after, maxBytes);
+        const { items, next } = readChunk(reader, after, maxBytes, this.#weigh(reader));
         const previousProgress =
           transfer?.index === checkpoint.index ? transfer.progress : { items: 0, bytes: 0 };
         const progress = {
@@ -316,8 +321,9 @@ function readChunk(
   reader: SnapshotReader,
   after: string | null,
   messageBytes: number,
+  itemCount: number,
 ): Omit<SnapshotChunk, 'after'> {
-  const parts = reader.count > LARGE_CHUNK.items ? LARGE_CHUNK.messages : 1;
+  const parts = itemCount > LARGE_CHUNK.items ? LARGE_CHUNK.messages : 1;
   let chunk = reader.read(after, messageBytes);
   for (let part = 1; part < parts; part += 1) {
     if (chunk.next === null || chunk.items.length >= LARGE_CHUNK.items) break;

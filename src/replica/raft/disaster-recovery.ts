@@ -1,10 +1,10 @@
 import { listSteps } from '../../../machines/keys/transactions.ts';
 import type { RecoveryOperation } from '../../../machines/operations.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
-import type { ActorTables } from './actor-tables.ts';
-import { skipRevisions } from './backup.ts';
-import { type KeyItem, STRING_KEY_PREFIX } from './keys/key-items.ts';
+import { type RestorableState, skipRevisions } from './backup.ts';
+import { STRING_KEY_PREFIX } from './keys/key-items.ts';
 import { nameOfKey } from './keys/key-registers.ts';
+import type { KeyStore } from './keys/key-store.ts';
 import type { StateItems } from './state-items.ts';
 
 /** The last revision that the lost cluster is known to share, and how far the latest recovery has moved later ones. */
@@ -36,8 +36,7 @@ export function planRecovery(unconfirmedEntries: readonly Entry[], wallMs: numbe
 
 /** Applies an operation of `planRecovery`, whose entry has this revision. */
 export function applyRecovery(
-  items: StateItems,
-  tables: ActorTables,
+  { items, actorTables, keys }: RestorableState,
   op: RecoveryOperation,
   revision: number,
 ): void {
@@ -47,17 +46,17 @@ export function applyRecovery(
       return items.set(RECOVERY_ITEM, [revision - 1 - op.unconfirmed, revisionJump] satisfies RecoveryItem);
     }
     case 'renumberActor':
-      return tables.renumber(op.name, revision);
+      return actorTables.renumber(op.name, revision);
     case 'renumberKey':
-      return renumberKey(items, op.name, revision);
+      return renumberKey(items, keys, op.name, revision);
   }
 }
 
-function renumberKey(items: StateItems, name: string, revision: number): void {
-  const item = items.get<KeyItem>(name);
-  if (item === undefined) return;
-  const [, value, created, ...rest] = item;
+function renumberKey(items: StateItems, keys: KeyStore, name: string, revision: number): void {
   const [confirmedRevision, revisionJump] = items.get<RecoveryItem>(RECOVERY_ITEM) ?? [revision, 0];
-  // All create revisions move by the same amount, because their order is the queue of a lock.
-  items.set(name, [revision, value, created > confirmedRevision ? created + revisionJump : created, ...rest]);
+  keys.renumber(name, ([, value, created, ...rest]) => {
+    // All create revisions move by the same amount, because their order is the queue of a lock.
+    const newCreated = created > confirmedRevision ? created + revisionJump : created;
+    return [revision, value, newCreated, ...rest];
+  });
 }

@@ -439,7 +439,8 @@ export class RaftReplica {
    */
   readonly #mayApply = ({ op }: Entry): boolean => {
     const { keys, appliedIndex: index, appliedTerm: term, membership } = this.state;
-    const writesFitHeap = this.#appliedState.appliedBytes <= MAX_UNSAVED_HEAP_SHARE * this.#heapBytes;
+    const unsavedBytes = this.#appliedState.appliedBytes + keys.changedBytes;
+    const writesFitHeap = unsavedBytes <= MAX_UNSAVED_HEAP_SHARE * this.#heapBytes;
     if (op === null || (writesFitHeap && keys.deletedBytes.fitsHeap(op as Stamps))) return true;
     if (this.#appliedState.isCheckpointing) return false;
     const hasLaterSnapshot = (this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0) >= index;
@@ -524,7 +525,10 @@ export class RaftReplica {
     this.reportResults(results);
     this.#followIncarnation();
     emit(this.#streams.applied, { index, entries });
-    if (this.#extraCost < COST_PER_ENTRY * this.raft.snapshot.context.settings.checkpointEntries) return;
+    const { checkpointEntries, checkpointBytes } = this.raft.snapshot.context.settings;
+    if (this.state.keys.changedBytes >= checkpointBytes)
+      this.#raftCore.send({ type: 'checkpoint.requested' });
+    if (this.#extraCost < COST_PER_ENTRY * checkpointEntries) return;
     this.#extraCost = 0;
     this.#costlyWorkIndex = index;
     this.#raftCore.send({ type: 'checkpoint.requested' });
@@ -586,5 +590,5 @@ export class RaftReplica {
 
 function canDelete(op: NonNullable<Entry['op']>): boolean {
   if (op.type === 'txn') return listSteps(op).some(({ type }) => type === 'delete');
-  return op.type === 'delete' || (op.type === 'lease' && op.action !== 'grant');
+  return op.type === 'delete' || op.type === 'purge' || (op.type === 'lease' && op.action !== 'grant');
 }

@@ -2,9 +2,10 @@ import { crc32, fmix32 } from '../../util/hash.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { pack } from '../../wire/packing.ts';
 import { ACTOR_PREFIXES } from './actor-tables.ts';
-import { CONTENT_PREFIX, JSON_KEY_PREFIX, STRING_KEY_PREFIX } from './keys/key-items.ts';
+import { JSON_KEY_PREFIX } from './keys/key-items.ts';
 import { LEASE_INDEXES, LEASE_PREFIX } from './keys/leases.ts';
-import { SPAN_PREFIX } from './keys/spans.ts';
+import { PAGE_PREFIX } from './keys/pages.ts';
+import { BLOCK_PREFIX } from './keys/value-blocks.ts';
 import type { FrozenItems } from './state-items.ts';
 
 /**
@@ -12,10 +13,9 @@ import type { FrozenItems } from './state-items.ts';
  * contain error messages, which may differ between versions.
  */
 const HASHED_PREFIXES = [
-  STRING_KEY_PREFIX,
-  CONTENT_PREFIX,
+  PAGE_PREFIX,
+  BLOCK_PREFIX,
   JSON_KEY_PREFIX,
-  SPAN_PREFIX,
   LEASE_PREFIX,
   ...LEASE_INDEXES,
   ...ACTOR_PREFIXES,

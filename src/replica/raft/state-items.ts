@@ -30,6 +30,7 @@ type ItemChange = {
   value: Json | undefined;
   readonly isNew: boolean;
   isText: boolean;
+  readonly isCached: boolean | undefined;
 };
 
 /** Options for how a written item is held in memory. Reads return the same value either way. */
@@ -39,7 +40,7 @@ type WriteOptions = {
    * shortens its pause when many items consist of many small objects.
    */
   readonly asText?: boolean;
-  /** The item will be read soon, so it stays in the cache after the next checkpoint. */
+  /** Whether the item stays in the cache after the next checkpoint. By default it does, unless it is new. */
   readonly isCached?: boolean;
 };
 
@@ -135,6 +136,13 @@ export class StateItems {
     ) as T | undefined;
   }
 
+  /** One element of an item that is a list. It leaves the cache as it is, and may not have to read the others. */
+  getElement(name: string, position: number): Json | undefined {
+    const change =
+      this.#visibleChanges === null ? this.#findChange(name) : findChange(this.#listVisibleLayers(), name);
+    return this.#readElement(change, this.#checkpoint, name, position);
+  }
+
   /** Writes an item, or deletes it if `value` is undefined. */
   set(name: string, value: Json | undefined, options?: WriteOptions): void {
     this.#put(name, value, false, options);
@@ -179,6 +187,7 @@ export class StateItems {
       // The cache is valid for the view until the first write.
       get: (name) => (version === this.#version ? this.get(name) : read(name)),
       peek: read,
+      getElement: (name, position) => this.#readElement(findChange(layers, name), checkpoint, name, position),
       scanWithRemovals: (prefix, from) => this.#scan(layers, checkpoint, prefix, from),
       reportCorruption: (error) => this.reportCorruption(error),
       readAll: () => this.#readAll(layers, checkpoint),
@@ -298,20 +307,35 @@ export class StateItems {
     }
   }
 
+  #readElement(
+    change: ItemChange | undefined,
+    checkpoint: SharedCheckpoint | null,
+    name: string,
+    position: number,
+  ): Json | undefined {
+    if (change !== undefined) return (readChangedValue(change) as readonly Json[] | undefined)?.[position];
+    try {
+      return checkpoint?.reader.getElement(name, position);
+    } catch (error) {
+      throw this.reportCorruption(error);
+    }
+  }
+
   #put(name: string, newValue: Json | undefined, isNew: boolean, options?: WriteOptions): void {
     const isText = options?.asText === true && newValue !== undefined;
     const value = isText ? JSON.stringify(newValue) : newValue;
+    const isCached = options?.isCached;
     const [layer] = this.#layers;
     const change = layer.changes.get(name);
     this.#version += 1;
-    if (change === undefined) layer.add({ name, value, isNew, isText });
+    if (change === undefined) layer.add({ name, value, isNew, isText, isCached });
     else if (change.isNew && value === undefined) {
       layer.delete(name);
       this.#cache.delete(name);
     } else layer.replace(change, value, isText);
     // This write does not belong to the paused work.
-    this.#visibleChanges?.set(name, { name, value, isNew, isText });
-    if (isNew && options?.isCached) this.#cache.set(name, { name, value, isNew, isText });
+    this.#visibleChanges?.set(name, { name, value, isNew, isText, isCached });
+    if (isNew && isCached) this.#cache.set(name, { name, value, isNew, isText });
     // The cache may say that the item does not exist. Such a read is no reason to cache the item later.
     else if (isNew) this.#cache.delete(name);
     this.#moveToCache(ITEMS_MOVED_PER_WRITE);
@@ -320,9 +344,9 @@ export class StateItems {
   #moveToCache(count: number): void {
     for (let remaining = count; remaining > 0 && this.#checkpointedChanges.size > 0; remaining -= 1) {
       const change = this.#checkpointedIterator.next().value as ItemChange;
-      const { name, value, isNew } = change;
+      const { name, value, isNew, isCached } = change;
       this.#checkpointedChanges.delete(name);
-      if (value === undefined) this.#cache.delete(name);
+      if (value === undefined || isCached === false) this.#cache.delete(name);
       // Do not cache new items that were never read. They are mostly index entries and history steps, which are seldom
       // read later.
       else if (!isNew || this.#cache.has(name)) this.#cache.set(name, change);
@@ -331,7 +355,10 @@ export class StateItems {
 }
 
 /** The live items, or a frozen view of them. */
-export type ItemReader = Pick<StateItems, 'get' | 'peek' | 'scanWithRemovals' | 'reportCorruption'>;
+export type ItemReader = Pick<
+  StateItems,
+  'get' | 'peek' | 'getElement' | 'scanWithRemovals' | 'reportCorruption'
+>;
 
 /** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called, which must happen once. */
 export type FrozenItems = ItemReader & Pick<SnapshotReader, 'readAll' | 'close'>;
@@ -410,7 +437,11 @@ function* scanLayer(layer: SortedMap<ItemChange>, prefix: string, from: string):
 }
 
 function findChange(layers: readonly SortedMap<ItemChange>[], name: string): ItemChange | undefined {
-  return layers.find((changes) => changes.has(name))?.get(name);
+  for (const changes of layers) {
+    const change = changes.get(name);
+    if (change !== undefined) return change;
+  }
+  return undefined;
 }
 
 function* withoutRemovals<T>(items: Iterable<ScannedItem<T>>): Generator<readonly [name: string, value: T]> {

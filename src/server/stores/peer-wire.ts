@@ -7,7 +7,8 @@ import type { Tracer } from '../../trace/tracer.ts';
 import { decode, decodeMessage } from '../../wire/codec.ts';
 import { FORMAT } from '../../wire/format.ts';
 import type { Protocol } from '../../wire/messages.ts';
-import { pack, unpack } from '../../wire/packing.ts';
+import { pack, packList, unpack } from '../../wire/packing.ts';
+import { isFields } from '../../wire/values.ts';
 import type { PeerTransport } from '../transport/peer-transport.ts';
 
 /**
@@ -34,7 +35,7 @@ export class PeerWire {
     // Append and snapshot requests must be delivered in order. A heartbeat must not overtake log entries, and a
     // retransmitted snapshot chunk (which may be truncated) must not overtake the original chunk.
     const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
-    this.#transport.send(to, pack({ src, dest: to, body }), isOrdered);
+    this.#transport.send(to, packMessage(src, to, body), isOrdered);
   }
 
   /** Parses a batch of lines from another node, and returns the valid messages. */
@@ -44,7 +45,7 @@ export class PeerWire {
       const decoded =
         packed === undefined
           ? decode(text, bytes, this.#protocol)
-          : decodeMessage(unpack(packed), bytes, text, this.#protocol);
+          : decodeMessage(unpackMessage(packed), bytes, text, this.#protocol);
       if (decoded.type !== 'peer' || decoded.src !== from) continue;
       if (decoded.message === null) {
         this.#reportUnreadable(decoded.messageType, from);
@@ -82,4 +83,24 @@ export class PeerWire {
     this.#reported.add(text);
     emit(this.#streams.notices, { kind: 'unreadable message', text });
   }
+}
+
+/** A message with log entries is a list: the rest of the message, and then the entries. */
+function packMessage(
+  src: string,
+  dest: string,
+  body: { readonly [name: string]: Json },
+): string | Uint8Array {
+  const { entries } = body;
+  if (body.type !== 'append.request' || !Array.isArray(entries) || entries.length === 0)
+    return pack({ src, dest, body });
+  return packList(entries, { first: { src, dest, body: { ...body, entries: [] } } });
+}
+
+function unpackMessage(packed: Uint8Array): unknown {
+  const message = unpack(packed);
+  if (!Array.isArray(message)) return message;
+  const [envelope, ...entries] = message as unknown[];
+  if (!isFields(envelope) || !isFields(envelope.body)) return undefined;
+  return { ...envelope, body: { ...envelope.body, entries } };
 }

@@ -90,6 +90,10 @@ export class LmdbEngine implements Engine<Bytes> {
     return this.last(key, `${key}\0`)?.[1] ?? null;
   }
 
+  slice(key: Key, start: number, end: number): Bytes | null {
+    return this.#reader.slice(key, start, end);
+  }
+
   last(from: Key, to: Key): readonly [key: Key, value: Bytes] | null {
     return this.#reader.last(from, to);
   }

@@ -3,10 +3,10 @@ import { LRUCache } from 'lru-cache';
 import { crc32 } from '../../util/hash.ts';
 import type { Key } from '../engine.ts';
 import { type Commit, LmdbFile, type Tree } from './lmdb-file.ts';
-import type { Page } from './lmdb-page.ts';
+import type { OverflowReference, Page } from './lmdb-page.ts';
 
-/** Enough for the leaves of about 100,000 large values, which a list of their keys reads in any order. */
 const CACHED_PAGES = 4096;
+const CACHED_LOCATIONS = 16_384;
 const EMPTY_TREE: Tree = { root: 0, height: 0, count: 0, pages: 0 };
 
 type StoredRecord = readonly [key: Key, value: Buffer];
@@ -18,6 +18,8 @@ type StoredRecord = readonly [key: Key, value: Buffer];
 export class LmdbReader {
   readonly #file: LmdbFile;
   readonly #pageCache = new LRUCache<number, Page>({ max: CACHED_PAGES });
+  /** Where the values are that `slice` has read from. */
+  readonly #locations = new Map<Key, OverflowReference>();
   /** The CRC-32 of each page that has been verified, which includes all branches. LMDB never changes a page in use. */
   readonly #checksums = new Map<number, number>();
   #commit: Commit;
@@ -48,11 +50,18 @@ export class LmdbReader {
     // A removal may have missed its record in a corrupt page. An intact copy in the cache would still contain the
     // record.
     this.#pageCache.clear();
+    this.#locations.clear();
     if (isDeepStrictEqual(latest, this.#commit)) return;
     if (!isDeepStrictEqual(previous, this.#commit))
       throw this.#file.createCorruptionError('is corrupt: its header has changed');
     this.#verifyChange(previous.mainTree, latest.mainTree);
     this.#commit = latest;
+  }
+
+  slice(key: Key, start: number, end: number): Buffer | null {
+    const value = this.#locations.get(key) ?? this.#locate(key);
+    if (value === null) return null;
+    return value instanceof Uint8Array ? value.subarray(start, end) : this.#file.readPart(value, start, end);
   }
 
   last(from: Key, to: Key): StoredRecord | null {
@@ -90,6 +99,17 @@ export class LmdbReader {
       for (let index = leaf.countKeysBelow(nextKey); index < count; index += 1) yield read(leaf, index);
       nextKey = end?.branch.keyAt(end.index) ?? null;
     }
+  }
+
+  #locate(key: Key): Buffer | OverflowReference | null {
+    const upperBound = `${key}\0`;
+    const leaf = this.#findLeaf(upperBound)?.leaf;
+    const index = (leaf?.countKeysBelow(upperBound) ?? 0) - 1;
+    if (leaf === undefined || index < 0 || leaf.keyAt(index) !== key) return null;
+    const value = leaf.valueAt(index);
+    if (this.#locations.size === CACHED_LOCATIONS) this.#locations.clear();
+    if (!(value instanceof Uint8Array)) this.#locations.set(key, value);
+    return value;
   }
 
   /** Finds the leaf for the keys just below `upperBound`; null in an empty database. */

@@ -145,6 +145,7 @@ export class SimulatedDrive<V> {
     const crashes = this.crashes;
     return {
       get: (key) => this.content.get(key),
+      slice: (key, start, end) => this.content.slice(key, start, end),
       last: (from, to) => this.content.last(from, to),
       range: (from, to) => this.content.range(from, to),
       keys: (from, to) => this.content.keys(from, to),

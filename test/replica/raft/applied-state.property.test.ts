@@ -60,6 +60,7 @@ class CheckpointDisk implements Disk {
       checkpoint,
       count: all.length,
       get: (key) => state.get(key),
+      getElement: (key, position) => (state.get(key) as Json[] | undefined)?.[position],
       scan: (prefix, from) => all.filter(([key]) => key >= from && key.startsWith(prefix)),
       readAll: () => [all],
       read: (after, maxBytes) => {

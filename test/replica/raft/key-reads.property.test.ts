@@ -6,13 +6,15 @@ import { membershipOf } from '../../../machines/raft/membership.ts';
 import { HISTORY_BYTES } from '../../../src/replica/raft/keys/history.ts';
 import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
 import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
+import type { PageItem } from '../../../src/replica/raft/keys/pages.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 import { advance, runToEnd, type Sliced } from '../../../src/util/sliced.ts';
+import { PageReader } from '../../../src/wire/key-page.ts';
 
 const ALL = rangeOfPrefix('');
-const SPAN_KEYS = 4;
+const PAGE_KEYS = 4;
 
 type Operation = Parameters<KeyStore['apply']>[0];
 
@@ -30,7 +32,7 @@ class Store {
   #index = 1;
 
   constructor(historyBytes = HISTORY_BYTES) {
-    this.keys = new KeyStore(this.items, historyBytes, undefined, SPAN_KEYS);
+    this.keys = new KeyStore(this.items, historyBytes, undefined, PAGE_KEYS);
   }
 
   begin(op: Operation): Sliced<unknown> {
@@ -48,7 +50,7 @@ class Store {
   /** Writes a checkpoint, and forgets everything else, as after a snapshot. */
   reload(): void {
     const checkpoint = { index: ++this.#index, term: 1, membership: membershipOf([]) };
-    this.keys.history.flush();
+    this.keys.flush();
     this.#disk.checkpoint(checkpoint, this.items.takeChanges(), () => {});
     const reader = this.#disk.openSnapshot() as SnapshotReader;
     const { namesRead } = this;
@@ -57,6 +59,10 @@ class Store {
       get(name) {
         namesRead.push(name);
         return reader.get(name);
+      },
+      getElement(name, position) {
+        namesRead.push(name);
+        return reader.getElement(name, position);
       },
       *scan(prefix, from) {
         for (const item of reader.scan(prefix, from)) {
@@ -145,9 +151,8 @@ it('a read returns the state at its revision, whatever is written between its sl
       apply(entry);
     }
     expect(runToEnd(work)).toMatchObject({ results: cases.map(({ state, step }) => evaluate(state, step)) });
-    store.write();
-    for (const [, [, count]] of store.items.scan<[0, number]>('span/'))
-      expect(count).toBeLessThanOrEqual(SPAN_KEYS);
+    for (const [, [, page]] of store.items.scan<PageItem>('page/'))
+      expect(new PageReader(page).count).toBeLessThanOrEqual(PAGE_KEYS);
   });
   fc.assert(property);
 });
@@ -257,7 +262,7 @@ it('a count reads few keys, and neither a key list nor a deletion reads values',
   expect(store.namesRead.length).toBeLessThan(60);
   runToEnd(store.keys.query(transactionOf({ ...count, returns: 'keys' })));
   store.write({ type: 'delete', range: ALL, returnsPrevious: false });
-  expect(store.namesRead.filter((name) => name.startsWith('content/'))).toEqual([]);
+  expect(store.namesRead.filter((name) => name.startsWith('values/'))).toEqual([]);
 });
 
 it('long lists, sorts and comparisons yield often, even while they skip deleted keys', () => {

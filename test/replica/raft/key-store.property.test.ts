@@ -53,6 +53,7 @@ const operation: fc.Arbitrary<LoggedOperation> = fc.oneof(
   { weight: 12, arbitrary: fc.array(step, { maxLength: 3 }).map((steps) => transactionOf(...steps)) },
   { weight: 3, arbitrary: id.map((id) => ({ type: 'lease', action: 'grant', id, ttlMs: 2000 }) as const) },
   id.map((id) => ({ type: 'lease', action: 'revoke', id }) as const),
+  fc.constant({ type: 'purge', from: 0 } as const),
   fc.nat(40).map((revision) => ({ type: 'compact', revision }) as const),
 );
 
@@ -106,7 +107,9 @@ it('the key history keeps all recent changes within its size limit, and is uncha
       expect(replay(state, changes)).toEqual(last);
     }
     keys.history.clear(keys.revision);
-    expect([...items.scan('content/')]).toHaveLength(
+    runToEnd(keys.apply({ type: 'purge', from: 0 }, restarted.appliedIndex + 1));
+    const blocks = [...items.scan<string[]>('values/')];
+    expect(blocks.flatMap(([, values]) => values.filter((value) => value !== ''))).toHaveLength(
       last.filter(({ value }) => typeof value === 'string').length,
     );
     const attached = runToEnd(keys.leases.list(() => true)).names.flatMap((lease) =>
@@ -126,7 +129,7 @@ it('a deletion that overflows the key history leaks no stored values', () => {
   apply(state, transactionOf({ type: 'delete', range: ALL, returnsPrevious: false }));
   expect([state.keys.revision, state.keys.history.floor]).toEqual([2, 2]);
   apply(state, { type: 'compact', revision: 'all' });
-  expect(['kv/', 'content/', 'span/'].flatMap((prefix) => [...state.items.scan(prefix)])).toEqual([]);
+  expect(['page/', 'values/'].flatMap((prefix) => [...state.items.scan(prefix)])).toEqual([]);
 });
 
 it('a transaction whose result would not fit into a message changes nothing', () => {

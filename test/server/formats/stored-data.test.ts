@@ -79,7 +79,8 @@ async function expectKeys({ ask }: GoldenNode): Promise<void> {
   const lease = await ask('GET', '/kv/leased');
   expect(await ask('GET', `/leases/${lease}`)).toMatchObject({ keys: ['leased'] });
   await ask('DELETE', `/leases/${lease}`);
-  expect(await ask('GET', '/kv')).toMatchObject({ items: [plain] });
+  const large = { key: 'large', value: { text: 'é'.repeat(600) } };
+  expect(await ask('GET', '/kv')).toMatchObject({ items: [large, plain] });
 }
 
 describe.each(listFormats())('data of format %i', (format) => {

@@ -19,6 +19,7 @@ import { formatBackup } from '../../../src/server/routes/backup-file.ts';
 import { type DiskUse, spaceForDeletions } from '../../../src/storage/files/disk-space.ts';
 import type { SimulatedHost } from '../../../src/testing/simulator/host.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
+import { encodeRecord } from '../../../src/wire/key-page.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -97,8 +98,8 @@ it.each(['deletion', ...soakOnly('revocation')])(
 
 it('a backup can pause while it skips deleted keys, and has no lines for them', async () => {
   const items = new StateItems();
-  for (let number = 0; number < 1000; number += 1) items.set(`kv/${number}`, undefined);
-  items.set('kv/last', [1, 'kept', 1, 1]);
+  for (let number = 0; number < 1000; number += 1) items.set(`page/${number}`, undefined);
+  items.set('page/last', [0, encodeRecord('last', [1, 'kept', 1, 1])]);
   const header = { version: 1, cluster: 'test', index: 1, time: 0 };
   const pieces: string[] = [];
   for await (const piece of formatBackup(header, backupPages(items.freeze()))) pieces.push(piece);

@@ -126,6 +126,7 @@ describe('the engine of a directory', () => {
     let isFull = false;
     const engine = await openJournal(join(root, 'data'), {
       get: (key) => inner.get(key),
+      slice: (key, start, end) => inner.slice(key, start, end),
       last: (from, to) => inner.last(from, to),
       range: (from, to) => inner.range(from, to),
       keys: (from, to) => inner.keys(from, to),

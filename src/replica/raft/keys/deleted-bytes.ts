@@ -58,6 +58,13 @@ export class DeletedBytes {
     this.#totalBytes += bytes;
   }
 
+  /** Counts space that an entry needs until the next checkpoint, unless that exceeds its limit. */
+  addIfFits(bytes: number, { deletionLimit = Number.POSITIVE_INFINITY }: Stamps): boolean {
+    const fits = this.#totalBytes + bytes <= deletionLimit;
+    if (fits) this.#totalBytes += bytes;
+    return fits;
+  }
+
   /** Accepts the deletion of an actor if it stays within the limit. Its log entry cannot be refused any more. */
   reserve(bytes: number, limit = Number.POSITIVE_INFINITY): boolean {
     const totalBytes = Math.max(this.#totalBytes, this.#reservedBytes) + bytes;

@@ -1,17 +1,16 @@
-import { type Bytes, isInRange, type KeyRange, type KeyValue } from '../../../../machines/keys/values.ts';
-import { runToEnd, type Sliced } from '../../../util/sliced.ts';
-import { sortedMap } from '../../../util/sorted-map.ts';
-import type { StateItems } from '../state-items.ts';
+import TinyQueue from 'tinyqueue';
 import {
-  CONTENT_PREFIX,
-  contentIdOf,
-  type KeyEntry,
-  type KeyItem,
-  type KeyWrite,
-  loadKey,
-  STRING_KEY_PREFIX,
-  valueSizeOf,
-} from './key-items.ts';
+  type Bytes,
+  isInRange,
+  isSingleKey,
+  type KeyRange,
+  type KeyValue,
+} from '../../../../machines/keys/values.ts';
+import { runToEnd, type Sliced } from '../../../util/sliced.ts';
+import type { KeyItem } from '../../../wire/key-page.ts';
+import type { StateItems } from '../state-items.ts';
+import { type KeyWrite, loadKey, valueIdOf, valueSizeOf } from './key-items.ts';
+import type { ValueId } from './value-blocks.ts';
 
 /** The size of a served cluster's history. It decides the outcomes of entries, so all nodes must agree on it. */
 export const HISTORY_BYTES = 32 * 1024 * 1024;
@@ -31,7 +30,7 @@ type ChangesItem = readonly [
   revisions: readonly number[],
   keys: readonly Bytes[],
   growths: readonly number[],
-  contents: readonly string[],
+  replacedValues: readonly number[],
 ];
 type ReplacedItem = readonly (KeyItem | null)[];
 type BoundsItem = readonly [revision: number, floor: number, compacted: number, lastBlock: number];
@@ -57,16 +56,20 @@ export type LinkedChange = {
   later: LinkedChange | null;
 };
 
-/** The changes of one key. */
-type ChangeChain = { latest: LinkedChange };
+/** What the history needs of its store. */
+type HistoryHost = {
+  /** Returns the current item of a key. */
+  findKey(key: Bytes): KeyItem | undefined;
+  releaseValue(id: ValueId, bytes: number): void;
+};
 
 type HistoryBlock = {
   readonly number: number;
   readonly links: LinkedChange[];
-  /** The same changes in the order of their keys, once a watch has searched the complete block. */
+  /** The same changes in the order of their keys, once a reader has searched the complete block. */
   linksByKey?: readonly LinkedChange[];
-  /** The ids of the large values that the changes have replaced. They are deleted with the block. */
-  readonly replacedContentIds: string[];
+  /** The id and the size of each large value that the changes have replaced. They are released with the block. */
+  readonly replacedValues: number[];
   bytes: number;
   /** The replaced items, while the block has changes that are not in `StateItems` yet. */
   unflushedItems: (KeyItem | null)[] | null;
@@ -84,10 +87,9 @@ export class KeyHistory {
   readonly #items: StateItems;
   readonly #limitBytes: number;
   readonly #blocks: HistoryBlock[] = [];
-  /** The keys that have changes. */
-  readonly #chainsByKey = new Map<Bytes, ChangeChain>();
-  /** The same keys in order. Only the first change of a key searches this tree. */
-  readonly #sortedChains = sortedMap<ChangeChain>();
+  readonly #host: HistoryHost;
+  /** The latest change of each key that has one. */
+  readonly #latestByKey = new Map<Bytes, LinkedChange>();
   #bytes = 0;
   #revision: number;
   #floorRevision: number;
@@ -100,19 +102,20 @@ export class KeyHistory {
   #cachedBlock: { readonly block: HistoryBlock; readonly item: ReplacedItem } | null = null;
 
   /** Loads the history that `items` contain. */
-  constructor(items: StateItems, limitBytes: number) {
+  constructor(items: StateItems, limitBytes: number, host: HistoryHost) {
     this.#items = items;
+    this.#host = host;
     this.#limitBytes = limitBytes;
     [this.#revision, this.#floorRevision, this.#compactedRevision, this.#lastBlockNumber] =
       items.peek<BoundsItem>(BOUNDS_ITEM) ?? [0, 0, -1, 0];
-    for (const [name, [bytes, revisions, keys, growths, contents]] of items.scan<ChangesItem>(
+    for (const [name, [bytes, revisions, keys, growths, replacedValues]] of items.scan<ChangesItem>(
       CHANGES_PREFIX,
     )) {
       const number = Number(name.slice(CHANGES_PREFIX.length));
       const block: HistoryBlock = {
         number,
         links: [],
-        replacedContentIds: [...contents],
+        replacedValues: [...replacedValues],
         bytes,
         unflushedItems: null,
         isStored: true,
@@ -154,8 +157,7 @@ export class KeyHistory {
     if (this.#wouldOverflow(writes)) {
       // This avoids building an index that the same revision would trim again, key by key.
       this.#floorRevision = revision;
-      this.#chainsByKey.clear();
-      this.#sortedChains.clear();
+      this.#latestByKey.clear();
       yield* this.#dropThrough(revision);
       this.clear(revision);
     }
@@ -165,10 +167,10 @@ export class KeyHistory {
 
   /** Adds a change, and trims the oldest ones if the history is full. */
   record(revision: number, key: Bytes, replaced: KeyItem | undefined, growth: number): void {
-    const contentId = contentIdOf(replaced);
+    const valueId = valueIdOf(replaced);
     // Once a revision has overflowed the whole history, no reader can use its further changes.
     if (this.#limitBytes === 0 || revision <= this.#floorRevision) {
-      if (contentId !== undefined) this.#items.set(CONTENT_PREFIX + contentId, undefined);
+      if (valueId !== undefined) this.#host.releaseValue(valueId, valueSizeOf(replaced));
       if (revision > this.#floorRevision) this.clear(revision);
       return;
     }
@@ -177,7 +179,7 @@ export class KeyHistory {
     block.unflushedItems ??= [...this.#readBlock(block)];
     block.unflushedItems.push(replaced ?? null);
     block.bytes += bytes;
-    if (contentId !== undefined) block.replacedContentIds.push(contentId);
+    if (valueId !== undefined) block.replacedValues.push(valueId, valueSizeOf(replaced));
     this.#appendChange(block, revision, key, growth);
     this.#bytes += bytes;
     this.#revision = revision;
@@ -237,7 +239,10 @@ export class KeyHistory {
   /** Like `changesBetween`, for one range. It yields the changes of each block together, and skips the other keys unread. */
   *search(range: KeyRange, after: number, through: number): Generator<readonly LinkedChange[], void> {
     for (const block of this.#listBlocksAfter(after)) {
-      const links = block === this.#blocks.at(-1) ? block.links : searchBlock(block, range);
+      const links =
+        block === this.#blocks.at(-1)
+          ? block.links
+          : searchBlock(block, range).sort((a, b) => a.position - b.position);
       yield links.filter(
         ({ revision, key }) => revision > after && revision <= through && isInRange(range, key),
       );
@@ -252,7 +257,7 @@ export class KeyHistory {
   /** Reads the values of a change that the history still has. */
   read(link: LinkedChange, withPrevious: boolean): KeyChange {
     const { revision, key } = link;
-    const previous = withPrevious ? this.#readReplaced(link) : undefined;
+    const previous = withPrevious ? this.readReplaced(link) : undefined;
     const current = this.#readWritten(link);
     return {
       revision,
@@ -270,16 +275,40 @@ export class KeyHistory {
     return totalGrowth;
   }
 
-  /** Returns the first key of a range that has changed after `revision`, with its item at that revision. */
-  findChanged(range: KeyRange, revision: number): KeyEntry | null {
-    for (const [key, { latest }] of this.#sortedChains.entries(range.from)) {
-      if (!isInRange(range, key)) break;
-      if (latest.revision <= revision) continue;
-      let link = latest;
-      while (link.earlier !== null && link.earlier.revision > revision) link = link.earlier;
-      return [key, this.#readReplaced(link)];
+  /**
+   * Yields the first change of each key of a range after one revision and up to another, in the order of the keys.
+   * Before that, it yields null for each block that it searches. The caller may pause, but must not use the results
+   * once the history has lost `after`.
+   */
+  *walkFirstChanges(range: KeyRange, after: number, through: number): Generator<LinkedChange | null, void> {
+    const isFirst = ({ revision, earlier }: LinkedChange) =>
+      revision > after && revision <= through && (earlier?.revision ?? 0) <= after;
+    if (isSingleKey(range)) {
+      let link = this.#latestByKey.get(range.from) ?? null;
+      while (link !== null && link.revision > after && !isFirst(link)) link = link.earlier;
+      if (link !== null && isFirst(link)) yield link;
+      return;
     }
-    return null;
+    // Each list has the changes of one block, in descending order of their keys.
+    const lists = new TinyQueue<LinkedChange[]>([], (a, b) => compareKeys(lastOf(a), lastOf(b)));
+    for (const block of this.#listBlocksAfter(after)) {
+      const links =
+        block === this.#blocks.at(-1)
+          ? block.links.filter(({ key }) => isInRange(range, key)).sort(compareKeys)
+          : searchBlock(block, range);
+      const firstChanges = links.filter(isFirst).reverse();
+      if (firstChanges.length > 0) lists.push(firstChanges);
+      yield null;
+    }
+    for (let list = lists.pop(); list !== undefined; list = lists.pop()) {
+      yield list.pop() as LinkedChange;
+      if (list.length > 0) lists.push(list);
+    }
+  }
+
+  /** Returns the item that a change has replaced; undefined if it has created the key. */
+  readReplaced({ block, position }: LinkedChange): KeyItem | undefined {
+    return this.#readBlock(block)[position] ?? undefined;
   }
 
   /** Writes the buffered changes to the replicated state. Call it before a checkpoint. */
@@ -302,15 +331,14 @@ export class KeyHistory {
   #wouldOverflow(writes: readonly KeyWrite[]): boolean {
     let bytes = 0;
     for (const [key, , replaced] of writes) {
-      bytes += measureChange(key, replaced);
+      bytes += measureChange(key, replaced === 'unknown' ? undefined : replaced);
       if (bytes > this.#limitBytes) return true;
     }
     return false;
   }
 
   #appendChange(block: HistoryBlock, revision: number, key: Bytes, growth: number): void {
-    const chain = this.#chainsByKey.get(key);
-    const earlier = chain?.latest ?? null;
+    const earlier = this.#latestByKey.get(key) ?? null;
     // The changes of a key share one string.
     const link = {
       revision,
@@ -322,14 +350,8 @@ export class KeyHistory {
       later: null,
     };
     block.links.push(link);
-    if (chain === undefined) return this.#addChain({ latest: link });
-    chain.latest.later = link;
-    chain.latest = link;
-  }
-
-  #addChain(chain: ChangeChain): void {
-    this.#chainsByKey.set(chain.latest.key, chain);
-    this.#sortedChains.set(chain.latest.key, chain);
+    if (earlier !== null) earlier.later = link;
+    this.#latestByKey.set(link.key, link);
   }
 
   #ensureOpenBlock(): HistoryBlock {
@@ -341,7 +363,7 @@ export class KeyHistory {
     const block: HistoryBlock = {
       number: this.#lastBlockNumber,
       links: [],
-      replacedContentIds: [],
+      replacedValues: [],
       bytes: 0,
       unflushedItems: [],
       isStored: false,
@@ -353,13 +375,13 @@ export class KeyHistory {
   #storeNewestBlock(): void {
     const block = this.#blocks.at(-1);
     if (block?.unflushedItems == null) return;
-    const { links, replacedContentIds, bytes, unflushedItems } = block;
+    const { links, replacedValues, bytes, unflushedItems } = block;
     const changes: ChangesItem = [
       bytes,
       links.map(({ revision }) => revision),
       links.map(({ key }) => key),
       links.map(({ growth }) => growth),
-      [...replacedContentIds],
+      [...replacedValues],
     ];
     const writeMethod = block.isStored ? 'set' : 'add';
     this.#items[writeMethod](blockItemName(CHANGES_PREFIX, block), changes);
@@ -381,13 +403,9 @@ export class KeyHistory {
     return this.#cachedBlock.item;
   }
 
-  #readReplaced({ block, position }: LinkedChange): KeyItem | undefined {
-    return this.#readBlock(block)[position] ?? undefined;
-  }
-
   #readWritten({ key, growth, later }: LinkedChange): KeyItem | undefined {
     if (growth < 0) return undefined;
-    return later === null ? this.#items.get<KeyItem>(STRING_KEY_PREFIX + key) : this.#readReplaced(later);
+    return later === null ? this.#host.findKey(key) : this.readReplaced(later);
   }
 
   #raiseFloor(floor: number): void {
@@ -407,9 +425,11 @@ export class KeyHistory {
     const block = this.#blocks.shift() as HistoryBlock;
     for (const { key, later } of block.links) {
       if (later !== null) later.earlier = null;
-      else if (this.#chainsByKey.delete(key)) this.#sortedChains.delete(key);
+      else this.#latestByKey.delete(key);
     }
-    for (const id of block.replacedContentIds) this.#items.set(CONTENT_PREFIX + id, undefined);
+    const { replacedValues } = block;
+    for (let i = 0; i < replacedValues.length; i += 2)
+      this.#host.releaseValue(replacedValues[i] as ValueId, replacedValues[i + 1] as number);
     this.#bytes -= block.bytes;
     this.#floorRevision = Math.max(this.#floorRevision, lastRevisionOf(block));
     if (!block.isStored) return;
@@ -418,13 +438,20 @@ export class KeyHistory {
   }
 }
 
-/** Returns the changes of a range in a complete block, oldest first. All watches share one sort of the block. */
-function searchBlock(block: HistoryBlock, { from, to }: KeyRange): readonly LinkedChange[] {
-  block.linksByKey ??= block.links.toSorted((a, b) => (a.key < b.key ? -1 : Number(a.key > b.key)));
+/** Returns the changes of a range in a complete block, by their keys. All readers share one sort of the block. */
+function searchBlock(block: HistoryBlock, { from, to }: KeyRange): LinkedChange[] {
+  block.linksByKey ??= block.links.toSorted(compareKeys);
   const { linksByKey } = block;
   const countBelow = (bound: Bytes) => partitionPoint(linksByKey, ({ key }) => key < bound);
-  const linksInRange = linksByKey.slice(countBelow(from), to === null ? undefined : countBelow(to));
-  return linksInRange.sort((a, b) => a.position - b.position);
+  return linksByKey.slice(countBelow(from), to === null ? undefined : countBelow(to));
+}
+
+function compareKeys(a: LinkedChange, b: LinkedChange): number {
+  return a.key < b.key ? -1 : Number(a.key > b.key);
+}
+
+function lastOf(links: readonly LinkedChange[]): LinkedChange {
+  return links.at(-1) as LinkedChange;
 }
 
 /** Returns the position of the first item that is not below a bound, by binary search. */
@@ -443,7 +470,7 @@ function measureChange(key: Bytes, replaced: KeyItem | undefined): number {
 }
 
 function lastRevisionOf({ links }: HistoryBlock): number {
-  return (links.at(-1) as LinkedChange).revision;
+  return lastOf(links).revision;
 }
 
 function blockItemName(prefix: string, { number }: HistoryBlock): string {

@@ -1,7 +1,7 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
 import { canonical, type Json } from '../../../../machines/json.ts';
-import { ABSENT } from '../../../../machines/keys/values.ts';
+import { ABSENT, type KeyState } from '../../../../machines/keys/values.ts';
 import type { Operation, Outcome } from '../../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../../machines/register/linear.machine.ts';
 import {
@@ -13,10 +13,11 @@ import {
 } from '../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../../wire/key-bytes.ts';
+import type { KeyItem } from '../../../wire/key-page.ts';
 import type { StateItems } from '../state-items.ts';
-import { encodeKey, JSON_KEY_PREFIX, type KeyItem, loadValue, STRING_KEY_PREFIX } from './key-items.ts';
+import { encodeKey, JSON_KEY_PREFIX, loadValue, STRING_KEY_PREFIX } from './key-items.ts';
 
-/** Returns the name under which a client's key is stored in the replicated state. */
+/** Returns the name of the register for a client's key. */
 export function nameOfKey(key: Json): string {
   return typeof key === 'string' && isTextOfBytes(key)
     ? STRING_KEY_PREFIX + textToBytes(key)
@@ -52,9 +53,8 @@ const absentSnapshot = stepper.start(undefined).snapshot;
 const presentSnapshot = stepper.machine.resolveState({ value: 'present', context: absentSnapshot.context });
 const ABSENT_ITEM = encodeKey(ABSENT);
 
-/** An operation with its log index, and the name and the stored item of its register. */
+/** An operation with its log index, and the stored item of its register. */
 type KeyEnvelope = {
-  readonly name: string;
   readonly item: KeyItem | undefined;
   /** Null in place of a large value that the operation only replaces. */
   readonly value: Json;
@@ -62,20 +62,18 @@ type KeyEnvelope = {
   readonly event: Operation;
 };
 
-/** Stores a register after a write or a deletion. Undefined stands for an absent one. */
-type StoreKey = (name: string, before: KeyItem | undefined, after: KeyItem | undefined) => void;
+/** The outcome of an operation, and the state of its register afterwards; null for an absent one. */
+type RegisterResponse = { readonly outcome: Outcome; readonly state: KeyState | null };
 
 /** The linearizable key-value store. Each key is a `linear-register` statechart, loaded for each operation. */
 export class KeyRegisters {
   readonly actors: VirtualActors<typeof linearRegisterMachine, KeyEnvelope>;
   readonly #items: StateItems;
-  readonly #storeKey: StoreKey;
-  /** The outcome of the operation in progress; null until the register emits it. */
-  #pendingOutcome: Outcome | null = null;
+  /** The response to the operation in progress; null until the register emits it. */
+  #pendingResponse: RegisterResponse | null = null;
 
-  constructor(items: StateItems, storeKey: StoreKey, steps?: Subject<ActorStep>) {
+  constructor(items: StateItems, steps?: Subject<ActorStep>) {
     this.#items = items;
-    this.#storeKey = storeKey;
     this.actors = new VirtualActors(
       stepper,
       {
@@ -87,17 +85,15 @@ export class KeyRegisters {
     listen(this.actors.outlet, (response) => this.#handleResponse(response));
   }
 
-  /** @param knownItem the stored item of the key, if the caller has just read it */
-  perform(op: Operation, index: number, knownItem?: KeyItem): Outcome {
-    const name = nameOfKey(op.key);
-    const item = knownItem ?? this.#items.get<KeyItem>(name);
+  /** Sends an operation to the register with this stored item. The caller stores its new state. */
+  perform(op: Operation, index: number, item: KeyItem | undefined): RegisterResponse {
     const needsValue = item !== undefined && (op.type === 'read' || op.type === 'cas');
     const value = needsValue ? loadValue(this.#items, item) : (item?.[1] ?? null);
-    emit(this.actors.inbox, { name, item, value, index, event: op });
-    const outcome = this.#pendingOutcome;
-    this.#pendingOutcome = null;
-    invariant(outcome !== null, 'a register responds to every operation', () => op);
-    return outcome;
+    emit(this.actors.inbox, { item, value, index, event: op });
+    const response = this.#pendingResponse;
+    this.#pendingResponse = null;
+    invariant(response !== null, 'a register responds to every operation', () => op);
+    return response;
   }
 
   #loadSnapshot({ item, value, index }: KeyEnvelope): typeof absentSnapshot {
@@ -118,13 +114,8 @@ export class KeyRegisters {
     effect,
     snapshot,
   }: VirtualEffect<typeof linearRegisterMachine, KeyEnvelope>): void {
-    invariant(this.#pendingOutcome === null, 'a register responds to an operation once', () => cause);
-    this.#pendingOutcome = effect.outcome;
-    if (cause.event.type === 'read' || effect.outcome.type === 'error') return;
-    this.#storeKey(
-      cause.name,
-      cause.item,
-      snapshot.value === 'present' ? encodeKey(snapshot.context) : undefined,
-    );
+    invariant(this.#pendingResponse === null, 'a register responds to an operation once', () => cause);
+    const state = snapshot.value === 'present' ? snapshot.context : null;
+    this.#pendingResponse = { outcome: effect.outcome, state };
   }
 }

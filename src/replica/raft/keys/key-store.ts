@@ -2,12 +2,14 @@ import type { Subject } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
 import { LEASE_NOT_FOUND } from '../../../../machines/keys/lease.machine.ts';
 import type { Transaction, TransactionResult } from '../../../../machines/keys/transactions.ts';
-import type { Bytes, KeyRange, KeyValue } from '../../../../machines/keys/values.ts';
+import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../machines/keys/values.ts';
 import type {
   CompactOperation,
   KeyOperation,
   LeaseOperation,
+  Operation,
   Outcome,
+  PurgeOperation,
   ReadLeaseOperation,
   ReadOperation,
   Stamps,
@@ -15,40 +17,42 @@ import type {
 import type { ActorStep } from '../../../runtime/chart-actor.ts';
 import { costOf, runToEnd, type Sliced, Slicer } from '../../../util/sliced.ts';
 import { bytesToText } from '../../../wire/key-bytes.ts';
+import type { KeyItem } from '../../../wire/key-page.ts';
 import type { StateItems } from '../state-items.ts';
 import { DeletedBytes } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';
 import {
-  CONTENT_PREFIX,
-  type ContentItem,
-  contentIdOf,
   encodeKey,
   INLINE_BYTES,
-  type KeyItem,
-  keyOfItemName,
+  type KeyWrite,
   leaseOf,
-  loadKey,
   STRING_KEY_PREFIX,
+  valueIdOf,
   valueSizeOf,
 } from './key-items.ts';
 import { KeyRegisters, nameOfKey } from './key-registers.ts';
 import { CompactedError, KeyView } from './key-view.ts';
 import { Leases, moveKeyToLease } from './leases.ts';
-import { KeySpans, MAX_KEYS_PER_SPAN } from './spans.ts';
+import { KeyPages, MAX_KEYS_PER_PAGE } from './pages.ts';
 import {
   checkRevision,
   estimateResult,
   JSON_RESULT,
   planTransaction,
   type Refusal,
+  type ResultFormat,
   refuse,
   refuseDeletion,
   type TransactionPlan,
 } from './transaction.ts';
+import { ValueBlocks } from './value-blocks.ts';
 import { KeyWatches } from './watches.ts';
 
 /** Writing a key costs as much as reading this many keys. */
 const WRITE_COST = 2;
+
+/** The most deletions between two pauses. */
+const MAX_RUN_LENGTH = 64;
 
 type KeyRead = ReadOperation | ReadLeaseOperation;
 type KeyMutation = Exclude<KeyOperation, KeyRead> & Stamps;
@@ -66,33 +70,31 @@ export class KeyStore {
   readonly #items: StateItems;
   readonly #registers: KeyRegisters;
   readonly #historyBytes: number;
-  readonly #keysPerSpan: number;
+  readonly #keysPerPage: number;
   #history: KeyHistory;
-  #spans: KeySpans;
-  /** The number of large values that the operation in progress has stored. */
-  #storedValueCount = 0;
+  #pages: KeyPages;
+  #values: ValueBlocks;
   /** The revision of the operation in progress. */
   #writeRevision = 0;
   /** The keys that the operation in progress has written or deleted. They may be more than the history holds. */
   readonly #writtenKeys: Bytes[] = [];
+  /** The keys that have just been deleted, and are still in their pages. */
+  readonly #deletedKeys: Bytes[] = [];
 
   /** @param historyBytes the size of the history; 0 for none */
   constructor(
     items: StateItems,
     historyBytes: number,
     steps?: Subject<ActorStep>,
-    keysPerSpan = MAX_KEYS_PER_SPAN,
+    keysPerPage = MAX_KEYS_PER_PAGE,
   ) {
-    this.#keysPerSpan = keysPerSpan;
-    this.#spans = new KeySpans(items, keysPerSpan);
+    this.#keysPerPage = keysPerPage;
+    this.#pages = new KeyPages(items, keysPerPage);
     this.#items = items;
     this.#historyBytes = historyBytes;
-    this.#history = new KeyHistory(items, historyBytes);
-    this.#registers = new KeyRegisters(
-      items,
-      (name, before, after) => this.#onRegisterChanged(name, before, after),
-      steps,
-    );
+    this.#history = this.#loadHistory();
+    this.#values = new ValueBlocks(items);
+    this.#registers = new KeyRegisters(items, steps);
     this.leases = new Leases(items, steps);
     this.deletedBytes = new DeletedBytes(items);
   }
@@ -106,9 +108,24 @@ export class KeyStore {
     return Math.max(1, this.#history.revision);
   }
 
+  /** The number of string keys. */
+  get count(): number {
+    return this.#pages.keyCount;
+  }
+
+  /** The size of the pages and blocks that the next checkpoint will write again. */
+  get changedBytes(): number {
+    return this.#pages.changedBytes + this.#values.changedBytes;
+  }
+
+  /** The size of the deleted values that a `purge` would remove. */
+  get unpurgedBytes(): number {
+    return this.#values.unusedBytes;
+  }
+
   /** Serves a read at this revision, which is the latest. */
   read(op: KeyRead, index: number): Outcome {
-    if (op.type === 'read') return this.#registers.perform(op, index);
+    if (op.type === 'read') return this.#registers.perform(op, index, this.#find(nameOfKey(op.key))).outcome;
     return this.leases.has(op.id)
       ? { type: 'read_lease_ok', ...this.leases.measure(op.id) }
       : LEASE_NOT_FOUND;
@@ -116,11 +133,7 @@ export class KeyStore {
 
   /** Applies an entry with this revision. While it pauses, readers see the keys as they were before it. */
   *apply(op: KeyMutation, index: number): Sliced<Outcome> {
-    // An entry must not pause once its writes are visible, so it splits the spans that the previous entry has
-    // overfilled.
-    if (this.#spans.needsSplit) yield* this.#spans.split();
     this.#writeRevision = index;
-    this.#storedValueCount = 0;
     const outcome = yield* this.#dispatch(op);
     this.watches.publish(this.#writtenKeys.splice(0));
     return outcome;
@@ -130,7 +143,7 @@ export class KeyStore {
   *view<T>(work: (keys: KeyView) => Sliced<T>): Sliced<T | Refusal> {
     const items = this.#items.freeze();
     try {
-      return yield* work(new KeyView(items, this.#spans.counts.clone(), this.#getHistory));
+      return yield* work(new KeyView(items, this.#pages.freeze(items), this.#getHistory));
     } catch (error) {
       if (error instanceof CompactedError) return refuse('compacted', error.message);
       throw error;
@@ -140,11 +153,18 @@ export class KeyStore {
   }
 
   /** Evaluates a read-only transaction on a fixed view of this node's own state. */
-  *query(transaction: Transaction, format = JSON_RESULT): Sliced<TransactionResult | Refusal> {
-    const { leases } = this;
-    const plan = yield* this.view((keys) =>
-      planTransaction(transaction, { keys, leases, revision: keys.revision, format }),
-    );
+  query(transaction: Transaction, format = JSON_RESULT): Sliced<TransactionResult | Refusal> {
+    return this.view((keys) => this.evaluate(keys, transaction, format));
+  }
+
+  /** Evaluates a read-only transaction on a view. */
+  *evaluate(
+    keys: KeyView,
+    transaction: Transaction,
+    format: ResultFormat,
+  ): Sliced<TransactionResult | Refusal> {
+    const context = { keys, leases: this.leases, revision: keys.revision, format };
+    const plan = yield* planTransaction(transaction, context);
     return plan.type === 'error' ? plan : plan.result;
   }
 
@@ -162,15 +182,29 @@ export class KeyStore {
     for (const [key, item] of keys.walk(range, revision)) if (item !== undefined) yield keys.load(key, item);
   }
 
-  /** Stores a key of a backup, which is at this position in the entry with this revision. */
-  importKey(name: string, item: KeyItem, revision: number, position: number): void {
-    const before = this.#items.peek<KeyItem>(name);
-    const replacedContentId = contentIdOf(before);
-    if (replacedContentId !== undefined) this.#items.set(CONTENT_PREFIX + replacedContentId, undefined);
-    this.#writeRevision = revision;
-    this.#storedValueCount = position;
-    this.#replaceItem(name, before, item);
-    runToEnd(this.#spans.split());
+  /** Stores a key of a backup. */
+  importKey(name: string, item: KeyItem): void {
+    const before = this.#find(name);
+    const replacedId = valueIdOf(before);
+    if (replacedId !== undefined) this.#values.release(replacedId, valueSizeOf(before));
+    if (name.startsWith(STRING_KEY_PREFIX)) this.#replaceItem(keyOf(name), before, item);
+    else this.#items.set(name, item);
+  }
+
+  /** Changes the revisions of a register, if it exists. The history does not record that. */
+  renumber(name: string, change: (item: KeyItem) => KeyItem): void {
+    const item = this.#find(name);
+    if (item === undefined) return;
+    if (name.startsWith(STRING_KEY_PREFIX)) this.#pages.set(keyOf(name), change(item));
+    else this.#items.set(name, change(item));
+  }
+
+  /** Writes all buffered changes to the replicated state. Call it before a checkpoint. */
+  flush(): void {
+    this.#pages.flush();
+    this.#values.flush();
+    this.#history.flush();
+    this.deletedBytes.flush();
   }
 
   /**
@@ -179,14 +213,16 @@ export class KeyStore {
   reload(): void {
     this.leases.clock.stop();
     this.deletedBytes.reload();
-    this.#history = new KeyHistory(this.#items, this.#historyBytes);
-    this.#spans = new KeySpans(this.#items, this.#keysPerSpan);
+    this.#history = this.#loadHistory();
+    this.#values = new ValueBlocks(this.#items);
+    this.#pages = new KeyPages(this.#items, this.#keysPerPage);
     this.watches.resynchronize();
   }
 
-  /** Reloads the spans after an aborted restore has removed its items. */
-  reloadSpans(): void {
-    this.#spans = new KeySpans(this.#items, this.#keysPerSpan);
+  /** Removes all string keys and their values, at the end of an aborted restore. No client reads them meanwhile. */
+  *clear(): Sliced {
+    yield* this.#values.clear();
+    yield* this.#pages.clear();
   }
 
   /**
@@ -205,6 +241,8 @@ export class KeyStore {
         return yield* this.#transact(op);
       case 'compact':
         return yield* this.#compact(op);
+      case 'purge':
+        return yield* this.#purge(op);
       case 'lease':
         return yield* this.#changeLease(op);
       case 'renew_leases':
@@ -212,10 +250,10 @@ export class KeyStore {
         return { type: 'renew_leases_ok', ttlsMs: this.leases.renew(op) };
       case 'delete':
         if (!this.deletedBytes.createBudget(op)(nameOfKey(op.key))) return refuseDeletion(0);
-        return this.#registers.perform(op, this.#writeRevision);
+        return this.#perform(op);
       default:
         if (op.type === 'write' && op.lease != null && !this.leases.has(op.lease)) return LEASE_NOT_FOUND;
-        return this.#registers.perform(op, this.#writeRevision);
+        return this.#perform(op);
     }
   }
 
@@ -227,7 +265,7 @@ export class KeyStore {
       const { names, hasMore } = yield* this.leases.listKeys(id, this.deletedBytes.createBudget(op));
       if (hasMore && op.action === 'expire') this.onRefusedExpiry(id, names.length);
       if (hasMore) return refuseDeletion(names.length);
-      yield* this.#writeAtomically(names.map((key) => [key, null]));
+      yield* this.#writeAtomically(names.map((key) => [key, null, 'unknown']));
       this.leases.remove(id);
       this.deletedBytes.addKey(id);
     }
@@ -256,15 +294,17 @@ export class KeyStore {
       yield* this.#history.isolate(
         this.#writeRevision,
         writes,
-        this.#spans.isolate(this.#items.isolate(work)),
+        this.#items.isolate(this.#pages.isolate(work)),
       );
   }
 
   *#writeAll(writes: TransactionPlan['writes']): Sliced {
-    for (const [key, state, stored] of writes) {
-      this.#write(key, state, stored);
-      invariant(this.#isAsPlanned(key, state), 'a register stores what the transaction planned', () => key);
-      yield WRITE_COST * costOf(key.length);
+    for (let first = 0; first < writes.length; ) {
+      const end = findEndOfRun(writes, first);
+      let cost = 0;
+      for (; first < end; first += 1) cost += this.#write(writes[first] as KeyWrite);
+      this.#removeDeletedKeys();
+      yield cost;
     }
   }
 
@@ -279,28 +319,61 @@ export class KeyStore {
     return { type: 'compact_ok' };
   }
 
-  #write(bytes: Bytes, state: KeyValue | null, stored?: KeyItem): void {
+  *#purge(op: PurgeOperation & Stamps): Sliced<Outcome> {
+    const next = yield* this.#values.purge(op.from, (bytes) => this.deletedBytes.addIfFits(bytes, op));
+    return { type: 'purge_ok', next };
+  }
+
+  #loadHistory(): KeyHistory {
+    return new KeyHistory(this.#items, this.#historyBytes, {
+      findKey: (key) => this.#findKey(key),
+      releaseValue: (id, bytes) => this.#values.release(id, bytes),
+    });
+  }
+
+  #findKey(key: Bytes): KeyItem | undefined {
+    return this.#pages.liveView.find(key);
+  }
+
+  #find(name: string): KeyItem | undefined {
+    return name.startsWith(STRING_KEY_PREFIX) ? this.#findKey(keyOf(name)) : this.#items.get<KeyItem>(name);
+  }
+
+  /** Sends a client's operation to its register, and stores the new state. */
+  #perform(op: Operation): Outcome {
+    const name = nameOfKey(op.key);
+    const before = this.#find(name);
+    const { outcome, state } = this.#registers.perform(op, this.#writeRevision, before);
+    if (outcome.type === 'error' || (before === undefined && state === null)) return outcome;
+    const after = state === null ? undefined : encodeKey(state);
+    if (name.startsWith(STRING_KEY_PREFIX)) this.#store(keyOf(name), before, after);
+    else if (before === undefined) this.#items.add(name, after as KeyItem, { isCached: true });
+    else this.#items.set(name, after);
+    this.#removeDeletedKeys();
+    return outcome;
+  }
+
+  /** Sends a planned write to its register, and stores the new state. Returns the cost. */
+  #write([bytes, planned, replaced]: KeyWrite): number {
     const key = bytesToText(bytes);
-    if (state === null)
-      return void this.#registers.perform({ type: 'delete', key }, this.#writeRevision, stored);
-    const { value, encoding, lease } = state;
-    this.#registers.perform({ type: 'write', key, value, encoding, lease }, this.#writeRevision, stored);
+    const before = replaced === 'unknown' ? this.#findKey(bytes) : replaced;
+    const op: Operation =
+      planned === null
+        ? { type: 'delete', key }
+        : { type: 'write', key, value: planned.value, encoding: planned.encoding, lease: planned.lease };
+    const { state } = this.#registers.perform(op, this.#writeRevision, before);
+    invariant(isSameState(state, planned), 'a register stores what the transaction planned', () => key);
+    this.#store(bytes, before, state === null ? undefined : encodeKey(state));
+    return WRITE_COST * costOf(key.length);
   }
 
-  /** A register keeps the same object that it is given, so no value needs a deep comparison. */
-  #isAsPlanned(key: Bytes, planned: KeyValue | null): boolean {
-    const item = this.#items.peek<KeyItem>(STRING_KEY_PREFIX + key);
-    if (planned === null || item === undefined) return planned === null && item === undefined;
-    const stored = encodeKey(loadKey(this.#items, key, item));
-    const fields = encodeKey(planned);
-    return stored.length === fields.length && fields.every((field, i) => field === stored[i]);
+  #removeDeletedKeys(): void {
+    if (this.#deletedKeys.length > 0) this.#pages.delete(this.#deletedKeys.splice(0));
   }
 
-  #onRegisterChanged(name: string, before: KeyItem | undefined, after: KeyItem | undefined): void {
-    if (before === undefined && after === undefined) return;
-    this.#replaceItem(name, before, after);
-    if (!name.startsWith(STRING_KEY_PREFIX)) return;
-    const key = keyOfItemName(name);
+  /** Writes or deletes a string key, and records the change. Call `#removeDeletedKeys` after deletions. */
+  #store(key: Bytes, before: KeyItem | undefined, after: KeyItem | undefined): void {
+    this.#replaceItem(key, before, after);
     const lease = leaseOf(after);
     if (lease !== null && lease !== leaseOf(before))
       invariant(this.leases.has(lease), 'a leased key has a lease', () => ({ key, lease }));
@@ -314,33 +387,42 @@ export class KeyStore {
     );
   }
 
-  /** Writes or deletes the item of a key, and updates the indexes. */
-  #replaceItem(name: string, before: KeyItem | undefined, after: KeyItem | undefined): void {
-    const isStringKey = name.startsWith(STRING_KEY_PREFIX);
-    const item = isStringKey && after !== undefined ? this.#storeLargeValue(after) : after;
-    if (before === undefined && item !== undefined) this.#items.add(name, item, { isCached: true });
-    else this.#items.set(name, item);
-    if (!isStringKey) return;
-    const key = keyOfItemName(name);
+  #replaceItem(key: Bytes, before: KeyItem | undefined, after: KeyItem | undefined): void {
+    if (after === undefined) this.#deletedKeys.push(key);
+    else this.#pages.set(key, this.#storeLargeValue(after));
     moveKeyToLease(this.#items, key, leaseOf(before), leaseOf(after));
-    if (before === undefined) this.#spans.countKey(key, 1);
-    if (after === undefined) this.#spans.countKey(key, -1);
   }
 
-  /** Moves a large value to an item of its own. Their names ascend, so the storage engine appends them. */
+  /** Moves a large value to a block. */
   #storeLargeValue(item: KeyItem): KeyItem {
     const bytes = valueSizeOf(item);
     if (bytes <= INLINE_BYTES) return item;
     const [written, value, created, version, lease = null, encoding = null] = item;
-    const revisionDigits = this.#writeRevision.toString(36);
-    const id = [revisionDigits.length.toString(36), revisionDigits, '/', this.#storedValueCount].join('');
-    this.#storedValueCount += 1;
-    this.#items.add(CONTENT_PREFIX + id, [0, value] satisfies ContentItem);
-    return [written, null, created, version, lease, encoding, id, bytes];
+    return [written, null, created, version, lease, encoding, this.#values.add(value, bytes), bytes];
   }
 
   /** Returns a view that is valid until the next write. */
   #createLiveView(): KeyView {
-    return new KeyView(this.#items, this.#spans.counts, this.#getHistory);
+    return new KeyView(this.#items, this.#pages.liveView, this.#getHistory);
   }
+}
+
+/** A run is one write, or consecutive deletions. It grows with the writes before it, so a short entry can pause often. */
+function findEndOfRun(writes: readonly KeyWrite[], first: number): number {
+  const limit = Math.min(writes.length, first + MAX_RUN_LENGTH, 2 * first);
+  let end = first + 1;
+  while (end < limit && writes[first]?.[1] === null && writes[end]?.[1] === null) end += 1;
+  return end;
+}
+
+/** Returns the key in a register's name. `join` copies it, because V8 compares a slice of a string much more slowly. */
+function keyOf(name: string): Bytes {
+  return [name.charAt(STRING_KEY_PREFIX.length), name.slice(STRING_KEY_PREFIX.length + 1)].join('');
+}
+
+/** A register keeps the same value that it is given, so no value needs a deep comparison. */
+function isSameState(a: KeyState | null, b: KeyState | null): boolean {
+  if (a === null || b === null) return a === b;
+  const hasSameCounters = a.written === b.written && a.created === b.created && a.version === b.version;
+  return hasSameCounters && a.value === b.value && a.encoding === b.encoding && a.lease === b.lease;
 }

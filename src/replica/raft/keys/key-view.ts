@@ -1,15 +1,19 @@
 import { type Bytes, isSingleKey, type KeyRange, type KeyValue } from '../../../../machines/keys/values.ts';
 import type { Sliced } from '../../../util/sliced.ts';
 import { merged } from '../../../util/sorted-map.ts';
+import type { KeyItem } from '../../../wire/key-page.ts';
 import type { ItemReader } from '../state-items.ts';
 import type { KeyHistory } from './history.ts';
-import { type KeyEntry, type KeyItem, loadKey, STRING_KEY_PREFIX, walkKeys } from './key-items.ts';
-import { countEntries, countKeys, type SpanCounts } from './spans.ts';
+import { type KeyEntry, loadKey } from './key-items.ts';
+import type { PageView } from './pages.ts';
 
 /** Thrown by a read of a past revision that the history does not have, or has dropped during the read. */
 export class CompactedError extends Error {
   override readonly name = 'CompactedError';
 }
+
+/** Lets a scan pause. No key is empty, so this hides none. */
+const PAUSE: KeyEntry = ['', undefined];
 
 /** Reads the keys as they are at one revision, or were before it. */
 export class KeyView {
@@ -17,18 +21,18 @@ export class KeyView {
   readonly revision: number;
   readonly #latestChangeRevision: number;
   readonly #items: ItemReader;
-  readonly #spanCounts: SpanCounts;
+  readonly #pages: PageView;
   readonly #getHistory: () => KeyHistory;
 
   /**
-   * @param items like `spanCounts`, they must not change while the view is in use
+   * @param items like `pages`, they must not change while the view is in use
    * @param getHistory returns the node's history, which may advance while the view is in use
    */
-  constructor(items: ItemReader, spanCounts: SpanCounts, getHistory: () => KeyHistory) {
+  constructor(items: ItemReader, pages: PageView, getHistory: () => KeyHistory) {
     this.#latestChangeRevision = getHistory().revision;
     this.revision = Math.max(1, this.#latestChangeRevision);
     this.#items = items;
-    this.#spanCounts = spanCounts;
+    this.#pages = pages;
     this.#getHistory = getHistory;
   }
 
@@ -38,14 +42,14 @@ export class KeyView {
 
   /** Yields the keys of a range in order, without their large values. The caller may pause. @throws CompactedError */
   walk(range: KeyRange, revision = this.revision): Iterable<KeyEntry> {
-    const currentKeys = walkKeys(this.#items, range);
+    const currentKeys = this.#pages.walk(range);
     return revision < this.#latestChangeRevision
       ? merged([this.#walkReplacedItems(range, revision), currentKeys])
       : currentKeys;
   }
 
   find(key: Bytes): KeyItem | undefined {
-    return this.#items.get<KeyItem>(STRING_KEY_PREFIX + key);
+    return this.#pages.find(key);
   }
 
   /** Reads the value of a key that `walk` has found. */
@@ -55,22 +59,27 @@ export class KeyView {
 
   /** @throws CompactedError */
   *count(range: KeyRange, revision = this.revision): Sliced<number> {
-    if (isSingleKey(range)) return yield* countEntries(this.walk(range, revision));
+    if (isSingleKey(range))
+      return [...this.walk(range, revision)].filter(([, item]) => item !== undefined).length;
     const growth =
       revision < this.#latestChangeRevision
         ? this.#historyAt(revision).measureGrowth(range, revision, this.#latestChangeRevision)
         : 0;
-    return (yield* countKeys(this.#items, this.#spanCounts, range)) - growth;
+    return (yield* this.#pages.count(range)) - growth;
   }
 
   /** Yields the keys that have changed after `revision`, each with its item at that revision. */
   *#walkReplacedItems({ from, to }: KeyRange, revision: number): Iterable<KeyEntry> {
-    for (let nextKey = from; ; ) {
-      const entry = this.#historyAt(revision).findChanged({ from: nextKey, to }, revision);
-      if (entry === null) return;
-      yield entry;
-      nextKey = `${entry[0]}\0`;
+    const history = this.#historyAt(revision);
+    let nextKey = from;
+    for (const link of history.walkFirstChanges({ from, to }, revision, this.#latestChangeRevision)) {
+      // A snapshot has replaced the history during a pause.
+      if (this.#historyAt(revision) !== history)
+        return yield* this.#walkReplacedItems({ from: nextKey, to }, revision);
+      if (link !== null) nextKey = `${link.key}\0`;
+      yield link === null ? PAUSE : [link.key, history.readReplaced(link)];
     }
+    this.#historyAt(revision);
   }
 
   #historyAt(revision: number): KeyHistory {

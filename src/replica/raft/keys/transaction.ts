@@ -31,14 +31,14 @@ import { counted } from '../../../util/format.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { merged, sortedMap } from '../../../util/sorted-map.ts';
 import { contentToBytes, toPrintable } from '../../../wire/key-bytes.ts';
+import type { KeyItem } from '../../../wire/key-page.ts';
 import { estimateSize } from '../state-items.ts';
 import {
   decodeMetadata,
   encodeKey,
-  INLINE_BYTES,
   type KeyEntry,
-  type KeyItem,
   type KeyWrite,
+  valueIdOf,
   valueSizeOf,
 } from './key-items.ts';
 import type { KeyView } from './key-view.ts';
@@ -53,8 +53,8 @@ const MAX_SCANNED_BYTES = 256 * 1024 * 1024;
 const SCANNED_KEY_BYTES = 500;
 /** `estimateResult` reads at most this many keys. */
 const MAX_KEYS_FOR_ESTIMATE = 500;
-/** A deletion keeps at most this many parsed objects in memory, and reads the others twice. */
-const MAX_KEPT_OBJECTS = 10_000;
+/** A long scan pauses after this cost. */
+const MAX_UNREPORTED_COST = 32;
 /** The cost of searching the history for a past revision. */
 const PAST_READ_COST = 100;
 /** The approximate length of a step's result without its keys, and of a key's metadata. */
@@ -66,7 +66,12 @@ export type ResultFormat = {
   readonly maxLength: number;
   /** A read with a limit ends early, with `hasMore`, when the result has reached this length. */
   readonly pageLength?: number;
+  /** The result has an `UnreadKey` for each large value, so that the caller can read and send one at a time. */
+  readonly defersValues?: boolean;
 };
+/** A key with an empty value in place of its own. `KeyView.load` reads that, while the view is open. */
+export type UnreadKey = KeyValue & { readonly item: KeyItem };
+
 export const JSON_RESULT: ResultFormat = { isJson: true, maxLength: MAX_RESULT_LENGTH };
 
 /** The keys and leases as they are before a transaction, and what else its evaluation depends on. */
@@ -252,6 +257,8 @@ class TransactionDraft {
   #deletionCount = 0;
   readonly #scannedBytes = { total: 0, current: 0, largest: 0 };
   #scanSeesWrites = false;
+  #reportedCost = 0;
+  #unreportedCost = 0;
 
   constructor(context: TransactionContext) {
     this.#context = context;
@@ -331,7 +338,7 @@ class TransactionDraft {
     const items: KeyValue[] = [];
     let count = 0;
     for (const [key, item] of this.#walk(step.range, step.revision)) {
-      yield this.#countScannedKey(key, item, needsValues);
+      if (this.#isPauseDue(this.#countScannedKey(key, item, needsValues))) yield this.#takeCost();
       if (this.limitRefusal !== null) break;
       if (item === undefined) continue;
       count += 1;
@@ -418,12 +425,12 @@ class TransactionDraft {
     const previous: KeyValue[] = [];
     let count = 0;
     for (const [key, item] of this.#walk(range)) {
-      yield this.#countScannedKey(key, item, returnsPrevious);
+      if (this.#isPauseDue(this.#countScannedKey(key, item, returnsPrevious))) yield this.#takeCost();
       if (this.limitRefusal !== null) break;
       if (item === undefined) continue;
       count += 1;
       if (returnsPrevious) previous.push(this.#addToResult(key, item, true));
-      this.#write(key, null, isObject(item[1]) && this.writes.length >= MAX_KEPT_OBJECTS ? undefined : item);
+      this.#write(key, null, item);
       if (this.#context.fitsDeletion?.(key) === false)
         this.limitRefusal ??= refuseDeletion(this.#deletionCount);
       this.#deletionCount += 1;
@@ -432,7 +439,9 @@ class TransactionDraft {
   }
 
   #write(key: Bytes, state: KeyValue | null, before: KeyItem | undefined): void {
-    this.writes.push([key, state, this.#writtenItems.has(key) ? undefined : before]);
+    // A large deletion keeps no parsed objects, which take many times the memory of their text.
+    const isKept = !this.#writtenItems.has(key) && !isObject(before?.[1]);
+    this.writes.push([key, state, isKept ? before : 'unknown']);
     if (this.#stepsLeft > 1) this.#writtenItems.set(key, state === null ? undefined : encodeKey(state));
   }
 
@@ -442,9 +451,12 @@ class TransactionDraft {
 
   /** Decodes a key, and counts it towards the length of the result. */
   #addToResult(key: Bytes, item: KeyItem, needsValue: boolean): KeyValue {
-    const state = this.#decode(key, item, needsValue);
-    if (!this.#context.format.isJson) {
+    const { isJson, defersValues = false } = this.#context.format;
+    const isDeferred = defersValues && needsValue && valueIdOf(item) !== undefined;
+    const state = this.#decode(key, item, needsValue && !isDeferred);
+    if (!isJson) {
       this.#addToResultLength(RESULT_OVERHEAD_LENGTH + key.length + (needsValue ? valueSizeOf(item) : 0));
+      if (isDeferred) return Object.assign(state, { item }) satisfies UnreadKey;
       // A parsed object can take many times the memory of its text.
       return isObject(state.value)
         ? { ...state, value: JSON.stringify(state.value), encoding: 'json' }
@@ -478,7 +490,20 @@ class TransactionDraft {
     scanned.current += SCANNED_KEY_BYTES + valueBytes;
     scanned.largest = Math.max(scanned.largest, scanned.current);
     if (scanned.total - scanned.largest > MAX_SCANNED_BYTES) this.limitRefusal ??= SCAN_LIMIT_REFUSAL;
-    return costOf(key.length + valueBytes) + Number(valueBytes > INLINE_BYTES);
+    return costOf(key.length + valueBytes);
+  }
+
+  /** Adds the cost of a key. Each `yield` passes through a dozen generators, so a long scan pauses only now and then. */
+  #isPauseDue(cost: number): boolean {
+    this.#unreportedCost += cost;
+    return this.#unreportedCost >= Math.min(MAX_UNREPORTED_COST, this.#reportedCost / MAX_UNREPORTED_COST);
+  }
+
+  #takeCost(): number {
+    const cost = this.#unreportedCost;
+    this.#reportedCost += cost;
+    this.#unreportedCost = 0;
+    return cost;
   }
 
   /** Begins a scan. A scan at a given revision does not see the writes of the transaction. */

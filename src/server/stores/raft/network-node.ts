@@ -1,4 +1,5 @@
 import { type Observable, Subject } from 'rxjs';
+import { invariant } from '../../../../machines/assert.ts';
 import { type ClientOperation, ERROR, SCRUB } from '../../../../machines/operations.ts';
 import { isMember } from '../../../../machines/raft/membership.ts';
 import { hasActiveMajority } from '../../../../machines/raft/replication.ts';
@@ -22,7 +23,7 @@ import type { Executor } from '../../actors/executor/executor.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
-import { notSupported } from '../../util/http-error.ts';
+import { notSupported, operationFailed, unavailable } from '../../util/http-error.ts';
 import { DiskWatch } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { ProgressRelay } from '../progress-relay.ts';
@@ -78,6 +79,8 @@ const REQUEST_MS = 5000;
 const POLL_MS = 50;
 /** A history of keys up to this size stays even on a full disk. */
 const KEPT_HISTORY_BYTES = 256 * 1024;
+/** How long a purge waits for a checkpoint to free space. */
+const PURGE_STALL_MS = 30_000;
 /** At shutdown, the maximum time to wait for a checkpoint that saves the next start much work. */
 const LAST_CHECKPOINT_MS = 10_000;
 /**
@@ -110,6 +113,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
   #isFreeingHistory = false;
+  /** The block of values at which the purge for a full disk continues; null while an entry is on its way. */
+  #nextPurgedBlock: number | null = 0;
 
   constructor(options: NetworkNodeOptions) {
     const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
@@ -233,6 +238,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#compactor?.tick(this.#options.heapBytes ?? HEAP_BYTES);
       if (this.#compactor !== null) this.#watchScrubs();
       this.#freeHistory();
+      this.#freeValues();
     });
   }
 
@@ -256,6 +262,37 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     void this.#dropHistory().finally(() => {
       this.#isFreeingHistory = false;
     });
+  }
+
+  /** Purges deleted values while they take more space than the majority has left. */
+  #freeValues(): void {
+    const from = this.#nextPurgedBlock;
+    const headroomBytes = this.#health.findLimitingDisk()?.disk.headroomBytes ?? Number.POSITIVE_INFINITY;
+    if (from === null || this.keys.unpurgedBytes <= headroomBytes || this.status().role !== 'leader') return;
+    this.#nextPurgedBlock = null;
+    this.serve({ type: 'purge', from }, 0, ({ outcome }) => {
+      const next = outcome.type === 'purge_ok' ? outcome.next : from;
+      this.#nextPurgedBlock = next ?? 0;
+      if (next !== null && next !== from) this.#freeValues();
+    });
+  }
+
+  /**
+   * Removes all values that have been deleted so far from their blocks.
+   * @throws HttpError 503 without a leader, or if a full disk allows no progress
+   */
+  async #purgeValues(): Promise<void> {
+    let endMs = monotonicMs() + PURGE_STALL_MS;
+    for (let from: number | null = 0; from !== null; ) {
+      const { outcome, index }: StoreResponse = await this.request({ type: 'purge', from }, 0);
+      if (outcome.type === 'error') throw operationFailed(outcome);
+      invariant(outcome.type === 'purge_ok' && index !== null, 'a purge has its own outcome', () => outcome);
+      await this.reaches(index, REQUEST_MS);
+      if (outcome.next !== from) endMs = monotonicMs() + PURGE_STALL_MS;
+      else if (monotonicMs() < endMs) await pause(POLL_MS);
+      else throw unavailable('the disks have no space to rewrite the remaining values; delete more data');
+      from = outcome.next;
+    }
   }
 
   /**
@@ -315,6 +352,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { index } = await this.#dropHistory();
     if (index !== null) await this.reaches(index, REQUEST_MS);
     this.#scrubber.end();
+    if (this.keys.unpurgedBytes > 0) await this.#purgeValues();
     return this.#compactor.compact();
   }
 

@@ -72,7 +72,7 @@ export type ServedNode = {
   /** This node's own copy of the keys. Call `awaitReadable` before reading it, and change it only through `request`. */
   readonly keys: Pick<
     KeyStore,
-    'revision' | 'history' | 'leases' | 'watches' | 'scan' | 'readSlicer' | 'view' | 'query'
+    'revision' | 'evaluate' | 'history' | 'leases' | 'watches' | 'scan' | 'readSlicer' | 'view' | 'query'
   >;
   /** Returns a point-in-time view of the entire replicated state. The caller must close `items`. */
   snapshot(): { readonly index: number; readonly items: FrozenItems };

@@ -22,9 +22,9 @@ it('scrubs repeat, and each sees the state at its own index', () => {
   const items = new StateItems();
   const hashes = ['a', 'b', 'a'].map((value, index) => {
     expect([pass(SCRUB_INTERVAL_MS / 2), pass(SCRUB_INTERVAL_MS / 2)]).toEqual([false, true]);
-    items.set('kv/key', value);
+    items.set('page/key', value);
     scrubber.begin(index, items.freeze());
-    items.set('kv/key', index);
+    items.set('page/key', index);
     pass(1000);
     return scrubber.latest?.hash;
   });

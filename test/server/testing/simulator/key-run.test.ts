@@ -48,7 +48,7 @@ const { perform } = KeyRegisters.prototype;
 const { freeze } = StateItems.prototype;
 const { open } = KeyWatches.prototype;
 const { start } = LeaseClock.prototype;
-const { findChanged } = KeyHistory.prototype;
+const { walkFirstChanges } = KeyHistory.prototype;
 
 function plantInWatches(skipped: number, wrap: (sink: WatchSink) => WatchSink['send']): void {
   vi.spyOn(KeyWatches.prototype, 'open').mockImplementation(function (this: KeyWatches, range, after, sink) {
@@ -61,12 +61,13 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
     bug: 'one key of a transaction is read at a later revision',
     problem: 'not strictly serializable',
     plant: () =>
-      vi.spyOn(KeyHistory.prototype, 'findChanged').mockImplementation(function (
+      vi.spyOn(KeyHistory.prototype, 'walkFirstChanges').mockImplementation(function (
         this: KeyHistory,
         range,
-        revision,
+        after,
+        through,
       ) {
-        return findChanged.call(this, range, range.from === 'list/b' ? this.revision : revision);
+        return walkFirstChanges.call(this, range, range.from === 'list/b' ? through : after, through);
       }),
   },
   {
@@ -105,7 +106,7 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
     problem: 'a list is not the state at revision',
     plant: () =>
       vi.spyOn(StateItems.prototype, 'freeze').mockImplementation(function (this: StateItems) {
-        return { ...freeze.call(this), scanWithRemovals: this.scanWithRemovals.bind(this) };
+        return { ...freeze.call(this), get: this.get.bind(this) };
       }),
   },
   {

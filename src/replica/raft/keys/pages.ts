@@ -1,0 +1,261 @@
+import { invariant } from '../../../../machines/assert.ts';
+import { type Bytes, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
+import { createCorruptionError } from '../../../storage/storage-error.ts';
+import { fmix32, hash } from '../../../util/hash.ts';
+import type { Sliced } from '../../../util/sliced.ts';
+import { type SortedMap, sortedMap } from '../../../util/sorted-map.ts';
+import { encodeRecord, type KeyItem, type KeyPage, PageReader } from '../../../wire/key-page.ts';
+import type { ItemReader, StateItems } from '../state-items.ts';
+import type { KeyEntry } from './key-items.ts';
+
+/** `page/KEY` has the string keys from KEY up to the next page. The first page begins at the empty key. */
+export const PAGE_PREFIX = 'page/';
+export type PageItem = readonly [unused: 0, page: KeyPage];
+
+/** `page-index/KEY` lists a group of pages, from the one that begins at KEY. A node reads all groups at its start. */
+const GROUP_PREFIX = 'page-index/';
+type GroupItem = readonly [starts: readonly Bytes[], counts: readonly number[]];
+/** A group has about so many pages, and fewer if their keys would exceed this length together. */
+const GROUP_SIZE = { pages: 64, keyLength: 4096 } as const;
+
+/** These limits shape the replicated state, so all nodes must agree on them. */
+export const MAX_KEYS_PER_PAGE = 128;
+/** A page of this length fits into one page of the database, together with its name. */
+const PAGE_LENGTH = 3800;
+/** A page with fewer keys may be this many times as long, so that the index stays much smaller than the keys. */
+const MIN_KEYS_PER_PAGE = 16;
+/** A count pauses after so many pages. */
+const PAGES_PER_STEP = 256;
+
+/** What memory holds of each page. It never changes, because clones of the index share it. */
+type PageEntry = { readonly start: Bytes; readonly name: string; readonly count: number };
+type PageIndex = SortedMap<PageEntry>;
+
+const EMPTY_PAGE = new PageReader('');
+
+/** Reads the string keys of one state. */
+export class PageView {
+  readonly #items: ItemReader;
+  readonly #index: PageIndex;
+  /** The page that was read last. An operation searches the same page several times. */
+  #reader = EMPTY_PAGE;
+
+  constructor(items: ItemReader, index: PageIndex) {
+    this.#items = items;
+    this.#index = index;
+  }
+
+  find(key: Bytes): KeyItem | undefined {
+    const reader = this.read(this.locate(key));
+    const record = reader.countBelow(key);
+    return reader.hasKeyAt(record, key) ? reader.itemAt(record) : undefined;
+  }
+
+  /** Yields the keys of a range in order. The caller may pause between them. */
+  walk(range: KeyRange): Iterable<KeyEntry> {
+    return isSingleKey(range) ? [[range.from, this.find(range.from)]] : this.#walkPages(range);
+  }
+
+  /** Counts the keys of a range. It reads only the pages at its ends. */
+  *count({ from, to }: KeyRange): Sliced<number> {
+    if (to !== null && to <= from) return 0;
+    const first = this.locate(from);
+    const last = to === null ? null : this.locate(to);
+    let total = last === null ? 0 : this.read(last).countBelow(to as Bytes);
+    let pageCount = 0;
+    for (const entry of this.#index.values(first.start)) {
+      if (entry === last) break;
+      total += entry.count;
+      pageCount += 1;
+      if (pageCount % PAGES_PER_STEP === 0) yield 1;
+    }
+    return total - this.read(first).countBelow(from);
+  }
+
+  /** Returns the page that has this key, or would have it. */
+  locate(key: Bytes): PageEntry {
+    return (this.#index.getPairOrNextLower(key) as [Bytes, PageEntry])[1];
+  }
+
+  /** @throws StorageError if the page is corrupt or missing */
+  read({ name, count }: PageEntry): PageReader {
+    if (count === 0) return EMPTY_PAGE;
+    const page = this.#items.get<PageItem>(name)?.[1];
+    if (page === undefined)
+      throw this.#items.reportCorruption(
+        createCorruptionError(`state item ${JSON.stringify(name)} is missing`),
+      );
+    if (page !== this.#reader.page) this.#reader = new PageReader(page);
+    return this.#reader;
+  }
+
+  *#walkPages({ from, to }: KeyRange): Iterable<KeyEntry> {
+    for (const entry of this.#index.values(this.locate(from).start)) {
+      if (to !== null && entry.start >= to) return;
+      const reader = this.read(entry);
+      const end = to === null ? reader.count : reader.countBelow(to);
+      for (let record = reader.countBelow(from); record < end; record += 1)
+        yield [reader.keyAt(record), reader.itemAt(record)];
+    }
+  }
+}
+
+/**
+ * Stores the string keys in pages, like the leaves of a B+ tree whose inner nodes are in memory. So a list, a deletion
+ * and a checkpoint handle one item for dozens of keys.
+ */
+export class KeyPages {
+  /** The length of the pages that have changed since the last `flush`. A short write can change a whole page. */
+  changedBytes = 0;
+  keyCount = 0;
+  readonly #items: StateItems;
+  readonly #maxKeys: number;
+  readonly #index: PageIndex = sortedMap();
+  readonly #view: PageView;
+  /** While `isolate` pauses: the index without the writes of the unfinished work. */
+  #visibleIndex: PageIndex | null = null;
+  readonly #groupStarts = sortedMap<null>();
+  /** The starts of the pages that have changed since the last `flush`, and whether their entries have, too. */
+  readonly #changedPages = new Map<Bytes, boolean>();
+
+  /** Loads the index that `items` contain. */
+  constructor(items: StateItems, maxKeys: number) {
+    this.#items = items;
+    this.#maxKeys = maxKeys;
+    this.#view = new PageView(items, this.#index);
+    this.#index.set('', { start: '', name: PAGE_PREFIX, count: 0 });
+    this.#groupStarts.set('', null);
+    for (const [name, [starts, counts]] of items.scan<GroupItem>(GROUP_PREFIX)) {
+      this.#groupStarts.set(name.slice(GROUP_PREFIX.length), null);
+      for (const [i, start] of starts.entries())
+        this.#index.set(start, { start, name: PAGE_PREFIX + start, count: counts[i] as number });
+      this.keyCount += counts.reduce((sum, count) => sum + count, 0);
+    }
+  }
+
+  /** A view that is valid until the next write. */
+  get liveView(): PageView {
+    return this.#visibleIndex === null ? this.#view : new PageView(this.#items, this.#visibleIndex);
+  }
+
+  /** Returns a view of items that have just been frozen. This takes constant time. */
+  freeze(items: ItemReader): PageView {
+    return new PageView(items, (this.#visibleIndex ?? this.#index).clone());
+  }
+
+  /** Runs work whose changes readers see only at its end. It must run within `StateItems.isolate`. */
+  *isolate(work: Sliced): Sliced {
+    const visibleIndex = this.#index.clone();
+    let isDone = false;
+    try {
+      for (const cost of work) {
+        this.#visibleIndex = visibleIndex;
+        yield cost;
+        this.#visibleIndex = null;
+      }
+      isDone = true;
+    } finally {
+      this.#visibleIndex = isDone ? null : visibleIndex;
+    }
+  }
+
+  set(key: Bytes, item: KeyItem): void {
+    const entry = this.#view.locate(key);
+    const reader = this.#view.read(entry);
+    const record = reader.countBelow(key);
+    const isNew = !reader.hasKeyAt(record, key);
+    const page = reader.splice(record, isNew ? record : record + 1, encodeRecord(key, item));
+    this.#storeOrSplit(entry, page, entry.count + Number(isNew));
+  }
+
+  /** Deletes keys that exist. Neighbours in one page cost one change of it. */
+  delete(keys: readonly Bytes[]): void {
+    for (let next = 0; next < keys.length; ) {
+      const entry = this.#view.locate(keys[next] as Bytes);
+      const reader = this.#view.read(entry);
+      const first = reader.countBelow(keys[next] as Bytes);
+      let end = first;
+      for (; next < keys.length && reader.hasKeyAt(end, keys[next] as Bytes); next += 1) end += 1;
+      invariant(end > first, 'a deleted key exists', () => keys[next]);
+      this.#storeOrMerge(entry, reader.splice(first, end, ''), entry.count - (end - first));
+    }
+  }
+
+  /** Removes all pages. */
+  *clear(): Sliced {
+    for (const entry of this.#index.valuesArray()) {
+      this.#store(entry, '', 0);
+      yield 1;
+    }
+  }
+
+  /** Writes the changes of the index to the replicated state. Call it before a checkpoint. */
+  flush(): void {
+    const changedStarts = [...this.#changedPages].flatMap(([start, isChanged]) => (isChanged ? [start] : []));
+    this.#changedPages.clear();
+    this.changedBytes = 0;
+    const changedGroups = new Set<Bytes>();
+    const newOrRemovedGroups = changedStarts.filter((start) => start !== '' && beginsGroup(start));
+    for (const start of newOrRemovedGroups) {
+      if (this.#index.has(start)) this.#groupStarts.set(start, null);
+      else if (this.#groupStarts.delete(start)) this.#items.set(GROUP_PREFIX + start, undefined);
+    }
+    for (const start of newOrRemovedGroups) changedGroups.add(this.#groupStarts.nextLowerKey(start) as Bytes);
+    for (const start of changedStarts)
+      changedGroups.add(this.#groupStarts.getPairOrNextLower(start)?.[0] ?? '');
+    for (const start of changedGroups) this.#storeGroup(start);
+  }
+
+  #storeGroup(groupStart: Bytes): void {
+    const end = this.#groupStarts.nextHigherKey(groupStart);
+    const starts: Bytes[] = [];
+    const counts: number[] = [];
+    for (const { start, count } of this.#index.values(groupStart)) {
+      if (start === end) break;
+      starts.push(start);
+      counts.push(count);
+    }
+    this.#items.set(GROUP_PREFIX + groupStart, [starts, counts] satisfies GroupItem);
+  }
+
+  #storeOrSplit(entry: PageEntry, page: KeyPage, count: number): void {
+    const maxLength = count < MIN_KEYS_PER_PAGE ? MIN_KEYS_PER_PAGE * PAGE_LENGTH : PAGE_LENGTH;
+    if (count === 1 || (count <= this.#maxKeys && page.length <= maxLength))
+      return this.#store(entry, page, count);
+    const reader = new PageReader(page);
+    const half = count >>> 1;
+    const start = reader.keyAt(half);
+    const upperEntry = { start, name: PAGE_PREFIX + start, count: 0 };
+    this.#storeOrSplit(entry, page.slice(0, reader.offsetOf(half)), half);
+    this.#storeOrSplit(upperEntry, page.slice(reader.offsetOf(half)), count - half);
+  }
+
+  /** A page that has become small joins the one before it, if that is small, too. */
+  #storeOrMerge(entry: PageEntry, page: KeyPage, count: number): void {
+    const isSmall = count > 0 && count <= this.#maxKeys / 4 && page.length <= PAGE_LENGTH / 8;
+    const previous = isSmall ? this.#index.nextLowerPair(entry.start)?.[1] : undefined;
+    if (previous === undefined || previous.count + count > this.#maxKeys / 2)
+      return this.#store(entry, page, count);
+    const mergedPage = this.#view.read(previous).page + page;
+    if (mergedPage.length > PAGE_LENGTH / 2) return this.#store(entry, page, count);
+    this.#store(entry, '', 0);
+    this.#store(previous, mergedPage, previous.count + count);
+  }
+
+  #store({ start, name, count: oldCount }: PageEntry, page: KeyPage, count: number): void {
+    this.#items.set(name, count === 0 ? undefined : ([0, page] satisfies PageItem));
+    const hasChangedEntry = this.#changedPages.get(start);
+    if (hasChangedEntry === undefined) this.changedBytes += page.length;
+    if (hasChangedEntry !== true) this.#changedPages.set(start, count !== oldCount);
+    if (count === oldCount) return;
+    this.keyCount += count - oldCount;
+    if (count === 0 && start !== '') this.#index.delete(start);
+    else this.#index.set(start, { start, name, count });
+  }
+}
+
+/** Groups begin at keys with certain hashes, so a new page changes no group but its own. */
+function beginsGroup(start: Bytes): boolean {
+  const { pages, keyLength } = GROUP_SIZE;
+  return (fmix32(hash(0, start)) >>> 0) % keyLength < keyLength / pages + start.length;
+}

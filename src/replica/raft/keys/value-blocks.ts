@@ -1,0 +1,240 @@
+import TinyQueue from 'tinyqueue';
+import { invariant } from '../../../../machines/assert.ts';
+import type { Json } from '../../../../machines/json.ts';
+import { createCorruptionError } from '../../../storage/storage-error.ts';
+import { costOf, type Sliced } from '../../../util/sliced.ts';
+import { isBytes } from '../../../wire/key-bytes.ts';
+import { fromJsonBytes, toJsonBytes } from '../../../wire/packing.ts';
+import type { ItemReader, StateItems } from '../state-items.ts';
+
+/** `values/N` is a block: large values in the order in which they were written. A purged one is an empty string. */
+export const BLOCK_PREFIX = 'values/';
+type BlockItem = readonly Json[];
+
+/** `values-used/N` has the `Usage` of consecutive blocks. A node reads all of them at its start. */
+const USAGE_PREFIX = 'values-used/';
+const BLOCKS_PER_USAGE_ITEM = 64;
+/** The number of the block to which values are added. */
+const OPEN_BLOCK_ITEM = 'values-open';
+type OpenBlockItem = readonly [unused: 0, block: number];
+
+/** The limits of a block. A larger value has a block to itself. They shape the replicated state. */
+export const BLOCK_LIMITS = { values: 30, bytes: 64 * 1024 } as const;
+/** A full block pays for purging this many times its size. */
+const PURGE_FACTOR = 2;
+/** One `purge` rewrites at most about this much. */
+const MAX_REWRITTEN_BYTES = 4 * 1024 * 1024;
+
+/** One bit for each value of a block that is in use, and the sizes of the used values and of the others. */
+type Usage = readonly [usedSlots: number, usedBytes: number, unusedBytes: number];
+const NO_USAGE: Usage = [0, 0, 0];
+
+/** Says where a value is, and whether it is stored as the bytes of its JSON text. It never changes. */
+export type ValueId = number;
+
+function toValueId(block: number, slot: number, isJson: boolean): ValueId {
+  return 2 * (block * BLOCK_LIMITS.values + slot) + Number(isJson);
+}
+
+function blockOf(id: ValueId): number {
+  return Math.floor(id / (2 * BLOCK_LIMITS.values));
+}
+
+function slotOf(id: ValueId): number {
+  return Math.floor(id / 2) % BLOCK_LIMITS.values;
+}
+
+/** The names ascend, so the storage engine appends new blocks. */
+function nameOfBlock(block: number): string {
+  const digits = block.toString(36);
+  return BLOCK_PREFIX + digits.length.toString(36) + digits;
+}
+
+/**
+ * Reads one value, and no other of its block.
+ * @param options.isCached keeps the block in the cache
+ * @throws StorageError if it is corrupt or missing
+ */
+export function readValue(
+  items: ItemReader,
+  id: ValueId,
+  { isCached }: { readonly isCached: boolean },
+): Json {
+  const name = nameOfBlock(blockOf(id));
+  const stored = isCached ? items.get<BlockItem>(name)?.[slotOf(id)] : items.getElement(name, slotOf(id));
+  if (stored === undefined || stored === '') throw reportMissing(items, name);
+  return id % 2 === 1 ? fromJsonBytes(stored as string) : stored;
+}
+
+function reportMissing(items: ItemReader, name: string): unknown {
+  return items.reportCorruption(createCorruptionError(`state item "${name}" is missing, or lacks a value`));
+}
+
+/**
+ * Stores large values apart from their keys, dozens in one item (Lu et al., "WiscKey", 2016). Releasing a value only
+ * clears a bit. A block is removed with its last value, and rewritten without the unused ones when they take most of
+ * it. All of this depends only on the log, so all nodes have the same blocks.
+ */
+export class ValueBlocks {
+  /** The size of the values that are stored, but no longer used. */
+  unusedBytes = 0;
+  /** The size of the blocks that were rewritten since the last `flush`. */
+  changedBytes = 0;
+  readonly #items: StateItems;
+  /** The fields of each `Usage` in a row, by the number of their item. */
+  readonly #usageItems = new Map<number, number[]>();
+  readonly #changedUsageItems = new Set<number>();
+  /** The blocks that have become sparse, the oldest first. Some may have been removed or purged since. */
+  readonly #sparseBlocks = new TinyQueue<number>();
+  #openBlock: number;
+
+  /** Loads the usage of the blocks that `items` contain. */
+  constructor(items: StateItems) {
+    this.#items = items;
+    this.#openBlock = items.peek<OpenBlockItem>(OPEN_BLOCK_ITEM)?.[1] ?? 0;
+    for (const [name, fields] of items.scan<readonly number[]>(USAGE_PREFIX))
+      this.#usageItems.set(Number(name.slice(USAGE_PREFIX.length)), [...fields]);
+    for (const block of this.#listBlocks(0)) {
+      const usage = this.#usageOf(block);
+      this.unusedBytes += usage[2];
+      if (isSparse(usage)) this.#sparseBlocks.push(block);
+    }
+  }
+
+  /** Stores a value of about this size. */
+  add(value: Json, bytes: number): ValueId {
+    let values = this.#readBlock(this.#openBlock);
+    const [, usedBytes, unusedBytes] = this.#usageOf(this.#openBlock);
+    const fits = values.length < BLOCK_LIMITS.values && usedBytes + unusedBytes + bytes <= BLOCK_LIMITS.bytes;
+    if (values.length > 0 && !fits) {
+      this.#openNextBlock();
+      this.#purgeSparseBlocks(PURGE_FACTOR * (usedBytes + unusedBytes));
+      values = [];
+    }
+    // The disk can read a string of bytes without the rest of its block.
+    const isJson = bytes <= BLOCK_LIMITS.bytes && !(typeof value === 'string' && isBytes(value));
+    const block = this.#openBlock;
+    const slot = values.length;
+    const writeMethod = slot === 0 ? 'add' : 'set';
+    const newValues = [...values, isJson ? toJsonBytes(value) : value];
+    this.#items[writeMethod](nameOfBlock(block), newValues, { isCached: false });
+    const usage = this.#usageOf(block);
+    this.#setUsage(block, [usage[0] | (1 << slot), usage[1] + bytes, usage[2]]);
+    return toValueId(block, slot, isJson);
+  }
+
+  /** Records that neither a key nor the history refers to a value any more. It reads nothing. */
+  release(id: ValueId, bytes: number): void {
+    const block = blockOf(id);
+    const [usedSlots, usedBytes, unusedBytes] = this.#usageOf(block);
+    const bit = 1 << slotOf(id);
+    invariant((usedSlots & bit) !== 0, 'a value is released once', () => id);
+    if (usedSlots === bit) this.#removeBlock(block);
+    else this.#setUsage(block, [usedSlots ^ bit, usedBytes - bytes, unusedBytes + bytes]);
+  }
+
+  /**
+   * Removes all unused values from some blocks, from the block `from` on.
+   * @param reserve takes the size of each rewritten block, and returns whether there is space for it
+   * @returns the block at which to continue; null after the last one
+   */
+  *purge(from: number, reserve: (bytes: number) => boolean): Sliced<number | null> {
+    let rewrittenBytes = 0;
+    for (const block of this.#listBlocks(from)) {
+      const [, usedBytes, unusedBytes] = this.#usageOf(block);
+      if (block % BLOCKS_PER_USAGE_ITEM === 0) yield 1;
+      if (unusedBytes === 0) continue;
+      if (rewrittenBytes >= MAX_REWRITTEN_BYTES || !reserve(usedBytes)) return block;
+      this.#purgeBlock(block);
+      rewrittenBytes += usedBytes;
+      yield costOf(usedBytes + unusedBytes);
+    }
+    return null;
+  }
+
+  /** Removes all blocks. */
+  *clear(): Sliced {
+    for (const block of this.#listBlocks(0)) {
+      if (this.#usageOf(block)[0] !== 0) this.#removeBlock(block);
+      yield 1;
+    }
+  }
+
+  /** Writes the changes of usage to the replicated state. Call it before a checkpoint. */
+  flush(): void {
+    for (const number of this.#changedUsageItems) {
+      const fields = this.#usageItems.get(number) as number[];
+      const isEmpty = fields.every((field) => field === 0);
+      if (isEmpty) this.#usageItems.delete(number);
+      this.#items.set(USAGE_PREFIX + number, isEmpty ? undefined : [...fields], { isCached: false });
+    }
+    this.#changedUsageItems.clear();
+    this.changedBytes = 0;
+  }
+
+  #removeBlock(block: number): void {
+    this.#setUsage(block, NO_USAGE);
+    this.#items.set(nameOfBlock(block), undefined);
+    if (block === this.#openBlock) this.#openNextBlock();
+  }
+
+  #openNextBlock(): void {
+    this.#openBlock += 1;
+    this.#items.set(OPEN_BLOCK_ITEM, [0, this.#openBlock] satisfies OpenBlockItem);
+  }
+
+  /** Frees about this many bytes. So new values never make the blocks more than twice as large as the used ones. */
+  #purgeSparseBlocks(wantedBytes: number): void {
+    const targetBytes = this.unusedBytes - wantedBytes;
+    while (this.unusedBytes > targetBytes && this.#sparseBlocks.length > 0) {
+      const block = this.#sparseBlocks.pop() as number;
+      if (isSparse(this.#usageOf(block))) this.#purgeBlock(block);
+    }
+  }
+
+  #purgeBlock(block: number): void {
+    const [usedSlots, usedBytes] = this.#usageOf(block);
+    const values = this.#readBlock(block).map((value, slot) => (usedSlots & (1 << slot) ? value : ''));
+    this.#items.set(nameOfBlock(block), values, { isCached: false });
+    this.#setUsage(block, [usedSlots, usedBytes, 0]);
+    this.changedBytes += usedBytes;
+  }
+
+  #readBlock(block: number): BlockItem {
+    if (this.#usageOf(block)[0] === 0) return [];
+    const values = this.#items.peek<BlockItem>(nameOfBlock(block));
+    if (values === undefined) throw reportMissing(this.#items, nameOfBlock(block));
+    return values;
+  }
+
+  /** Yields the numbers of all blocks that may exist, in ascending order. */
+  *#listBlocks(from: number): Iterable<number> {
+    for (const number of [...this.#usageItems.keys()].sort((a, b) => a - b)) {
+      const end = (number + 1) * BLOCKS_PER_USAGE_ITEM;
+      for (let block = Math.max(from, end - BLOCKS_PER_USAGE_ITEM); block < end; block += 1) yield block;
+    }
+  }
+
+  #usageOf(block: number): Usage {
+    const fields = this.#usageItems.get(Math.floor(block / BLOCKS_PER_USAGE_ITEM));
+    if (fields === undefined) return NO_USAGE;
+    const start = NO_USAGE.length * (block % BLOCKS_PER_USAGE_ITEM);
+    return [fields[start] as number, fields[start + 1] as number, fields[start + 2] as number];
+  }
+
+  #setUsage(block: number, usage: Usage): void {
+    const before = this.#usageOf(block);
+    this.unusedBytes += usage[2] - before[2];
+    if (isSparse(usage) && !isSparse(before)) this.#sparseBlocks.push(block);
+    const number = Math.floor(block / BLOCKS_PER_USAGE_ITEM);
+    const fields = this.#usageItems.get(number) ?? new Array(NO_USAGE.length * BLOCKS_PER_USAGE_ITEM).fill(0);
+    const start = NO_USAGE.length * (block % BLOCKS_PER_USAGE_ITEM);
+    for (let i = 0; i < usage.length; i += 1) fields[start + i] = usage[i];
+    this.#usageItems.set(number, fields);
+    this.#changedUsageItems.add(number);
+  }
+}
+
+function isSparse([, usedBytes, unusedBytes]: Usage): boolean {
+  return unusedBytes > usedBytes;
+}

@@ -1,0 +1,181 @@
+import { expect, it } from 'vitest';
+import type { Json } from '../../../machines/json.ts';
+import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
+import { type Content, isInRange, rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
+import type { LoggedOperation, Stamps } from '../../../machines/operations.ts';
+import type { PageItem } from '../../../src/replica/raft/keys/pages.ts';
+import { hashState } from '../../../src/replica/raft/state-hash.ts';
+import { estimateSize } from '../../../src/replica/raft/state-items.ts';
+import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import type { SnapshotReader } from '../../../src/runtime/ports.ts';
+import type { DurableDisk } from '../../../src/storage/durable-disk.ts';
+import { Prng } from '../../../src/util/prng.ts';
+import { runToEnd } from '../../../src/util/sliced.ts';
+import { encodeRecord } from '../../../src/wire/key-page.ts';
+import { isStateItem } from '../../../src/wire/state-items.ts';
+import { CrashEngine } from '../../support/crash-engine.ts';
+import { start } from '../../support/disk-model.ts';
+import { MORE } from '../../support/more.ts';
+
+/** How keys and values are laid out in pages and blocks, with enough of them to split, merge and purge. */
+
+const ALL = rangeOfPrefix('');
+const HISTORY_BYTES = 20_000;
+
+/** A state on a disk with real records. */
+class Replica {
+  state = new ReplicatedState(undefined, undefined, HISTORY_BYTES);
+  readonly #engine = new CrashEngine();
+  readonly #disk: DurableDisk<Uint8Array>;
+
+  constructor() {
+    const result = start(this.#engine);
+    this.#commitAll();
+    this.#disk = result.opened?.disk as DurableDisk<Uint8Array>;
+  }
+
+  apply(op: LoggedOperation & Stamps) {
+    const number = this.state.appliedIndex + 1;
+    const entry = { term: 1, op, origin: { node: 'n1', incarnation: 1, floor: number }, number, bytes: 0 };
+    this.#disk.write({
+      type: 'persist',
+      hardState: null,
+      log: { from: number, entries: [{ ...entry, op: null }] },
+    });
+    return this.state.apply(number, [entry])[0]?.outcome;
+  }
+
+  checkpoint({ restarts }: { readonly restarts: boolean }): void {
+    const { appliedIndex: index, membership } = this.state;
+    this.#disk.sync(() => {});
+    this.#disk.checkpoint({ index, term: 1, membership }, this.state.takeChanges(), () => {});
+    this.#commitAll();
+    const reader = this.#disk.openSnapshot() as SnapshotReader;
+    if (!restarts) return this.state.items.switchToCheckpoint(reader);
+    this.state = new ReplicatedState(undefined, undefined, HISTORY_BYTES);
+    this.state.restore(reader);
+  }
+
+  hash(): number {
+    const items = this.state.items.freeze();
+    const hash = runToEnd(hashState(items));
+    items.close();
+    return hash;
+  }
+
+  listStoredValues(): Json[] {
+    const blocks = [...this.state.items.scan<Json[]>('values/')];
+    return blocks.flatMap(([, values]) => values.filter((value) => value !== ''));
+  }
+
+  #commitAll(): void {
+    while (this.#engine.complete());
+  }
+}
+
+function put(key: string, content: Content): Step {
+  return { type: 'put', key, content, lease: null, returnsPrevious: false };
+}
+
+function drawContent(prng: Prng): Content {
+  const length = prng.chance(0.005) ? 70_000 : prng.pick([0, 20, 200, 600, 3000]);
+  const fill = (units: string) => `${prng.below(1e6)}`.padEnd(length, units);
+  return prng.pick<() => Content>([
+    () => ({ value: fill('\0\xff"'), encoding: 'binary' }),
+    () => ({ value: fill('é漢\ud800'), encoding: 'text' }),
+    () => ({ value: { text: fill('😀'), list: [null, 1.5] }, encoding: null }),
+    () => ({ value: Array(length >> 5).fill(1), encoding: null }),
+    () => ({ value: fill('x'), encoding: null }),
+  ])();
+}
+
+function drawKey(prng: Prng): string {
+  const digits = `${prng.below(3000)}`;
+  // Long keys make small groups of pages.
+  return digits.startsWith('1') ? `${digits}/`.padEnd(1500, '\xff') : digits;
+}
+
+function drawStep(prng: Prng): Step {
+  if (prng.chance(0.8)) return put(drawKey(prng), drawContent(prng));
+  const range = prng.chance(0.02) ? rangeOfPrefix(`${prng.below(30)}`) : rangeOfKey(drawKey(prng));
+  return { type: 'delete', range, returnsPrevious: false };
+}
+
+it.each(Array.from({ length: MORE }, (_, i) => i + 1))(
+  'a store keeps every key and value, in the same items whenever it restarts (seed %i)',
+  (seed) => {
+    const prng = new Prng(seed);
+    const [steady, restarted] = [new Replica(), new Replica()];
+    const model = new Map<string, Content>();
+    for (let entry = 1; entry <= 120; entry += 1) {
+      const steps = Array.from({ length: prng.below(80) }, () => drawStep(prng));
+      for (const step of steps) {
+        if (step.type === 'put') model.set(step.key, step.content as Content);
+        if (step.type === 'delete')
+          for (const key of model.keys()) if (isInRange(step.range, key)) model.delete(key);
+      }
+      if (entry > 1 && prng.chance(0.3)) restarted.checkpoint({ restarts: prng.chance(0.7) });
+      for (const replica of [steady, restarted]) replica.apply(transactionOf(...steps));
+      const range = rangeOfPrefix(`${prng.below(30)}`);
+      const count = [...model.keys()].filter((key) => isInRange(range, key)).length;
+      const query = restarted.state.keys.query(transactionOf({ type: 'get', range, returns: 'count' }));
+      expect(runToEnd(query), `entry ${entry}`).toMatchObject({ results: [{ count }] });
+    }
+    restarted.checkpoint({ restarts: true });
+    const { keys, items } = restarted.state;
+    const stored = [...keys.scan(ALL)].map(({ key, value, encoding }) => [key, { value, encoding }]);
+    expect(JSON.stringify(stored)).toBe(JSON.stringify([...model].sort(([a], [b]) => (a < b ? -1 : 1))));
+    expect([keys.count, restarted.hash()]).toEqual([model.size, steady.hash()]);
+    expect([...items.scan('')].filter((item) => !isStateItem(item))).toEqual([]);
+
+    restarted.apply({ type: 'compact', revision: 'all' });
+    expect(restarted.apply({ type: 'purge', from: 0 })).toEqual({ type: 'purge_ok', next: null });
+    const largeValues = [...model.values()].filter(({ value }) => estimateSize(value) > 512);
+    expect([restarted.listStoredValues().length, keys.unpurgedBytes]).toEqual([largeValues.length, 0]);
+  },
+);
+
+it('overwritten values take at most about twice the space of the current ones', () => {
+  const prng = new Prng(1);
+  const replica = new Replica();
+  const write = (key: string) => replica.apply({ type: 'write', key, value: 'x'.repeat(2000) });
+  // Each block gets a value that is never overwritten, so none becomes empty.
+  for (let i = 0; i < 6000; i += 1) write(i % 20 === 0 ? `cold${i}` : `hot${prng.below(300)}`);
+  expect(replica.listStoredValues().length).toBeLessThan(2.1 * replica.state.keys.count);
+});
+
+it('a purge stops at the space that the leader allows, and says where to continue', () => {
+  const replica = new Replica();
+  const content = { value: 'x'.repeat(20_000), encoding: null };
+  for (let i = 0; i < 30; i += 1) replica.apply(transactionOf(put(`${i % 3}/${i}`, content)));
+  replica.apply(transactionOf({ type: 'delete', range: rangeOfPrefix('0/'), returnsPrevious: false }));
+  replica.apply({ type: 'compact', revision: 'all' });
+  const deletionLimit = replica.state.keys.deletedBytes.unsavedBytes + 100_000;
+  expect(replica.apply({ type: 'purge', from: 0, deletionLimit })).toMatchObject({ next: 2 });
+  expect(replica.listStoredValues()).toHaveLength(28);
+  expect(replica.apply({ type: 'purge', from: 2 })).toMatchObject({ next: null });
+  expect(replica.listStoredValues()).toHaveLength(20);
+});
+
+it('pages that deletions have thinned out are merged, and count towards the next checkpoint', () => {
+  const replica = new Replica();
+  const keys = Array.from({ length: 3000 }, (_, i) => `key${10_000 + i}`);
+  for (const key of keys) replica.apply({ type: 'write', key, value: 'x'.repeat(100) });
+  replica.checkpoint({ restarts: true });
+  replica.apply({ type: 'write', key: 'key11000', value: 1 });
+  expect(replica.state.keys.changedBytes).toBeGreaterThan(1000);
+  for (const [i, key] of keys.entries()) if (i % 30 !== 0) replica.apply({ type: 'delete', key });
+  expect([...replica.state.items.scan('page/')].length).toBeLessThan(30);
+});
+
+it('a follower refuses a page that is cut short, out of order, or has an impossible value', () => {
+  const [a, b] = ['a', 'b'].map((key) => encodeRecord(key, [1, { n: 1 }, 1, 1])) as [string, string];
+  const isPage = (page: string, start = '') => isStateItem([`page/${start}`, [0, page] satisfies PageItem]);
+  expect(isPage(a + b)).toBe(true);
+  const truncated = Array.from({ length: b.length - 1 }, (_, i) => a + b.slice(0, i + 1));
+  const binary = encodeRecord('a', [1, '漢', 1, 1, null, 'binary']);
+  expect([...truncated, b + a, a + a, a.replace('{', '['), binary].filter((page) => isPage(page))).toEqual(
+    [],
+  );
+  expect(isPage(a + b, 'b')).toBe(false);
+});
