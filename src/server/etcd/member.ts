@@ -9,6 +9,7 @@ import {
 import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operations.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
 import { HEAP_BYTES } from '../../host/heap.ts';
+import type { KeyView } from '../../replica/raft/keys/key-view.ts';
 import { estimateSize } from '../../replica/raft/state-items.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
@@ -21,6 +22,7 @@ import { encodeResult } from './responses.ts';
 export const MAX_RESPONSE_BYTES = Math.min(128 * 1024 * 1024, Math.floor(HEAP_BYTES / 16));
 /** Clients of etcd list whole ranges without pages, or ask for pages of 10,000 keys of any size. */
 const READ_RESULT = { isJson: false, maxLength: MAX_RESPONSE_BYTES, pageLength: MAX_RESPONSE_BYTES / 8 };
+const DEFERRED_RESULT = { ...READ_RESULT, defersValues: true };
 
 /** The most renewals in one log entry, and the size of each. */
 const RENEWALS = { count: 500, bytes: 24 } as const;
@@ -138,9 +140,16 @@ export class Member {
   }
 
   *#query(transaction: Transaction, select: Select): Sliced<Buffer> {
-    const result = yield* this.node.keys.query(transaction, READ_RESULT);
+    const response = yield* this.node.keys.view((keys) => this.#respondFrom(keys, transaction, select));
+    if (!Buffer.isBuffer(response)) throw toRpcError(response);
+    return response;
+  }
+
+  /** Each large value goes from the disk into the response. A list of all of them would burden the garbage collector. */
+  *#respondFrom(keys: KeyView, transaction: Transaction, select: Select): Sliced<Buffer> {
+    const result = yield* this.node.keys.evaluate(keys, transaction, DEFERRED_RESULT);
     if (result.type === 'error') throw toRpcError(result);
-    return yield* this.#encode(result, select);
+    return yield* encodeResult(this.header(result.revision), select(result), keys);
   }
 
   #encode(result: TransactionResult, select: Select): Sliced<Buffer> {

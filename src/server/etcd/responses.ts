@@ -1,19 +1,18 @@
-import protobuf from 'protobufjs/minimal.js';
 import type { StepResult } from '../../../machines/keys/transactions.ts';
 import type { Bytes, Content, KeyValue } from '../../../machines/keys/values.ts';
 import type { KeyChange } from '../../replica/raft/keys/history.ts';
+import { valueSizeOf } from '../../replica/raft/keys/key-items.ts';
+import type { KeyView } from '../../replica/raft/keys/key-view.ts';
+import type { UnreadKey } from '../../replica/raft/keys/transaction.ts';
+import { estimateSize } from '../../replica/raft/state-items.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
+import { ReverseWriter } from './reverse-writer.ts';
 
 /**
  * Encodes the responses that are large or frequent, with the field numbers of rpc.proto. The generated code takes several
- * times as long, cannot pause within a large response, and cannot share an encoded event between watches.
+ * times as long, cannot pause within a large response, and cannot share an encoded event between watches. Each function
+ * writes its last field first.
  */
-
-const { Writer } = protobuf;
-type Writer = protobuf.Writer;
-
-/** Parts of one message. Protobuf allows a message to be encoded field by field. */
-type Pieces = readonly Uint8Array[];
 
 export type Header = {
   readonly clusterId: bigint;
@@ -22,7 +21,10 @@ export type Header = {
   readonly raftTerm: bigint;
 };
 
-const PIECE_BYTES = 64 * 1024;
+/** The usual size of a header, and of a key without its name and value. */
+const OVERHEAD_BYTES = 48;
+/** A list pauses after this many bytes. */
+const STEP_BYTES = 16 * 1024;
 /** The fields of a `ResponseOp`. */
 const RESPONSE_FIELDS = { get: 1, put: 2, delete: 3, txn: 4 } as const;
 
@@ -30,17 +32,35 @@ export function formatKey(key: Bytes): Buffer {
   return Buffer.from(key, 'latin1');
 }
 
-/** Encodes a `RangeResponse`, `PutResponse`, `DeleteRangeResponse` or `TxnResponse`. */
-export function* encodeResult(header: Header, result: StepResult): Sliced<Buffer> {
-  return yield* join(yield* encodeFields(writeHeader(header), result));
+export function formatContent(content: Content): Buffer {
+  return Buffer.from(textOf(content), characterEncodingOf(content));
+}
+
+function textOf({ value, encoding }: Content): string {
+  return encoding === null ? JSON.stringify(value) : (value as string);
+}
+
+function characterEncodingOf({ encoding }: Content): BufferEncoding {
+  if (encoding === 'binary') return 'latin1';
+  return encoding === 'base64' ? 'base64' : 'utf8';
+}
+
+/**
+ * Encodes a `RangeResponse`, `PutResponse`, `DeleteRangeResponse` or `TxnResponse`.
+ * @param keys the view from which the result's unread keys come
+ */
+export function* encodeResult(header: Header, result: StepResult, keys?: KeyView): Sliced<Buffer> {
+  const writer = new ReverseWriter(estimateResult(result));
+  yield* writeResult(writer, result, keys);
+  return finishResponse(writer, header);
 }
 
 /** Encodes a `LeaseKeepAliveResponse`. */
 export function encodeRenewal(header: Header, id: bigint, ttlSeconds: bigint): Buffer {
-  const writer = writeHeader(header);
-  writeBigInt(writer, 2, id);
-  writeBigInt(writer, 3, ttlSeconds);
-  return writer.finish() as Buffer;
+  const writer = new ReverseWriter(2 * OVERHEAD_BYTES);
+  writer.writeBigInt(3, ttlSeconds);
+  writer.writeBigInt(2, id);
+  return finishResponse(writer, header);
 }
 
 /** Encodes a `LeaseTimeToLiveResponse`. */
@@ -49,160 +69,134 @@ export function* encodeLease(
   { ID, TTL, grantedTTL }: Record<'ID' | 'TTL' | 'grantedTTL', bigint>,
   keys: readonly Bytes[],
 ): Sliced<Buffer> {
-  const first = writeHeader(header);
-  writeBigInt(first, 2, ID);
-  writeBigInt(first, 3, TTL);
-  writeBigInt(first, 4, grantedTTL);
-  return yield* join(
-    yield* encodeList(first, keys, (writer, key) => writer.uint32(delimited(5)).bytes(formatKey(key))),
-  );
+  const writer = new ReverseWriter(2 * OVERHEAD_BYTES);
+  yield* writeList(writer, keys, (key) => writer.writeString(5, key, 'latin1'));
+  writer.writeBigInt(4, grantedTTL);
+  writer.writeBigInt(3, TTL);
+  writer.writeBigInt(2, ID);
+  return finishResponse(writer, header);
 }
 
 /** Encodes a `LeaseLeasesResponse`. */
 export function* encodeLeases(header: Header, ids: readonly string[]): Sliced<Buffer> {
-  const pieces = yield* encodeList(writeHeader(header), ids, (writer, id) => {
-    writeBigInt(begin(writer, 2), 1, BigInt(id));
-    writer.ldelim();
+  const writer = new ReverseWriter(OVERHEAD_BYTES);
+  yield* writeList(writer, ids, (id) => {
+    const end = writer.length;
+    writer.writeBigInt(1, BigInt(id));
+    writer.wrap(2, end);
   });
-  return yield* join(pieces);
-}
-
-function* join(pieces: Pieces): Sliced<Buffer> {
-  if (pieces.length === 1) return pieces[0] as Buffer;
-  const whole = Buffer.allocUnsafe(lengthOf(pieces));
-  let position = 0;
-  for (const piece of pieces) {
-    whole.set(piece, position);
-    position += piece.length;
-    yield costOf(piece.length / 4);
-  }
-  return whole;
+  return finishResponse(writer, header);
 }
 
 /** Encodes a change as one of the `events` of a `WatchResponse`. */
-export function encodeEvent(
-  { key, revision, previous, current }: KeyChange,
-  withPrevious: boolean,
-): Uint8Array {
-  const writer = begin(Writer.create(), 11);
-  writeNumber(writer, 1, Number(current === null));
-  writeKeyValue(writer, 2, current ?? { ...DELETED, key, written: revision });
-  if (withPrevious && previous !== null) writeKeyValue(writer, 3, previous);
-  return writer.ldelim().finish();
+export function encodeEvent({ key, revision, previous, current }: KeyChange, withPrevious: boolean): Buffer {
+  const written = current ?? { ...DELETED, key, written: revision };
+  const replaced = withPrevious ? previous : null;
+  const writer = new ReverseWriter(estimateKeys(replaced === null ? [written] : [written, replaced]));
+  if (replaced !== null) writeKeyValue(writer, 3, replaced);
+  writeKeyValue(writer, 2, written);
+  writer.writeNumber(1, Number(current === null));
+  writer.wrap(11, 0);
+  return writer.finish();
 }
 
 const DELETED = { value: '', encoding: 'text', created: 0, version: 0, lease: null } as const;
 
-/** Encodes a `WatchResponse` around results of `encodeEvent`. */
-export function encodeEvents(header: Header, watchId: bigint, events: Pieces, isFragment: boolean): Buffer {
-  const writer = writeHeader(header);
-  writeBigInt(writer, 2, watchId);
-  writeNumber(writer, 7, Number(isFragment));
-  return Buffer.concat([writer.finish(), ...events]);
+/** Encodes a `WatchResponse` around results of `encodeEvent`. Protobuf allows a message to be joined from its fields. */
+export function encodeEvents(
+  header: Header,
+  watchId: bigint,
+  events: readonly Uint8Array[],
+  isFragment: boolean,
+): Buffer {
+  const writer = new ReverseWriter(2 * OVERHEAD_BYTES);
+  writer.writeNumber(7, Number(isFragment));
+  writer.writeBigInt(2, watchId);
+  return Buffer.concat([finishResponse(writer, header), ...events]);
 }
 
-function* encodeFields(writer: Writer, result: StepResult): Sliced<Pieces> {
+function* writeResult(writer: ReverseWriter, result: StepResult, keys: KeyView | undefined): Sliced {
   switch (result.type) {
     case 'get':
-      writeNumber(writer, 3, Number(result.hasMore));
-      writeNumber(writer, 4, result.count);
-      return yield* encodeKeys(writer, 2, result.items);
+      writer.writeNumber(4, result.count);
+      writer.writeNumber(3, Number(result.hasMore));
+      return yield* writeList(writer, result.items, (item) =>
+        writeKeyValue(writer, 2, keys && isUnread(item) ? keys.load(item.key, item.item) : item),
+      );
     case 'put':
-      return yield* encodeKeys(writer, 2, result.previous === null ? [] : [result.previous]);
+      if (result.previous !== null) writeKeyValue(writer, 2, result.previous);
+      return;
     case 'delete':
-      writeNumber(writer, 2, result.count);
-      return yield* encodeKeys(writer, 3, result.previous);
-    case 'txn': {
-      writeNumber(writer, 2, Number(result.succeeded));
-      const pieces = [writer.finish()];
-      for (const step of result.results) {
+      yield* writeList(writer, result.previous, (item) => writeKeyValue(writer, 3, item));
+      return writer.writeNumber(2, result.count);
+    case 'txn':
+      for (const step of result.results.toReversed()) {
+        const end = writer.length;
+        yield* writeResult(writer, step, keys);
         // As in etcd, an inner header has only the revision, and that of a nested transaction is empty.
-        const header = begin(Writer.create(), 1);
-        if (step.type !== 'txn') writeNumber(header, 3, step.revision);
-        const response = yield* encodeFields(header.ldelim(), step);
-        pieces.push(...nest(3, nest(RESPONSE_FIELDS[step.type], response)));
+        const headerEnd = writer.length;
+        if (step.type !== 'txn') writer.writeNumber(3, step.revision);
+        writer.wrap(1, headerEnd);
+        writer.wrap(RESPONSE_FIELDS[step.type], end);
+        writer.wrap(3, end);
       }
-      return pieces;
-    }
+      return writer.writeNumber(2, Number(result.succeeded));
   }
 }
 
-function encodeKeys(first: Writer, field: number, items: readonly KeyValue[]): Sliced<Pieces> {
-  return encodeList(first, items, (writer, item) => writeKeyValue(writer, field, item));
-}
-
-function* encodeList<T>(
-  first: Writer,
-  items: readonly T[],
-  write: (writer: Writer, item: T) => void,
-): Sliced<Pieces> {
-  const pieces: Uint8Array[] = [];
-  let writer = first;
-  let count = 0;
-  for (const item of items) {
-    if (writer.len >= PIECE_BYTES) {
-      pieces.push(writer.finish());
-      yield (count + costOf(writer.len)) / 2;
-      writer = Writer.create();
-      count = 0;
-    }
-    write(writer, item);
-    count += 1;
+function* writeList<T>(writer: ReverseWriter, items: readonly T[], write: (item: T) => void): Sliced {
+  let i = items.length;
+  while (i > 0) {
+    const [firstItem, end] = [i, writer.length];
+    for (; i > 0 && writer.length < end + STEP_BYTES; i -= 1) write(items[i - 1] as T);
+    yield (firstItem - i + costOf(writer.length - end)) / 4;
   }
-  pieces.push(writer.finish());
-  yield (count + costOf(writer.len)) / 2;
-  return pieces;
 }
 
-function writeHeader({ clusterId, memberId, revision, raftTerm }: Header): Writer {
-  const writer = begin(Writer.create(), 1);
-  writeBigInt(writer, 1, clusterId);
-  writeBigInt(writer, 2, memberId);
-  writeNumber(writer, 3, Number(revision));
-  writeNumber(writer, 4, Number(raftTerm));
-  return writer.ldelim();
+function finishResponse(writer: ReverseWriter, { clusterId, memberId, revision, raftTerm }: Header): Buffer {
+  const end = writer.length;
+  writer.writeNumber(4, Number(raftTerm));
+  writer.writeNumber(3, Number(revision));
+  writer.writeBigInt(2, memberId);
+  writer.writeBigInt(1, clusterId);
+  writer.wrap(1, end);
+  return writer.finish();
 }
 
-function writeKeyValue(writer: Writer, field: number, item: KeyValue): void {
-  begin(writer, field).uint32(delimited(1)).bytes(formatKey(item.key));
-  writeNumber(writer, 2, item.created);
-  writeNumber(writer, 3, item.written);
-  writeNumber(writer, 4, item.version);
-  if (item.value !== '' || item.encoding === null) writer.uint32(delimited(5)).bytes(formatContent(item));
-  if (item.lease !== null) writeBigInt(writer, 6, BigInt(item.lease));
-  writer.ldelim();
+function writeKeyValue(writer: ReverseWriter, field: number, item: KeyValue): void {
+  const end = writer.length;
+  if (item.lease !== null) writer.writeBigInt(6, BigInt(item.lease));
+  const text = textOf(item);
+  if (text !== '') writer.writeString(5, text, characterEncodingOf(item));
+  writer.writeNumber(4, item.version);
+  writer.writeNumber(3, item.written);
+  writer.writeNumber(2, item.created);
+  writer.writeString(1, item.key, 'latin1');
+  writer.wrap(field, end);
 }
 
-export function formatContent({ value, encoding }: Content): Buffer {
-  if (encoding === null) return Buffer.from(JSON.stringify(value));
-  return Buffer.from(value as string, encoding === 'base64' || encoding === 'binary' ? encoding : 'utf8');
+/** Estimates the size of a response, so that its buffer seldom has to grow. */
+function estimateResult(result: StepResult): number {
+  switch (result.type) {
+    case 'get':
+      return estimateKeys(result.items);
+    case 'put':
+      return estimateKeys(result.previous === null ? [] : [result.previous]);
+    case 'delete':
+      return estimateKeys(result.previous);
+    case 'txn':
+      return result.results.reduce((sum, step) => sum + estimateResult(step), OVERHEAD_BYTES);
+  }
 }
 
-function writeNumber(writer: Writer, field: number, value: number): void {
-  if (value !== 0) writer.uint32(field << 3).uint64(value);
+function estimateKeys(items: readonly KeyValue[]): number {
+  let bytes = OVERHEAD_BYTES;
+  for (const item of items)
+    bytes +=
+      OVERHEAD_BYTES + item.key.length + (isUnread(item) ? valueSizeOf(item.item) : estimateSize(item.value));
+  return bytes;
 }
 
-function writeBigInt(writer: Writer, field: number, value: bigint): void {
-  if (value === 0n) return;
-  const low = Number(BigInt.asUintN(32, value));
-  writer.uint32(field << 3).uint64({ low, high: Number(value >> 32n), unsigned: false });
-}
-
-/** Begins a field that holds a message. `ldelim` ends it. */
-function begin(writer: Writer, field: number): Writer {
-  return writer.uint32(delimited(field)).fork();
-}
-
-/** Makes an encoded message a field of another. */
-function nest(field: number, pieces: Pieces): Pieces {
-  return [Writer.create().uint32(delimited(field)).uint32(lengthOf(pieces)).finish(), ...pieces];
-}
-
-/** The tag of a field whose length follows. */
-function delimited(field: number): number {
-  return (field << 3) | 2;
-}
-
-function lengthOf(pieces: Pieces): number {
-  return pieces.reduce((sum, { length }) => sum + length, 0);
+function isUnread(item: KeyValue): item is UnreadKey {
+  return 'item' in item;
 }
