@@ -554,12 +554,12 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'long contexts',
   },
   {
-    name: "a pause keeps the deltas of children from the actor's earlier view",
+    name: "a suspension keeps the deltas of children from the actor's earlier view",
     file: 'src/server/actors/model/record.ts',
     search: 'details: moveDetails(row, view), ',
     replace: '',
     test: 'test/server/regressions/each-turn-writes-the-whole-conversation.test.ts',
-    title: 'a call keeps the input',
+    title: 'a call of a suspended actor',
   },
   // A read on PostgreSQL needs a lease.
   {

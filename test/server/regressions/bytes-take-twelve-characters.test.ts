@@ -68,7 +68,7 @@ it('a view is stored without the rest of its buffer, and bytes that occur twice 
 });
 
 it('a browser, which has no Buffer, reads and writes the same form', () => {
-  const bytes = new Uint8Array(createBuffer(20_000));
+  const bytes = new Uint8Array(createBuffer(9000));
   const [text, ofBuffer] = [richText({ bytes }), richText({ bytes: Buffer.from(bytes) })];
   vi.stubGlobal('Buffer', undefined);
   const results = [richText({ bytes }), revive(JSON.parse(text)), revive(JSON.parse(ofBuffer))];

@@ -2,7 +2,7 @@
 // the whole row with each step, so a conversation wrote quadratically. The conformance suite repeats this file.
 import { randomBytes } from 'node:crypto';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { type AnyStateMachine, assign, createMachine, fromPromise, sendTo } from 'xstate';
+import { type AnyStateMachine, assign, createMachine, fromPromise, raise, sendTo } from 'xstate';
 import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
 import { Writes } from '../../../src/server/stores/postgres/rows.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -117,6 +117,21 @@ it.each([
   await actor.send({ type: 'CLEAR' });
   await restart();
   await expectInput();
+});
+
+it('a call of a suspended actor runs again with its input', async () => {
+  const messages = createMessages(20);
+  const failOnce = vi.fn().mockImplementationOnce(() => expect.unreachable('a bug'));
+  const on = { START: { actions: raise({ type: 'DUE' }, { delay: 1 }) }, DUE: { actions: () => failOnce() } };
+  const { machine, nextCall } = createAgent(messages, { on });
+  const { client } = await ownNodes({ t: machine }, 1, { logLevel: 'silent' });
+  const actor = client.actor('t', 'a');
+  await actor.create();
+  await nextCall();
+  await actor.send({ type: 'START' });
+  await expect.poll(async () => (await actor.getSnapshot())?.status, PATIENT).toBe('error');
+  await actor.retry();
+  expect((await nextCall()).input.messages).toEqual(messages);
 });
 
 it('a migration of the context does not change the input of an open call', async () => {
