@@ -219,10 +219,14 @@ export class KeyStore {
     this.watches.resynchronize();
   }
 
-  /** Removes all string keys and their values, at the end of an aborted restore. No client reads them meanwhile. */
-  *clear(): Sliced {
-    yield* this.#values.clear();
-    yield* this.#pages.clear();
+  /** Removes a page of an aborted restore. Its large values stay until `clearValues`. */
+  removePage(name: string): void {
+    this.#pages.removePage(name);
+  }
+
+  /** Removes all large values, once an aborted restore has removed its pages. */
+  clearValues(): Sliced {
+    return this.#values.clear();
   }
 
   /**

@@ -181,12 +181,9 @@ export class KeyPages {
     }
   }
 
-  /** Removes all pages. */
-  *clear(): Sliced {
-    for (const entry of this.#index.valuesArray()) {
-      this.#store(entry, '', 0);
-      yield 1;
-    }
+  /** Removes the page with this name, without reading it. */
+  removePage(name: string): void {
+    this.#store(this.#view.locate(name.slice(PAGE_PREFIX.length)), '', 0);
   }
 
   /** Writes the changes of the index to the replicated state. Call it before a checkpoint. */
