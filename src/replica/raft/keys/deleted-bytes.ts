@@ -78,13 +78,19 @@ export class DeletedBytes {
     this.#reservedBytes = 0;
   }
 
-  /** Returns a function that takes each key that one entry deletes, and reports whether all so far are within the limit. */
-  createBudget({ deletionLimit = Number.POSITIVE_INFINITY }: Stamps): (key: string) => boolean {
+  /**
+   * Returns a function that takes each key that one entry deletes, and reports whether all so far are within the limit.
+   * @param estimatePage returns the further space that the page of a key needs
+   */
+  createBudget(
+    { deletionLimit = Number.POSITIVE_INFINITY }: Stamps,
+    estimatePage: (key: string) => number = () => 0,
+  ): (key: string) => boolean {
     let totalBytes = this.#totalBytes;
     return (key) => {
       // The last key needs only its disk space, so that a full disk allows the deletion of any single key.
       const fits = totalBytes + estimateDiskSpace(key) <= deletionLimit;
-      totalBytes += estimateRemoval(key);
+      totalBytes += estimateRemoval(key) + estimatePage(key);
       if (fits && Number.isFinite(deletionLimit)) this.#haltIfTooLarge(totalBytes - this.#totalBytes);
       return fits;
     };
@@ -127,6 +133,11 @@ export class DeletedBytes {
 /** Estimates the space for removing neighbouring items, such as the steps of one actor. They share their pages. */
 export function estimateRemovals(name: string, count: number): number {
   return PAGE_BYTES + count * KEY_COPIES_ON_DISK * (RECORD_OVERHEAD_BYTES + name.length);
+}
+
+/** A deletion writes the other keys of its page again. The estimate for a key covers one page of the database. */
+export function estimateLargePage(bytes: number): number {
+  return PAGE_BYTES * Math.floor(bytes / PAGE_BYTES);
 }
 
 function estimateRemoval(key: string): number {

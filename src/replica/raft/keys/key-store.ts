@@ -65,6 +65,8 @@ export class KeyStore {
   readonly watches = new KeyWatches(this.#getHistory);
   /** Runs the reads of this node's clients. */
   readonly readSlicer = new Slicer();
+  /** What `changedBytes` was when the latest checkpoint began. */
+  flushedBytes = 0;
   /** Called when a lease has too many keys to expire, with the number of those that were counted. */
   onRefusedExpiry: (id: string, keys: number) => void = () => {};
   readonly #items: StateItems;
@@ -201,6 +203,7 @@ export class KeyStore {
 
   /** Writes all buffered changes to the replicated state. Call it before a checkpoint. */
   flush(): void {
+    this.flushedBytes = this.changedBytes;
     this.#pages.flush();
     this.#values.flush();
     this.#history.flush();
@@ -266,7 +269,7 @@ export class KeyStore {
     const decision = this.leases.apply(op);
     if (decision?.type === 'refuse') return decision.outcome;
     if (decision?.type === 'remove') {
-      const { names, hasMore } = yield* this.leases.listKeys(id, this.deletedBytes.createBudget(op));
+      const { names, hasMore } = yield* this.leases.listKeys(id, this.#createDeletionBudget(op));
       if (hasMore && op.action === 'expire') this.onRefusedExpiry(id, names.length);
       if (hasMore) return refuseDeletion(names.length);
       yield* this.#writeAtomically(names.map((key) => [key, null, 'unknown']));
@@ -282,12 +285,16 @@ export class KeyStore {
       leases: this.leases,
       revision: this.#writeRevision,
       format: JSON_RESULT,
-      fitsDeletion: this.deletedBytes.createBudget(transaction),
+      fitsDeletion: this.#createDeletionBudget(transaction),
     };
     const plan = yield* planTransaction(transaction, context);
     if (plan.type === 'error') return plan;
     yield* this.#writeAtomically(plan.writes);
     return { type: 'txn_ok', result: JSON.stringify(plan.result) };
+  }
+
+  #createDeletionBudget(stamps: Stamps): (key: Bytes) => boolean {
+    return this.deletedBytes.createBudget(stamps, this.#pages.createDeletionEstimator());
   }
 
   /** The writes are visible once this returns, so the entry must not pause again. */
@@ -372,7 +379,8 @@ export class KeyStore {
   }
 
   #removeDeletedKeys(): void {
-    if (this.#deletedKeys.length > 0) this.#pages.delete(this.#deletedKeys.splice(0));
+    if (this.#deletedKeys.length === 0) return;
+    this.deletedBytes.addBytes(this.#pages.delete(this.#deletedKeys.splice(0)));
   }
 
   /** Writes or deletes a string key, and records the change. Call `#removeDeletedKeys` after deletions. */

@@ -4,8 +4,11 @@ import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { fmix32, hash } from '../../../util/hash.ts';
 import type { Sliced } from '../../../util/sliced.ts';
 import { type SortedMap, sortedMap } from '../../../util/sorted-map.ts';
+import { isBytes } from '../../../wire/key-bytes.ts';
 import { encodeRecord, type KeyItem, type KeyPage, PageReader } from '../../../wire/key-page.ts';
+import { toJsonBytes } from '../../../wire/packing.ts';
 import type { ItemReader, StateItems } from '../state-items.ts';
+import { estimateLargePage } from './deleted-bytes.ts';
 import type { KeyEntry } from './key-items.ts';
 
 /** `page/KEY` has the string keys from KEY up to the next page. The first page begins at the empty key. */
@@ -105,7 +108,7 @@ export class PageView {
  * and a checkpoint handle one item for dozens of keys.
  */
 export class KeyPages {
-  /** The length of the pages that have changed since the last `flush`. A short write can change a whole page. */
+  /** The size of the pages that have changed since the last `flush`. A short write can change a whole page. */
   changedBytes = 0;
   keyCount = 0;
   readonly #items: StateItems;
@@ -168,8 +171,12 @@ export class KeyPages {
     this.#storeOrSplit(entry, page, entry.count + Number(isNew));
   }
 
-  /** Deletes keys that exist. Neighbours in one page cost one change of it. */
-  delete(keys: readonly Bytes[]): void {
+  /**
+   * Deletes keys that exist. Neighbours in one page cost one change of it.
+   * @returns the space that the remaining pages need, in addition to the estimates for the keys
+   */
+  delete(keys: readonly Bytes[]): number {
+    let bytes = 0;
     for (let next = 0; next < keys.length; ) {
       const entry = this.#view.locate(keys[next] as Bytes);
       const reader = this.#view.read(entry);
@@ -177,8 +184,22 @@ export class KeyPages {
       let end = first;
       for (; next < keys.length && reader.hasKeyAt(end, keys[next] as Bytes); next += 1) end += 1;
       invariant(end > first, 'a deleted key exists', () => keys[next]);
-      this.#storeOrMerge(entry, reader.splice(first, end, ''), entry.count - (end - first));
+      const page = reader.splice(first, end, '');
+      this.#storeOrMerge(entry, page, entry.count - (end - first));
+      bytes += estimateLargePage(measurePage(page));
     }
+    return bytes;
+  }
+
+  /** Returns a function that predicts the result of `delete`, key by key. It is valid until the next write. */
+  createDeletionEstimator(): (key: Bytes) => number {
+    let previousEntry: PageEntry | undefined;
+    return (key) => {
+      const entry = this.#view.locate(key);
+      if (entry === previousEntry) return 0;
+      previousEntry = entry;
+      return estimateLargePage(measurePage(this.#view.read(entry).page));
+    };
   }
 
   /** Removes the page with this name, without reading it. */
@@ -242,13 +263,18 @@ export class KeyPages {
   #store({ start, name, count: oldCount }: PageEntry, page: KeyPage, count: number): void {
     this.#items.set(name, count === 0 ? undefined : ([0, page] satisfies PageItem));
     const hasChangedEntry = this.#changedPages.get(start);
-    if (hasChangedEntry === undefined) this.changedBytes += page.length;
+    if (hasChangedEntry === undefined) this.changedBytes += measurePage(page);
     if (hasChangedEntry !== true) this.#changedPages.set(start, count !== oldCount);
     if (count === oldCount) return;
     this.keyCount += count - oldCount;
     if (count === 0 && start !== '') this.#index.delete(start);
     else this.#index.set(start, { start, name, count });
   }
+}
+
+/** Returns the size of a page on disk. With any character beyond a byte, it is stored as JSON. */
+function measurePage(page: KeyPage): number {
+  return (isBytes(page) ? page : toJsonBytes(page)).length;
 }
 
 /** Groups begin at keys with certain hashes, so a new page changes no group but its own. */

@@ -5,7 +5,7 @@ import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { isBytes } from '../../../wire/key-bytes.ts';
 import { fromJsonBytes, toJsonBytes } from '../../../wire/packing.ts';
-import type { ItemReader, StateItems } from '../state-items.ts';
+import { estimateSize, type ItemReader, type StateItems } from '../state-items.ts';
 
 /** `values/N` is a block: large values in the order in which they were written. A purged one is an empty string. */
 export const BLOCK_PREFIX = 'values/';
@@ -144,9 +144,13 @@ export class ValueBlocks {
       const [, usedBytes, unusedBytes] = this.#usageOf(block);
       if (block % BLOCKS_PER_USAGE_ITEM === 0) yield 1;
       if (unusedBytes === 0) continue;
-      if (rewrittenBytes >= MAX_REWRITTEN_BYTES || !reserve(usedBytes)) return block;
-      this.#purgeBlock(block);
-      rewrittenBytes += usedBytes;
+      if (rewrittenBytes >= MAX_REWRITTEN_BYTES) return block;
+      const values = this.#readUsedValues(block);
+      // The UTF-8 of a value may be several times the size that `Usage` counts.
+      const bytes = estimateSize(values);
+      if (!reserve(bytes)) return block;
+      this.#rewriteBlock(block, values);
+      rewrittenBytes += bytes;
       yield costOf(usedBytes + unusedBytes);
     }
     return null;
@@ -188,16 +192,20 @@ export class ValueBlocks {
     const targetBytes = this.unusedBytes - wantedBytes;
     while (this.unusedBytes > targetBytes && this.#sparseBlocks.length > 0) {
       const block = this.#sparseBlocks.pop() as number;
-      if (isSparse(this.#usageOf(block))) this.#purgeBlock(block);
+      if (isSparse(this.#usageOf(block))) this.#rewriteBlock(block, this.#readUsedValues(block));
     }
   }
 
-  #purgeBlock(block: number): void {
+  #readUsedValues(block: number): BlockItem {
+    const [usedSlots] = this.#usageOf(block);
+    return this.#readBlock(block).map((value, slot) => (usedSlots & (1 << slot) ? value : ''));
+  }
+
+  #rewriteBlock(block: number, values: BlockItem): void {
     const [usedSlots, usedBytes] = this.#usageOf(block);
-    const values = this.#readBlock(block).map((value, slot) => (usedSlots & (1 << slot) ? value : ''));
     this.#items.set(nameOfBlock(block), values, { isCached: false });
     this.#setUsage(block, [usedSlots, usedBytes, 0]);
-    this.changedBytes += usedBytes;
+    this.changedBytes += estimateSize(values);
   }
 
   #readBlock(block: number): BlockItem {

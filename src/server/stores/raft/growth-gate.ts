@@ -2,6 +2,7 @@ import { isRequestType, REQUESTS } from '../../../../machines/durable/requests.t
 import { listSteps } from '../../../../machines/keys/transactions.ts';
 import { type ClientOperation, ERROR, isForOwner } from '../../../../machines/operations.ts';
 import type { Snapshots } from '../../../../machines/raft/context.ts';
+import type { KeyStore } from '../../../replica/raft/keys/key-store.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { DiskUse } from '../../../storage/files/disk-space.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
@@ -11,6 +12,8 @@ import { describeFullDisk } from '../disk-watch.ts';
 const AMPLIFICATION = 3;
 /** The minimum size assumed for a request to an actor, because a small event can produce a large context. */
 const MIN_STEP_BYTES = 64 * 1024;
+/** The size assumed for writing a key, in addition to the request, because its whole page is written again. */
+const KEY_PAGE_BYTES = 4096;
 const POLL_MS = 5;
 const MAX_WAIT_MS = 5000;
 /** The total size of the requests that may wait. */
@@ -22,6 +25,8 @@ export type MemberDisk = { readonly id: string; readonly disk: DiskUse };
 type Waiting = {
   readonly sinceMs: number;
   readonly bytes: number;
+  /** The size of the pages that the request may change. */
+  readonly pageBytes: number;
   readonly run: (done: (response: StoreResponse) => void) => void;
   readonly done: (response: StoreResponse) => void;
 };
@@ -38,7 +43,13 @@ export function canGrow(op: ClientOperation): boolean {
   return op.type === 'restore' ? op.action === 'load' : GROWING.has(op.type);
 }
 
+function countWrittenKeys(op: ClientOperation): number {
+  if (op.type === 'txn') return listSteps(op).filter(({ type }) => type === 'put').length;
+  return Number(GROWING.has(op.type));
+}
+
 type GrowthGateHost = {
+  readonly keys: Pick<KeyStore, 'changedBytes' | 'flushedBytes'>;
   readonly timers: Timers;
   nowMs(): number;
   /** Returns the disk that limits the majority. Null if none is known, or this node has failed. */
@@ -77,7 +88,8 @@ export class GrowthGate {
     if (this.#waitingBytes > MAX_WAITING_BYTES)
       return done(refuse('too many requests are waiting for disk space; try again later'));
     this.#waitingBytes += counted;
-    this.#waiting.push({ sinceMs: this.#host.nowMs(), bytes: counted, run, done });
+    const pageBytes = KEY_PAGE_BYTES * countWrittenKeys(op);
+    this.#waiting.push({ sinceMs: this.#host.nowMs(), bytes: counted, pageBytes, run, done });
     if (this.#waiting.length === 1) this.advance();
   }
 
@@ -109,19 +121,19 @@ export class GrowthGate {
     }
   }
 
-  #decide({ sinceMs, bytes }: Waiting): 'run' | 'wait' | StoreResponse {
+  #decide({ sinceMs, bytes, pageBytes }: Waiting): 'run' | 'wait' | StoreResponse {
     const limiting = this.#host.findLimitingDisk();
     if (limiting === null) return 'run';
     const { id, disk } = limiting;
     if (disk.isFull && this.#host.isClusterFull()) return refuse(describeFullDisk(id, disk), 'diskFull');
     if (this.#host.nowMs() - sinceMs >= MAX_WAIT_MS) return refuse(describeTimeout(limiting));
-    return disk.isFull || this.#mustWait(bytes, disk.headroomBytes) ? 'wait' : 'run';
+    return disk.isFull || this.#mustWait(bytes + pageBytes, disk.headroomBytes) ? 'wait' : 'run';
   }
 
-  #run({ bytes, run, done }: Waiting): void {
-    this.#openBytes += bytes;
+  #run({ bytes, pageBytes, run, done }: Waiting): void {
+    this.#openBytes += bytes + pageBytes;
     run((response) => {
-      this.#openBytes -= bytes;
+      this.#openBytes -= bytes + pageBytes;
       done(response);
     });
   }
@@ -131,10 +143,13 @@ export class GrowthGate {
     return AMPLIFICATION * (bytes + this.#openBytes + this.#unwrittenBytes) > headroomBytes;
   }
 
-  /** The size of the applied log entries that no durable checkpoint covers yet. */
+  /** The size of the applied log entries that no durable checkpoint covers yet, and of the pages that they have changed. */
   get #unwrittenBytes(): number {
     const { checkpointing, appliedBytes } = this.#host.snapshots();
-    return appliedBytes + (checkpointing === null ? 0 : this.#checkpointingBytes);
+    const { changedBytes, flushedBytes } = this.#host.keys;
+    return (
+      appliedBytes + changedBytes + (checkpointing === null ? 0 : this.#checkpointingBytes + flushedBytes)
+    );
   }
 }
 

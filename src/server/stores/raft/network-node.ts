@@ -183,6 +183,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       notify,
     });
     this.#gate = new GrowthGate({
+      keys: this.replica.state.keys,
       timers,
       nowMs: clock.nowMs,
       isClusterFull: () => this.isFull,
