@@ -91,8 +91,8 @@ function drawContent(prng: Prng): Content {
 
 function drawKey(prng: Prng): string {
   const digits = `${prng.below(3000)}`;
-  // Long keys make small groups of pages.
-  return digits.startsWith('1') ? `${digits}/`.padEnd(1500, '\xff') : digits;
+  // Long common prefixes make small groups of pages.
+  return digits.startsWith('1') ? `${digits.slice(0, 2)}/`.padEnd(1500, '\xff') + digits : digits;
 }
 
 function drawStep(prng: Prng): Step {

@@ -242,7 +242,7 @@ export class KeyPages {
       return this.#store(entry, page, count);
     const reader = new PageReader(page);
     const half = count >>> 1;
-    const start = reader.keyAt(half);
+    const start = findSeparator(reader.keyAt(half - 1), reader.keyAt(half));
     const upperEntry = { start, name: PAGE_PREFIX + start, count: 0 };
     this.#storeOrSplit(entry, page.slice(0, reader.offsetOf(half)), half);
     this.#storeOrSplit(upperEntry, page.slice(reader.offsetOf(half)), count - half);
@@ -270,6 +270,17 @@ export class KeyPages {
     if (count === 0 && start !== '') this.#index.delete(start);
     else this.#index.set(start, { start, name, count });
   }
+}
+
+/**
+ * Returns the shortest prefix of a key that is above a lower key (Bayer and Unterauer, "Prefix B-trees", 1977). Memory
+ * holds one for each page, and a page has only a few long keys.
+ */
+function findSeparator(lower: Bytes, key: Bytes): Bytes {
+  let common = 0;
+  while (lower.charCodeAt(common) === key.charCodeAt(common)) common += 1;
+  // Unlike a slice, the result of `join` does not keep the whole key in memory.
+  return [key.slice(0, common), key.charAt(common)].join('');
 }
 
 /** Returns the size of a page on disk. With any character beyond a byte, it is stored as JSON. */
