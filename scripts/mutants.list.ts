@@ -196,12 +196,12 @@ export const MUTANTS: readonly Mutant[] = [
   },
   // Pages and blocks are the same on all nodes, and keep every key and value.
   {
-    name: 'keys: the pages of a removed group left out of the index',
+    name: 'keys: the pages of a new group also left in the previous one',
     file: 'src/replica/raft/keys/pages.ts',
     search: 'changedGroups.add(this.#groupStarts.nextLowerKey(start) as Bytes)',
     replace: 'void start',
     test: 'test/replica/raft/key-layout.test.ts',
-    title: 'keeps every key and value',
+    title: 'each page is in one group of the index',
   },
   {
     name: 'keys: sparse blocks forgotten in a restart',

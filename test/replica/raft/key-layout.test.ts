@@ -3,9 +3,10 @@ import type { Json } from '../../../machines/json.ts';
 import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
 import { type Content, isInRange, rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
 import type { LoggedOperation, Stamps } from '../../../machines/operations.ts';
+import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
 import type { PageItem } from '../../../src/replica/raft/keys/pages.ts';
 import { hashState } from '../../../src/replica/raft/state-hash.ts';
-import { estimateSize } from '../../../src/replica/raft/state-items.ts';
+import { estimateSize, StateItems } from '../../../src/replica/raft/state-items.ts';
 import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import type { DurableDisk } from '../../../src/storage/durable-disk.ts';
@@ -166,6 +167,23 @@ it('pages that deletions have thinned out are merged, and count towards the next
   expect(replica.state.keys.changedBytes).toBeGreaterThan(1000);
   for (const [i, key] of keys.entries()) if (i % 30 !== 0) replica.apply({ type: 'delete', key });
   expect([...replica.state.items.scan('page/')].length).toBeLessThan(30);
+});
+
+it('each page is in one group of the index when a group is removed or added', () => {
+  const items = new StateItems();
+  const keys = new KeyStore(items, 0, undefined, 1);
+  for (let i = 1; i <= 500; i += 1) runToEnd(keys.apply({ type: 'write', key: `${1000 + i}`, value: 1 }, i));
+  keys.flush();
+  const [name] = [...items.scan('page-index/')][2] as readonly [string, Json];
+  const key = name.slice('page-index/'.length).padEnd(4, '0');
+  runToEnd(keys.apply({ type: 'delete', key }, 501));
+  keys.flush();
+  keys.reload();
+  expect([items.get(name), keys.count]).toEqual([undefined, 499]);
+  runToEnd(keys.apply({ type: 'write', key, value: 1 }, 502));
+  keys.flush();
+  keys.reload();
+  expect([items.get(name), keys.count]).toEqual([expect.any(Array), 500]);
 });
 
 it('a follower refuses a page that is cut short, out of order, or has an impossible value', () => {
