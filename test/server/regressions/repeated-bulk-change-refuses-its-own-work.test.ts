@@ -34,6 +34,15 @@ it('counts the actors that an earlier copy of the request has replaced', async (
   expect(await replace('open', 12)).toMatchObject({ changed: 0, refused: { length: 12 } });
 });
 
+it('a retry that has read its actor again gets the original response', async () => {
+  const actor = (await startJobs()).client.actor('job', 'j0');
+  const replace = async (value: string) =>
+    actor.replace({ value }, { ifUnchanged: (await actor.getSnapshot()) ?? undefined, idempotencyKey: 'k' });
+  const { index } = await replace('waiting');
+  expect((await replace('waiting')).index).toBe(index);
+  await expect(replace('open')).rejects.toMatchObject({ status: 409 });
+});
+
 it('changes exactly the selected actors if the owner stalls in the middle of a page', async () => {
   const { now } = Date;
   let steps = 0;
