@@ -155,8 +155,6 @@ export type Details = MachineRecord & {
   /** The stack trace of the error that caused the suspension. */
   readonly stack?: string;
   readonly isPaused?: true;
-  /** Set if the store has found the texts of the row damaged, and has replaced them. No code can load such an actor. */
-  readonly isDamaged?: true;
   /** What the view and `events` lack to restore the `RootData` exactly. */
   readonly patches?: Patches | undefined;
   /** The plain JSON of the root's `DelayedEvents`. */

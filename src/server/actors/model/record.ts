@@ -166,12 +166,17 @@ function moveDetails(row: ActorRow, view: JsonText): string {
 }
 
 export const DAMAGED = 'its stored state has a wrong checksum; restore it from a backup or an export';
+const DAMAGED_DETAILS = JSON.stringify({ isDamaged: true });
+
+/** Reports whether a row only stands for an actor whose texts are damaged. No step may be based on it. */
+export function isDamaged(row: ActorRow): boolean {
+  return row.details === DAMAGED_DETAILS;
+}
 
 /** Returns the row that stands for an actor whose texts are damaged. It can only be listed, inspected and deleted. */
 export function damagedRow({ summary, fields }: Listing): ActorRow {
   const view = viewText(JSON.parse(summary.value), 'error', null, DAMAGED);
-  const details = encodeDetails({ isDamaged: true });
-  return { view, details, dueMs: null, needsRecovery: false, summary, fields };
+  return { view, details: DAMAGED_DETAILS, dueMs: null, needsRecovery: false, summary, fields };
 }
 
 /** Returns a copy of the row with its status set to `paused`. */

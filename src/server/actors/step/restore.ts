@@ -12,6 +12,7 @@ import {
   DAMAGED,
   type Details,
   decodeView,
+  isDamaged,
   type MachineRecord,
   parseDetails,
   type TimerRecord,
@@ -108,8 +109,8 @@ class Loader implements StoredChildren {
   #running: readonly ChildRecord[] | undefined;
 
   constructor(live: LiveActor, row: ActorRow, replacement: Replacement | undefined) {
+    if (isDamaged(row)) throw new Error(DAMAGED);
     this.details = parseDetails(row, live.name);
-    if (this.details.isDamaged) throw new Error(DAMAGED);
     this.index = ChildIndex.of(this.details);
     this.source = { view: row.view, index: this.index };
     this.#live = live;

@@ -21,8 +21,10 @@ import { hideCredentials } from '../model/error-fields.ts';
 import { computeFields, hasFailed, isStale, refillFields } from '../model/indexes.ts';
 import { isActiveIn, isLater } from '../model/migration.ts';
 import {
+  DAMAGED,
   eventTypeOf,
   type Invocation,
+  isDamaged,
   listInvocations,
   parseDetails,
   parseValue,
@@ -178,6 +180,10 @@ export function step(
   const result = applyEffects(effects, row, ran, () =>
     buildRefusal(type, name, row, chartEvent.type as CauseType, ran),
   );
+  if (row !== null && isDamaged(row) && (result.kind === 'stepped' || result.kind === 'suspended'))
+    return isRequestType(cause.type)
+      ? refuse(ERROR.abort, `${formatName(name)} cannot change: ${DAMAGED}`)
+      : HELD;
   if (ran === null || ran.type === 'step.taken') return result;
   return { event: ran.event, failure: ran.failure, thrown: ran.thrown, ...result };
 }
@@ -648,8 +654,8 @@ export type Shown = {
 /** Reports whether the current code would load the actor unchanged, without a migration. This runs no user code. */
 export function isCurrent(types: ActorTypes, name: string, row: ActorRow): boolean {
   const type = types.get(splitName(name)[0]);
-  const { version = '', code, timers, children, isDamaged } = parseDetails(row, name);
-  if (type === undefined || isDamaged || version !== type.version) return false;
+  const { version = '', code, timers, children } = parseDetails(row, name);
+  if (type === undefined || isDamaged(row) || version !== type.version) return false;
   if (timers !== undefined || children !== undefined) return code === types.fingerprint;
   const value = parseValue(row);
   return resolveNodes(type.machine, value)?.every(({ path }) => isActiveIn(value, path)) === true;
@@ -729,7 +735,7 @@ export function applyEdit(
   row: ActorRow,
   edit: Exclude<Edit, { type: 'due' | 'expire' }>,
 ): StepResult {
-  if (row.summary.status !== 'active') return UNCHANGED;
+  if (row.summary.status !== 'active' || isDamaged(row)) return UNCHANGED;
   if (edit.type === 'suspend') {
     const { reason, stack, source } = edit;
     if (source === 'invocations' && !row.needsRecovery) return UNCHANGED;

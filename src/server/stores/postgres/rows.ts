@@ -96,6 +96,19 @@ export type PostgresActor = StoredActor & {
   /** How its texts are stored, if they are long. */
   readonly longView?: LongText | undefined;
   readonly longDetails?: LongText | undefined;
+  /** Set if `row` only stands for damaged texts. These columns are written back, because a repair needs them. */
+  readonly damaged?: StateColumns | undefined;
+};
+
+/** The columns of `actor_rows` that hold an actor's state. A text that has a base is a delta from it. */
+type StateColumns = {
+  readonly dueMs: number | null;
+  readonly needsRecovery: boolean;
+  readonly view: string;
+  readonly viewBase: number | null;
+  readonly details: string;
+  readonly detailsBase: number | null;
+  readonly longLength: number;
 };
 
 /** A row of `actor_rows` with its whole texts. A long text that is damaged is null. */
@@ -132,11 +145,39 @@ export function decodeActor(columns: LoadedColumns): PostgresActor {
   const row = decodeRowColumns(columns);
   const actor = { row, index, sinceMs, firstStep, nextStep, born, key };
   const { view, details, long_view: longView, long_details: longDetails } = columns;
-  if (view === null || details === null || (longView === null && longDetails === null)) return actor;
+  if (view === null || details === null) return { ...actor, damaged: keepState(columns) };
+  if (longView === null && longDetails === null) return actor;
   return {
     ...actor,
     longView: longView ? loadLongText(longView) : undefined,
     longDetails: longDetails ? loadLongText(longDetails) : undefined,
+  };
+}
+
+/** Returns the columns as they are stored. The lengths of the bases stand in for those of the texts. */
+function keepState(columns: LoadedColumns): StateColumns {
+  const [viewBase = null, viewBytes = 0, view = columns.view] = columns.long_view ?? [];
+  const [detailsBase = null, detailsBytes = 0, details = columns.details] = columns.long_details ?? [];
+  return {
+    dueMs: columns.due_ms,
+    needsRecovery: columns.needs_recovery,
+    view: view as string,
+    viewBase,
+    details: details as string,
+    detailsBase,
+    longLength: viewBytes + detailsBytes,
+  };
+}
+
+function encodeState({ row, longView, longDetails }: PostgresActor): StateColumns {
+  return {
+    dueMs: row.dueMs,
+    needsRecovery: row.needsRecovery,
+    view: longView?.column ?? toText(row.view),
+    viewBase: longView?.base ?? null,
+    details: longDetails?.column ?? toText(row.details),
+    detailsBase: longDetails?.base ?? null,
+    longLength: (longView ? row.view.length : 0) + (longDetails ? row.details.length : 0),
   };
 }
 
@@ -261,12 +302,11 @@ export class Writes {
     for (const [name, actor] of this.#actors) {
       if (actor === null) deleted.push(toText(name));
       else {
-        const { row, index, born, firstStep, nextStep, sinceMs, key, longView, longDetails } = actor;
+        const { row, index, born, firstStep, nextStep, sinceMs, key } = actor;
+        const state = actor.damaged ?? encodeState(actor);
         rows.push(toText(name), partitionOf(name), index, born, firstStep, nextStep, sinceMs);
-        rows.push(row.dueMs, row.needsRecovery, key, JSON.stringify(encodeListing(row)));
-        rows.push(longView?.column ?? toText(row.view), longView?.base ?? null);
-        rows.push(longDetails?.column ?? toText(row.details), longDetails?.base ?? null);
-        rows.push((longView ? row.view.length : 0) + (longDetails ? row.details.length : 0));
+        rows.push(state.dueMs, state.needsRecovery, key, JSON.stringify(encodeListing(row)));
+        rows.push(state.view, state.viewBase, state.details, state.detailsBase, state.longLength);
       }
     }
     for (const [key, { type, summary, count }] of this.#counts)
@@ -334,7 +374,19 @@ export class Writes {
       );
     } else if (row.view !== before?.row.view) base = undefined;
     if (emitted !== undefined) index = own;
-    return { row, index, sinceMs, firstStep, nextStep, born, key, base, longView, longDetails };
+    return {
+      row,
+      index,
+      sinceMs,
+      firstStep,
+      nextStep,
+      born,
+      key,
+      base,
+      longView,
+      longDetails,
+      damaged: before?.damaged,
+    };
   }
 
   /** Appends to the base of a text what a change has added. Returns undefined if the text is short. */

@@ -209,4 +209,34 @@ describe.skipIf(!hasPostgres)('long texts on PostgreSQL', () => {
     await ask('DELETE', '/actors/notes/bad');
     await expect.poll(() => sql('select id from $schema.actors'), PATIENT).toEqual([{ id: 'good' }]);
   });
+
+  it('stay as they are while they are damaged, so that a repair brings the actor back', async () => {
+    const { send, ask, sql, restart, storeSchema } = await serveNotes();
+    const lines = [createLine(9000)];
+    await send('SET', lines);
+    await send('CALL', [createLine(9000)]);
+    const readStored = () =>
+      sql(`select view, view_base, details, details_base, due_ms, needs_recovery, next_step
+        from $schema.actor_rows`);
+    const replaceInView = (from: string, to: string) =>
+      sql(`update $schema.long_texts set part = replace(part, '${from}', '${to}') where field = 'view'`);
+    await replaceInView('é', 'è');
+    await restart();
+    const stored = await readStored();
+    for (const repair of ['pause', 'discard', 'migrate']) {
+      const { status, body } = await ask('POST', `/actors/notes/a/${repair}`, {});
+      expect([repair, status, body.text]).toEqual([repair, 409, expect.stringContaining('wrong checksum')]);
+    }
+    const indexes = { size: ({ context }: { context: { lines: [] } }) => context.lines.length };
+    await restart({ notes: createMachine({ ...(notes.config as object), meta: { indexes } }) });
+    await expect.poll(async () => (await ask('GET', '/actors/notes?where.size=1')).status, PATIENT).toBe(200);
+    await sweep(storeSchema);
+    expect(await readStored()).toEqual(stored);
+    await replaceInView('è', 'é');
+    await restart();
+    expect((await send('ADD', ['x'])).body).toMatchObject({
+      value: 'calling',
+      context: { lines: [...lines, 'x'] },
+    });
+  });
 });
