@@ -136,7 +136,7 @@ export type NodeOptions = {
    * before the first `await`. Default: 5,000 ms.
    */
   readonly executorTimeoutMs?: number | undefined;
-  /** The maximum time that a graceful shutdown waits for running promises. Default: 6,000 ms. */
+  /** How long a graceful shutdown waits for running promises. Later ones can add half of it. Default: 6,000 ms. */
   readonly stopTimeoutMs?: number | undefined;
   /** The maximum number of invoked promises that this node runs concurrently. Further ones wait. Default: 1,024. */
   readonly maxPromises?: number | undefined;

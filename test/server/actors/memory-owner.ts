@@ -112,10 +112,11 @@ export class MemoryOwner {
     this.#schedule.after(0, () => this.crash());
   }
 
-  /** Prepares to hand all actors over in at most `leftMs`. Returns true while promises run. */
+  /** Prepares to hand all actors over, with `leftMs` of a minute left. Returns true while promises run. */
   windDown(leftMs = 6000): boolean {
-    this.#owner?.windDown({ partOf: () => 0, leftMs });
-    return this.#owner?.callingActors.length !== 0;
+    const handover = { partOf: () => 0, timeoutMs: 60_000, leftMs };
+    this.#owner?.windDown(handover);
+    return this.#owner?.listAwaited(handover).length !== 0;
   }
 
   /** Ends the executor, as if its process had died. The owner stays. */

@@ -58,6 +58,33 @@ it('a stopping leader runs short calls beside a long one, and hands over when th
   expect([started, leader.leads]).toEqual([['answer', 'checkout', 'late'], false]);
 });
 
+it('a call that starts during a shutdown gets the whole timeout, too', async () => {
+  const { machine, started, end } = createShop();
+  const cluster = new RaftCluster(() => machine);
+  await cluster.run();
+  const { leader } = cluster;
+  await cluster.send('answer', 'ASK');
+  const node = leader.node?.core as ClusterNode;
+  node.handOver(() => {}, 6000);
+  await cluster.run(1500);
+  for (const id of ['slow', 'endless'])
+    cluster.begin({ type: 'send', actor: 't', id, event: '{"type":"PAY"}' });
+  await cluster.run(3000);
+  end('answer');
+  await cluster.run(2500);
+  expect([started, leader.leads]).toEqual([['answer', 'slow', 'endless'], true]);
+  end('slow');
+  await cluster.run(1900);
+  expect([started, leader.leads]).toEqual([['answer', 'slow', 'endless', 'endless'], false]);
+});
+
+it('a shutdown takes at most half its timeout longer for such calls', async () => {
+  const owner = new MemoryOwner([createShop().machine]);
+  await owner.send('t/answer', { type: 'ASK' });
+  await owner.advance(40_000);
+  expect([owner.windDown(-29_000), owner.windDown(-30_000)]).toEqual([true, false]);
+});
+
 it.each([
   ['starts if it is much shorter', { event: 'PAY', recentMs: [2000], ageMs: 5000, leftMs: 5000 }, true],
   [
@@ -84,7 +111,12 @@ it.each([
   ],
   [
     'waits without any result if time is short',
-    { event: 'ASK', recentMs: [], ageMs: 5000, leftMs: 9000 },
+    { event: 'ASK', recentMs: [], ageMs: 20_000, leftMs: 35_000 },
+    false,
+  ],
+  [
+    'waits without any result in the second half of the timeout',
+    { event: 'PAY', recentMs: [], ageMs: 5000, leftMs: 29_000 },
     false,
   ],
 ])('beside a running call, a new one %s', async (_, { event, recentMs, ageMs, leftMs }, starts) => {

@@ -297,7 +297,8 @@ export class Invocations {
       .map(({ actor: { name }, source, phase, beganMs }) => ({
         name,
         source,
-        ageMs: phase === 'running' ? nowMs - beganMs : 0,
+        ageMs: phase === 'running' || phase === 'ended' ? nowMs - beganMs : 0,
+        hasEnded: phase === 'ended',
       }));
   }
 

@@ -39,7 +39,7 @@ import { refuseDuringDeploy } from './reads.ts';
 import { StepScheduler } from './step-scheduler.ts';
 import type { ActorStore } from './store.ts';
 import { TimerPoller } from './timers.ts';
-import type { Handover } from './wind-down.ts';
+import { type Handover, isAwaited, type StopTimeout } from './wind-down.ts';
 
 /** A job that has a result, which is not yet committed. */
 type CompletedJob = {
@@ -232,9 +232,9 @@ export class Owner {
     if (hasSteps || this.#inbox.length + this.#unsent.length > 0 || this.#invocations.hasUnsaved) wake();
   }
 
-  /** The actors that have a promise that is running, or whose result is not committed yet. */
-  get callingActors(): readonly string[] {
-    return this.#invocations.runningPromises.map(({ name }) => name);
+  /** Lists the actors for which a handover still waits: a promise runs, or its result is not committed yet. */
+  listAwaited(timeout: StopTimeout): readonly string[] {
+    return this.#invocations.runningPromises.filter((one) => isAwaited(one, timeout)).map(({ name }) => name);
   }
 
   /**

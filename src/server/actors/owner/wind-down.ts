@@ -1,15 +1,25 @@
 import type { Source } from '../model/sources.ts';
 
-/** Describes the actors that will move to another process. */
-export type Handover = {
-  /** Returns the number of the part with which an actor moves, such as its partition. Null if the actor stays. */
-  partOf(name: string): number | null;
-  /** The time until the parts move even if their promises still run. */
+/** How long a handover waits for running promises. */
+export type StopTimeout = {
+  readonly timeoutMs: number;
+  /** The part of `timeoutMs` that has not passed yet. It is negative afterwards. */
   readonly leftMs: number;
 };
 
+/** Describes the actors that will move to another process. */
+export type Handover = StopTimeout & {
+  /** Returns the number of the part with which an actor moves, such as its partition. Null if the actor stays. */
+  partOf(name: string): number | null;
+};
+
 /** A promise that is running, or whose result is not committed yet. */
-export type RunningPromise = { readonly name: string; readonly source: Source; readonly ageMs: number };
+export type RunningPromise = {
+  readonly name: string;
+  readonly source: Source;
+  readonly ageMs: number;
+  readonly hasEnded: boolean;
+};
 
 /** A part whose promises are all younger than this will probably move soon, so new promises can wait for that. */
 const LONG_MS = 1000;
@@ -17,6 +27,13 @@ const LONG_MS = 1000;
 const MARGIN = 2;
 /** With each result, the weight of a source's earlier durations is multiplied by this. */
 const DECAY = 0.9;
+/** The share of its timeout by which a handover is extended at most, for promises that have started during it. */
+const OVERTIME = 0.5;
+
+/** Reports whether a handover still waits for a promise. One that started during it gets the timeout from its start. */
+export function isAwaited({ ageMs }: RunningPromise, { timeoutMs, leftMs }: StopTimeout): boolean {
+  return leftMs > 0 || (ageMs < timeoutMs && -leftMs < OVERTIME * timeoutMs);
+}
 
 /**
  * Decides which promises may start while their actors wait to move. A part moves once none of its promises runs. A new
@@ -42,7 +59,8 @@ export class WindDown {
   update(handover: Handover | null, running: readonly RunningPromise[]): void {
     this.#handover = handover;
     this.#oldestMs.clear();
-    for (const { name, source, ageMs } of running) {
+    for (const { name, source, ageMs, hasEnded } of running) {
+      if (hasEnded) continue;
       for (const key of [source, handover?.partOf(name) ?? null])
         if (key !== null) this.#oldestMs.set(key, Math.max(ageMs, this.#oldestMs.get(key) ?? 0));
     }
@@ -52,12 +70,13 @@ export class WindDown {
   holdsBack(name: string, source: Source): boolean {
     const part = this.#handover?.partOf(name) ?? null;
     if (this.#handover === null || part === null) return false;
-    const { leftMs } = this.#handover;
+    const { timeoutMs, leftMs } = this.#handover;
     const partMs = this.#oldestMs.get(part) ?? 0;
     if (partMs < LONG_MS) return true;
     const recentMs = this.#recentMs.get(source);
-    // Without any result, all that is known of a source is how long its running promises have taken so far.
-    if (recentMs === undefined) return MARGIN * (this.#oldestMs.get(source) ?? 0) >= leftMs;
-    return MARGIN * recentMs >= Math.min(partMs, leftMs);
+    if (recentMs !== undefined) return MARGIN * recentMs >= Math.min(partMs, leftMs);
+    // A source without any result may need the whole timeout. Only its running promises say something about it.
+    if (leftMs + OVERTIME * timeoutMs < timeoutMs) return true;
+    return MARGIN * (this.#oldestMs.get(source) ?? 0) >= leftMs;
   }
 }

@@ -17,6 +17,7 @@ import { createStepper } from '../../../runtime/step.ts';
 import { counted } from '../../../util/format.ts';
 import { Owner } from '../../actors/owner/owner.ts';
 import type { EmittedProgress, OwnerHost } from '../../actors/owner/ports.ts';
+import type { StopTimeout } from '../../actors/owner/wind-down.ts';
 import { unavailable } from '../../util/http-error.ts';
 import { type Code, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
@@ -157,7 +158,7 @@ export class Worker {
   #isLeaving = false;
   /** The number of partitions that this worker should have, as of its latest renewal. */
   #share = PARTITIONS;
-  /** The time at which partitions move even if their promises still run, on the monotonic clock. */
+  /** The time at which the stop timeout expires, on the monotonic clock. */
   #moveByMs = 0;
   #codes: readonly Code[] = [];
   #skipped: Topology['skipped'] = [];
@@ -270,10 +271,13 @@ export class Worker {
     this.#tell({ type: 'stop' });
   }
 
-  /** Lists the partitions in which promises run. There are none to wait for once the stop timeout has expired. */
+  get #stopTimeout(): StopTimeout {
+    return { timeoutMs: this.#options.stopTimeoutMs, leftMs: this.#moveByMs - monotonicMs() };
+  }
+
+  /** Lists the partitions with promises whose stop timeout has not expired. */
   #listBusy(): readonly number[] {
-    if (monotonicMs() >= this.#moveByMs) return [];
-    return [...new Set(this.owner?.callingActors.map(partitionOf))];
+    return [...new Set(this.owner?.listAwaited(this.#stopTimeout).map(partitionOf))];
   }
 
   /** Notes this worker's share. The stop timeout counts from the latest change that has left it a surplus. */
@@ -301,7 +305,7 @@ export class Worker {
       if (movesAsOne) return 0;
       return surplus.has(partitionOf(name)) ? partitionOf(name) : null;
     };
-    owner.windDown({ partOf, leftMs: this.#moveByMs - monotonicMs() });
+    owner.windDown({ partOf, ...this.#stopTimeout });
     session.timers.set('wind-down', PROMISES_POLL_MS, () => this.#pollPromises());
     return busy;
   }

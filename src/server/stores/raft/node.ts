@@ -311,7 +311,7 @@ export class ClusterNode implements NodeCore {
   /**
    * Prepares for a graceful shutdown. If this node is the leader, it lets running promises finish, and then transfers
    * leadership to the most up-to-date voter. Calls `done` once, when the transfer has finished or timed out.
-   * @param stopTimeoutMs the maximum time to wait for running promises
+   * @param stopTimeoutMs how long to wait for a running promise
    */
   handOver(done: () => void, stopTimeoutMs = STOP_TIMEOUT_MS): void {
     const { timers, nowMs } = this.#ports;
@@ -319,7 +319,7 @@ export class ClusterNode implements NodeCore {
     this.executor.isDraining = true;
     const wait = () => {
       if (this.failure !== null) return done();
-      if (this.#durable.windDown(endMs - nowMs()) && nowMs() < endMs)
+      if (this.#durable.windDown({ timeoutMs: stopTimeoutMs, leftMs: endMs - nowMs() }))
         timers.set('handover', PROMISES_POLL_MS, wait);
       else this.#transfer(done);
     };

@@ -32,6 +32,7 @@ import {
   withDeadLetters,
 } from '../../actors/owner/reads.ts';
 import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
+import type { StopTimeout } from '../../actors/owner/wind-down.ts';
 import { showAsStored } from '../../actors/step/step.ts';
 import { DueTimers } from '../due-timers.ts';
 import { ForwardedRequests } from '../forwarded-requests.ts';
@@ -163,11 +164,11 @@ export class RaftActors implements ActorHooks {
     else this.#host.timers.set('actor commits', 20, this.#host.wake);
   }
 
-  /** Lets the promises run out before a shutdown in at most `leftMs`. Returns true while any still run. */
-  windDown(leftMs: number): boolean {
+  /** Lets the promises run out before a shutdown. Returns true while it must wait for any. */
+  windDown(timeout: StopTimeout): boolean {
     const owner = this.#ownership?.owner;
-    owner?.windDown({ partOf: () => 0, leftMs });
-    return owner !== undefined && owner.callingActors.length > 0;
+    owner?.windDown({ partOf: () => 0, ...timeout });
+    return owner !== undefined && owner.listAwaited(timeout).length > 0;
   }
 
   /** Prepares for a graceful shutdown, so that it is not counted as a crash of the running invocations. */
