@@ -17,7 +17,7 @@ import {
 } from 'xstate';
 import { RICH_JSON } from '../../src/client/wire/rich-json.ts';
 import type { Authorize, NodeOptions } from '../../src/server/index.ts';
-import { SOAK } from '../support/more.ts';
+import { SOAK, soakOnly } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
 import { Point } from './actors/random-system.ts';
 import { ownNodes } from './own-nodes.ts';
@@ -672,7 +672,7 @@ describe("a state that targets its parent's history", () => {
     return { ...served, first, keys, runs };
   }
 
-  it.each([false, true])(
+  it.each([true, ...soakOnly(false)])(
     'is entered again without an exit, as in XState (restarts: %s)',
     async (restarts) => {
       const { actor, restart, reaches, first, keys, runs } = await enterAgain(false);

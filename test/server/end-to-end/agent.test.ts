@@ -8,6 +8,7 @@ import { waitFor } from 'xstate';
 import { HELP } from '../../../examples/agent/fake-model.ts';
 import { connect } from '../../../src/client/index.ts';
 import { findBrowser, NO_BROWSER, startBrowser } from '../../support/browser.ts';
+import { SOAK } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';
 import { hasPostgres, newSchema } from '../../support/postgres.ts';
 import { ServedCluster } from '../served-cluster.ts';
@@ -87,7 +88,7 @@ it('the page keeps a draft across a reload, and shows the answer once after a ki
   await expect.poll(() => page.evaluate('document.images[0].naturalWidth')).toBeGreaterThan(0);
 });
 
-it.skipIf(!hasPostgres)(
+it.runIf(SOAK && hasPostgres)(
   'a worker on PostgreSQL repeats an answer about an image as a new attempt',
   async () => {
     const { store, storeSchema } = await newSchema();

@@ -5,6 +5,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromPromise, raise, sendTo } from 'xstate';
 import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
 import { Writes } from '../../../src/server/stores/postgres/rows.ts';
+import { SOAK } from '../../support/more.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { onPostgres, ownNodes } from '../own-nodes.ts';
 
@@ -68,31 +69,36 @@ function countWrites(): () => number {
   };
 }
 
-it.each([
+const AGENTS = [
   ['an agent', (agent: AnyStateMachine) => agent, {}],
   ['an agent without a history', (agent: AnyStateMachine) => agent, { meta: { history: 0 } }],
   ['a child agent', nest, {}],
-])('the turns of %s write what they add, also after a restart', async (_, wrap, config) => {
-  const messages = createMessages(10, 20_000);
-  const { machine, nextCall } = createAgent(messages, config);
-  const { client, restart } = await ownNodes({ t: wrap(machine) });
-  const actor = client.actor('t', 'a');
-  await actor.create();
-  await nextCall();
-  const takeCount = countWrites();
-  await restart();
-  takeCount();
-  for (let turn = 0; turn < 8; turn += 1) {
-    const { input, resolve } = await nextCall();
-    expect(input.messages).toEqual(messages);
-    resolve(messages[messages.push(createMessage()) - 1] as object);
-    await expect.poll(async () => (await actor.getSnapshot())?.invocations, PATIENT).toEqual([]);
-    await actor.send({ type: 'NEXT' });
-  }
-  const count = takeCount();
-  expect(count).toBeGreaterThan(8 * 1000);
-  expect(count).toBeLessThan(8 * 15_000);
-});
+] as const;
+
+it.each(SOAK ? AGENTS : AGENTS.slice(0, 1))(
+  'the turns of %s write what they add, also after a restart',
+  async (_, wrap, config) => {
+    const messages = createMessages(10, 20_000);
+    const { machine, nextCall } = createAgent(messages, config);
+    const { client, restart } = await ownNodes({ t: wrap(machine) });
+    const actor = client.actor('t', 'a');
+    await actor.create();
+    await nextCall();
+    const takeCount = countWrites();
+    await restart();
+    takeCount();
+    for (let turn = 0; turn < 8; turn += 1) {
+      const { input, resolve } = await nextCall();
+      expect(input.messages).toEqual(messages);
+      resolve(messages[messages.push(createMessage()) - 1] as object);
+      await expect.poll(async () => (await actor.getSnapshot())?.invocations, PATIENT).toEqual([]);
+      await actor.send({ type: 'NEXT' });
+    }
+    const count = takeCount();
+    expect(count).toBeGreaterThan(8 * 1000);
+    expect(count).toBeLessThan(8 * 15_000);
+  },
+);
 
 it.each([
   ['the root', (agent: AnyStateMachine) => agent],
