@@ -32,7 +32,7 @@ function scripted(read: () => Promise<unknown[]>) {
         lookups.push(...numbers);
         return keys.map(() => ({ outcome: null, is_acknowledged: false }));
       }
-      if (name === 'load_actors') return keys.map((one) => ({ name: one, view: null }));
+      if (name === 'load_actors') return keys.map((one) => ({ name: one, listing: null }));
       return name === 'highest_numbers' ? keys.map(() => ({ highest: 0 })) : [];
     },
   } as unknown as Database;
