@@ -30,7 +30,7 @@ import {
   type ExportedActor,
 } from './wire/machine-types.ts';
 import type { ProgressMark } from './wire/progress.ts';
-import { bodyOf, revive } from './wire/rich-json.ts';
+import { bodyOf, plainText, revive } from './wire/rich-json.ts';
 import { deriveBase, expandSnapshot } from './wire/snapshot-deltas.ts';
 
 export type SendOptions = ChangeOptions & {
@@ -184,6 +184,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
 
   /**
    * Exports the actor as an XState persisted snapshot, with its timers. Resolves with undefined if it does not exist.
+   * `JSON.stringify` of the whole result loses nothing that `create` needs.
    *
    * @example
    * const exported = await cluster.actor('order', 'o-17').export();
@@ -193,7 +194,11 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     checkOptionNames('export', options, CALL_OPTIONS);
     const request = { type: 'export', key: this.#target.key, path: `${this.#target.path}/export` };
     const { status, body } = await read(this.#connection, request, options);
-    return status === 404 ? undefined : revive(body as never);
+    if (status === 404) return undefined;
+    const exported: ExportedActor = revive(body as never);
+    // By default, JSON would empty maps and sets and turn bytes into objects, and an import would take that for an edit.
+    const toJSON = () => JSON.parse(plainText({ ...exported }));
+    return Object.defineProperty(exported, 'toJSON', { value: toJSON });
   }
 
   /**

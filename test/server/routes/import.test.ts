@@ -131,6 +131,19 @@ it('continues a snapshot with its children, refs and history, runs no action, an
   expect(done).toMatchObject({ status: 'done', output: 'result' });
 });
 
+it('keeps maps, sets, large integers and bytes if an export goes through JSON.stringify', async () => {
+  const context = {
+    map: new Map([['at', new Date(5)]]),
+    set: new Set([1]),
+    bytes: [Uint8Array.of(1, 255), Buffer.from('hé'), Uint8Array.of(7).buffer],
+    large: 2n ** 70n,
+  };
+  const { client } = await ownNodes({ box: createMachine({ id: 'box', context }) });
+  await client.actor('box', 'a').create();
+  const copy = await client.actor('box', 'b').create(asJson(await client.actor('box', 'a').export()));
+  expect(copy.context).toStrictEqual(context);
+});
+
 it('fires a timer at the given deadline, and otherwise after its whole delay', async () => {
   const { ticket, persistAfter } = buildTicket();
   const node = await startTestNode({ actors: { ticket } });
