@@ -7,6 +7,8 @@ import { findOpenCall } from './tool-calls.ts';
 const byId = <T extends HTMLElement = HTMLButtonElement>(id: string) => document.getElementById(id) as T;
 const draft = byId('draft');
 const problem = byId('problem');
+const form = byId<HTMLFormElement>('form');
+const showForm = () => form.scrollIntoView({ block: 'nearest' });
 
 const query = new URLSearchParams(location.search);
 // With `replay`, a page that loads in the middle of an answer also gets its beginning.
@@ -20,25 +22,30 @@ const ref = await connect(`http://127.0.0.1:${Number(query.get('port') || 7070)}
 
 let attemptId: string | undefined;
 ref.on('token', ({ text }, mark) => {
+  const isFormVisible = form.getBoundingClientRect().top < innerHeight;
   // After a retry or a crash, the model starts again.
   if (mark?.attemptId !== attemptId) draft.textContent = mark?.position === 0 ? '' : '… ';
   attemptId = mark?.attemptId;
   draft.append(text);
+  // Keep the stop button in view, unless the reader has scrolled up.
+  if (isFormVisible) showForm();
 });
 ref.subscribe(render);
-ref.onRefused(({ error }) => {
+ref.onRefused(({ event, error }) => {
   problem.textContent = error.message;
+  if (event.type === 'ASK') byId<HTMLInputElement>('text').value ||= event.text;
+  showForm();
 });
 ref.connection.subscribe(({ status }) => {
   byId('connection').textContent = status;
 });
 render();
 
-byId<HTMLFormElement>('form').onsubmit = async (event) => {
+form.onsubmit = async (event) => {
   event.preventDefault();
   const text = byId<HTMLInputElement>('text').value;
   const file = byId<HTMLInputElement>('image').files?.[0];
-  byId<HTMLFormElement>('form').reset();
+  form.reset();
   const image = file && { data: new Uint8Array(await file.arrayBuffer()), mediaType: file.type };
   ref.send({ type: 'ASK', text, image });
 };
@@ -57,7 +64,7 @@ function render(): void {
   byId('send').hidden = isAnswering;
   byId('send').disabled = !snapshot.matches('idle');
   byId('approval').hidden = !snapshot.matches('approving');
-  byId('form').scrollIntoView({ block: 'nearest' });
+  showForm();
 
   const call = findOpenCall(messages);
   if (call === undefined) return;
