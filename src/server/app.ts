@@ -345,6 +345,7 @@ function refuseConnection(error: NodeJS.ErrnoException, socket: Socket): void {
 const REFUSALS: { readonly [code: string]: readonly [status: string, text: string] } = {
   ERR_HTTP_REQUEST_TIMEOUT: ['408 Request Timeout', 'the request did not arrive in time'],
   HPE_HEADER_OVERFLOW: ['431 Request Header Fields Too Large', 'the headers are too long'],
+  HPE_INVALID_URL: ['400 Bad Request', 'the URL is invalid; percent-encode characters outside ASCII'],
 };
 
 function countConnections({ server }: FastifyInstance): Promise<number> {

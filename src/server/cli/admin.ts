@@ -237,7 +237,8 @@ async function askNode(
     throw new AdminError(0, `${error.message}; the node may still complete it`);
   });
   if (status === 200) return body as NodeResponse;
-  const { code = 0, text = `the node responded with ${status}` } = isFields(body) ? body : {};
+  const advice = status === 404 ? "; --via must be a node's HTTP URL, not its etcd port" : '';
+  const { code = 0, text = `the node responded with ${status}${advice}` } = isFields(body) ? body : {};
   throw new AdminError(Number(code), String(text));
 }
 
@@ -250,7 +251,10 @@ function describe(response: NodeResponse): string {
       .join('\n');
   if ('bootstrapped' in response)
     return response.bootstrapped ? 'The cluster has been bootstrapped.' : 'The cluster already exists.';
-  return `Compacted the node's files from ${formatBytes(response.beforeBytes)} to ${formatBytes(response.afterBytes)}.`;
+  const { beforeBytes, afterBytes } = response;
+  const sizes = `from ${formatBytes(beforeBytes)} to ${formatBytes(afterBytes)}`;
+  if (afterBytes <= beforeBytes) return `Compacted the node's files ${sizes}.`;
+  return `Compacted the node's files. They grew ${sizes}, because the checkpoint added more than was freed.`;
 }
 
 async function carryOut(options: AdminOptions, transport: AdminTransport): Promise<Members> {

@@ -40,6 +40,14 @@ describe('the HTTP interface under bad input', () => {
     expect(answerIn(await send(long))).toMatchObject({ status: 431, body: { code: 12, applied: false } });
   });
 
+  it('asks for percent-encoding if a query has other characters than ASCII, as curl sends them', async () => {
+    server = await startServer();
+    expect(answerIn(await send('GET /kv?prefix=ü HTTP/1.1\r\nHost: a\r\n\r\n'))).toMatchObject({
+      status: 400,
+      body: { text: expect.stringContaining('percent-encode') },
+    });
+  });
+
   it('refuses a body that is too large, with and without its length', async () => {
     server = await startServer({ limits: { bodyBytes: 1000 } });
     const put = (body: string | ReadableStream, more: object = {}) =>
