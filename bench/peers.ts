@@ -6,14 +6,14 @@ import { numberOption, oneOf, UsageError } from '../src/util/usage.ts';
 import { POSTGRES_PROGRAM } from '../test/support/postgres.ts';
 import { Bench, PARTS, type Part } from './peers/parts.ts';
 import { PROGRAM, System } from './peers/systems.ts';
-import { type Row, ratiosOf, storeRatiosOf, tableOf } from './peers/tables.ts';
+import { type Row, ratiosOf, tableOf } from './peers/tables.ts';
 import { parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench -- peers [options]
 
 Measures the build in dist/ beside its peers, on Linux, in about 15 minutes. All servers have their default settings
-and sync every write. 64 clients raise counters, and the counters must add up. The last table has the ratios and their
-targets. The exit code is 1 if a request or a part has failed.
+and sync every write. 64 clients raise counters, and the counters must add up. The last table has the ratios to the
+peers. The exit code is 1 if a request or a part has failed.
 
   keys               writes on 3 nodes: over 64 sockets, through actorum/client, and at a fixed rate
   etcd               etcd over gRPC: writes over 64 sockets, over one, and at a fixed rate; reads; writes that each
@@ -151,7 +151,7 @@ async function repeat(options: Options, dir: string, seed: number): Promise<Row[
       rmSync(home, { recursive: true, force: true });
     }
   }
-  return [...rows, ...ratiosOf(rows), ...storeRatiosOf(rows)];
+  return [...rows, ...ratiosOf(rows)];
 }
 
 function subject({ count, forMs, versions }: Options): string {

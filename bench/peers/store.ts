@@ -6,7 +6,7 @@ import { leaseRenewers } from './etcd-workloads.ts';
 import { type Call, closedLoop, type Load } from './load.ts';
 import { bytesField, EtcdConnection, type Fields, numberField, parseFields } from './sockets.ts';
 import { type Cluster, fetchJson, type System } from './systems.ts';
-import type { STORE_TARGETS, StoreRow } from './tables.ts';
+import type { StoreRow } from './tables.ts';
 import { CLIENTS } from './workloads.ts';
 
 const VALUE_BYTES = 2000;
@@ -150,7 +150,7 @@ type Tally = Pick<Load, 'completed' | 'failed'>;
 export type Workload = (session: Session) => Promise<Tally>;
 
 /** The workloads run in this order, on the same data. Each runs at least once, however long that takes. */
-export function listWorkloads(pods: Pods, forMs: number): Record<keyof typeof STORE_TARGETS, Workload> {
+export function listWorkloads(pods: Pods, forMs: number) {
   const repeat =
     (clients: number, call: (session: Session, client: number) => Promise<boolean>): Workload =>
     (session) =>
@@ -177,7 +177,7 @@ export function listWorkloads(pods: Pods, forMs: number): Record<keyof typeof ST
       const isRight = (await session.call('KV/DeleteRange', ALL))?.numbers[2] === pods.count;
       return { completed: Number(isRight), failed: Number(!isRight) };
     },
-  };
+  } satisfies Record<string, Workload>;
 }
 
 async function watch(session: Session, pods: Pods): Promise<Tally> {
@@ -224,12 +224,13 @@ export async function measureWorkload(
     }
   }
   async function run() {
-    const beganMs = monotonicMs();
+    const [beganMs, cpuBefore] = [monotonicMs(), system.cpuMs()];
     const { completed, failed } = await workload(session).finally(() => {
       isOver = true;
     });
     const seconds = (monotonicMs() - beganMs) / 1000;
-    return { seconds, perSecond: completed / seconds, failed };
+    const serversUs = ((system.cpuMs().nodes - cpuBefore.nodes) * 1000) / (completed + failed);
+    return { seconds, perSecond: completed / seconds, serversUs, failed };
   }
   try {
     const [figures] = await Promise.all([run(), standBy()]);
