@@ -74,7 +74,7 @@ export function rangeOfPrefix(prefix: Bytes): KeyRange {
 }
 
 export function isSingleKey({ from, to }: KeyRange): boolean {
-  return to === `${from}\0`;
+  return to?.length === from.length + 1 && to.charCodeAt(from.length) === 0 && to.startsWith(from);
 }
 
 export function isInRange({ from, to }: KeyRange, key: Bytes): boolean {

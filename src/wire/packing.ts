@@ -205,9 +205,11 @@ function takeLongStrings(value: Json, found: LongStrings): Json {
   }
   const fields = value as Record<string, Json>;
   let copy: Record<string, Json> | undefined;
-  for (const name in fields) {
-    const field = takeLongStrings(fields[name] as Json, found);
-    if (Object.is(field, fields[name])) continue;
+  // With `for…in`, Node 24 optimizes this function and discards the result again, hundreds of times.
+  for (const name of Object.keys(fields)) {
+    const original = fields[name] as Json;
+    const field = takeLongStrings(original, found);
+    if (Object.is(field, original)) continue;
     copy ??= { ...fields };
     copy[name] = field;
   }
