@@ -143,6 +143,15 @@ export class StateItems {
     return this.#readElement(change, this.#checkpoint, name, position);
   }
 
+  /** Keeps a result that never changes in the cache, under a name that no item has. */
+  memoize(name: string, compute: () => Json): Json {
+    const cached = this.#cache.get(name)?.value;
+    if (cached !== undefined) return cached;
+    const value = compute();
+    this.#cache.set(name, { name, value });
+    return value;
+  }
+
   /** Writes an item, or deletes it if `value` is undefined. */
   set(name: string, value: Json | undefined, options?: WriteOptions): void {
     this.#put(name, value, false, options);
@@ -187,6 +196,7 @@ export class StateItems {
       // The cache is valid for the view until the first write.
       get: (name) => (version === this.#version ? this.get(name) : read(name)),
       peek: read,
+      memoize: (name, compute) => this.memoize(name, compute),
       getElement: (name, position) => this.#readElement(findChange(layers, name), checkpoint, name, position),
       scanWithRemovals: (prefix, from) => this.#scan(layers, checkpoint, prefix, from),
       reportCorruption: (error) => this.reportCorruption(error),
@@ -357,7 +367,7 @@ export class StateItems {
 /** The live items, or a frozen view of them. */
 export type ItemReader = Pick<
   StateItems,
-  'get' | 'peek' | 'getElement' | 'scanWithRemovals' | 'reportCorruption'
+  'get' | 'peek' | 'getElement' | 'memoize' | 'scanWithRemovals' | 'reportCorruption'
 >;
 
 /** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called, which must happen once. */

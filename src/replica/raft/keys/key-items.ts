@@ -2,7 +2,7 @@ import type { Json } from '../../../../machines/json.ts';
 import type { Bytes, Encoding, KeyState, KeyValue } from '../../../../machines/keys/values.ts';
 import type { KeyItem } from '../../../wire/key-page.ts';
 import { estimateSize, type ItemReader } from '../state-items.ts';
-import { BLOCK_LIMITS, readValue, type ValueId } from './value-blocks.ts';
+import { readValue, type ValueId } from './value-blocks.ts';
 
 /** The format in which keys and their values are stored in the replicated state. */
 
@@ -48,8 +48,9 @@ function decodeKeyValue(key: Bytes, item: KeyItem, value: Json, encoding: Encodi
 export function loadValue(items: ItemReader, item: KeyItem): Json {
   const id = valueIdOf(item);
   if (id === undefined) return item[1];
-  // Only a value that takes long to parse gains from the cache. Others would push the keys out of it.
-  return readValue(items, id, { isCached: item[5] === null && valueSizeOf(item) > BLOCK_LIMITS.bytes });
+  // Bytes need no parsing, so they would gain little from the cache, and would push the keys out of it.
+  if (item[5] !== null) return readValue(items, id);
+  return items.memoize(`value ${id}`, () => readValue(items, id));
 }
 
 export function leaseOf(item: KeyItem | undefined): string | null {

@@ -1,5 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
-import { type Bytes, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
+import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
 import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { fmix32, hash } from '../../../util/hash.ts';
 import type { Sliced } from '../../../util/sliced.ts';
@@ -193,11 +193,11 @@ export class KeyPages {
 
   /** Returns a function that predicts the result of `delete`, key by key. It is valid until the next write. */
   createDeletionEstimator(): (key: Bytes) => number {
-    let previousEntry: PageEntry | undefined;
+    let previousPage: KeyRange | undefined;
     return (key) => {
+      if (previousPage !== undefined && isInRange(previousPage, key)) return 0;
       const entry = this.#view.locate(key);
-      if (entry === previousEntry) return 0;
-      previousEntry = entry;
+      previousPage = { from: entry.start, to: this.#index.nextHigherKey(entry.start) ?? null };
       return estimateLargePage(measurePage(this.#view.read(entry).page));
     };
   }

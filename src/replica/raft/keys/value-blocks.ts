@@ -19,7 +19,7 @@ const OPEN_BLOCK_ITEM = 'values-open';
 type OpenBlockItem = readonly [unused: 0, block: number];
 
 /** The limits of a block. A larger value has a block to itself. They shape the replicated state. */
-export const BLOCK_LIMITS = { values: 30, bytes: 64 * 1024 } as const;
+const BLOCK_LIMITS = { values: 30, bytes: 64 * 1024 } as const;
 /** A full block pays for purging this many times its size. */
 const PURGE_FACTOR = 2;
 /** One `purge` rewrites at most about this much. */
@@ -52,16 +52,11 @@ function nameOfBlock(block: number): string {
 
 /**
  * Reads one value, and no other of its block.
- * @param options.isCached keeps the block in the cache
  * @throws StorageError if it is corrupt or missing
  */
-export function readValue(
-  items: ItemReader,
-  id: ValueId,
-  { isCached }: { readonly isCached: boolean },
-): Json {
+export function readValue(items: ItemReader, id: ValueId): Json {
   const name = nameOfBlock(blockOf(id));
-  const stored = isCached ? items.get<BlockItem>(name)?.[slotOf(id)] : items.getElement(name, slotOf(id));
+  const stored = items.getElement(name, slotOf(id));
   if (stored === undefined || stored === '') throw reportMissing(items, name);
   return id % 2 === 1 ? fromJsonBytes(stored as string) : stored;
 }
