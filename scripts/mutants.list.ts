@@ -181,7 +181,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'disk: checksum of a single value not compared',
     file: 'src/storage/string-reader.ts',
-    search: 'crc32(bytes) !== fields[first + 2]',
+    search: 'crc32(bytes, fields[first + 2]) !== fields[first + 3]',
     replace: 'crc32(bytes) < 0',
     test: 'test/storage/checkpoints.test.ts',
     title: 'is reported if a bit of it flips',

@@ -118,6 +118,9 @@ export type ScannedItem<T = Json> = readonly [key: string, value: T | undefined]
  */
 export const STILL_SORTING: ScannedItem<never> = ['', undefined];
 
+/** A string of bytes may come as those bytes, which the next read overwrites. Undefined for a missing element. */
+export type ListElement = Json | Uint8Array | undefined;
+
 /** Reads a checkpoint. The disk keeps the checkpoint until the reader is closed. */
 export type SnapshotReader = {
   readonly checkpoint: Checkpoint;
@@ -129,7 +132,7 @@ export type SnapshotReader = {
    * One element of an item that is a list. In a list of strings, a long one is read without the others.
    * @throws StorageError when the record is corrupt
    */
-  getElement(key: string, position: number): Json | undefined;
+  getElement(key: string, position: number): ListElement;
   /**
    * The items whose keys begin with `prefix`, from the key `from` on, in the order of their code units. The caller must
    * end the iteration within its turn. A removed item whose record is still there has the value undefined, so that the

@@ -1,9 +1,23 @@
 import type { Json } from '../../machines/json.ts';
 import { crc32 } from '../util/hash.ts';
-import { locateStrings, pack, packList, type StringLocation, unpack } from '../wire/packing.ts';
+import {
+  locateStrings,
+  pack,
+  packList,
+  type StringLocation,
+  unpack,
+  unpackOutline,
+} from '../wire/packing.ts';
 import type { Key } from './engine.ts';
 
-export type CheckedLocation = StringLocation & { readonly checksum: number };
+/** The long strings of a record, which are its last bytes. */
+export type VerifiedStrings = {
+  /** The content, with an empty string for each of them. */
+  readonly outline: Json;
+  readonly locations: readonly StringLocation[];
+  /** The record's running checksum before each of them, and after the last. */
+  readonly checksums: readonly number[];
+};
 
 /** Converts the content of records to the values of an engine, and detects corruption. */
 export type Codec<V> = {
@@ -14,8 +28,8 @@ export type Codec<V> = {
   encodeEntries(key: Key, entries: readonly Json[]): V;
   /** The content; undefined if this value was not written under this key. */
   decode(key: Key, value: V): Json | undefined;
-  /** Lists the long strings of an intact value, with their checksums. They can be read without the rest. */
-  locateStrings(value: V): readonly CheckedLocation[];
+  /** Verifies a value without decoding its long strings. Returns null if it has none, or is corrupt. */
+  verifyStrings(key: Key, value: V): VerifiedStrings | null;
   /** A 32-bit fingerprint of a value. `sizeOf` returns the approximate size of its content in bytes. */
   fingerprint(value: V): number;
   sizeOf(value: V): number;
@@ -63,10 +77,14 @@ export class ChecksumCodec implements Codec<Uint8Array> {
     return unpack(value, CHECKSUM_BYTES);
   }
 
-  locateStrings(value: Uint8Array): readonly CheckedLocation[] {
-    return locateStrings(value, CHECKSUM_BYTES).map(({ position, start, end }) => {
-      return { position, start, end, checksum: crc32(value.subarray(start, end)) };
-    });
+  verifyStrings(key: Key, value: Uint8Array): VerifiedStrings | null {
+    const locations = locateStrings(value, CHECKSUM_BYTES);
+    if (locations.at(-1)?.end !== value.length) return null;
+    const checksums = [checksumOf(key, value.subarray(0, locations[0]?.start))];
+    for (const { start, end } of locations)
+      checksums.push(crc32(value.subarray(start, end), checksums.at(-1)));
+    if (checksums.at(-1) !== this.fingerprint(value)) return null;
+    return { outline: unpackOutline(value, CHECKSUM_BYTES), locations, checksums };
   }
 
   fingerprint(value: Uint8Array): number {
@@ -115,8 +133,8 @@ export class PlainCodec implements Codec<Json> {
     return value;
   }
 
-  locateStrings(_value: Json): readonly CheckedLocation[] {
-    return [];
+  verifyStrings(_key: Key, _value: Json): null {
+    return null;
   }
 
   fingerprint(_value: Json): number {

@@ -1,7 +1,13 @@
 import { invariant } from '../../machines/assert.ts';
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import { type ScannedItem, type SnapshotReader, STILL_SORTING, type StateChange } from '../runtime/ports.ts';
+import {
+  type ListElement,
+  type ScannedItem,
+  type SnapshotReader,
+  STILL_SORTING,
+  type StateChange,
+} from '../runtime/ports.ts';
 import { type SortedMap, sortedMap } from '../util/sorted-map.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import {
@@ -120,14 +126,16 @@ function createLookups<V>(
     return record === null ? undefined : readItemRecord(codec, record)?.[1];
   }
 
-  function getElement(name: string, position: number): Json | undefined {
+  function getElement(name: string, position: number): ListElement {
     const known = strings.read(name, position, state, () => findKey(name));
     if (known !== null) return known;
     const record = findRecord(name);
     if (record === null) return undefined;
-    const list = readItemRecord(codec, record)?.[1] as readonly Json[] | undefined;
-    if (list?.every((element) => typeof element === 'string')) strings.remember(name, state, record);
-    return list?.[position];
+    strings.remember(name, state, record);
+    return (
+      strings.read(name, position, state, () => record[0]) ??
+      (readItemRecord(codec, record)?.[1] as readonly Json[] | undefined)?.[position]
+    );
   }
 
   function findKey(name: string): Key | undefined {

@@ -142,7 +142,6 @@ function unpackParts(packed: Uint8Array, start: number): Json | undefined {
 
 function unpackValue(bytes: Uint8Array, start: number): Json | undefined {
   if (bytes[start] !== STRINGS_MARK) return JSON.parse(decodeText(bytes, start, bytes.length)) as Json;
-  const { jsonStart, jsonEnd } = locateJson(bytes, start);
   const locations = locateStrings(bytes, start).reverse();
   if (locations[0]?.end !== bytes.length) return undefined;
   const found: LongStrings = {
@@ -150,7 +149,7 @@ function unpackValue(bytes: Uint8Array, start: number): Json | undefined {
     strings: locations.map((location) => decodeBytes(bytes, location.start, location.end)),
     passed: 0,
   };
-  const value = putLongStrings(JSON.parse(decodeText(bytes, jsonStart, jsonEnd)) as Json, found);
+  const value = putLongStrings(unpackOutline(bytes, start), found);
   return found.strings.length === 0 ? value : undefined;
 }
 
@@ -173,6 +172,12 @@ export function locateStrings(bytes: Uint8Array, start: number): StringLocation[
     end += length;
   }
   return locations;
+}
+
+/** Returns a packed value that has long strings, with an empty string for each of them. */
+export function unpackOutline(bytes: Uint8Array, start: number): Json {
+  const { jsonStart, jsonEnd } = locateJson(bytes, start);
+  return JSON.parse(decodeText(bytes, jsonStart, jsonEnd)) as Json;
 }
 
 function locateJson(
@@ -245,10 +250,11 @@ export function toJsonBytes(value: Json): Bytes {
   return decodeBytes(encodeText(JSON.stringify(value)));
 }
 
-export function fromJsonBytes(json: Bytes): Json {
+export function fromJsonBytes(json: Bytes | Uint8Array): Json {
+  if (typeof json !== 'string') return JSON.parse(decodeText(json, 0, json.length)) as Json;
   const bytes = allocate(json.length);
   writeBytes(bytes, 0, json);
-  return JSON.parse(decodeText(bytes, 0, bytes.length)) as Json;
+  return fromJsonBytes(bytes);
 }
 
 /** Returns a string with one character for each byte. */

@@ -5,6 +5,7 @@ import { StateItems, walkItems } from '../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../src/runtime/ports.ts';
 import type { DurableDisk } from '../../src/storage/durable-disk.ts';
 import { ChecksumCodec } from '../../src/storage/records.ts';
+import { decodeBytes } from '../../src/wire/packing.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import { start, toChanges } from '../support/disk-model.ts';
 
@@ -257,8 +258,11 @@ it.each([
 
 describe('one string of a list', () => {
   const list = ['a'.repeat(1000), 'short', 'c'.repeat(1000)];
-  const readAll = (reader: SnapshotReader) =>
-    [0, 1, 2, 3].map((position) => reader.getElement('list', position));
+  const read = (reader: SnapshotReader, position: number) => {
+    const element = reader.getElement('list', position);
+    return element instanceof Uint8Array ? decodeBytes(element) : element;
+  };
+  const readAll = (reader: SnapshotReader) => [0, 1, 2, 3].map((position) => read(reader, position));
 
   function store(index: number, value: Json | undefined, { engine, disk } = begun()) {
     disk.checkpoint(at(index), [{ name: 'list', value }], () => {});
@@ -269,13 +273,13 @@ describe('one string of a list', () => {
   it('is read without the others, once its record is verified', () => {
     const { reader } = store(2, list);
     expect(readAll(reader)).toEqual([...list, undefined]);
-    const decode = vi.spyOn(ChecksumCodec.prototype, 'decode');
-    onTestFinished(() => decode.mockRestore());
-    expect(reader.getElement('list', 2)).toBe(list[2]);
-    expect(decode).not.toHaveBeenCalled();
+    const verify = vi.spyOn(ChecksumCodec.prototype, 'verifyStrings');
+    onTestFinished(() => verify.mockRestore());
+    expect(read(reader, 2)).toBe(list[2]);
+    expect(verify).not.toHaveBeenCalled();
   });
 
-  it.each([[['', 'b'.repeat(999), 'd'.repeat(1000)]], [undefined]])(
+  it.each([[['', 'b'.repeat(999), 'd'.repeat(1000)]], [[list]], [undefined]])(
     'is that of the checkpoint that is read',
     (next) => {
       const first = store(2, list);

@@ -4,6 +4,7 @@ import type { Json } from '../../../machines/json.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
 import {
   type DiskFailure,
+  type ListElement,
   readChangedValue,
   type ScannedItem,
   type SnapshotReader,
@@ -137,7 +138,7 @@ export class StateItems {
   }
 
   /** One element of an item that is a list. It leaves the cache as it is, and may not have to read the others. */
-  getElement(name: string, position: number): Json | undefined {
+  getElement(name: string, position: number): ListElement {
     const change =
       this.#visibleChanges === null ? this.#findChange(name) : findChange(this.#listVisibleLayers(), name);
     return this.#readElement(change, this.#checkpoint, name, position);
@@ -322,7 +323,7 @@ export class StateItems {
     checkpoint: SharedCheckpoint | null,
     name: string,
     position: number,
-  ): Json | undefined {
+  ): ListElement {
     if (change !== undefined) return (readChangedValue(change) as readonly Json[] | undefined)?.[position];
     try {
       return checkpoint?.reader.getElement(name, position);

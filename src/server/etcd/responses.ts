@@ -1,3 +1,4 @@
+import { isAscii } from 'node:buffer';
 import type { StepResult } from '../../../machines/keys/transactions.ts';
 import type { Bytes, Content, KeyValue } from '../../../machines/keys/values.ts';
 import type { KeyChange } from '../../replica/raft/keys/history.ts';
@@ -6,6 +7,8 @@ import type { KeyView } from '../../replica/raft/keys/key-view.ts';
 import type { UnreadKey } from '../../replica/raft/keys/transaction.ts';
 import { estimateSize } from '../../replica/raft/state-items.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
+import type { KeyItem } from '../../wire/key-page.ts';
+import { decodeBytes } from '../../wire/packing.ts';
 import { ReverseWriter } from './reverse-writer.ts';
 
 /**
@@ -120,9 +123,7 @@ function* writeResult(writer: ReverseWriter, result: StepResult, keys: KeyView |
     case 'get':
       writer.writeNumber(4, result.count);
       writer.writeNumber(3, Number(result.hasMore));
-      return yield* writeList(writer, result.items, (item) =>
-        writeKeyValue(writer, 2, keys && isUnread(item) ? keys.load(item.key, item.item) : item),
-      );
+      return yield* writeList(writer, result.items, (item) => writeKeyValue(writer, 2, item, keys));
     case 'put':
       if (result.previous !== null) writeKeyValue(writer, 2, result.previous);
       return;
@@ -163,16 +164,30 @@ function finishResponse(writer: ReverseWriter, { clusterId, memberId, revision, 
   return writer.finish();
 }
 
-function writeKeyValue(writer: ReverseWriter, field: number, item: KeyValue): void {
+function writeKeyValue(writer: ReverseWriter, field: number, item: KeyValue, keys?: KeyView): void {
   const end = writer.length;
   if (item.lease !== null) writer.writeBigInt(6, BigInt(item.lease));
-  const text = textOf(item);
-  if (text !== '') writer.writeString(5, text, characterEncodingOf(item));
+  if (keys !== undefined && isUnread(item)) writeStoredValue(writer, keys, item.item);
+  else writeValue(writer, item);
   writer.writeNumber(4, item.version);
   writer.writeNumber(3, item.written);
   writer.writeNumber(2, item.created);
   writer.writeString(1, item.key, 'latin1');
   writer.wrap(field, end);
+}
+
+function writeValue(writer: ReverseWriter, content: Content): void {
+  const text = textOf(content);
+  if (text !== '') writer.writeString(5, text, characterEncodingOf(content));
+}
+
+function writeStoredValue(writer: ReverseWriter, keys: KeyView, item: KeyItem): void {
+  const value = keys.peekValue(item);
+  const encoding = item[5] ?? null;
+  if (!(value instanceof Uint8Array)) writeValue(writer, { value, encoding });
+  // The bytes of a text are its code units, which are its UTF-8 only if they are ASCII.
+  else if (encoding === 'binary' || (encoding !== 'base64' && isAscii(value))) writer.writeBytes(5, value);
+  else writeValue(writer, { value: decodeBytes(value), encoding });
 }
 
 /** Estimates the size of a response, so that its buffer seldom has to grow. */

@@ -56,6 +56,13 @@ export class ReverseWriter {
     this.wrap(field, end);
   }
 
+  writeBytes(field: number, bytes: Uint8Array): void {
+    const end = this.length;
+    const start = this.#prepend(bytes.length);
+    this.#buffer.set(bytes, start);
+    this.wrap(field, end);
+  }
+
   /** Makes a field of all that was written since `length` had the value `end`. */
   wrap(field: number, end: number): void {
     this.#writeVarint(this.length - end);

@@ -4,6 +4,8 @@ import { expect, it } from 'vitest';
 import { encodeResult, formatContent, formatKey } from '../../../src/server/etcd/responses.ts';
 import { RangeResponseSchema } from '../../../src/server/etcd/rpc_pb.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
+import { freePorts } from '../../support/ports.ts';
+import { EmbeddedCluster } from '../embedded-cluster.ts';
 
 const count = fc.maxSafeNat();
 const bytes = fc
@@ -48,4 +50,29 @@ it('a response has the same bytes as with the generated code, for any numbers an
     expect(encoded).toEqual(Buffer.from(toBinary(RangeResponseSchema, expected)));
   });
   fc.assert(property);
+});
+
+it('large values of all encodings come back from the disk as they were written', async () => {
+  const cluster = await EmbeddedCluster.plan(['n1']);
+  const address = `127.0.0.1:${await freePorts(1)}`;
+  await cluster.run('n1', '--etcd', address);
+  await cluster.ready('n1');
+  const call = async (path: string, request: object) => {
+    const response = await fetch(`http://${address}/v3/kv/${path}`, {
+      method: 'POST',
+      body: JSON.stringify(request),
+    });
+    return (await response.json()) as { readonly kvs: readonly { readonly value: string }[] };
+  };
+  const texts = ['ascii', 'é', '漢', '\0\x01'].map((units) => units.repeat(600));
+  const values = [...texts, JSON.stringify(texts)].map((text) => Buffer.from(text).toString('base64'));
+  for (const [i, value] of values.entries()) await call('put', { key: btoa(`k${i}`), value });
+  for (const [i, text] of texts.entries()) await cluster.ask('n1', 'PUT', `/kv/kjson${i}`, text);
+  await cluster.ask('n1', 'POST', '/compact', {});
+  await cluster.stop('n1');
+  await cluster.run('n1', '--etcd', address);
+  await cluster.ready('n1');
+  const { kvs } = await call('range', { key: btoa('k'), range_end: btoa('l') });
+  const jsonValues = texts.map((text) => Buffer.from(JSON.stringify(text)).toString('base64'));
+  expect(kvs.map(({ value }) => value)).toEqual([...values, ...jsonValues]);
 });

@@ -1,11 +1,13 @@
+import type { Json } from '../../../../machines/json.ts';
 import { type Bytes, isSingleKey, type KeyRange, type KeyValue } from '../../../../machines/keys/values.ts';
 import type { Sliced } from '../../../util/sliced.ts';
 import { merged } from '../../../util/sorted-map.ts';
 import type { KeyItem } from '../../../wire/key-page.ts';
 import type { ItemReader } from '../state-items.ts';
 import type { KeyHistory } from './history.ts';
-import { type KeyEntry, loadKey } from './key-items.ts';
+import { type KeyEntry, loadKey, loadValue, valueIdOf } from './key-items.ts';
 import type { PageView } from './pages.ts';
+import { peekValue } from './value-blocks.ts';
 
 /** Thrown by a read of a past revision that the history does not have, or has dropped during the read. */
 export class CompactedError extends Error {
@@ -55,6 +57,12 @@ export class KeyView {
   /** Reads the value of a key that `walk` has found. */
   load(key: Bytes, item: KeyItem): KeyValue {
     return loadKey(this.#items, key, item);
+  }
+
+  /** Reads only the value of a key. A string of bytes may come as those bytes, which the next read overwrites. */
+  peekValue(item: KeyItem): Json | Uint8Array {
+    const id = valueIdOf(item);
+    return id === undefined || item[5] === null ? loadValue(this.#items, item) : peekValue(this.#items, id);
   }
 
   /** @throws CompactedError */

@@ -69,7 +69,7 @@ export type ResultFormat = {
   /** The result has an `UnreadKey` for each large value, so that the caller can read and send one at a time. */
   readonly defersValues?: boolean;
 };
-/** A key with an empty value in place of its own. `KeyView.load` reads that, while the view is open. */
+/** A key with an empty value in place of its own. `KeyView.peekValue` reads that, while the view is open. */
 export type UnreadKey = KeyValue & { readonly item: KeyItem };
 
 export const JSON_RESULT: ResultFormat = { isJson: true, maxLength: MAX_RESULT_LENGTH };

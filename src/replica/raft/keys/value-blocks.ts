@@ -4,7 +4,7 @@ import type { Json } from '../../../../machines/json.ts';
 import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { isBytes } from '../../../wire/key-bytes.ts';
-import { fromJsonBytes, toJsonBytes } from '../../../wire/packing.ts';
+import { decodeBytes, fromJsonBytes, toJsonBytes } from '../../../wire/packing.ts';
 import { estimateSize, type ItemReader, type StateItems } from '../state-items.ts';
 
 /** `values/N` is a block: large values in the order in which they were written. A purged one is an empty string. */
@@ -55,10 +55,16 @@ function nameOfBlock(block: number): string {
  * @throws StorageError if it is corrupt or missing
  */
 export function readValue(items: ItemReader, id: ValueId): Json {
+  const value = peekValue(items, id);
+  return value instanceof Uint8Array ? decodeBytes(value) : value;
+}
+
+/** Like `readValue`, but a string of bytes may come as those bytes, which the next read overwrites. */
+export function peekValue(items: ItemReader, id: ValueId): Json | Uint8Array {
   const name = nameOfBlock(blockOf(id));
   const stored = items.getElement(name, slotOf(id));
   if (stored === undefined || stored === '') throw reportMissing(items, name);
-  return id % 2 === 1 ? fromJsonBytes(stored as string) : stored;
+  return id % 2 === 1 ? fromJsonBytes(stored as string | Uint8Array) : stored;
 }
 
 function reportMissing(items: ItemReader, name: string): unknown {
