@@ -7,6 +7,7 @@ import type { Engine, Key, Put } from './engine.ts';
 import { generationAsGarbage, kindRange, logKey, logRange, STORE_TABLE, stateTable } from './keys.ts';
 import type { Codec } from './records.ts';
 import type { RecoveredState } from './recovery.ts';
+import { StringReader } from './string-reader.ts';
 import { EMPTY_TALLY, type Superblock, superblockPuts } from './superblock.ts';
 import { Table } from './table.ts';
 
@@ -42,6 +43,7 @@ type CheckpointJob<V> = {
 export class DiskContents<V> {
   readonly #engine: Engine<V>;
   readonly #codec: Codec<V>;
+  readonly stringReader: StringReader<V>;
   #superblock: Superblock;
   readonly #storeTable: Table<V>;
   /** The items of the snapshot that the node is receiving. */
@@ -61,6 +63,7 @@ export class DiskContents<V> {
   constructor(engine: Engine<V>, codec: Codec<V>, superblock: Superblock) {
     this.#engine = engine;
     this.#codec = codec;
+    this.stringReader = new StringReader(engine, codec);
     this.#superblock = superblock;
     this.#storeTable = new Table(engine, codec, STORE_TABLE, superblock.store);
     const { incoming } = superblock;
@@ -293,6 +296,9 @@ export class DiskContents<V> {
       const { put, garbage } = table.change(change, draft.batch);
       draft.put(put);
       replacedKeys.push(...garbage);
+      // This saves the first read of the list from reading all of it.
+      if (Array.isArray(change.value) && typeof change.value[0] === 'string')
+        this.stringReader.remember(change.name, null, [put[0], put[1] as V]);
       bytes += this.#codec.sizeOf(put[1] as V);
     }
     if (job.writtenCount < changes.length) return;

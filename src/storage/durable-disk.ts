@@ -20,7 +20,6 @@ import type { Codec } from './records.ts';
 import { findLogRecord, type LogRecord, type RecoveredState } from './recovery.ts';
 import { Scrubber } from './scrubber.ts';
 import { StorageError } from './storage-error.ts';
-import { StringReader } from './string-reader.ts';
 import { emptySuperblock, type Identity, type Superblock, type Tally } from './superblock.ts';
 import { latestVersions, openState, readItemRecord, TallyCheck } from './table.ts';
 
@@ -39,7 +38,6 @@ export class DurableDisk<V> implements Disk {
   readonly #codec: Codec<V>;
   readonly #contents: DiskContents<V>;
   readonly #garbageQueue: GarbageQueue<V>;
-  readonly #stringReader: StringReader<V>;
   readonly #callbacks = new CallbackQueue();
   /** The open readers, each with the batch whose state it sees. */
   readonly #batchByReader = new Map<SnapshotReader, number>();
@@ -77,7 +75,6 @@ export class DurableDisk<V> implements Disk {
     this.#codec = codec;
     this.#contents = new DiskContents(engine, codec, superblock);
     this.#durableSuperblock = superblock;
-    this.#stringReader = new StringReader(engine, codec);
     this.#garbageQueue = new GarbageQueue(engine);
   }
 
@@ -148,7 +145,7 @@ export class DurableDisk<V> implements Disk {
       checkpoint,
       state,
       tallies,
-      this.#stringReader,
+      this.#contents.stringReader,
       () => {
         this.#batchByReader.delete(reader);
         this.#releaseReaderGarbage();

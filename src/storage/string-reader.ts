@@ -16,12 +16,12 @@ type KnownRecord = {
   /** The fields of each string in a row. They are 0 for one that is too short to be stored as bytes. */
   readonly fields: Uint32Array;
   /** The latest checkpoint that is known to have this version of the item. */
-  state: object;
+  state: object | null;
 };
 
 /**
- * Reads single strings of items that are lists of strings. A record has only one checksum, so the first read verifies
- * all of it, and notes the running checksum around each string.
+ * Reads single strings of items that are lists of strings. A record has only one checksum, so its writer or its first
+ * reader passes over all of it, and notes the running checksum around each string.
  */
 export class StringReader<V> {
   readonly #engine: Engine<V>;
@@ -33,8 +33,11 @@ export class StringReader<V> {
     this.#codec = codec;
   }
 
-  /** Takes the record of an item in a checkpoint. It ignores one that is corrupt, or no list with long strings. */
-  remember(name: string, state: object, [key, value]: readonly [key: Key, value: V]): void {
+  /**
+   * Takes the record of an item. It ignores one that is corrupt, or no list with long strings.
+   * @param state the checkpoint that has it; null while it is being written
+   */
+  remember(name: string, state: object | null, [key, value]: readonly [key: Key, value: V]): void {
     const verified = this.#codec.verifyStrings(key, value);
     if (verified === null) return;
     const { outline, locations, checksums } = verified;

@@ -271,7 +271,7 @@ describe('one string of a list', () => {
   }
 
   it('is read without the others, once its record is verified', () => {
-    const { reader } = store(2, list);
+    const reader = begin(store(2, list).engine).openSnapshot() as SnapshotReader;
     expect(readAll(reader)).toEqual([...list, undefined]);
     const verify = vi.spyOn(ChecksumCodec.prototype, 'verifyStrings');
     onTestFinished(() => verify.mockRestore());
@@ -291,9 +291,9 @@ describe('one string of a list', () => {
     },
   );
 
-  it.each(['before', 'after'])('is reported if a bit of it flips %s the first read', (when) => {
-    const { engine, reader } = store(2, list);
-    if (when === 'after') readAll(reader);
+  it.each(['after a restart', 'while the node runs'])('is reported if a bit of it flips %s', (when) => {
+    const { engine, disk } = store(2, list);
+    const reader = (when === 'after a restart' ? begin(engine) : disk).openSnapshot() as SnapshotReader;
     const [, record] = [...engine.range('S', 'T')].find(([key]) => key.includes('list')) as [
       string,
       Uint8Array,
