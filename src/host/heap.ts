@@ -2,9 +2,9 @@ import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { freshSeed } from './entropy.ts';
 
-/** The young generation stops growing when both its halves together have this size. Steps and gRPC allocate more than keys over HTTP. */
-const YOUNG_BYTES = { heavy: 30 * 1024 * 1024, light: 15 * 1024 * 1024 } as const;
-const GROWTH_PERCENT = { heavy: 200, light: 40 } as const;
+/** The young generation stops growing when both its halves together have this size. Steps allocate more than writes of keys. */
+const YOUNG_BYTES = { actors: 30 * 1024 * 1024, grpc: 30 * 1024 * 1024, keys: 15 * 1024 * 1024 } as const;
+const GROWTH_PERCENT = { actors: 200, grpc: 100, keys: 40 } as const;
 const BUFFER_POOL_BYTES = 64 * 1024;
 
 /** The limit of the heap for long-lived data. V8's own figure includes the young generation: 192 MiB on Node 24. */

@@ -262,7 +262,8 @@ export type Supervisor = {
 export async function serveCommand(args: readonly string[], supervisor?: Supervisor): Promise<number> {
   const options = readServeOptions(args, process.env);
   if (options === null) return 0;
-  tuneHeap(options.actors.length > 0 || options.etcd !== null ? 'heavy' : 'light');
+  if (options.actors.length > 0) tuneHeap('actors');
+  else tuneHeap(options.etcd === null ? 'keys' : 'grpc');
   const logger = createLogger(options.logLevel, undefined, options.logFormat);
   const log = supervisor?.filter(logger) ?? logger;
   // Without such files, SIGHUP keeps its default, so that closing a terminal ends the node.

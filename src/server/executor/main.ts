@@ -54,7 +54,7 @@ interceptSignal('SIGINT', delayMessages);
 // SIGHUP tells the node to reload its credentials, which must not interrupt any invocation.
 process.on('SIGHUP', ignore);
 process.title = 'actorum executor';
-tuneHeap('heavy');
+tuneHeap('actors');
 startWatchdog({ pingsFd: PINGS_FD, responsesFd: WATCHDOG_FD, timeoutMs: settings.timeoutMs });
 await loadMachines(settings.files)
   .then((machines) => serve(new ActorTypes(machines), machines[0]?.onError as OnError | undefined))
