@@ -145,23 +145,15 @@ it('a full node frees the space of deleted values whose neighbours remain', asyn
     const success = prefixes.map((prefix, i) => ({ type: 'put', key: `${prefix}/${count}/${i}`, value }));
     return ask(url, 'POST', '/txn', JSON.stringify({ success }));
   };
-  const fillUp = async () => {
-    let written = 0;
-    while ((await put()).status === 200) written += 1;
-    return written;
-  };
-  let written = 0;
   const isFull = async () => {
-    written += await fillUp();
+    while ((await put()).status === 200);
     return (await ask(url, 'GET', '/metrics')).text.includes('actorum_disk_full 1\n');
   };
   await expect.poll(isFull, PATIENCE).toBe(true);
   const deletion = JSON.stringify({ success: [{ type: 'delete', prefix: 'deleted/' }] });
   await expect.poll(() => ask(url, 'POST', '/txn', deletion), PATIENCE).toMatchObject({ status: 200 });
-  await expect.poll(() => cluster.node('n1').keys.unpurgedBytes, PATIENCE).toBeGreaterThan(0);
-  await expect
-    .poll(() => cluster.node('n1').keys.unpurgedBytes, PATIENCE)
-    .toBeLessThan(written * value.length);
+  const readHeadroom = () => cluster.node('n1').health().members[0]?.disk?.roomBytes;
+  await expect.poll(readHeadroom, PATIENCE).toBeGreaterThan(MIB);
   await expect.poll(put, PATIENCE).toMatchObject({ status: 200 });
   expect(await ask(url, 'GET', '/kv/kept%2F1%2F3')).toMatchObject({ text: JSON.stringify(value) });
 });

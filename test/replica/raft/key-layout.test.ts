@@ -130,7 +130,8 @@ it.each(Array.from({ length: MORE }, (_, i) => i + 1))(
     expect([...items.scan('')].filter((item) => !isStateItem(item))).toEqual([]);
 
     restarted.apply({ type: 'compact', revision: 'all' });
-    expect(restarted.apply({ type: 'purge', from: 0 })).toEqual({ type: 'purge_ok', next: null });
+    for (let from: number | null = 0; from !== null; )
+      ({ next: from } = restarted.apply({ type: 'purge', from }) as { readonly next: number | null });
     const largeValues = [...model.values()].filter(({ value }) => estimateSize(value) > 512);
     expect([restarted.listStoredValues().length, keys.unpurgedBytes]).toEqual([largeValues.length, 0]);
   },

@@ -23,7 +23,7 @@ const BLOCK_LIMITS = { values: 30, bytes: 64 * 1024 } as const;
 /** A full block pays for purging this many times its size. */
 const PURGE_FACTOR = 2;
 /** One `purge` rewrites at most about this much. */
-const MAX_REWRITTEN_BYTES = 4 * 1024 * 1024;
+const MAX_REWRITTEN_BYTES = 1024 * 1024;
 
 /** One bit for each value of a block that is in use, and the sizes of the used values and of the others. */
 type Usage = readonly [usedSlots: number, usedBytes: number, unusedBytes: number];

@@ -79,6 +79,11 @@ const REQUEST_MS = 5000;
 const POLL_MS = 50;
 /** A history of keys up to this size stays even on a full disk. */
 const KEPT_HISTORY_BYTES = 256 * 1024;
+/**
+ * A purge waits for a checkpoint when it has used this share of the free space. Later blocks then reuse the pages of
+ * earlier ones. A file that had grown into the rest of the reserve would leave the disk full.
+ */
+const PURGE_SHARE = 1 / 16;
 /** How long a purge waits for a checkpoint to free space. */
 const PURGE_STALL_MS = 30_000;
 /** At shutdown, the maximum time to wait for a checkpoint that saves the next start much work. */
@@ -268,8 +273,11 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   /** Purges deleted values while they take more space than the majority has left. */
   #freeValues(): void {
     const from = this.#nextPurgedBlock;
-    const headroomBytes = this.#health.findLimitingDisk()?.disk.headroomBytes ?? Number.POSITIVE_INFINITY;
-    if (from === null || this.keys.unpurgedBytes <= headroomBytes || this.status().role !== 'leader') return;
+    const disk = this.#health.findLimitingDisk()?.disk;
+    if (from === null || disk === undefined || this.status().role !== 'leader') return;
+    const { unpurgedBytes, deletedBytes } = this.keys;
+    if (unpurgedBytes <= disk.headroomBytes || deletedBytes.unsavedBytes > PURGE_SHARE * disk.freeBytes)
+      return;
     this.#nextPurgedBlock = null;
     this.serve({ type: 'purge', from }, 0, ({ outcome }) => {
       const next = outcome.type === 'purge_ok' ? outcome.next : from;
