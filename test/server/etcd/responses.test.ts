@@ -52,10 +52,10 @@ it('a response has the same bytes as with the generated code, for any numbers an
   fc.assert(property);
 });
 
-it('large values of all encodings come back from the disk as they were written', async () => {
-  const cluster = await EmbeddedCluster.plan(['n1']);
+it('large values of all encodings come back from the disk of a member as they were written', async () => {
+  const cluster = await EmbeddedCluster.plan(['n1', 'n2', 'n3']);
   const address = `127.0.0.1:${await freePorts(1)}`;
-  await cluster.run('n1', '--etcd', address);
+  await Promise.all([cluster.run('n1', '--etcd', address), cluster.run('n2'), cluster.run('n3')]);
   await cluster.ready('n1');
   const call = async (path: string, request: object) => {
     const response = await fetch(`http://${address}/v3/kv/${path}`, {
