@@ -54,11 +54,22 @@ function kindOf(value: unknown, keepsUndefined: boolean): string | undefined {
 /** About how many characters repeated objects may take: a base, a share for each other character, and a maximum. */
 const REPEATS = { base: 300_000, perCharacter: 500, most: 4_000_000 } as const;
 
+/** The most characters in the paths of `$types`. A long name is repeated in the path of every value below it. */
+const MAX_PATHS_LENGTH = 32_000_000;
+
 /** JSON repeats a shared object once for every path to it, which can take exponential time. This counts the repeats. */
 export class Repeats {
   readonly seen = new Set<object>();
   #unique = 0;
   #repeated = 0;
+  #pathsLength = 0;
+
+  /** Counts a path of `$types`, and returns it. @throws RangeError once all paths together exceed their limit */
+  addPath(path: readonly string[]): readonly string[] {
+    for (const name of path) this.#pathsLength += name.length + 3;
+    if (this.#pathsLength <= MAX_PATHS_LENGTH) return path;
+    throw new RangeError('the paths of its dates, maps and the like are too long; use shorter field names');
+  }
 
   /** Counts a field, and returns false once the repeated ones exceed their limit. */
   add(length: number, isRepeated: boolean): boolean {
@@ -74,7 +85,7 @@ export class Repeats {
  *
  * @param types gets the kinds of the changed values, with paths that begin with `root`
  * @param onLoss called for each value that `types` cannot bring back
- * @throws RangeError if shared objects would be repeated too often
+ * @throws RangeError if shared objects or the names in paths would be repeated too often
  */
 export function plainText(
   value: unknown,
@@ -100,7 +111,7 @@ export function plainText(
     if (types !== undefined) {
       // In a request, an undefined field counts as missing, as options and schemas expect.
       const kind = kindOf(original, onLoss === undefined || Array.isArray(this));
-      if (kind !== undefined) types.push([kind, ...pathOf(name)]);
+      if (kind !== undefined) types.push([kind, ...repeats.addPath(pathOf(name))]);
       else if (onLoss !== undefined && (original !== given || !isPlainKind(given)))
         onLoss(
           original === given ? `a ${(given as object).constructor?.name}` : 'an object with toJSON',
@@ -203,8 +214,15 @@ function restored(kind: unknown, plain: unknown): unknown {
   throw new Error(`the value is not a valid ${String(kind)}`);
 }
 
-/** Whether a value may take far longer to parse than its length suggests. A pattern or a long number can take seconds. */
+/** The most numbers among the keys of a map or the items of a set in a request. V8 can take quadratic time for more. */
+export const MAX_NUMERIC_KEYS = 1000;
+
+/** Whether a value may take far longer to build than its length suggests. A pattern or a long number can take seconds. */
 function isCostly(kind: unknown, plain: unknown): boolean {
+  if (Array.isArray(plain)) {
+    const keys = kind === 'Map' ? plain.map((entry) => entry?.[0]) : plain;
+    return keys.filter((key) => typeof key === 'number' || typeof key === 'bigint').length > MAX_NUMERIC_KEYS;
+  }
   if (typeof plain !== 'string') return false;
   if (kind === 'BigInt') return !/^-?\d{1,1000}$/.test(plain);
   // Parsers skip tabs and line breaks, so these could hide a long host.
@@ -220,9 +238,12 @@ export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
   if (!isPlain(parsed) || !Array.isArray(parsed.$types)) return parsed;
   const types: unknown[] = parsed.$types;
   delete (parsed as Fields).$types;
+  /** A request could repeat an entry, so that one long value is examined many times. */
+  const visited = onFault && new Set<string>();
   for (const entry of types.reverse()) {
     try {
       const [kind, ...path] = entry as string[];
+      if (visited !== undefined) visitOnce(visited, path);
       // In a request, this JSON would escape the checks of the body.
       if (kind === OWN_FIELD && onFault === undefined) {
         (parsed as Fields).$types = JSON.parse(path[0] as string);
@@ -244,6 +265,12 @@ export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
     }
   }
   return parsed;
+}
+
+function visitOnce(visited: Set<string>, path: readonly unknown[]): void {
+  const text = JSON.stringify(path.map(String));
+  if (visited.has(text)) throw new Error('the path is repeated');
+  visited.add(text);
 }
 
 function readOwn(holder: unknown, name: string): unknown {

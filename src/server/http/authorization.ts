@@ -12,6 +12,7 @@ import { ERROR } from '../../../machines/operations.ts';
 import type { MachineOf, Machines } from '../../client/wire/machine-types.ts';
 import { revive, richText } from '../../client/wire/rich-json.ts';
 import { isFields } from '../../wire/values.ts';
+import { decodeField, type ValueText } from '../actors/model/bodies.ts';
 import { type Codec, describeError } from '../actors/model/values.ts';
 import { HttpError } from '../util/http-error.ts';
 
@@ -32,12 +33,12 @@ export type AuthorizedSnapshot = {
  */
 type Where = { readonly [name: string]: string };
 
-/** An action that a client requests, and its target, for the `authorize` hook. Events and inputs are encoded. */
+/** An action that a client requests, and its target, for the `authorize` hook. */
 export type Question =
   | ({ readonly type: string; readonly id: string } & (
       | { readonly action: 'read' | 'history' | 'delete' | Repair }
-      | { readonly action: 'send'; readonly event: string }
-      | { readonly action: 'create'; readonly input: string }
+      | { readonly action: 'send'; readonly event: ValueText }
+      | { readonly action: 'create'; readonly input: ValueText | null }
     ))
   | { readonly action: 'list' | 'count'; readonly type: string; readonly where: Where }
   | { readonly action: 'kv.read' | 'kv.write' | 'kv.list' | 'kv.deletePrefix'; readonly key: string }
@@ -279,8 +280,10 @@ function decodeQuestion(
   codec: Codec,
 ): Omit<AccessRequest, 'headers' | 'request' | 'token' | 'snapshot'> {
   if (question.action === 'send')
-    return { ...question, event: codec.decode(question.event) as AnyEventObject };
-  return question.action === 'create' ? { ...question, input: codec.decode(question.input) } : question;
+    return { ...question, event: decodeField(codec, question.event, 'event') as AnyEventObject };
+  if (question.action !== 'create') return question;
+  const { id, input } = question;
+  return { ...question, input: input === null ? { id } : decodeField(codec, input, 'input') };
 }
 
 function parseSnapshot(text: string): AuthorizedSnapshot {

@@ -9,11 +9,14 @@ import type { ActorService } from '../actors/actor-service.ts';
 import type { Returned } from '../actors/executor/protocol.ts';
 import type { Valid } from '../actors/executor/validation.ts';
 import { type ActorType, findRouteProblem, knowsEvent } from '../actors/model/actor-types.ts';
+import { reviveBody, type ValueText } from '../actors/model/bodies.ts';
 import { nameOf } from '../actors/model/record.ts';
 import type { Issue } from '../actors/model/schemas.ts';
+import { TooLong } from '../actors/model/values.ts';
 import { buildUnknownEventError } from '../actors/owner/reads.ts';
 import { traceRequest } from '../actors/step/actor-monitor.ts';
 import { MAX_IMPORT_BYTES } from '../actors/step/export.ts';
+import { MAX_ROW_LENGTH } from '../actors/step/save.ts';
 import type { Question } from '../http/authorization.ts';
 import { type Caller, Permission, showOutcome, showRefusal } from '../http/disclosure.ts';
 import { callExecutor } from '../http/executor-calls.ts';
@@ -28,8 +31,6 @@ import { HttpError, malformed, unavailable } from '../util/http-error.ts';
 
 /** The maximum length of an encoded event, input or replacement state, in characters. Longer ones get 413. */
 const MAX_EVENT_LENGTH = 1024 * 1024;
-/** An error response lists at most this many schema violations. */
-const MAX_ISSUES = 20;
 /** Marks an actor ref in a snapshot. In other JSON it is only data, until the actor is exported and imported. */
 const REF_FIELD = /"xstate\$\$type\\*"/;
 
@@ -38,16 +39,19 @@ export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'idemp
   (ActorRequest<unknown> | UnparsedImport);
 
 /** An import whose body is so long that parsing it would delay the node's heartbeats. */
-type UnparsedImport = { readonly type: 'import'; readonly body: string; readonly format: 'json' | 'rich' };
+type UnparsedImport = { readonly type: 'import'; readonly body: ValueText };
 
 /**
  * Validates, authorizes and executes a write request for one actor.
+ * @param body the text from which the call was parsed. The schema and the hook get it, so that the node encodes
+ *   nothing for a client that is then denied
  * @returns the log index of the write, the JSON response body, and a signed cursor if an `authorize` hook applies
  * @throws HttpError if the request is malformed or rejected, or if its outcome is unknown
  */
 export async function callActor(
   caller: Caller,
   given: ActorCall,
+  body: ValueText | null = null,
 ): Promise<{ index: number; body: string; cursor?: string | undefined }> {
   const { actors, ask } = caller;
   if (given.type === 'discard' && actors.types.get(given.actor) === undefined)
@@ -58,19 +62,21 @@ export async function callActor(
   if (given.type === 'send') checkEvent(given.event);
   if (given.type === 'replace') checkState(given.state);
   const field = given.type === 'send' ? 'event' : 'state' in given ? 'state' : 'input';
-  const encoded = field in given ? encodeField(actors, given, field) : null;
+  const encode = () => encodeField(actors, given, field, body);
+  const sent = field !== 'state' && field in given ? (body ?? asEncoded(encode())) : null;
   const parsed =
     type.schemas === null
       ? null
-      : await validateCall(actors, type, given, encoded).catch((error) =>
-          refuseInvalid(caller, buildQuestion(given, encoded), error),
+      : await validateCall(actors, type, given, sent).catch((error) =>
+          refuseInvalid(caller, buildQuestion(given, sent), error),
         );
-  const text = parsed?.text == null ? encoded : checkLength(parsed.text, field);
   let call = given;
-  if (ask !== null) await ask(buildQuestion(call, text));
+  if (ask !== null) await ask(buildQuestion(call, parsed?.text == null ? sent : asEncoded(parsed.text)));
   // Refs and timers can send events to any actor, about which the hook is never asked.
-  if (ask !== null && (call.type === 'import' || REF_FIELD.test(text ?? '')))
-    await ask({ action: 'operate' });
+  if (ask !== null && call.type === 'import') await ask({ action: 'operate' });
+  const encoded = sent?.format === 'encoded' ? sent.text : field in given ? encode() : null;
+  const text = parsed?.text == null ? encoded : checkLength(parsed.text, field);
+  if (ask !== null && call.type !== 'import' && REF_FIELD.test(text ?? '')) await ask({ action: 'operate' });
   if (call.type === 'send') checkRoute(type, call.event as AnyEventObject);
   const packed = call.type === 'import' ? await admitImport(caller, call, text) : null;
   if (ask !== null && call.idempotencyKey !== undefined) {
@@ -151,8 +157,7 @@ async function admitImport({ actors: { executor }, ask }: Caller, call: ActorCal
     requireFit(await callExecutor(executor, 'checkImport', { name, text: encoded }));
     return null;
   }
-  const { body: text, format } =
-    'body' in call ? call : ({ body: encoded as string, format: 'encoded' } as const);
+  const { text, format } = 'body' in call ? call.body : asEncoded(encoded as string);
   const token = randomId();
   const packed = requireFit(await callExecutor(executor, 'packImport', { name, text, format, token }));
   if (packed !== null) return packed;
@@ -207,11 +212,11 @@ async function discardOrphans(caller: Caller, call: ActorCall): Promise<{ index:
   return { index, body: JSON.stringify({ index }) };
 }
 
-/** Converts a write request into the action that the `authorize` hook decides. `text` is the encoded event or input. */
-function buildQuestion(call: ActorCall, text: string | null): Question {
+/** Converts a write request into the action that the `authorize` hook decides. `value` is its event or input. */
+function buildQuestion(call: ActorCall, value: ValueText | null): Question {
   const { actor: type, id } = call;
-  if (call.type === 'send') return { action: 'send', type, id, event: text as string };
-  if (call.type === 'create') return { action: 'create', type, id, input: text ?? JSON.stringify({ id }) };
+  if (call.type === 'send') return { action: 'send', type, id, event: value as ValueText };
+  if (call.type === 'create') return { action: 'create', type, id, input: value };
   // An import can produce any state, so the permission to create is not enough.
   if (call.type === 'import') return { action: 'replace', type, id };
   return { action: call.type === 'remove' ? 'delete' : call.type, type, id };
@@ -319,7 +324,7 @@ async function validateCall(
   actors: ActorService,
   { machine }: ActorType,
   call: ActorCall,
-  text: string | null,
+  sent: ValueText | null,
 ): Promise<Valid | null> {
   if (call.type !== 'create' && call.type !== 'send') return null;
   const field = call.type === 'send' ? 'event' : 'input';
@@ -327,7 +332,7 @@ async function validateCall(
     type: call.actor,
     id: call.id,
     field,
-    text,
+    sent,
   });
   if (returned.failure !== undefined)
     throw buildInvalid([{ path: [], message: `its schema fails: ${returned.failure}` }], field);
@@ -355,8 +360,7 @@ async function refuseImplicitInput(
   );
 }
 
-function buildInvalid(all: readonly Issue[], name: string, before = ''): HttpError {
-  const issues = all.slice(0, MAX_ISSUES);
+function buildInvalid(issues: readonly Issue[], name: string, before = ''): HttpError {
   const text = issues.map(({ path, message }) => `${[name, ...path].join('.')}: ${message}`).join('; ');
   return new HttpError(
     400,
@@ -389,14 +393,26 @@ export function checkState(state: unknown): void {
   if ('context' in state && !isFields(state.context)) throw malformed('context must be an object');
 }
 
-function encodeField(actors: ActorService, call: ActorCall, field: string): string {
+function encodeField(actors: ActorService, call: ActorCall, field: string, body: ValueText | null): string {
+  const given = call[field as keyof ActorCall];
+  // The hook does not see an import, so its types are restored only now.
+  const value = call.type === 'import' && body?.format === 'rich' ? reviveBody(given, true) : given;
+  const limit = call.type !== 'import' ? MAX_EVENT_LENGTH : body === null ? MAX_IMPORT_BYTES : MAX_ROW_LENGTH;
   let text: string;
   try {
-    text = actors.types.codec.encode(call[field as keyof ActorCall], (path) => field + path);
+    text = actors.types.codec.encode(value, (path) => field + path, undefined, limit);
   } catch (error) {
-    throw malformed((error as Error).message);
+    throw new HttpError(
+      error instanceof TooLong ? 413 : 400,
+      ERROR.malformedRequest,
+      (error as Error).message,
+    );
   }
-  return checkLength(text, field, call.type === 'import' ? MAX_IMPORT_BYTES : MAX_EVENT_LENGTH);
+  return checkLength(text, field, limit);
+}
+
+function asEncoded(text: string): ValueText {
+  return { text, format: 'encoded' };
 }
 
 function checkLength(text: string, field: string, limit = MAX_EVENT_LENGTH): string {

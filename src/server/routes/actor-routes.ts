@@ -8,7 +8,7 @@ import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { wallMs } from '../../host/clock.ts';
 import { isFields } from '../../wire/values.ts';
 import type { ActorFilter, FoundActor } from '../actors/actor-service.ts';
-import { parseBody, reviveBody } from '../actors/model/bodies.ts';
+import { parseBody, reviveBody, type ValueText } from '../actors/model/bodies.ts';
 import { nameOf } from '../actors/model/record.ts';
 import { MAX_IMPORT_BYTES } from '../actors/step/export.ts';
 import { formatHistoryItem } from '../actors/step/history.ts';
@@ -98,14 +98,13 @@ export function addActorRoutes(routes: RouteContext): void {
     },
     PUT: async (request, reply) => {
       const target = parseTarget(request);
-      if (typeof request.body === 'string' && request.body.length > LIMITS.bodyBytes) {
-        const format = isRich(request) ? 'rich' : 'json';
-        const call = { type: 'import', ...target, body: request.body, format } as const;
-        return change(buildCaller(request), call, request, reply);
-      }
-      const body = parseRichBody(request);
+      const sent = readBodyText(request);
+      if (sent !== null && sent.text.length > LIMITS.bodyBytes)
+        return change(buildCaller(request), { type: 'import', ...target, body: sent }, request, reply);
+      const body = parseBody(request.body);
       if (isFields(body) && 'snapshot' in body)
         return change(buildCaller(request), { type: 'import', ...target, state: body }, request, reply);
+      if (isRich(request)) reviveBody(body, false);
       if (!isFields(body) || Object.keys(body).some((name) => name !== 'input'))
         throw malformed('the body must be {"input": …}, {"snapshot": …}, or {} for the input {"id": …}');
       return change(buildCaller(request), { ...body, type: 'create', ...target }, request, reply);
@@ -154,7 +153,12 @@ export function addActorRoutes(routes: RouteContext): void {
  */
 function parseRichBody(request: FastifyRequest): unknown {
   const body = parseBody(request.body);
-  return isRich(request) ? reviveBody(body, request.method === 'PUT') : body;
+  return isRich(request) ? reviveBody(body, false) : body;
+}
+
+function readBodyText(request: FastifyRequest): ValueText | null {
+  const { body: text } = request;
+  return typeof text === 'string' ? { text, format: isRich(request) ? 'rich' : 'json' } : null;
 }
 
 function isRich({ headers }: FastifyRequest): boolean {
@@ -206,6 +210,7 @@ async function change(
   const { index, body, cursor } = await callActor(
     caller,
     withConditions(call, parseCondition(request), parseIdempotencyHeaders(request)),
+    readBodyText(request),
   );
   reply.header('actorum-index', index).type(JSON_TYPE);
   if (cursor !== undefined) reply.header('actorum-cursor', cursor);

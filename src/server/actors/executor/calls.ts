@@ -1,7 +1,7 @@
 import { hash } from '../../../util/hash.ts';
 import { isFields } from '../../../wire/values.ts';
 import type { ActorType, ActorTypes } from '../model/actor-types.ts';
-import { parseBody, reviveBody } from '../model/bodies.ts';
+import { parseBody, reviveBody, type ValueText } from '../model/bodies.ts';
 import { splitName } from '../model/record.ts';
 import type { Issue } from '../model/schemas.ts';
 import { exportActor } from '../step/export.ts';
@@ -13,11 +13,8 @@ import { type ValidateCall, validateField } from './validation.ts';
 
 export type ActorCalls = ReturnType<typeof createActorCalls>;
 
-/** An import as it has arrived: encoded by the codec, or as the body of a request with or without `$types`. */
-type ImportText = { readonly text: string; readonly format: 'encoded' | 'json' | 'rich' };
-
 /** `token` must be unique, because the idempotency keys of the actor's invocations derive from it. */
-type PackCall = ImportText & { readonly name: string; readonly token: string };
+type PackCall = ValueText & { readonly name: string; readonly token: string };
 
 /** Returns the functions that a node can call in every executor. They may run user code, but take no step. */
 export function createActorCalls(types: ActorTypes, context: StepContext) {
@@ -38,7 +35,7 @@ export function createActorCalls(types: ActorTypes, context: StepContext) {
 }
 
 /** Returns the payload of the operation for a large import, or null if the text has no snapshot. */
-function packText(live: LiveActor, { text, format }: ImportText) {
+function packText(live: LiveActor, { text, format }: ValueText) {
   const parsed = format === 'encoded' ? live.types.codec.decode(text) : parseBody(text);
   if (!isFields(parsed) || !('snapshot' in parsed)) return null;
   const body = format === 'rich' ? reviveBody(parsed, true) : parsed;

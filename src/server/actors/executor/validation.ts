@@ -1,6 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { isFields } from '../../../wire/values.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
+import { decodeField, type ValueText } from '../model/bodies.ts';
 import { type Issue, validate, validateEvent } from '../model/schemas.ts';
 import { Unstorable } from '../model/values.ts';
 
@@ -11,8 +12,8 @@ export type ValidateCall = {
   readonly type: string;
   readonly id: string;
   readonly field: 'event' | 'input';
-  /** The encoded event or input. Null if the client has given no input. */
-  readonly text: string | null;
+  /** The event or input. Null if the client has given no input. */
+  readonly sent: ValueText | null;
 };
 
 export type Validation = Valid | { readonly issues: readonly Issue[] };
@@ -26,11 +27,11 @@ export type Valid = {
 
 export async function validateField(
   types: ActorTypes,
-  { type, id, field, text }: ValidateCall,
+  { type, id, field, sent }: ValidateCall,
 ): Promise<Validation> {
   const { schemas, isExplicit = true } = types.get(type) ?? {};
   const { input, events } = schemas ?? {};
-  const value = text === null ? { id } : types.codec.decode(text);
+  const value = sent === null ? { id } : decodeField(types.codec, sent, field);
   const parsed =
     field === 'input'
       ? input && (await validate(input, value))

@@ -1,9 +1,20 @@
 import type { Json } from '../../../../machines/json.ts';
-import { revive } from '../../../client/wire/rich-json.ts';
+import { MAX_NUMERIC_KEYS, revive } from '../../../client/wire/rich-json.ts';
 import { findJsonFault, nestsTooDeep } from '../../../wire/values.ts';
 import { malformed } from '../../util/http-error.ts';
+import type { Codec } from './values.ts';
 
 /** Parsers for the body of a request, which throw `HttpError` 400. The executor runs them for a large import. */
+
+/** A value as the codec has encoded it, or the whole body of the request that has it, with or without `$types`. */
+export type ValueText = { readonly text: string; readonly format: 'encoded' | 'json' | 'rich' };
+
+/** Returns an event or an input for a schema or the `authorize` hook. The node has checked the body already. */
+export function decodeField(codec: Codec, { text, format }: ValueText, field: 'event' | 'input'): unknown {
+  if (format === 'encoded') return codec.decode(text);
+  const body = format === 'rich' ? reviveBody(JSON.parse(text), false) : JSON.parse(text);
+  return field === 'event' ? body : body.input;
+}
 
 /** Parses JSON. Rejects values that cannot be stored exactly, such as numbers that would lose precision. */
 export function parseBody(body: unknown): Json {
@@ -27,7 +38,8 @@ export function reviveBody(body: unknown, mayBeExport: boolean): unknown {
   return revive(body, (entry) => {
     if (isExport) return;
     const limits =
-      'clients cannot send a RegExp, a BigInt of over 1000 digits, or a URL with a host of 400 characters';
+      'clients cannot send a RegExp, a BigInt of over 1000 digits, a URL with a host of 400 characters, ' +
+      `or a Map or Set with over ${MAX_NUMERIC_KEYS} numbers as keys`;
     throw malformed(
       `$types has ${JSON.stringify(entry).slice(0, 200)}, which does not fit the body or the limits: ${limits}`,
     );

@@ -50,12 +50,17 @@ export class Splitter {
   readonly others: { readonly value: unknown; readonly path: Path }[] = [];
   /** The objects that have become part of the JSON. */
   readonly seen = new Set<object>();
+  readonly #countPath: (length: number) => void;
   readonly #addressOf: AddressOf | undefined;
   readonly #shared: ReadonlySet<object> | undefined;
   readonly #path: (string | number)[] = [];
 
-  /** @param shared objects that must go to `others`, because they are known to occur twice */
-  constructor(addressOf?: AddressOf, shared?: ReadonlySet<object>) {
+  /**
+   * @param countPath gets the length of each patch's path, and throws to stop the traversal
+   * @param shared objects that must go to `others`, because they are known to occur twice
+   */
+  constructor(countPath: (length: number) => void, addressOf?: AddressOf, shared?: ReadonlySet<object>) {
+    this.#countPath = countPath;
     this.#addressOf = addressOf;
     this.#shared = shared;
   }
@@ -140,7 +145,9 @@ export class Splitter {
   }
 
   #copyPath(): Path {
-    return this.#path.map((name) => `${name}`);
+    const path = this.#path.map((name) => `${name}`);
+    this.#countPath(path.reduce((length, name) => length + name.length + 3, 0));
+    return path;
   }
 }
 

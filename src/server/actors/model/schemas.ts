@@ -25,6 +25,9 @@ export type Validated =
   | { readonly value: unknown; readonly issues?: undefined }
   | { readonly issues: readonly Issue[] };
 
+/** At most this many violations are reported. Each repeats the field names in its path. */
+const MAX_ISSUES = 20;
+
 export function isSchema(value: unknown): value is StandardSchemaV1 {
   return typeof (value as StandardSchemaV1 | undefined)?.['~standard']?.validate === 'function';
 }
@@ -59,7 +62,7 @@ export async function validate(schema: StandardSchemaV1, value: unknown): Promis
     return { issues: [{ path: [], message: `its schema throws ${name} for this value` }] };
   }
   if (result.issues === undefined) return result;
-  const issues = result.issues.map(({ message, path = [] }) => {
+  const issues = result.issues.slice(0, MAX_ISSUES).map(({ message, path = [] }) => {
     const keys = Array.from(path, (part) => (typeof part === 'object' ? part.key : part));
     return {
       path: keys.map((key) => (typeof key === 'number' ? key : String(key))),

@@ -47,6 +47,12 @@ export type Refs = {
 /** Thrown when a value cannot be stored. The message identifies the value and gives the reason. */
 export class Unstorable extends Error {}
 
+/** Thrown as soon as the encoding of a value is known to exceed its limit. */
+export class TooLong extends Unstorable {}
+
+/** No row holds more characters. A long field name is repeated in each patch below it, so a small value can get there. */
+const MAX_LENGTH = 4_000_000;
+
 /**
  * Returns a stub that throws whenever user code calls it. The stack trace starts at the caller, so an uncaught error is
  * attributed to user code and does not crash the node.
@@ -138,11 +144,13 @@ export class Codec {
   /**
    * Serializes a value to a string.
    * @param pathOf formats a property path, such as `.items[2]`, for use in an error message
+   * @param maxLength encoding stops with `TooLong` once the paths of the patches alone have more characters
    * @throws Unstorable if the value contains a function, a symbol, a promise, or an instance of an unregistered class
    */
-  encode(value: unknown, pathOf: (path: string) => string, refs?: Refs): string {
+  encode(value: unknown, pathOf: (path: string) => string, refs?: Refs, maxLength = MAX_LENGTH): string {
     if (isFlatJson(value)) return JSON.stringify(value);
-    const { plain, patches } = this.split({ 0: value }, (path) => pathOf(path.slice('[0]'.length)), refs);
+    const innerPathOf = (path: string) => pathOf(path.slice('[0]'.length));
+    const { plain, patches } = this.split({ 0: value }, innerPathOf, refs, maxLength);
     return patches === undefined ? JSON.stringify(value) : RICH + JSON.stringify([plain[0], patches]);
   }
 
@@ -159,8 +167,22 @@ export class Codec {
    * nothing is stored that cannot be read.
    * @throws Unstorable see `encode`
    */
-  split(fields: Fields, pathOf: (path: string) => string, refs?: Refs, shared?: ReadonlySet<object>): Split {
-    const splitter = new Splitter(refs && ((one) => refs.addressOf(one)), shared);
+  split(
+    fields: Fields,
+    pathOf: (path: string) => string,
+    refs?: Refs,
+    maxLength = MAX_LENGTH,
+    shared?: ReadonlySet<object>,
+  ): Split {
+    let length = 0;
+    const countPath = (added: number) => {
+      length += added;
+      if (length > maxLength)
+        throw new TooLong(
+          `${pathOf('') || 'its state'} has more than ${maxLength} characters when it is encoded; use less data, or shorter field names`,
+        );
+    };
+    const splitter = new Splitter(countPath, refs && ((one) => refs.addressOf(one)), shared);
     const plain = splitter.split(fields) as Fields;
     const { dates, unset, others, seen } = splitter;
     if (plain === fields && unset.length === 0) return { plain, patches: undefined, copies: [] };
@@ -183,7 +205,7 @@ export class Codec {
     );
     // An object that is both in the JSON and among the other values would become two. Leave it to devalue everywhere.
     if (shared === undefined && [...visited].some((one) => seen.has(one)))
-      return this.split(fields, pathOf, refs, visited);
+      return this.split(fields, pathOf, refs, maxLength, visited);
     try {
       return { plain, patches: { ...patches, others: { paths, text } }, copies: this.parse(text, refs) };
     } catch (error) {

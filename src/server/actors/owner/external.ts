@@ -83,7 +83,7 @@ export class ExternalValidator {
     timers.set(name, SCHEMA_TIMEOUT_MS, () =>
       end(invalid(`its schema takes more than ${SCHEMA_TIMEOUT_MS} ms`)),
     );
-    const call: ValidateCall = { type, id, field: 'event', text: message.event };
+    const call: ValidateCall = { type, id, field: 'event', sent: { text: message.event, format: 'encoded' } };
     executor.call<Validation>('validate', call, (returned) => {
       if (!this.#timers.has(name)) return;
       const isLost = returned.failure !== undefined && returned.isLost;

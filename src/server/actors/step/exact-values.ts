@@ -35,7 +35,7 @@ type Fields = { [name: string]: unknown };
 
 /** Lists the values within `root` that JSON changes, or that only look like refs. Returns undefined if there are none. */
 export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactValues | undefined {
-  const { plain, patches } = codec.split(root, String, refs);
+  const { plain, patches } = codec.split(root, String, refs, Number.POSITIVE_INFINITY);
   const { dates = [], bytes = [], unset = [], others } = patches ?? {};
   const paths = [...dates, ...(others?.paths ?? []), ...findMarkers(plain, [])].filter(
     (path) => refs.addressOf(Object(readPath(root, path))) === undefined,
