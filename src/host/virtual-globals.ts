@@ -53,23 +53,51 @@ function randomUUID(): string {
   return digits.join('').replace(/(.{8})(.{4})(.{3})(.{3})/, '$1-$2-4$3-8$4-');
 }
 
+const realCrypto = (): typeof globalThis.crypto => Object.getPrototypeOf(globalThis.crypto);
+const VIRTUAL_CRYPTO = {
+  randomUUID: () => (shared[CURRENT] ? randomUUID() : realCrypto().randomUUID.call(globalThis.crypto)),
+  getRandomValues: (view: Uint8Array<ArrayBuffer>) =>
+    shared[CURRENT] ? randomBytes(view) : realCrypto().getRandomValues.call(globalThis.crypto, view),
+};
+
+/** Installs the virtual globals, and returns a function that restores the usual ones. */
+function replaceGlobals(): () => void {
+  const { crypto } = globalThis;
+  const usual = [Date, Math.random, performance.now] as const;
+  const { randomUUID, getRandomValues } = crypto;
+  [globalThis.Date, Math.random, performance.now] = [VirtualDate, random, monotonicMs];
+  Object.assign(crypto, VIRTUAL_CRYPTO);
+  return () => {
+    [globalThis.Date, Math.random, performance.now] = usual;
+    Object.assign(crypto, { randomUUID, getRandomValues });
+  };
+}
+
 /** Calls a function while `Date`, `performance`, `Math.random` and `crypto` take their values from `supply`. */
 export function withReadings<T>(supply: Readings, run: () => T): T {
-  const { crypto } = globalThis;
-  const usual = [shared[CURRENT], Date, Math.random, performance.now] as const;
-  const { randomUUID: usualUUID, getRandomValues } = crypto;
-  [shared[CURRENT], globalThis.Date, Math.random, performance.now] = [
-    supply,
-    VirtualDate,
-    random,
-    monotonicMs,
-  ];
-  Object.assign(crypto, { randomUUID, getRandomValues: randomBytes });
+  const usual = shared[CURRENT];
+  const restoreGlobals = replaceGlobals();
+  shared[CURRENT] = supply;
   try {
     return run();
   } finally {
-    [shared[CURRENT], globalThis.Date, Math.random, performance.now] = usual;
-    Object.assign(crypto, { randomUUID: usualUUID, getRandomValues });
+    shared[CURRENT] = usual;
+    restoreGlobals();
+  }
+}
+
+/**
+ * Loads modules while the virtual globals are installed. A library that keeps `Math.random` from the time of its import,
+ * as lodash does, then follows `withReadings` and `watchingFloor`, too. Outside of those, it gets real values.
+ */
+export async function loadWithVirtualGlobals<T>(load: () => Promise<T>): Promise<T> {
+  const restoreGlobals = replaceGlobals();
+  Math.floor = watchedFloor;
+  try {
+    return await load();
+  } finally {
+    Math.floor = realFloor;
+    restoreGlobals();
   }
 }
 
@@ -106,17 +134,21 @@ export function withoutIo<T>(refuse: (name: string) => never, run: () => T): T {
   }
 }
 
+const realFloor = Math.floor;
+let reportFloor: ((argument: number) => void) | null = null;
+
+function watchedFloor(argument: number): number {
+  reportFloor?.(argument);
+  return realFloor(argument);
+}
+
 /** Calls a function, and reports each argument that it passes to `Math.floor`. */
 export function watchingFloor<T>(report: (argument: number) => void, run: () => T): T {
-  const { floor } = Math;
-  Math.floor = (argument) => {
-    report(argument);
-    return floor(argument);
-  };
+  [Math.floor, reportFloor] = [watchedFloor, report];
   try {
     return run();
   } finally {
-    Math.floor = floor;
+    [Math.floor, reportFloor] = [realFloor, null];
   }
 }
 

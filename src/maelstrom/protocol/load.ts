@@ -2,7 +2,7 @@ import { Console } from 'node:console';
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { type Exports, loadModule, loadWithMachines } from '../../host/load-module.ts';
-import { followVirtualGlobals } from '../../host/virtual-globals.ts';
+import { followVirtualGlobals, loadWithVirtualGlobals } from '../../host/virtual-globals.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { ProtocolDefinition } from './definition.ts';
 
@@ -26,7 +26,8 @@ export async function loadProtocol(file: string, isVirtual = true): Promise<Prot
     followVirtualGlobals(crypto);
     syncBuiltinESMExports();
   }
-  const { default: exported } = await loadModule(file, { mayBundle: true });
+  const load = () => loadModule(file, { mayBundle: true });
+  const { default: exported } = await (isVirtual ? loadWithVirtualGlobals(load) : load());
   if (isProtocol(exported)) return exported;
   throw new UsageError(
     `the default export of ${file} is not a protocol`,
@@ -45,5 +46,5 @@ export function loadUnderTest(file: string): Promise<Exports> {
     globalThis.console = new Console(process.stderr);
   }
   hasVirtualGlobals = true;
-  return loadWithMachines(file);
+  return loadWithVirtualGlobals(() => loadWithMachines(file));
 }

@@ -37,11 +37,15 @@ type Report = (type: string, title: string, others: readonly (Claim | Operation)
  *
  * An acknowledged message that no poll returned is an anomaly. At the end of a log, it is one only if the history has
  * a `final_poll`; otherwise the verdict is unknown. Some histories of Maelstrom have final polls without their
- * results. Then such a message gets a note.
+ * results. Then such a message gets a note. With `isUnfinished`, later polls may still return any message, so the
+ * verdict is unknown.
  *
  * @throws HistoryError when the events are not a valid history, or a value has another form
  */
-export function checkKafka(events: readonly HistoryEvent[]): KafkaResult {
+export function checkKafka(
+  events: readonly HistoryEvent[],
+  { isUnfinished = false }: { readonly isUnfinished?: boolean } = {},
+): KafkaResult {
   const logs = logsOf(operations(events, false));
   const problems = new Problems();
   const finals = events.filter(({ f, type }) => f === 'final_poll' && type === 'ok');
@@ -52,7 +56,8 @@ export function checkKafka(events: readonly HistoryEvent[]): KafkaResult {
     const report: Report = (type, title, others, culprit) => {
       const shown = (one: Claim | Operation) =>
         evidenceOf('operation' in one ? one.operation : one, key, culprit.offset);
-      if (type === 'unseen' && finals.length === 0) isOpen = true;
+      const isMissing = type === 'unseen' || type === 'lost-write';
+      if ((isMissing && isUnfinished) || (type === 'unseen' && finals.length === 0)) isOpen = true;
       else if (type === 'unseen' && !isRecorded)
         problems.note(
           type,

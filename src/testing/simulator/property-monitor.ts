@@ -112,12 +112,13 @@ export class PropertyMonitor {
         end: Number.POSITIVE_INFINITY,
       };
       if (!this.#openCalls.has(`${client} ${body.msg_id}`))
-        this.#openCalls.set(`${client} ${body.msg_id}`, history.push(call) - 1);
+        this.#openCalls.set(`${client} ${body.msg_id}`, history.push(Object.freeze(call)) - 1);
     }
     for (const { dest, body } of sent) {
       const position = this.#openCalls.get(`${dest} ${body.in_reply_to}`);
       if (position === undefined) continue;
-      history[position] = { ...(history[position] as ClientCall), reply: withoutIds(body), end: now() };
+      const call = history[position] as ClientCall;
+      history[position] = Object.freeze({ ...call, reply: withoutIds(body), end: now() });
       this.#openCalls.delete(`${dest} ${body.in_reply_to}`);
     }
   }
@@ -232,9 +233,16 @@ export class PropertyMonitor {
     const snapshots = Object.fromEntries(
       this.#names.map((id) => [id, (this.#nodes.get(id) as NodeActor).snapshot]),
     );
-    const down = this.#names.filter((id) => this.down.has(id));
+    const down = Object.freeze(this.#names.filter((id) => this.down.has(id)));
+    const calls = this.#history;
+    const status = {
+      down,
+      get history() {
+        return Object.freeze([...calls]);
+      },
+    };
     for (const property of this.protocol.properties) {
-      const holds = evaluate(property, snapshots, { down, history: this.#history });
+      const holds = evaluate(property, snapshots, status);
       (holds ? this.#lastTrue : this.#lastFalse).set(property, this.#checks);
       if (!holds && property.kind === 'always')
         this.violation ??= `"${property.name}" does not hold. ${this.#describeNodes()}`;

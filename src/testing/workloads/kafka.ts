@@ -60,7 +60,7 @@ export const kafka: ProtocolWorkload = {
     return [{ f, key, value: msg }];
   },
   check(history, context) {
-    const result = checkKafka(history);
+    const result = checkKafka(history, context);
     // In Maelstrom, a commit is a part of its poll.
     const withoutCommits = history.filter(({ f }) => !f.endsWith('commit_offsets'));
     return {

@@ -179,13 +179,14 @@ export function isWithin(
 
 function callPredicate(subject: string, nodes: NodeSnapshots, call: () => unknown): boolean {
   let result: unknown;
+  Object.freeze(nodes);
   try {
     result = call();
   } catch (error) {
     if (error instanceof HistoryNeeded) throw error;
     throw new UsageError(
       `${subject} throws: ${messageOf(error)}`,
-      `it gets an object with the snapshots of ${Object.keys(nodes).join(', ')}`,
+      `it gets an object with the snapshots of ${Object.keys(nodes).join(', ')}, and must not change its arguments`,
     );
   }
   if (result instanceof Promise)
@@ -305,7 +306,8 @@ function createScriptedClients(protocol: ProtocolDefinition): Clients {
   };
 }
 
-/** A body as properties and computed requests see it. */
+/** A body as properties and computed requests see it. It is frozen. */
 export function withoutIds({ msg_id: _own, in_reply_to: _request, ...body }: AnyEventObject): AnyEventObject {
+  deepFreeze(body);
   return body;
 }

@@ -145,6 +145,8 @@ export type CheckContext = {
   readonly messages?: number;
   /** The nodes are Actorum's own, so mistakes that Maelstrom accepts are anomalies, too. */
   readonly isStrict?: boolean;
+  /** The final calls are still to come, so a rule about what never happens does not apply yet. */
+  readonly isUnfinished?: boolean;
   /** For `lin-kv`: the value of each register before its first operation. */
   readonly initialValue?: Json | undefined;
 };

@@ -84,7 +84,7 @@ export class CalmRun {
     this.#model = model;
     this.#goal = goal;
     this.#states = locals.map(({ state }) => state);
-    this.down = model.reactions.cluster.nodes.filter((_, i) => locals[i]?.isDown);
+    this.down = Object.freeze(model.reactions.cluster.nodes.filter((_, i) => locals[i]?.isDown));
     this.#verdicts = GoalVerdicts.of(model, goal);
     const { clock } = locals.at(-1) as Local;
     this.#timers = locals.map(({ zone }, process) =>

@@ -25,10 +25,8 @@ export function capture({ actors, timers, pendingCalls: calls }: NodeActor): Cap
   for (const [actor, path] of paths) {
     const snapshot = actor.getSnapshot();
     const { context, output, children } = snapshot;
-    snapshots.set(path, {
-      ...snapshot,
-      ...replaceRefs({ context, output, children: { ...children } }, fixRef),
-    });
+    const fixed = replaceRefs({ context, output, children: { ...children } }, fixRef);
+    snapshots.set(path, Object.freeze({ ...snapshot, ...fixed }));
   }
   return { snapshots, pending };
 }

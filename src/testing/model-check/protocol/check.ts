@@ -1,5 +1,3 @@
-import { monotonicMs } from '../../../host/clock.ts';
-import { isMemoryNearlyFull, residentBytes } from '../../../host/memory.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
 import { counted } from '../../../util/format.ts';
@@ -8,25 +6,19 @@ import {
   checkReceivers,
   countNodes,
   HistoryNeeded,
-  isLiveness,
   type ProtocolProperty,
 } from '../../workloads/user-protocol.ts';
 import type { Progress, SearchOptions } from '../result.ts';
-import { CalmRun, classifyForCalmRun, isTransient, type Miss } from './calm-run.ts';
+import { Budget, COSTS } from './budget.ts';
 import { MAX_DRAWS } from './choices.ts';
-import type { History } from './clients.ts';
-import { Combinations } from './combinations.ts';
 import { Constraint, ConstraintRefined } from './constraint.ts';
-import { type Counterexample, followSteps, type ProtocolStep, type Run, shrink } from './counterexample.ts';
+import { type Counterexample, followSteps, type ProtocolStep } from './counterexample.ts';
+import { Exploration, LimitsTooNarrow, TooManyCopies } from './exploration.ts';
 import { suggestBound } from './growth.ts';
-import { type Limits, type Local, ProtocolModel, type World } from './model.ts';
+import { type Limits, ProtocolModel } from './model.ts';
 import { createCluster, type Message } from './processes.ts';
 import { CutOff, Nondeterminism, Reactions } from './reactions.ts';
-import { SafetyChecker } from './safety.ts';
-import { ClosureTooLarge, errorOf, type Path, ProtocolSearch, type SearchState } from './search.ts';
-import type { ReachableStates } from './symbolic/reachable-states.ts';
-import { SymbolicSearch } from './symbolic/search.ts';
-import { type Violation, WorkloadChecker } from './workload-checker.ts';
+import type { WorkloadChecker } from './workload-checker.ts';
 
 /** The bounds of a search through a user's protocol. */
 export type ProtocolBounds = {
@@ -60,47 +52,24 @@ export type Conclusion =
   | { readonly type: 'counterexample'; readonly counterexample: Counterexample }
   /** A `sometimes` property that never held, or a chart that is not deterministic. */
   | { readonly type: 'never' | 'nondeterminism'; readonly property: string }
+  /** A `sometimes` property that never held, although it may with values that the search has not sampled. */
+  | { readonly type: 'not found'; readonly property: string }
   /** `advice` says which bound the search needs, if that is evident. */
   | { readonly type: 'cut off'; readonly reason: string; readonly advice: string | null };
 
-/** A liveness property or the final reads, with what is known to reach it. */
-type Goal = {
-  readonly property: ProtocolProperty;
-  readonly combinations: Combinations;
-  readonly passed: Set<string>;
-};
-
-const BATCH = 1000;
-/** This gives the symbolic search most of the time. */
-const EDGES_PER_MOVE = 2000;
-/** Each state of a node costs a replay of its history. */
-const MAX_HISTORY = 2000;
 /** The bound on equal messages in a queue starts low, and doubles while a run reaches it. */
 const COPIES = { first: 3, most: 48 };
-/** Timers without a bound probably reach every bound on copies, so such a search is repeated only while it is small. */
-const MAX_REPEATED_STATES = 10_000;
-/** The limits are checked after so much work or time. A step of a real actor counts more, and may take long. */
-const POLL = { interval: 4096, intervalMs: 10, newStep: 32 };
+/** The work for a search that only decides on a hint, and its share of the work that has found the counterexample. */
+const SECOND_OPINION = { leastWork: 30_000, share: 0.1 };
 
-/** One check of a protocol. */
+/** One check of a protocol. It begins with a small model, and starts again whenever a verdict needs a larger one. */
 export class ProtocolCheck {
   readonly options: ProtocolCheckOptions;
   readonly reactions: Reactions;
-  model: ProtocolModel;
-  readonly workloadChecker: WorkloadChecker;
-  /** The liveness properties that were false in some state. */
-  readonly exercised = new Set<ProtocolProperty>();
-  #safety: SafetyChecker;
-  #goals: readonly Goal[];
-  #transientGoals: Goal[] = [];
+  readonly #budget: Budget;
+  #exploration: Exploration;
   /** Why the search was repeated with room for more copies. */
   #overflow: CutOff | null = null;
-  #search: ProtocolSearch | null = null;
-  /** The number of states of the cluster, if the symbolic search has found them all. */
-  #reachableCount: number | null = null;
-  #work = 0;
-  #polledMs = monotonicMs();
-  #isSearching = false;
 
   constructor(protocol: ProtocolDefinition, options: ProtocolCheckOptions) {
     const nodes = Array.from(
@@ -111,8 +80,11 @@ export class ProtocolCheck {
     const cluster = createCluster(protocol, nodes);
     const { crashes = 0, timeouts = Number.POSITIVE_INFINITY, losses = null } = options;
     this.options = options;
-    this.reactions = new Reactions(cluster, (isNew) => this.#poll(isNew ? POLL.newStep : 1));
-    this.model = new ProtocolModel(this.reactions, {
+    this.#budget = new Budget(options, () => options.onProgress?.(this.progress) === true);
+    this.reactions = new Reactions(cluster, (isNew) =>
+      this.#budget.spend(isNew ? COSTS.newStep : COSTS.knownStep),
+    );
+    this.#exploration = this.#createExploration({
       crashes,
       timeouts,
       losses,
@@ -121,20 +93,49 @@ export class ProtocolCheck {
       constraint: protocol.within && new Constraint(cluster),
       showsHistory: false,
     });
-    this.workloadChecker = new WorkloadChecker(cluster);
-    this.#safety = this.#createSafetyChecker();
-    this.#goals = this.#createGoals();
+  }
+
+  get model(): ProtocolModel {
+    return this.#exploration.model;
+  }
+
+  get workloadChecker(): WorkloadChecker {
+    return this.#exploration.workloadChecker;
+  }
+
+  /** The liveness properties that were false in some state. */
+  get exercised(): ReadonlySet<ProtocolProperty> {
+    return this.#exploration.exercised;
+  }
+
+  /** The readings that have too many values for a search, so that only some were tried. */
+  get sampledValues(): string[] {
+    const sampled = [...this.reactions.choices.sampled].map((source) => `some values of ${source}`);
+    return this.model.hasRandomIds ? [...sampled, 'one value of each random id'] : sampled;
+  }
+
+  /**
+   * Whether a short search shows that all properties hold on a network without duplicates. It has no bound on timeouts,
+   * because a sender that repeats a message has the same effect as a duplicate.
+   */
+  holdsWithoutDuplicates(): boolean {
+    const { protocol } = this.reactions.cluster;
+    const { timeouts: _, ...options } = this.options;
+    const network = { ...protocol.network, duplicating: false };
+    const maxWork = Math.max(SECOND_OPINION.leastWork, SECOND_OPINION.share * this.#budget.spent);
+    const onProgress = () => other.#budget.spent > maxWork;
+    const other: ProtocolCheck = new ProtocolCheck({ ...protocol, network }, { ...options, onProgress });
+    try {
+      return other.run().type === 'holds';
+    } catch (error) {
+      // A property throws in a state that the first search has not reached.
+      if (error instanceof UsageError) return false;
+      throw error;
+    }
   }
 
   get progress(): Progress {
-    const { states = [], work = 0, depth = 0, expanded = 0 } = this.#search ?? {};
-    return {
-      states: this.#reachableCount ?? states.length,
-      steps: work,
-      depth,
-      open: states.length - expanded,
-      bytes: residentBytes(),
-    };
+    return this.#exploration.progress;
   }
 
   /** The chart's log lines are dropped, because each step runs many times and out of order. */
@@ -142,11 +143,6 @@ export class ProtocolCheck {
     try {
       return withoutConsole(() => this.#conclude());
     } catch (error) {
-      if (error instanceof HistoryNeeded) return this.#showHistory().run();
-      if (error instanceof ConstraintRefined) {
-        if (this.model.limits.constraint?.readsDown) this.#changeLimits({ restarts: 'later' });
-        return this.run();
-      }
       if (error instanceof Nondeterminism) return { type: 'nondeterminism', property: error.message };
       if (error instanceof CutOff)
         return { type: 'cut off', reason: error.message, advice: error.advice ?? suggestBound(this.model) };
@@ -156,29 +152,20 @@ export class ProtocolCheck {
 
   /** Takes the steps of a trace, and returns what they violate. Null also if the protocol cannot take them. */
   replay(steps: readonly ProtocolStep[]): string | null {
-    this.#showHistory();
     const restartsLater =
       this.model.restartsLater || steps.some(({ event }) => event.type === 'actorum.restart');
     this.#changeLimits({
+      showsHistory: true,
       copies: Number.POSITIVE_INFINITY,
       restarts: restartsLater ? 'later' : 'at once or never',
     });
     const run = followSteps(this.model, steps);
-    return (run && this.#findSafetyFailure(run))?.property ?? null;
-  }
-
-  /** Forgets all that was found without the full history. */
-  #showHistory(): this {
-    this.#changeLimits({ showsHistory: true });
-    this.#safety = this.#createSafetyChecker();
-    this.#goals = this.#createGoals();
-    this.#transientGoals = [];
-    return this;
+    return (run && this.#exploration.findSafetyFailure(run))?.property ?? null;
   }
 
   #conclude(): Conclusion {
     const counterexample = this.#findCounterexample();
-    this.#isSearching = false;
+    this.#budget.isEnforced = false;
     this.reactions.verify(counterexample?.run.transitions.flatMap(({ reaction }) => reaction ?? []) ?? []);
     if (counterexample !== null) return { type: 'counterexample', counterexample };
     const { overdrawn } = this.reactions.choices;
@@ -188,276 +175,47 @@ export class ProtocolCheck {
         'draw fewer in one step; in place of a loop of attempts, choose among the allowed items',
       );
     }
-    const [never] = this.#safety.unmet;
-    return never === undefined ? { type: 'holds' } : { type: 'never', property: never.name };
+    const [never] = this.#exploration.safety.unmet;
+    if (never === undefined) return { type: 'holds' };
+    return { type: this.sampledValues.length > 0 ? 'not found' : 'never', property: never.name };
   }
 
   #findCounterexample(): Counterexample | null {
-    this.#isSearching = true;
-    let startsWithin = false;
-    for (const beginning of this.model.listBeginnings()) {
-      this.#poll(1);
-      const error = beginning.starts.find(({ effect }) => effect?.error)?.effect?.error;
-      if (error)
-        return {
-          property: error,
-          run: { beginning, transitions: [], worlds: [beginning.world] },
-          miss: null,
-        };
-      startsWithin ||= this.model.limits.constraint?.holdsIn(beginning.world.locals) ?? true;
+    for (;;) {
+      this.#budget.isEnforced = true;
+      try {
+        return this.#exploration.findCounterexample();
+      } catch (error) {
+        this.#changeLimits(this.#findChanges(error));
+      }
     }
-    if (!startsWithin)
-      throw new UsageError(
-        '"within" is false at the start',
-        'make it true for the states that check should explore',
-      );
-    let found = this.#exploreModel();
-    while (found === null && this.model.overflow !== null) {
-      this.#allowMoreCopies(this.model.overflow);
-      found = this.#exploreModel();
-    }
-    return found;
   }
 
-  #exploreModel(): Counterexample | null {
-    let found = this.#explore();
-    for (const goal of this.#transientGoals) found ??= this.#exploreUntil(goal);
-    const { crashes, restarts } = this.model.limits;
-    const recovers = crashes > 0 && this.reactions.cluster.protocol.failures === 'crash-recovery';
-    if (found !== null || !recovers || restarts !== 'at once' || !this.#safety.view.readsDown) return found;
-    this.#changeLimits({ restarts: 'at once or never' });
-    return this.#explore();
+  /** The changes to the model for which an error asks. Any other error is thrown again. */
+  #findChanges(error: unknown): Partial<Limits> {
+    if (error instanceof LimitsTooNarrow) return error.changes;
+    if (error instanceof TooManyCopies) return this.#allowMoreCopies(error.refused);
+    if (error instanceof HistoryNeeded) return { showsHistory: true };
+    if (!(error instanceof ConstraintRefined)) throw error;
+    return this.model.limits.constraint?.readsDown ? { restarts: 'later' } : {};
   }
 
   /** @throws CutOff if the bound cannot grow any more */
-  #allowMoreCopies({ src, dest, body }: Message): void {
+  #allowMoreCopies({ src, dest, body }: Message): Partial<Limits> {
     const { copies } = this.model.limits;
     this.#overflow = new CutOff(
       `more than ${counted(copies, 'copy', 'copies')} of "${body.type}" from ${src} to ${dest} can be in flight`,
       suggestBound(this.model) ?? 'bound the number of these messages in the chart, or with "within"',
     );
     if (copies >= COPIES.most) throw this.#overflow;
-    this.#changeLimits({ copies: 2 * copies });
-  }
-
-  /**
-   * One batch without decoupling finds shallow bugs with their plainest traces. That search also takes over if a single
-   * node has too many states.
-   */
-  #explore(): Counterexample | null {
-    this.#reachableCount = null;
-    const plain = new ProtocolSearch(this.model, false);
-    const shallow = this.#exploreBatch(plain);
-    if (shallow !== null || plain.isComplete) return shallow;
-    try {
-      return this.#exploreAll(new ProtocolSearch(this.model, true));
-    } catch (error) {
-      if (!(error instanceof ClosureTooLarge)) throw error;
-      return this.#exploreAll(plain);
-    }
-  }
-
-  /** The symbolic search gets a turn whenever the work of the explicit one has doubled. */
-  #exploreAll(search: ProtocolSearch): Counterexample | null {
-    const { edgesPerMove = EDGES_PER_MOVE, maxStates = Number.POSITIVE_INFINITY } = this.options;
-    const maxNodes = this.#isRepeatedInVain ? MAX_REPEATED_STATES : maxStates;
-    let symbolic = SymbolicSearch.supports(this.model)
-      ? new SymbolicSearch(this.model, maxNodes, () => this.#poll(POLL.interval))
-      : null;
-    let nextTurn = 0;
-    while (!search.isComplete) {
-      if (symbolic !== null && search.work >= nextTurn) {
-        nextTurn = 2 * search.work + BATCH;
-        const reachable = symbolic.advance(edgesPerMove * (search.work + BATCH));
-        if (reachable !== null) return this.#checkReachable(reachable);
-        if (symbolic.hasFailed) symbolic = null;
-      }
-      const found = this.#exploreBatch(search);
-      if (found !== null) return found;
-    }
-    return null;
-  }
-
-  #checkReachable(reachable: ReachableStates): Counterexample | null {
-    this.#reachableCount = reachable.countStates();
-    const failure = reachable.findFailure();
-    if (failure !== null) return this.#explainViolation(failure);
-    const unsafe =
-      reachable.findShared(({ history }) => this.workloadChecker.findViolation(history) !== null) ??
-      this.#safety.findViolationIn(reachable);
-    return unsafe && this.#explainViolation(reachable.findPath(unsafe));
-  }
-
-  /** Whether this search has room for more copies than an earlier one, and will probably fill that, too. */
-  get #isRepeatedInVain(): boolean {
-    return this.#overflow !== null && this.model.hasUnboundedTimeouts;
-  }
-
-  /** Safety comes first, because a liveness failure often only follows from an unsafe state. */
-  #exploreBatch(search: ProtocolSearch): Counterexample | null {
-    const firstNew = search.states.length;
-    for (const end = search.work + (this.options.batch ?? BATCH); search.work < end && !search.isComplete; ) {
-      for (const state of this.#advance(search)) {
-        const known = this.#countVerdicts();
-        const found = this.#checkSafety(search, state);
-        if (found !== null) return found;
-        if (firstNew > 0 && this.#countVerdicts() > known) search.prefer(state);
-      }
-    }
-    for (const state of search.states.slice(firstNew)) {
-      for (const goal of this.#goals) {
-        const path = this.#findMiss(search, state, goal);
-        if (path === null) continue;
-        if (!isTransient(this.reactions, goal.property)) return this.#explainMiss(path, goal);
-        this.#goals = this.#goals.filter((other) => other !== goal);
-        this.#transientGoals.push(this.#createGoal(goal.property));
-      }
-    }
-    return null;
-  }
-
-  #countVerdicts(): number {
-    return this.#safety.evaluations + this.workloadChecker.verdicts.size;
-  }
-
-  /** Explores the histories in which a transient goal has not held yet. */
-  #exploreUntil(goal: Goal): Counterexample | null {
-    const search = new ProtocolSearch(this.model, false);
-    while (!search.isComplete) {
-      for (const state of this.#advance(search)) {
-        state.isOpen &&= !this.#holds(goal, anyCombination(state), state.shared.history);
-        const path = this.#findMiss(search, state, goal);
-        if (path !== null) return this.#explainMiss(path, goal);
-      }
-    }
-    return null;
-  }
-
-  /** @returns the new states */
-  #advance(search: ProtocolSearch): SearchState[] {
-    const { maxStates = Number.POSITIVE_INFINITY } = this.options;
-    const known = search.states.length;
-    if (known > 0 || this.#search === null) this.#search = search;
-    if (known > maxStates) throw new CutOff('it has reached the limit on states');
-    if (this.#isRepeatedInVain && known > MAX_REPEATED_STATES) throw this.#overflow;
-    if (search.depth > MAX_HISTORY) throw new CutOff(`a run has more than ${MAX_HISTORY} steps`);
-    this.#poll(4);
-    search.advance();
-    return search.states.slice(known);
-  }
-
-  #checkSafety(search: ProtocolSearch, state: SearchState): Counterexample | null {
-    const { history } = state.shared;
-    const isFailure = errorOf(state) !== null || this.workloadChecker.findViolation(history) !== null;
-    const combination = isFailure
-      ? anyCombination(state)
-      : this.#safety.findViolation(
-          state.leaves.map(({ locals }) => locals),
-          history,
-        );
-    return combination && this.#explainViolation(search.findPath(state, combination));
-  }
-
-  #explainViolation(path: Path): Counterexample {
-    this.#isSearching = false;
-    const run = shrink(this.model, path, (one) => this.#findSafetyFailure(one) !== null);
-    return { ...(this.#findSafetyFailure(run) as Violation), run, miss: null };
-  }
-
-  #findSafetyFailure({ beginning, transitions, worlds }: Run): Violation | null {
-    const error = [...beginning.starts, ...transitions].find(({ effect }) => effect?.error)?.effect?.error;
-    if (error) return { property: error };
-    for (const { locals, shared } of worlds) {
-      const violation = this.workloadChecker.findViolation(shared.history);
-      if (violation !== null) return violation;
-      const broken = this.#safety.findBroken(locals, shared.history);
-      if (broken !== undefined) return { property: broken.name };
-    }
-    return null;
-  }
-
-  #findMiss(search: ProtocolSearch, state: SearchState, goal: Goal): Path | null {
-    if (state.isOutside) return null;
-    const sets = state.leaves.map(({ locals }) => locals);
-    const { history } = state.shared;
-    const combination = goal.combinations.find(
-      sets,
-      this.#needsHistory(goal) ? history : this.model.histories.empty,
-      (locals) => this.#play(goal, locals, history) !== null,
-    );
-    return combination && search.findPath(state, combination);
-  }
-
-  #needsHistory({ property }: Goal): boolean {
-    return this.model.limits.showsHistory || property === this.workloadChecker.settling;
-  }
-
-  #holds({ property }: Goal, locals: readonly Local[], history: History): boolean {
-    return new CalmRun(this.model, property, locals, history).holds;
-  }
-
-  #play(
-    goal: Goal,
-    locals: readonly Local[],
-    history: History,
-  ): (Violation & { readonly miss: Miss }) | null {
-    const { property, passed } = goal;
-    this.#poll(4);
-    if (property === this.workloadChecker.settling)
-      return this.workloadChecker.readFinally(this.model, locals, history, passed);
-    const run = new CalmRun(this.model, property, locals, this.#needsHistory(goal) ? history : null);
-    if (!run.holds) this.exercised.add(property);
-    const miss = run.play(passed);
-    return miss && { property: run.error ?? property.name, miss };
-  }
-
-  #explainMiss(path: Path, goal: Goal): Counterexample {
-    this.#isSearching = false;
-    const findMiss = ({ worlds }: Run) => {
-      const { locals, shared } = worlds.at(-1) as World;
-      const hasHeld = () => worlds.some((world) => this.#holds(goal, world.locals, world.shared.history));
-      if (locals.some((local) => classifyForCalmRun(this.model, local) === null)) return null;
-      return this.#transientGoals.includes(goal) && hasHeld()
-        ? null
-        : this.#play({ ...goal, passed: new Set() }, locals, shared.history);
-    };
-    const run = shrink(this.model, path, (one) => findMiss(one) !== null);
-    return { ...(findMiss(run) as Violation & { readonly miss: Miss }), run };
-  }
-
-  #createSafetyChecker(): SafetyChecker {
-    return new SafetyChecker(this.reactions.cluster, this.model.histories, () => this.#poll(1));
-  }
-
-  #createGoals(): Goal[] {
-    const { settling } = this.workloadChecker;
-    const properties = this.reactions.cluster.protocol.properties.filter(isLiveness);
-    return [...properties, ...(settling === null ? [] : [settling])].map((one) => this.#createGoal(one));
-  }
-
-  #createGoal(property: ProtocolProperty): Goal {
-    const combinations = new Combinations((local) => classifyForCalmRun(this.model, local));
-    return { property, combinations, passed: new Set() };
+    return { copies: 2 * copies };
   }
 
   #changeLimits(changes: Partial<Limits>): void {
-    this.model = new ProtocolModel(this.reactions, { ...this.model.limits, ...changes });
+    this.#exploration = this.#createExploration({ ...this.model.limits, ...changes });
   }
 
-  /** @throws CutOff */
-  #poll(work: number): void {
-    this.#work += work;
-    const isLate = work === POLL.newStep && monotonicMs() - this.#polledMs > POLL.intervalMs;
-    if (!this.#isSearching || (this.#work < POLL.interval && !isLate)) return;
-    this.#work = 0;
-    if (monotonicMs() - this.#polledMs > POLL.intervalMs) {
-      this.#polledMs = monotonicMs();
-      if (isMemoryNearlyFull()) throw new CutOff('memory is nearly full');
-    }
-    if (this.options.onProgress?.(this.progress) === true) throw new CutOff('it has reached the time limit');
+  #createExploration(limits: Limits): Exploration {
+    return new Exploration(new ProtocolModel(this.reactions, limits), this.#budget, this.#overflow);
   }
-}
-
-function anyCombination({ leaves }: SearchState): Local[] {
-  return leaves.map(({ locals }) => locals.items[0] as Local);
 }

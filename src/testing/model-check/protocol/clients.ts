@@ -4,6 +4,7 @@ import {
   type ProtocolDefinition,
 } from '../../../maelstrom/protocol/definition.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
+import { deepFreeze } from '../../../maelstrom/protocol/values.ts';
 import { HistoryNeeded, withoutIds, workloadOf } from '../../workloads/user-protocol.ts';
 import { type Input, indexOfClient, type Message } from './processes.ts';
 import { type Interned, memoize } from './tables.ts';
@@ -54,11 +55,11 @@ export class Histories {
   }
 
   #intern(calls: readonly ClientCall[]): History {
-    return memoize(this.#known, JSON.stringify(calls), () => ({
-      id: this.#known.size,
-      calls,
-      next: new Map(),
-    }));
+    return memoize(this.#known, JSON.stringify(calls), () => {
+      // Properties get this list itself.
+      deepFreeze(calls);
+      return { id: this.#known.size, calls, next: new Map() };
+    });
   }
 }
 

@@ -133,6 +133,21 @@ export function shrink(model: ProtocolModel, path: Path, fails: (run: Run) => bo
   return run;
 }
 
+/**
+ * A message that the run sends to a queue that is full of its copies, although each must arrive; null if there is none.
+ * The run may then miss a goal only for lack of that copy.
+ */
+export function findDroppedCopy(model: ProtocolModel, { transitions, worlds }: Run): Message | null {
+  for (const [index, { from, to, effect }] of transitions.entries()) {
+    for (const message of effect?.queued ?? []) {
+      const receiver = worlds[index]?.locals[model.indexOf(message.dest)] as Local;
+      const { queue } = receiver === from ? to : receiver;
+      if (!model.mayLose(message) && model.isFull(queue, message)) return message;
+    }
+  }
+  return null;
+}
+
 /** The steps of a history that deliver a duplicate, and the messages that it leaves undelivered. */
 export function tallyMessages({ beginning, transitions }: Run) {
   const undelivered = beginning.starts.flatMap(({ reaction }) => reaction?.sent ?? []);

@@ -264,6 +264,11 @@ export class ProtocolModel {
     return this.#intern({ ...local, clock, orphans, queue });
   }
 
+  /** Whether a queue takes no further copy of a message. */
+  isFull(queue: readonly Message[], message: Message): boolean {
+    return queue.filter((one) => one === message).length >= this.limits.copies;
+  }
+
   /** Adds messages to a queue. Null if one of them must arrive, and the queue has too many copies of it. */
   enqueue(queue: readonly Message[], arrived: readonly Message[]): Message[] | null {
     const extended = [...queue];
@@ -272,8 +277,8 @@ export class ProtocolModel {
       const isSameReply = ({ dest, body }: Message) =>
         dest === message.dest && body.in_reply_to === message.body.in_reply_to;
       if (isClient(message.dest) && extended.some(isSameReply)) continue;
-      if (queue.filter((one) => one === message).length < this.limits.copies) extended.push(message);
-      // A message that the network may duplicate can arrive any number of times anyway.
+      if (!this.isFull(queue, message)) extended.push(message);
+      // A message that the network may duplicate can arrive any number of times anyway. See `findDroppedCopy`.
       else if (!this.#isDuplicable(message)) {
         this.overflow ??= message;
         if (!this.mayLose(message)) return null;

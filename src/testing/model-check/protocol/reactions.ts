@@ -157,7 +157,11 @@ export class Reactions {
    * @throws Nondeterminism
    */
   verify(reactions: readonly Reaction[]): void {
-    for (const expected of [...this.#samples.values(), reactions].flat()) {
+    // A real random number changes a step only by chance, so a type of input with few steps repeats them more often.
+    const samples = [...this.#samples.values()].flatMap((own) =>
+      Array.from({ length: SAMPLES }, (_, index) => own[index % own.length] as Reaction),
+    );
+    for (const expected of [...samples, ...reactions]) {
       const { after, sent, error } = this.#run(
         this.#replay(expected.before),
         expected.before,
@@ -251,7 +255,7 @@ export class Reactions {
 
   #blame({ before, input }: Reaction): Nondeterminism {
     return new Nondeterminism(
-      `${this.cluster.nodes[before.process]}, on ${nameOf(input)}: the chart is not deterministic, because the same events gave two results; keep all that changes in the context`,
+      `${this.cluster.nodes[before.process]}, on ${nameOf(input)}: the chart is not deterministic, because the same events gave two results; keep all that changes in the context, and call Math.random() and Date.now() through their globals`,
     );
   }
 }

@@ -31,7 +31,7 @@ import type { ProcessState } from './reactions.ts';
 
 /** The result of `check` for a protocol. `actorum check --json` prints it. */
 export type ProtocolResult = {
-  /** `unknown` means that the search was cut off without a violation. */
+  /** `unknown` means that there is no violation, but that some property was not judged. */
   readonly verdict: 'holds' | 'violated' | 'unknown';
   /** The number of states that the search has stored. Each may stand for many states of the cluster. */
   readonly states: number;
@@ -95,6 +95,8 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
       growing: findGrowth(reactions),
     };
   }
+  if (conclusion.type === 'not found')
+    return { ...result, verdict: 'unknown', reason: describeNotFound(check, conclusion.property) };
   if (conclusion.type !== 'counterexample') return { ...result, property: conclusion.property };
   const { property, miss } = conclusion.counterexample;
   const { history, calm, loop } = listHappenings(conclusion.counterexample);
@@ -111,9 +113,11 @@ export function formatResult(check: ProtocolCheck, conclusion: Conclusion, secon
     case 'holds':
       return `${formatProperties(check)}\n\n${sampled.length > 0 ? 'Searched' : 'Covered all runs with'} ${size}.\n${premises} A run beyond these limits may still violate a property.`;
     case 'counterexample':
-      return `${formatCounterexample(check.model, conclusion.counterexample)}\n\nSearched ${size}.\n${premises}`;
+      return `${formatCounterexample(check, conclusion.counterexample)}\n\nSearched ${size}.\n${premises}`;
     case 'never':
       return `never happens: ${conclusion.property}\nNo reachable state satisfies it. Is the protocol missing a request?\n\nSearched ${size}.\n${premises}`;
+    case 'not found':
+      return `${describeNotFound(check, conclusion.property)}\nIt may hold with other values. "actorum sim" tries many more, and reports whether it has held.\n\nSearched ${size}.\n${premises}`;
     case 'nondeterminism':
       return conclusion.property;
     case 'cut off':
@@ -125,6 +129,10 @@ export function formatResult(check: ProtocolCheck, conclusion: Conclusion, secon
         premises,
       ].join('\n');
   }
+}
+
+function describeNotFound({ sampledValues }: ProtocolCheck, property: string): string {
+  return `"${property}" has not held in any state, but the search tried only ${inWords(sampledValues, 'and')}`;
 }
 
 function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }: ProtocolCheck): string {
@@ -145,9 +153,8 @@ function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }
 }
 
 /** What has too many possibilities for a search, so that only some were tried. */
-function listSampled({ model, reactions, workloadChecker }: ProtocolCheck): string[] {
-  const sampled = [...reactions.choices.sampled].map((source) => `some values of ${source}`);
-  if (model.hasRandomIds) sampled.push('one value of each random id');
+function listSampled({ model, reactions, workloadChecker, sampledValues }: ProtocolCheck): string[] {
+  const sampled = [...sampledValues];
   const uses = [
     ...(reactions.cluster.protocol.properties.some(isLiveness) ? ['liveness'] : []),
     ...(workloadChecker.settling === null ? [] : ['the final reads']),
@@ -253,7 +260,8 @@ const HEADLINES = {
   eventuallyAlways: 'may never become and stay true',
 };
 
-function formatCounterexample(model: ProtocolModel, found: Counterexample): string {
+function formatCounterexample(check: ProtocolCheck, found: Counterexample): string {
+  const { model } = check;
   const { property, run, miss, explanation } = found;
   const { nodes, protocol } = model.reactions.cluster;
   const kind =
@@ -285,11 +293,7 @@ function formatCounterexample(model: ProtocolModel, found: Counterexample): stri
     `${kind ? HEADLINES[kind] : 'a node fails'}: ${property}`,
     lines.join('\n') || 'This happens at the start.',
   ];
-  if (duplicates[0] !== undefined) {
-    parts.push(
-      `This run needs a duplicate of ${describeMessage(duplicates[0])}. Maelstrom's network makes none; to assume that, set network: { duplicating: false }.`,
-    );
-  }
+  if (duplicates[0] !== undefined) parts.push(describeDuplicate(check, duplicates[0]));
   const replies = describeReplies(found.calls ?? shared.history.calls);
   if (miss === null ? history.length > 0 : found.calls === undefined) {
     const last = locals.map(({ state }) => state);
@@ -304,6 +308,14 @@ function formatCounterexample(model: ProtocolModel, found: Counterexample): stri
     parts.push(['The replies, with the final reads:', ...replies].join('\n      '));
   if (explanation !== undefined) parts.push(explanation);
   return parts.join('\n\n');
+}
+
+/** An assumption is suggested only if it is known to remove every violation, and not just this run. */
+function describeDuplicate(check: ProtocolCheck, duplicate: Message): string {
+  const message = describeMessage(duplicate);
+  if (!check.holdsWithoutDuplicates())
+    return `This run delivers ${message} again, but the protocol may also fail without duplicates.`;
+  return `This run needs a duplicate of ${message}. Maelstrom's network makes none; to assume that, set network: { duplicating: false }.`;
 }
 
 /** Fewer repeated steps than this are easier to read than a note about them. */

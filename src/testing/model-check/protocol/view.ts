@@ -37,9 +37,9 @@ export class View {
     return snapshots;
   }
 
-  showDown(locals: readonly Observable[]): string[] {
+  showDown(locals: readonly Observable[]): readonly string[] {
     this.readsDown = true;
-    return this.#nodes.filter((_, i) => locals[i]?.isDown);
+    return Object.freeze(this.#nodes.filter((_, i) => locals[i]?.isDown));
   }
 
   /** Returns a function that gives equal names to local states that agree in all that was read so far. */
@@ -62,6 +62,6 @@ export class View {
       };
       Object.defineProperty(context, name, { get, enumerable: true });
     }
-    return { ...snapshot, context };
+    return Object.freeze({ ...snapshot, context: Object.freeze(context) });
   }
 }

@@ -65,7 +65,7 @@ export class WorkloadChecker {
         if (property !== null) return { property, calls };
       }
       const recorder = this.#record(calls, this.#createClients());
-      return this.#check(recorder.events, calls);
+      return this.#check(recorder.events, calls, { isUnfinished: this.settling !== null });
     });
   }
 
@@ -135,7 +135,7 @@ export class WorkloadChecker {
       }
     }
     return memoize(this.#finalVerdicts, JSON.stringify([calls, run.down]), () =>
-      this.#check(excuseStopped(this.workload, recorder.events, run.down), calls),
+      this.#check(excuseStopped(this.workload, recorder.events, run.down), calls, { isUnfinished: false }),
     );
   }
 
@@ -169,12 +169,17 @@ export class WorkloadChecker {
     return recorder;
   }
 
-  #check(events: readonly HistoryEvent[], calls: readonly ClientCall[]): Violation | null {
+  #check(
+    events: readonly HistoryEvent[],
+    calls: readonly ClientCall[],
+    { isUnfinished }: { readonly isUnfinished: boolean },
+  ): Violation | null {
     const { name, rule: property } = this.workload;
     try {
       const { valid, anomalies } = this.workload.check(events, {
         isCancelled: () => false,
         circumstances: {},
+        isUnfinished,
       });
       this.isExercised ||= valid === true && hasEvidence(name, events);
       if (valid !== false) return null;

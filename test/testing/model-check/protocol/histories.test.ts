@@ -268,6 +268,25 @@ describe('a client with several requests', () => {
     );
   });
 
+  it.each([
+    ['the history', (_: object, { history }: ClusterStatus) => (history as unknown[]).pop()],
+    ['a call', (_: object, { history }: ClusterStatus) => Object.assign(history[0] ?? {}, { end: 0 })],
+    [
+      'a reply',
+      (_: object, { history }: ClusterStatus) => Object.assign(history[0]?.reply ?? {}, { ticket: 0 }),
+    ],
+    ['the nodes that are down', (_: object, { down }: ClusterStatus) => (down as string[]).push('n1')],
+    ['the nodes', (nodes: object) => Object.assign(nodes, { n1: null })],
+  ])('refuses a property that changes %s, in check and in sim', (_, change) => {
+    const changes = always(
+      'it changes',
+      (nodes: object, status: ClusterStatus) => change(nodes, status) !== 'never',
+    );
+    const definition = define(tickets, { requests: [take], properties: [changes] });
+    expect(() => check(definition)).toThrow('the property "it changes" throws');
+    expect(simulate(definition)).toContain('the property "it changes" throws');
+  });
+
   it('shows the history to a liveness property', () => {
     const answered = eventually('all get replies', (_, { history }: ClusterStatus) =>
       history.every((call) => call.reply !== null),
@@ -305,6 +324,17 @@ describe('correct stores pass with unusual requests', () => {
         [
           ['n1', write('a', {})],
           ['n2', write('b', {})],
+        ],
+      ],
+    ],
+    [
+      'kafka',
+      'a poll from the offset of a later message',
+      [
+        [
+          ['n1', { type: 'send', key: 'a', msg: 1 }],
+          ['n1', { type: 'send', key: 'a', msg: 2 }],
+          ['n1', (_: unknown, { offset }: AnyEventObject) => ({ type: 'poll', offsets: { a: offset } })],
         ],
       ],
     ],

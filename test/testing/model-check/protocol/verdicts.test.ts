@@ -6,6 +6,7 @@ import {
   type ProtocolDefinition,
   reply,
   send,
+  sometimes,
 } from '../../../../src/maelstrom/protocol/index.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
 import {
@@ -127,6 +128,65 @@ describe('equal messages in flight', () => {
     });
     expect(check(endless, { timeouts: 5 }).verdict).toBe('holds');
   });
+
+  it.each([
+    [7, 'holds'],
+    [0, 'violated'],
+  ])('all arrive on a network that only duplicates: with %i jobs, the goal %s', (jobs, verdict) => {
+    const book = assign({ booked: ({ context }) => Math.min(7, (context.booked ?? 0) + 1) });
+    const on = { go: { actions: send('n2', { type: 'finished' }) }, finished: { actions: book } };
+    const definition = define(
+      { on },
+      {
+        network: { lossy: false },
+        requests: Array(jobs).fill(['n1', { type: 'go' }]),
+        properties: [eventually('all are booked', ({ n2 }) => n2?.context.booked === 7)],
+      },
+    );
+    expect(check(definition, { nodes: 2 }).verdict).toBe(verdict);
+  });
+});
+
+describe('a "sometimes" that has never held', () => {
+  it.each([
+    ['the clock', () => Date.now() % 1000, 'unknown'],
+    ['a sampled number', () => Math.round(Math.random() * 1000), 'unknown'],
+    ['a covered choice', () => Math.floor(Math.random() * 7), 'violated'],
+  ])('and depends on %s', (_, read, verdict) => {
+    const properties: Options['properties'] = [sometimes('seven', ({ n1 }) => n1?.context.value === 7)];
+    const definition = define({ context: () => ({ value: read() }) }, { properties });
+    expect(check(definition, { nodes: 1 }).verdict).toBe(verdict);
+  });
+});
+
+describe('a counterexample with a duplicate', () => {
+  /** n2 must not get two pings. */
+  function definePinger(pinging: object) {
+    const config = {
+      on: {
+        ping: { guard: ({ context }: AnyMachineSnapshot) => context.pings !== 2, actions: counting('pings') },
+      },
+      ...startingWith({ pinging: { entry: send('n2', { type: 'ping' }), ...pinging } }),
+    };
+    return define(config, { properties: [always('one ping', ({ n2 }) => n2?.context.pings !== 2)] });
+  }
+
+  it('suggests a network without duplicates if that removes the violation', () => {
+    expect(print(definePinger({}))).toContain('duplicating: false');
+  });
+
+  it.each([{}, { timeouts: 0 }])('does not if the sender repeats the message, with %j', (bounds) => {
+    const text = print(definePinger({ after: { 100: { target: 'pinging', reenter: true } } }), bounds);
+    expect(text).toContain('may also fail without duplicates');
+    expect(text).not.toContain('duplicating: false');
+  });
+});
+
+it('finds that a chart uses a Math.random that it has kept from before the search', () => {
+  const { random } = Math;
+  const config = { on: { go: { actions: assign({ number: () => random() < 0.5 }) } } };
+  // The repeated steps all agree by chance in one of a million checks.
+  expect(check(define(config, ANYTHING), { nodes: 1 }).property).toContain('not deterministic');
 });
 
 describe('the headline', () => {
