@@ -5,7 +5,6 @@ import { setTimeout } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { MODULE_MACHINES, watchMachines } from '../runtime/introspection/machines.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
-import { mayHaveOwnLoader } from './launcher.ts';
 import { partOfPackage } from './package.ts';
 
 /** The exports of a module by name. */
@@ -28,11 +27,10 @@ export function isPath(argument: string): boolean {
  * XState: do not use `instanceof` on what it exports.
  *
  * @param path relative to the working directory, or absolute
- * @param mayBundle whether it may get its own copies of the project's files that it imports. That is faster
  * @returns the exports by name; the default export is `default`
  * @throws UsageError when there is no such file, or it cannot be loaded
  */
-export async function loadModule(path: string, { mayBundle = false } = {}): Promise<Exports> {
+export async function loadModule(path: string): Promise<Exports> {
   const file = resolve(path);
   if (!existsSync(file)) throw new UsageError(`there is no file "${path}"`, `looked for ${file}`);
   if (!statSync(file).isFile() || !ENDINGS.includes(extname(file))) {
@@ -43,7 +41,7 @@ export async function loadModule(path: string, { mayBundle = false } = {}): Prom
     void process.stderr.write(`${path} fails after it was loaded, which is ignored: ${reasonOf(error)}\n`);
   process.on('uncaughtException', ignore);
   try {
-    const exported = exportsOf(await importFile(realpathSync(file), mayBundle));
+    const exported = exportsOf(await importFile(realpathSync(file)));
     await setTimeout(1);
     return exported;
   } catch (error) {
@@ -72,15 +70,11 @@ export async function loadWithMachines(file: string): Promise<Exports> {
 }
 
 /** JavaScript that Node.js can run is imported as it is, without loading a compiler. */
-async function importFile(file: string, mayBundle: boolean): Promise<object> {
+async function importFile(file: string): Promise<object> {
   const compile = async (method: 'import' | 'require') => {
     const { compileAndLoad } = await partOfPackage(() => import('./typescript.ts'));
     return compileAndLoad(file, method);
   };
-  if (mayBundle && /\.m?ts$/.test(file) && !mayHaveOwnLoader()) {
-    const { loadBundle } = await partOfPackage(() => import('./bundle.ts'));
-    return loadBundle(file) ?? compile('import');
-  }
   if (!/\.[cm]?js$/.test(file)) return compile('import');
   return import(pathToFileURL(file).href).catch((refusal) => {
     // The compiler also locates a syntax error, which Node.js does not.

@@ -90,7 +90,7 @@ export default { own, isSame: marks === same, data };`,
   'load.mjs': `import { loadModule } from './loader/load-module.mjs';
 const results = {};
 for (const name of process.argv.slice(2))
-  results[name] = await loadModule(name, { mayBundle: process.env.BUNDLE === '1' }).catch(({ name, message, hint }) => ({ name, message, hint }));
+  results[name] = await loadModule(name).catch(({ name, message, hint }) => ({ name, message, hint }));
 console.log(JSON.stringify(results));`,
 };
 
@@ -98,14 +98,9 @@ let folder = '';
 let results: Record<string, unknown> = {};
 
 /** Loads modules in a new process, because this one has a TypeScript loader of its own. */
-async function loadAll(
-  names: readonly string[],
-  flags: readonly string[] = [],
-  variables = {},
-): Promise<typeof results> {
+async function loadAll(names: readonly string[], flags: readonly string[] = []): Promise<typeof results> {
   const { stdout } = await promisify(execFile)(process.execPath, [...flags, 'load.mjs', ...names], {
     cwd: folder,
-    env: { ...process.env, ...variables },
   });
   return JSON.parse(stdout);
 }
@@ -147,6 +142,7 @@ const LOADED: [string, object][] = [
   ['quick/default.ts', { y: 1 }],
   ['quick/renamed.ts', { y: 1 }],
   ['quick/namespace.ts', { y: 1 }],
+  ['quick/url.ts', { url: expect.stringContaining('inner/url.ts') }],
   ['quick/copies.ts', { own: 'a second copy' }],
 ];
 
@@ -162,34 +158,8 @@ it.each([
   expect(await loadAll(['own/app.ts'], flags.split(' '))).toMatchObject({ 'own/app.ts': { by } });
 });
 
-/** A process that preloads a module never bundles. */
-const BUNDLING = { BUNDLE: '1', NODE_OPTIONS: '' };
-
-it('loads the same exports if it may bundle', async () => {
-  const names = [
-    'src/typed.ts',
-    'old/field.ts',
-    'old/decorated.ts',
-    'vite/field.ts',
-    'five/field.ts',
-    'quick/default.ts',
-    'quick/renamed.ts',
-    'quick/namespace.ts',
-    'quick/copies.ts',
-    'torn.ts',
-    'poor.ts',
-    'page.ts',
-  ];
-  expect(await loadAll([...names, 'quick/url.ts', 'waits.ts'], [], BUNDLING)).toEqual({
-    ...Object.fromEntries(names.map((name) => [name, results[name]])),
-    'quick/url.ts': { url: expect.stringContaining('inner/url.ts') },
-    'waits.ts': { y: 'light' },
-  });
-});
-
-it('bundles without tsx, keeps the lines of errors, and sees an edit of an import', async () => {
-  // tsx would fail without a temporary directory.
-  const load = () => loadAll(['quick/main.ts'], [], { ...BUNDLING, TMPDIR: join(folder, 'missing') });
+it('keeps the lines of errors, and sees an edit of an import', async () => {
+  const load = () => loadAll(['quick/main.ts']);
   expect(await load()).toEqual({ 'quick/main.ts': { y: expect.stringMatching(/old\n.*quick.part\.ts:3:/) } });
   writeFileSync(join(folder, 'quick/part.ts'), FILES['quick/part.ts'].replace('old', 'new'));
   expect(await load()).toEqual({ 'quick/main.ts': { y: expect.stringContaining('Error: new') } });

@@ -1,7 +1,7 @@
 import { Console } from 'node:console';
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
-import { type Exports, loadModule, loadWithMachines } from '../../host/load-module.ts';
+import { type Exports, loadWithMachines } from '../../host/load-module.ts';
 import { followVirtualGlobals, loadWithVirtualGlobals } from '../../host/virtual-globals.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { ProtocolDefinition } from './definition.ts';
@@ -16,18 +16,10 @@ export function isProtocol(value: unknown): value is ProtocolDefinition {
 
 /**
  * Loads the module of `--protocol`.
- * @param isVirtual whether the chart will get seeded random numbers
  * @throws UsageError if its default export is not a protocol
  */
-export async function loadProtocol(file: string, isVirtual = true): Promise<ProtocolDefinition> {
-  // Stdout carries the messages of a node, or the result of `--json`.
-  globalThis.console = new Console(process.stderr);
-  if (isVirtual) {
-    followVirtualGlobals(crypto);
-    syncBuiltinESMExports();
-  }
-  const load = () => loadModule(file, { mayBundle: true });
-  const { default: exported } = await (isVirtual ? loadWithVirtualGlobals(load) : load());
+export async function loadProtocol(file: string): Promise<ProtocolDefinition> {
+  const { default: exported } = await loadUnderTest(file);
   if (isProtocol(exported)) return exported;
   throw new UsageError(
     `the default export of ${file} is not a protocol`,
@@ -37,7 +29,11 @@ export async function loadProtocol(file: string, isVirtual = true): Promise<Prot
 
 let hasVirtualGlobals = false;
 
-/** Loads a module that may export a protocol, a scenario or machines. @throws UsageError when it cannot be loaded */
+/**
+ * Loads a module that may export a protocol, a scenario or machines. `node`, `test`, `sim` and `check` all use this
+ * function, so that they run the same program.
+ * @throws UsageError when it cannot be loaded
+ */
 export function loadUnderTest(file: string): Promise<Exports> {
   if (!hasVirtualGlobals) {
     followVirtualGlobals(crypto);

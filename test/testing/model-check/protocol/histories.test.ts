@@ -29,7 +29,7 @@ function simulate(definition: ProtocolDefinition): string | null {
 }
 
 async function loadExample(name: string, changes: object): Promise<ProtocolDefinition> {
-  return { ...(await loadProtocol(`examples/protocols/${name}.ts`, true)), ...changes };
+  return { ...(await loadProtocol(`examples/protocols/${name}.ts`)), ...changes };
 }
 
 // test/project/lessons.test.ts checks the solutions, and stores.test.ts the other workloads.
