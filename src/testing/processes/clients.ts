@@ -15,8 +15,6 @@ export type ClientOptions = {
   readonly timeoutMs: number;
   /** The shapes of replies, besides those that all workloads have. */
   readonly replies?: ReplyShapes;
-  /** Called for a reply that has none of the shapes (default: it is a violation of the protocol). */
-  readonly onMalformed?: ((node: string, problem: string) => void) | undefined;
 };
 
 const NO_CODE =
@@ -68,11 +66,11 @@ export class Client {
   }
 
   receive(src: string, body: Body): void {
-    const { replies = {}, onMalformed = this.#network.onViolation } = this.#options;
+    const { replies = {} } = this.#options;
     const waiting = this.#waiting;
     if (waiting !== undefined && body.in_reply_to === waiting.msgId) {
       const problem = replyProblem(replies, waiting.type, body, src);
-      if (problem !== undefined) onMalformed(src, problem);
+      if (problem !== undefined) this.#network.onViolation(src, problem);
       if (body.type === 'error' && !Number.isInteger(body.code))
         this.#network.onNote(src, `${NO_CODE}: ${truncated(JSON.stringify(body))}`);
       this.#settle(waiting, problem === undefined ? body : 'malformed reply');

@@ -29,8 +29,6 @@ export class Findings {
   /** The number of all findings, also of those that were not kept. */
   count = 0;
   readonly #counts = new Map<string, number>();
-  /** The first malformed reply to each type of request, by the first two words of its text. */
-  readonly #tolerated = new Map<string, Finding>();
 
   /** @returns whether the finding was kept */
   add(finding: Finding): boolean {
@@ -43,34 +41,19 @@ export class Findings {
     return true;
   }
 
-  /** Takes a malformed reply that becomes a note, unless `requireEachKind` makes it a finding. */
-  tolerate(finding: Finding): void {
-    // The text begins with "replied to" and the type of the request.
-    const about = finding.text.split(' ', 3).join(' ');
-    if (!this.#tolerated.has(about)) this.#tolerated.set(about, finding);
-  }
-
-  /**
-   * Adds a finding for each kind of operation that never succeeded, or whose final read was malformed.
-   * @param always if false, only a kind with a malformed reply must succeed
-   */
-  requireEachKind(history: readonly HistoryEvent[], always: boolean): void {
+  /** Adds a finding for each kind of operation that never succeeded. */
+  requireEachKind(history: readonly HistoryEvent[]): void {
     const best = new Map<string, HistoryEvent>();
     for (const event of history) {
       const kind = event.f.replace(/^final_/, '');
       if (event.process !== 'nemesis' && event.type !== 'invoke' && best.get(kind)?.type !== 'ok')
         best.set(kind, event);
     }
-    // Without its final read, the state of a node would stay unchecked.
-    const isUnread = history.some(({ f, error }) => f === 'final_read' && error === 'malformed reply');
     for (const [kind, { type, node = '', timeMs, error }] of best) {
-      const malformed = this.#tolerated.get(`replied to ${kind}`);
-      if (!always && malformed === undefined) continue;
+      // A malformed reply is a finding already.
+      if (type === 'ok' || error === 'malformed reply') continue;
       const text = `served no ${kind}, nor did any other node; the last one ended with: ${error}`;
-      if (type !== 'ok' || (kind === 'read' && isUnread))
-        this.add(malformed ?? { kind: 'no-success', node, timeMs, text });
-      else if (malformed)
-        this.notes.push(`counted as no reply, as in Maelstrom: ${malformed.node} ${malformed.text}`);
+      this.add({ kind: 'no-success', node, timeMs, text });
     }
   }
 

@@ -169,10 +169,6 @@ export class Run {
       network: this.network,
       timeoutMs: this.#timeoutMs,
       replies: workload.replies,
-      onMalformed: this.#isLenient
-        ? (node, text) =>
-            this.findings.tolerate({ kind: 'protocol', node, timeMs: this.sinceStartMs(), text })
-        : undefined,
       observer: this.recorder,
       nowMs: this.#host.nowMs,
       // A protocol's own requests have the same senders as in `check`. Its chart never sees those of `init`.
@@ -195,7 +191,7 @@ export class Run {
   #requireSuccesses(): void {
     const { workload } = this.options;
     const { events } = this.recorder;
-    this.findings.requireEachKind(events, workload.eachKindMustSucceed === true);
+    if (workload.eachKindMustSucceed) this.findings.requireEachKind(events);
     // Maelstrom does not ask this of key-value stores, but `sim` asks it of every protocol.
     const text = this.#host.monitor && describeNoSuccess(successesIn(workload, events));
     if (text && this.findings.count === 0)

@@ -33,7 +33,7 @@ export type Workload = {
   readonly timeoutMs?: number;
   /** Maelstrom's rule for real processes: a run is invalid if no operation of some kind succeeds. */
   readonly eachKindMustSucceed?: boolean;
-  /** Maelstrom has this workload. A malformed reply is then no failure by itself; its operation just does not succeed. */
+  /** Maelstrom has this workload. A user's node may then refuse all requests, as long as another node serves them. */
   readonly isMaelstroms?: boolean;
   /** The settings that have an effect on this workload. */
   readonly settings?: readonly (keyof Settings)[];

@@ -32,11 +32,6 @@ describe.concurrent('a node is valid', () => {
     ['init-with-fields', '', ''],
     ['no-code', 'without an integer "code"; the outcome is unknown', ''],
     ['code-as-text', 'without an integer "code"', ''],
-    [
-      'some-malformed',
-      'counted as no reply, as in Maelstrom: n1 replied to write with the field "value"',
-      '',
-    ],
     ['only-22', 'reply with 20 if the key does not exist', '--key-count 6 --concurrency 6 --mix 1:1:8'],
     ['only-20', 'and 22 if its value is not "from"', '--key-count 1 --concurrency 8 --rate max'],
     ['stray', 'sent a reply without "in_reply_to"', ''],
@@ -46,6 +41,12 @@ describe.concurrent('a node is valid', () => {
     const { code, text, results } = await ran([...UNUSUAL, ...options.split(' ').filter(Boolean), variant]);
     expect(code, text).toBe(0);
     expect(results.notes).toEqual(note === '' ? [] : [expect.stringContaining(note)]);
+  });
+
+  test('but not if a few of its replies are malformed', async () => {
+    const { code, text } = await ran([...UNUSUAL, 'some-malformed']);
+    expect(code).toBe(1);
+    expect(text).toContain('n1 replied to write with the field "value"');
   });
 
   test('but not if it refuses a cas that must succeed', async () => {
