@@ -5,6 +5,7 @@ import { monotonicMs } from '../host/clock.ts';
 import { type Exports, isPath } from '../host/load-module.ts';
 import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
 import { isProtocol, loadUnderTest } from '../maelstrom/protocol/load.ts';
+import { CONSISTENCY_MODELS, type ConsistencyModel } from '../testing/histories/index.ts';
 import { check } from '../testing/model-check/check.ts';
 import { inParts, type TestSubject, testOf } from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
@@ -17,7 +18,7 @@ import { combine, type FinishedSearch, findDecisive, formatReport } from '../tes
 import type { CheckResult, Progress as SearchProgress } from '../testing/model-check/result.ts';
 import { counted, formatNumber } from '../util/format.ts';
 import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
-import { command, fullHelpList, integer, parse } from './command.ts';
+import { choices, command, fullHelpList, integer, parse } from './command.ts';
 import { inspectOption, openObservers, readObservers, type Watched } from './observers.ts';
 import { Progress, warnAs } from './terminal.ts';
 
@@ -48,11 +49,13 @@ The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write
   .argument('[subject...]');
 // The bounds of a user's protocol come first.
 for (const [limit, { help }] of OWN_LIMITS) BOUNDED.option(`--${limit} <n>`, `for a protocol: ${help}`);
-const CHECK = BOUNDED.option(
-  '--max-states <n>',
-  'stop after exploring this many states',
-  integer(0, Number.MAX_SAFE_INTEGER),
-)
+const CHECK = BOUNDED.addOption(new Option('--node-count <n>', 'alias for --nodes').conflicts('nodes'))
+  .option(
+    '--consistency-models <list>',
+    'for a protocol with transactions: as in "actorum test"',
+    choices('--consistency-models', CONSISTENCY_MODELS),
+  )
+  .option('--max-states <n>', 'stop after exploring this many states', integer(0, Number.MAX_SAFE_INTEGER))
   .option('--seconds <n>', 'stop after this many seconds', integer(0, Number.MAX_SAFE_INTEGER))
   .addOption(inspectOption("show a protocol's counterexample"))
   .option('--test <file>', 'write the counterexample as a Vitest test')
@@ -104,6 +107,7 @@ type Subject = { readonly name: string; readonly searches: readonly Search[] };
 type RunOptions = {
   readonly seconds?: number;
   readonly maxStates?: number;
+  readonly consistencyModels?: readonly ConsistencyModel[];
   readonly test?: string;
   readonly quiet?: true;
   readonly json?: true;
@@ -130,11 +134,14 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
       .filter((option) => LIMITS.includes(option.name()) && option.attributeName() in given)
       .map((option) => [option.name(), String(Reflect.get(given, option.attributeName()))]),
   );
+  if (given.nodeCount !== undefined) bounds.set('nodes', given.nodeCount);
   const loaded = isPath(name) ? await loadUnderTest(name) : null;
   const watched = readObservers(given);
   if (isProtocol(loaded?.default)) return checkProtocol(name, loaded.default, bounds, { ...given, watched });
-  if (watched !== null)
-    throw new UsageError('--inspect needs a file that exports a protocol', 'leave it out');
+  if (watched !== null || given.consistencyModels !== undefined) {
+    const option = watched === null ? '--consistency-models' : '--inspect';
+    throw new UsageError(`${option} needs a file that exports a protocol`, 'leave it out');
+  }
   const subjects = loaded
     ? await subjectsIn(name, loaded, bounds)
     : [{ name, searches: listSearches(name, known, bounds) }];
@@ -283,7 +290,14 @@ async function checkProtocol(
     const text = given.get(limit);
     if (text !== undefined) bounds[limit] = numberOption(`--${limit}`, text, { ...range, whole: true });
   }
-  const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES, json, watched } = options;
+  const {
+    seconds = Number.POSITIVE_INFINITY,
+    maxStates = MAX_STATES,
+    json,
+    watched,
+    consistencyModels,
+  } = options;
+  const settings = { ...bounds, ...(consistencyModels && { consistencyModels }) };
   const beganMs = monotonicMs();
   const progress = new Progress();
   const showProgress = followProgress(progress, path, beganMs + seconds * 1000, options);
@@ -305,7 +319,9 @@ async function checkProtocol(
     }
     return showProgress(soFar);
   };
-  const search: ProtocolCheck = new ProtocolCheck(protocol, { ...bounds, maxStates, onProgress });
+  const search: ProtocolCheck = new ProtocolCheck(protocol, { ...settings, maxStates, onProgress });
+  if (consistencyModels && !search.workloadChecker.workload.settings?.includes('consistencyModels'))
+    warn(`--consistency-models has no effect on ${protocol.workload ?? 'a protocol without a workload'}`);
   const conclusion = search.run();
   progress.end();
   const result = summarize(search, conclusion);
@@ -316,7 +332,7 @@ async function checkProtocol(
     imports: [],
     from: `import protocol from '${pathFrom(test, path)}';`,
     model: 'protocol',
-    options: bounds,
+    options: settings,
   });
   if (result.verdict === 'violated') offerTest(result, code, options);
   printVerdict(options, result.verdict, [text]);
@@ -325,6 +341,7 @@ async function checkProtocol(
       'npx actorum check',
       path,
       ...[...given].map(([limit, value]) => `--${limit} ${value}`),
+      ...(consistencyModels ? [`--consistency-models ${consistencyModels}`] : []),
     ].join(' ');
     const { nodes } = search.reactions.cluster;
     const observers = await openObservers(

@@ -26,7 +26,7 @@ import {
 } from '../testing/simulator/task.ts';
 import { WORKLOADS } from '../testing/workloads/index.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes } from '../testing/workloads/maelstrom.ts';
-import { checkReceivers } from '../testing/workloads/user-protocol.ts';
+import { checkReceivers, requireWorkloadOrProperties } from '../testing/workloads/user-protocol.ts';
 import type { Diagnosis, TraceSink } from '../trace/format.ts';
 import { diagnose } from '../ui/play/diagnose.ts';
 import { explain } from '../ui/play/explain.ts';
@@ -69,7 +69,9 @@ async function useProtocol(given: SimArguments, file: string, seed: number): Pro
     throw new UsageError(`--mode has no effect on ${file}, whose workload is not lww-kv`, 'leave it out');
   const replaced = workload === protocol.workload ? {} : { workload, isWorkloadReplaced: true };
   given.fixed.protocol = { file, ...summarizeProtocol(protocol), ...replaced };
-  if (workload === null) checkReceivers(protocol, simulatedNodes(optionsFor(given, seed)));
+  if (workload !== null) return;
+  requireWorkloadOrProperties(protocol);
+  checkReceivers(protocol, simulatedNodes(optionsFor(given, seed)));
 }
 
 /** Adds the settings to the fixed options, and warns of those that the workload does not have, as `test` does. */

@@ -65,7 +65,7 @@ export type ScriptedRequest<Body = AnyEventObject, Type extends string = string>
 export type ProtocolOptions<M extends AnyStateMachine, Type extends string = string> = {
   /** The chart that every node runs. It gets a `ProtocolInput`, and each message's body with `src`. */
   readonly node: M;
-  /** The workload whose clients and checker `test` and `sim` use. Optional with `properties`. */
+  /** The workload whose clients and checker `test` and `sim` use. Without it, only `properties` judge a run. */
   readonly workload?: keyof Requests;
   /** The context fields that survive a crash, and come back as `input.stored`. They must be JSON. Default: none. */
   readonly durable?: readonly (keyof ContextFrom<M> & string)[];
@@ -160,8 +160,6 @@ export function protocol<M extends AnyStateMachine, Type extends string>(
     throwInvalidOption('properties', "a list such as [always('a name', (nodes) => …)]");
   if (within !== null && typeof within !== 'function')
     throwInvalidOption('within', 'a function such as (nodes, { down }) => down.length <= 1');
-  if (workload === null && properties.length === 0)
-    throw new UsageError('protocol() has nothing to check', 'give it a workload, or requests and properties');
   const { failures = 'crash-recovery' } = options;
   oneOf('"failures" of protocol()', failures, ['crash-recovery', 'crash-stop']);
   const network = readNetwork(options.network ?? {});

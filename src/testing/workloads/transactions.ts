@@ -35,6 +35,23 @@ export const txnReadCommitted: ProtocolWorkload = {
   needs: 'one',
 };
 
+/** The workload with these models in place of its own. One without transactions stays as it is. */
+export function withConsistencyModels(
+  workload: ProtocolWorkload,
+  consistencyModels: Settings['consistencyModels'],
+): ProtocolWorkload {
+  if (consistencyModels === undefined || !workload.settings?.includes('consistencyModels')) return workload;
+  return {
+    ...workload,
+    rule: describeRule(consistencyModels),
+    check: (history, context) => workload.check(history, { ...context, settings: { consistencyModels } }),
+  };
+}
+
+function describeRule(models: readonly ConsistencyModel[]): string {
+  return `the transactions are ${models.join(' and ')}`;
+}
+
 /**
  * @param readRule what a read may return
  * @param model what must hold unless the settings name models
@@ -59,7 +76,7 @@ function transactions(
     ...MAELSTROM_RULES,
     name,
     help: `transactions that ${about}`,
-    rule: `the transactions are ${model}`,
+    rule: describeRule([model]),
     replies: { txn: [{ type: 'txn_ok', fields: { txn } }] },
     needs: 'majority',
     settings: ['consistencyModels', 'maxTxnLength', 'maxWritesPerKey'],

@@ -141,6 +141,12 @@ export function countNodes(protocol: ProtocolDefinition): number {
   );
 }
 
+/** @throws UsageError if nothing would judge a run. Only `actorum node` takes such a protocol */
+export function requireWorkloadOrProperties({ workload, properties }: ProtocolDefinition): void {
+  if (workload === null && properties.length === 0)
+    throw new UsageError('protocol() has nothing to check', 'give it a workload, or requests and properties');
+}
+
 /** @throws UsageError if a request is for a node that does not exist */
 export function checkReceivers(protocol: ProtocolDefinition, nodes: readonly string[]): void {
   const stray = listClients(protocol)

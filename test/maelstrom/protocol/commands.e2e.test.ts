@@ -204,6 +204,83 @@ describe('a small chart', () => {
   });
 });
 
+describe('all commands', () => {
+  /** Runs the built command, because this process has a loader of TypeScript already. */
+  const actorum = (line: string) =>
+    spawnSync(process.execPath, [resolve('dist/actorum.js'), ...line.split(' ')], {
+      cwd: folder,
+      env: { ...process.env, NODE_OPTIONS: '' },
+      input: '',
+      encoding: 'utf8',
+    });
+
+  it('evaluate the imports of a chart in their order, and only node runs it without properties', () => {
+    mkdirSync(join(folder, 'node_modules/settings'));
+    save('node_modules/settings/index.js', 'console.error("the package sees", globalThis.mode);');
+    save('environment.ts', 'Object.assign(globalThis, { mode: "strict" });');
+    const file = save(
+      'imports.ts',
+      `import './environment.ts';
+      import 'settings';
+      import { protocol } from 'actorum/protocol';
+      import { createMachine } from 'xstate';
+      export default protocol({ node: createMachine({}) });`,
+    );
+    expect(actorum(`node --protocol ${file}`)).toMatchObject({
+      status: 0,
+      stderr: 'the package sees strict\n',
+    });
+    for (const command of ['check', 'sim --protocol', 'test --protocol'])
+      expect(actorum(`${command} ${file}`), command).toMatchObject({
+        status: 2,
+        stderr: expect.stringMatching(/^the package sees strict\n.*nothing to check/),
+      });
+  });
+
+  it('give a chart the same names for --node-count', async () => {
+    const file = save(
+      'names.mjs',
+      `import { always, protocol } from 'actorum/protocol';
+      import { createMachine } from 'xstate';
+      export default protocol({
+        node: createMachine({}),
+        properties: [always('the names', (nodes) => Object.keys(nodes).join() === 'n1,n2')],
+      });`,
+    );
+    expect(await check(`${file} --node-count 2`)).toMatchObject({ status: 0 });
+    for (const run of [sim, test])
+      expect(await run(`${file} --node-count 2 --time-limit 0.1 --nemesis none`)).toMatchObject({
+        status: 0,
+      });
+  });
+});
+
+it('check judges transactions by --consistency-models', async () => {
+  // Each node serves a transaction from the initial state, which is write skew.
+  const file = save(
+    'skew.mjs',
+    `import { protocol, reply } from 'actorum/protocol';
+    import { createMachine } from 'xstate';
+    export default protocol({
+      node: createMachine({ on: { txn: { actions: reply(({ event }) => ({ type: 'txn_ok', txn: event.txn })) } } }),
+      workload: 'txn-rw-register',
+      requests: [
+        ['n1', { type: 'txn', txn: [['r', 1, null], ['w', 2, 1]] }],
+        ['n2', { type: 'txn', txn: [['r', 2, null], ['w', 1, 1]] }],
+      ],
+    });`,
+  );
+  expect(await check(`${file} --consistency-models snapshot-isolation`)).toMatchObject(
+    ending(0, 'the transactions are snapshot-isolation'),
+  );
+  expect(await check(`${file} --consistency-models serializable --test skew.test.ts`)).toMatchObject(
+    ending(1, 'does not hold: the transactions are serializable'),
+  );
+  expect(readFileSync(join(folder, 'skew.test.ts'), 'utf8')).toContain(
+    '"consistencyModels":["serializable"]',
+  );
+});
+
 describe('the tutorial', () => {
   const page = readFileSync('docs/first-protocol.md', 'utf8');
   const blocks = [...page.matchAll(/^```\w+\n(.*?)^```/gms)].map(([, text = '']) => text);

@@ -2,11 +2,13 @@ import { withoutConsole } from '../../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
 import { counted } from '../../../util/format.ts';
 import { UsageError } from '../../../util/usage.ts';
+import type { ConsistencyModel } from '../../histories/index.ts';
 import {
   checkReceivers,
   countNodes,
   HistoryNeeded,
   type ProtocolProperty,
+  requireWorkloadOrProperties,
 } from '../../workloads/user-protocol.ts';
 import type { Progress, SearchOptions } from '../result.ts';
 import { Budget, COSTS } from './budget.ts';
@@ -30,6 +32,8 @@ export type ProtocolBounds = {
   readonly timeouts?: number;
   /** How many messages the network loses in one run, whatever `lossy` says. Default: any number if it is lossy. */
   readonly losses?: number;
+  /** For a workload with transactions: the models that must hold. Default: that of the workload. */
+  readonly consistencyModels?: readonly ConsistencyModel[];
 };
 
 /** The options of `check` for a protocol. */
@@ -76,8 +80,9 @@ export class ProtocolCheck {
       { length: options.nodes ?? countNodes(protocol) },
       (_, index) => `n${index + 1}`,
     );
+    requireWorkloadOrProperties(protocol);
     checkReceivers(protocol, nodes);
-    const cluster = createCluster(protocol, nodes);
+    const cluster = createCluster(protocol, nodes, options.consistencyModels);
     const { crashes = 0, timeouts = Number.POSITIVE_INFINITY, losses = null } = options;
     this.options = options;
     this.#budget = new Budget(options, () => options.onProgress?.(this.progress) === true);

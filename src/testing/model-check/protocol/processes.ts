@@ -4,6 +4,7 @@ import type { Readings } from '../../../host/virtual-globals.ts';
 import { listClients, type ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
 import { type Cause, isClient, NodeActor, ROOT, type Step } from '../../../maelstrom/protocol/node-actor.ts';
 import { fmix32 } from '../../../util/hash.ts';
+import type { ConsistencyModel } from '../../histories/index.ts';
 import { createServices, type Service } from '../../workloads/services.ts';
 import { nextRequest, withoutIds, workloadOf } from '../../workloads/user-protocol.ts';
 import { type Capture, capture, identify } from './capture.ts';
@@ -70,14 +71,20 @@ export function rootOf({ snapshots }: Observation): AnyMachineSnapshot {
 export type Cluster = {
   readonly protocol: ProtocolDefinition;
   readonly nodes: readonly string[];
+  /** For a workload with transactions: the models that replace its own. */
+  readonly consistencyModels: readonly ConsistencyModel[] | undefined;
   /** The states and the types of events that any node has seen. */
   readonly reached: Set<AnyStateNode | string>;
   /** The states that a step has entered and left again. */
   readonly passedThrough: Set<AnyStateNode>;
 };
 
-export function createCluster(protocol: ProtocolDefinition, nodes: readonly string[]): Cluster {
-  return { protocol, nodes, reached: new Set(), passedThrough: new Set() };
+export function createCluster(
+  protocol: ProtocolDefinition,
+  nodes: readonly string[],
+  consistencyModels?: readonly ConsistencyModel[],
+): Cluster {
+  return { protocol, nodes, consistencyModels, reached: new Set(), passedThrough: new Set() };
 }
 
 export class NodeProcess implements Process {

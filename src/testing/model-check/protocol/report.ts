@@ -10,7 +10,6 @@ import {
   listRequestTypes,
   listTransient,
   listUnreached,
-  workloadOf,
 } from '../../workloads/user-protocol.ts';
 import { formatSteps } from '../counterexample.ts';
 import { jsonText, stateText } from '../model.ts';
@@ -261,11 +260,11 @@ const HEADLINES = {
 };
 
 function formatCounterexample(check: ProtocolCheck, found: Counterexample): string {
-  const { model } = check;
+  const { model, workloadChecker } = check;
   const { property, run, miss, explanation } = found;
   const { nodes, protocol } = model.reactions.cluster;
   const kind =
-    property === workloadOf(protocol).rule
+    property === workloadChecker.workload.rule
       ? 'always'
       : protocol.properties.find(({ name }) => name === property)?.kind;
   const { history, calm, loop } = listHappenings(found);

@@ -7,6 +7,7 @@ import { UsageError } from '../../../util/usage.ts';
 import { HistoryError, type HistoryEvent, isServed } from '../../histories/history.ts';
 import { Recorder } from '../../workloads/recorder.ts';
 import { replyProblem } from '../../workloads/replies.ts';
+import { withConsistencyModels } from '../../workloads/transactions.ts';
 import {
   excuseStopped,
   type ProtocolProperty,
@@ -52,7 +53,7 @@ export class WorkloadChecker {
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    this.workload = workloadOf(cluster.protocol);
+    this.workload = withConsistencyModels(workloadOf(cluster.protocol), cluster.consistencyModels);
     this.settling = hasFinalReads(this.workload) ? eventuallyAlways(this.workload.rule, () => true) : null;
   }
 
