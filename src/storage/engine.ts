@@ -35,7 +35,7 @@ export type Engine<V> = {
   keys(from: Key, to: Key): Iterable<Key>;
   /**
    * Applies the puts in order, makes them durable with one sync, and calls back, possibly before it returns. The
-   * caller must wait for the callback before the next commit. Until then, reads return the earlier records.
+   * caller must wait for the callback before the next commit. Until then, reads may return the earlier records.
    *
    * After a crash before the callback, the first puts of the batch may be there without the others, and the last of
    * them may be incomplete. After a failure, any of the puts may be there.

@@ -26,8 +26,11 @@ export type JournalFiles = {
   create(done: Done): void;
   /** Replaces the content of a file by zeros. The next frame is its first. */
   clear(path: string, done: Done): void;
-  /** Appends to a cleared file. The caller waits for the callback before the next frame, and stops after a failure. */
-  append(path: string, frame: Bytes, done: Done): void;
+  /**
+   * Appends to a cleared file. The caller waits for a callback before the next frame, and stops after a failure.
+   * @param onNoSpace is called instead of `done` if the file cannot grow. Nothing has been written then
+   */
+  append(path: string, frame: Bytes, done: Done, onNoSpace: () => void): void;
 };
 
 /** The batches are also flushed when this many records are in memory. */
@@ -171,18 +174,24 @@ export class JournaledEngine implements Engine<Bytes> {
       this.#retryCommit = () => this.commit(batch, done);
       return;
     }
-    this.#lastBatchNumber += 1;
-    const frame = serializeFrame({ number: this.#lastBatchNumber, batch });
-    this.#activeJournalBytes += frame.length;
+    const frame = serializeFrame({ number: this.#lastBatchNumber + 1, batch });
     this.#isAppending = true;
+    let hasSpace = true;
     const onAppended = () => {
       this.#isAppending = false;
+      if (!hasSpace) return this.#commitWithoutJournal(batch, done);
+      this.#lastBatchNumber += 1;
+      this.#activeJournalBytes += frame.length;
       this.#activeLayer.put(batch);
       for (const [, value] of batch) this.#activeLayerBytes += value?.length ?? 0;
       this.#flushIfDue();
       done(null);
     };
-    this.#files.append(this.#activePath, frame, this.#trackWrite(onAppended, done));
+    const onWritten = this.#trackWrite(onAppended, done);
+    this.#files.append(this.#activePath, frame, onWritten, () => {
+      hasSpace = false;
+      onWritten(null);
+    });
   }
 
   /** Moves all committed batches to the inner engine now, however few they are. */
@@ -198,6 +207,20 @@ export class JournaledEngine implements Engine<Bytes> {
     if (this.#pendingWriteCount === 0) onStopped();
   }
 
+  /**
+   * Writes a batch to the inner engine, after all earlier ones. The unused pages of a database may be the only space
+   * that is left on its file system.
+   */
+  #commitWithoutJournal(batch: readonly Put<Bytes>[], done: Done): void {
+    this.flush((failure) => {
+      if (failure !== null) return done(failure);
+      this.#innerEngine.commit(
+        batch,
+        this.#trackWrite(() => done(null), done),
+      );
+    });
+  }
+
   /** Counts a write as pending, and returns its callback. After one failure, every write counts as failed. */
   #trackWrite(onSuccess: () => void, onFailure: Done = () => {}): Done {
     this.#pendingWriteCount += 1;
@@ -205,7 +228,7 @@ export class JournaledEngine implements Engine<Bytes> {
       invariant(this.#pendingWriteCount > 0, 'each write calls back once');
       this.#failure ??= failure;
       if (this.#failure === null) onSuccess();
-      else onFailure(this.#failure);
+      else for (const fail of [onFailure, ...this.#flushCallbacks.splice(0)]) fail(this.#failure);
       const retry = this.#retryCommit;
       this.#retryCommit = null;
       retry?.();

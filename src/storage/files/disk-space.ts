@@ -21,6 +21,9 @@ const MIB = 1024 * 1024;
 /** The reserve is a quarter of the file system, within these limits. */
 const RESERVE_BYTES = { min: 12 * MIB, max: 256 * MIB } as const;
 
+/** A new journal takes a 32nd of the file system, in whole steps, and at most `max`. */
+export const JOURNAL_BYTES = { step: MIB / 4, max: 4 * MIB } as const;
+
 /** Some deletions are always accepted, because nothing else frees space. */
 const MIN_DELETION_BYTES = MIB / 16;
 
@@ -39,6 +42,7 @@ export const SMALL_FILES_BYTES = MIB / 4;
  */
 export class DiskSpace {
   readonly #directory: string;
+  #journalBytes: number | undefined;
   #isFull = false;
   /** The largest argument of `ensureSpace` since the last call of `fillBallast`. */
   #requestedBytes = 0;
@@ -48,6 +52,16 @@ export class DiskSpace {
 
   constructor(directory: string) {
     this.#directory = directory;
+  }
+
+  /** The size of a new journal. It is fixed at the first call. */
+  get journalBytes(): number {
+    const { step, max } = JOURNAL_BYTES;
+    this.#journalBytes ??= Math.min(
+      max,
+      step * Math.max(1, Math.floor(this.#statFileSystem().totalBytes / 32 / step)),
+    );
+    return this.#journalBytes;
   }
 
   /**
@@ -60,11 +74,9 @@ export class DiskSpace {
     const reserveBytes = reserveBytesOf(totalBytes);
     const databaseBytes = this.#fileSize('data.mdb');
     const reusableBytes = Math.max(0, databaseBytes - usedBytes);
-    // Unused pages may be too scattered for large values. So they count only while some real space is left.
-    const spareBytes =
-      freeBytes - reserveBytes - journaledBytes + (freeBytes < reserveBytes / 4 ? 0 : reusableBytes);
+    const spareBytes = freeBytes + reusableBytes - reserveBytes - journaledBytes;
     // A full disk needs a margin to count as free again. Otherwise each truncation of the log would change the state.
-    this.#isFull = spareBytes <= (this.#isFull ? reserveBytes / 4 : 0);
+    this.#isFull = spareBytes <= (this.#isFull ? reserveBytes / 8 : 0);
     return {
       totalBytes,
       freeBytes,

@@ -52,7 +52,7 @@ export async function openDirectory(
       const { newest } = readSuperblocks(viewJournal(directory, database), new ChecksumCodec(), () => true);
       if (newest !== null) await validate(newest);
     }
-    const engine = await openJournal(directory, database, (bytes) => space.ensureSpace(bytes));
+    const engine = await openJournal(directory, database, space);
     restrictPermissions(directory);
     // The names of the files are synced where they are created. This syncs the name of the directory itself.
     await syncDirectory(dirname(resolve(directory)));

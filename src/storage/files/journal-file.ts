@@ -21,15 +21,11 @@ import { JournaledEngine, type JournalFiles } from '../journaled-engine.ts';
 import { ChecksumCodec } from '../records.ts';
 import { checkFormat } from '../recovery.ts';
 import { StorageError } from '../storage-error.ts';
+import { type DiskSpace, JOURNAL_BYTES } from './disk-space.ts';
 
-/**
- * The size of a new journal, which is filled with zeros. Overwriting existing bytes makes a sync faster than
- * extending the file.
- */
-const PREALLOCATED_BYTES = 4 * 1024 * 1024;
 /** A restart reads each journal at once, and `readFileSync` refuses files above 2 GiB. */
 const MAX_JOURNAL_BYTES = 1.5 * 1024 ** 3;
-const ZEROS = new Uint8Array(512 * 1024);
+const ZEROS = new Uint8Array(JOURNAL_BYTES.step);
 
 /**
  * On Linux, a write to a file that was opened with O_DSYNC returns when the data is synced (open(2)). That saves a
@@ -44,21 +40,22 @@ const APPEND_FLAGS = IS_SYNCED_BY_WRITE ? constants.O_RDWR | constants.O_DSYNC :
 const WRITE_FAILURE_KIND = IS_SYNCED_BY_WRITE ? 'sync' : 'io';
 
 type Done = (failure: DiskFailure | null) => void;
-type EnsureSpace = (bytes: number) => Promise<unknown>;
+/** What a journal needs to know of its file system. */
+type JournalSpace = Pick<DiskSpace, 'journalBytes' | 'ensureSpace'>;
+const UNLIMITED_SPACE: JournalSpace = { journalBytes: JOURNAL_BYTES.max, ensureSpace: async () => true };
 /** A storage engine with open files. `close` waits for running commits. */
 type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
 
 /**
  * Puts the journal of a directory in front of its database. Closing the result closes both.
- * @param ensureSpace called before a journal grows, with the number of bytes
  * @throws StorageError when a batch is corrupt or missing, or a write fails
  */
 export async function openJournal(
   directory: string,
   inner: OpenEngine,
-  ensureSpace?: EnsureSpace,
+  space?: JournalSpace,
 ): Promise<JournaledEngine & OpenEngine> {
-  const files = new DirectoryJournal(directory, ensureSpace);
+  const files = new DirectoryJournal(directory, space);
   const result = await new Promise<JournaledEngine | DiskFailure>((resolve) =>
     JournaledEngine.open(files, inner, resolve, (view) => checkFormat(view, new ChecksumCodec())),
   );
@@ -94,18 +91,19 @@ export function trimJournals(directory: string): void {
 /** The journal files in a data directory. */
 class DirectoryJournal implements JournalFiles {
   readonly paths: readonly [string, string];
-  readonly flushBytes = (PREALLOCATED_BYTES * 3) / 4;
+  readonly flushBytes: number;
   readonly maxMemoryBytes = Math.min(MAX_JOURNAL_BYTES, HEAP_BYTES / 4);
   readonly #directory: string;
-  readonly #ensureSpace: EnsureSpace;
+  readonly #space: JournalSpace;
   /** The files that are open for appending, each with its preallocated size and the end of its last frame. */
   readonly #openFiles = new Map<
     string,
     { readonly fd: number; readonly preallocatedBytes: number; endOffset: number }
   >();
 
-  constructor(directory: string, ensureSpace: EnsureSpace = async () => {}) {
-    this.#ensureSpace = ensureSpace;
+  constructor(directory: string, space = UNLIMITED_SPACE) {
+    this.#space = space;
+    this.flushBytes = (space.journalBytes * 3) / 4;
     this.#directory = directory;
     this.paths = [join(directory, 'journal.0'), join(directory, 'journal.1')];
   }
@@ -128,7 +126,7 @@ class DirectoryJournal implements JournalFiles {
   clear(path: string, done: Done): void {
     this.#changeFiles(done, async () => {
       await this.close(path);
-      const preallocatedBytes = await preallocate(path, this.#ensureSpace);
+      const preallocatedBytes = await preallocate(path, this.#space);
       this.#openFiles.set(path, {
         fd: await promisify(open)(path, APPEND_FLAGS),
         preallocatedBytes,
@@ -137,13 +135,13 @@ class DirectoryJournal implements JournalFiles {
     });
   }
 
-  append(path: string, frame: Uint8Array, done: Done): void {
+  append(path: string, frame: Uint8Array, done: Done, onNoSpace: () => void): void {
     const file = this.#openFiles.get(path);
     invariant(file !== undefined, 'a journal is cleared before its first frame', () => path);
     invariant(file.endOffset % PAGE_BYTES === 0, 'no two frames share a page');
     const { fd, endOffset: start } = file;
-    file.endOffset += frame.length;
     const writeFrom = (frameOffset: number): void => {
+      file.endOffset = start + frame.length;
       write(
         fd,
         frame,
@@ -161,8 +159,9 @@ class DirectoryJournal implements JournalFiles {
         },
       );
     };
-    if (file.endOffset <= file.preallocatedBytes) writeFrom(0);
-    else void this.#ensureSpace(frame.length).then(() => writeFrom(0));
+    if (start + frame.length <= file.preallocatedBytes) writeFrom(0);
+    else
+      void this.#space.ensureSpace(frame.length).then((hasSpace) => (hasSpace ? writeFrom(0) : onNoSpace()));
   }
 
   async close(path: string): Promise<void> {
@@ -183,16 +182,17 @@ class DirectoryJournal implements JournalFiles {
 }
 
 /**
- * Creates a file and fills it with zeros. On a full device the file stays shorter, and grows with each frame until no
- * space is left.
+ * Creates a file and fills it with zeros, because overwriting existing bytes makes a sync faster than extending the
+ * file. On a full device the file stays shorter, and grows with each frame until no space is left.
  * @returns the size of the file
  */
-async function preallocate(path: string, ensureSpace: EnsureSpace): Promise<number> {
+async function preallocate(path: string, space: JournalSpace): Promise<number> {
+  const { journalBytes } = space;
   const fd = await promisify(open)(path, 'w');
-  await ensureSpace(PREALLOCATED_BYTES);
+  await space.ensureSpace(journalBytes);
   let position = 0;
   try {
-    while (position < PREALLOCATED_BYTES) {
+    while (position < journalBytes) {
       const { bytesWritten } = await promisify(write)(fd, ZEROS, 0, ZEROS.length, position);
       position += bytesWritten;
       if (bytesWritten < ZEROS.length) break;

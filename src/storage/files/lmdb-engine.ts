@@ -10,22 +10,26 @@ import { PAGE_BYTES } from '../journal.ts';
 import { StorageError } from '../storage-error.ts';
 import { ADVICE_BY_KIND, syncDirectory } from './journal-file.ts';
 import { checkLmdbFile } from './lmdb-file.ts';
+import { fragmentKey, splitValue } from './lmdb-fragments.ts';
 import { encodeKey } from './lmdb-page.ts';
 import { LmdbReader } from './lmdb-reader.ts';
 
 /** The folder of a data directory in which `LmdbEngine.shrink` writes its copy. */
 export const COPY_FOLDER = 'compacting';
 
+/** A transaction ends after this many fragments. Passing them to LMDB blocks the node for a few milliseconds. */
+const MAX_FRAGMENTS_PER_TRANSACTION = 4096;
+
 type Bytes = Uint8Array;
 type Database = RootDatabase<Buffer, Buffer>;
 
 /**
- * A defragmented copy has no list of unused pages, and lmdb-js 3.5 creates that list reliably only in a small commit. This
- * one changes no record.
+ * A defragmented copy has no list of unused pages, and lmdb-js 3.5 creates that list reliably only in a small
+ * commit. Together, these two change no record.
  */
-const FIRST_BATCH: readonly Put<Bytes>[] = [
-  ['\0compacted', new Uint8Array(1)],
-  ['\0compacted', null],
+const FIRST_BATCHES: readonly (readonly Put<Bytes>[])[] = [
+  [['\0compacted', new Uint8Array(1)]],
+  [['\0compacted', null]],
 ];
 
 /**
@@ -107,7 +111,7 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 
   commit(batch: readonly Put<Bytes>[], done: (failure: DiskFailure | null) => void): void {
-    this.#enqueue(() => this.#writeWithRetry(batch)).then(
+    this.#enqueue(() => this.#writeBatch(batch)).then(
       () => done(null),
       (error: CommitError) => {
         if (error instanceof StorageError) return done({ kind: 'corrupt', text: error.message });
@@ -143,28 +147,45 @@ export class LmdbEngine implements Engine<Bytes> {
     return result;
   }
 
+  /** Writes the fragments of a batch. Those of one record are always in the same transaction. */
+  async #writeBatch(batch: readonly Put<Bytes>[]): Promise<void> {
+    const fragments: Put<Bytes>[] = [];
+    // A removal finds only committed fragments, so only the last change of each key is written.
+    const lastChanges = new Map(batch);
+    for (const [key, value] of batch) {
+      if (lastChanges.get(key) !== value) continue;
+      if (fragments.length >= MAX_FRAGMENTS_PER_TRANSACTION) await this.#commitWithRetry(fragments.splice(0));
+      if (value === null)
+        for (const storedKey of this.#reader.listFragmentKeys(key)) fragments.push([storedKey, null]);
+      else
+        for (const [number, fragment] of splitValue(value, this.#reader.fragmentBytes).entries())
+          fragments.push([fragmentKey(key, number), fragment]);
+    }
+    await this.#commitWithRetry(fragments);
+  }
+
   /**
    * lmdb-js 3.5 keeps a list of unused pages in memory, and on rare occasions saves it with duplicates. Its own check then
    * aborts the commit and drops that list, so the second attempt begins with the one in the file.
    */
-  async #writeWithRetry(batch: readonly Put<Bytes>[]): Promise<void> {
+  async #commitWithRetry(fragments: readonly Put<Bytes>[]): Promise<void> {
     try {
-      await this.#writeBatch(batch);
+      await this.#commitTransaction(fragments);
     } catch (error) {
       const code = await (error as CommitError).commitError?.catch((reason: NativeError) => reason.code);
       if (code !== MDB_BAD_TXN) throw error;
-      await this.#writeBatch(batch);
+      await this.#commitTransaction(fragments);
     }
   }
 
-  async #writeBatch(batch: readonly Put<Bytes>[]): Promise<void> {
+  async #commitTransaction(fragments: readonly Put<Bytes>[]): Promise<void> {
     const db = this.#db;
-    // In the worst case, each record changes a page of its own.
+    // In the worst case, each fragment changes a page of its own.
     await this.beforeCommit(
-      batch.reduce((sum, [, value]) => sum + PAGE_BYTES + (value?.length ?? 0), 16 * PAGE_BYTES),
+      fragments.reduce((sum, [, value]) => sum + PAGE_BYTES + (value?.length ?? 0), 16 * PAGE_BYTES),
     );
     await db.batch(() => {
-      for (const [key, value] of batch) {
+      for (const [key, value] of fragments) {
         if (value === null) db.remove(encodeKey(key));
         else db.put(encodeKey(key), value as Buffer);
       }
@@ -211,8 +232,10 @@ export class LmdbEngine implements Engine<Bytes> {
     // The copy is opened before it is renamed, because reads cannot wait. It keeps the lock file of its folder.
     const copy = await LmdbEngine.open(folder);
     try {
-      const failure = await new Promise<DiskFailure | null>((done) => copy.commit(FIRST_BATCH, done));
-      if (failure !== null) throw new Error(failure.text);
+      for (const batch of FIRST_BATCHES) {
+        const failure = await new Promise<DiskFailure | null>((done) => copy.commit(batch, done));
+        if (failure !== null) throw new Error(failure.text);
+      }
       await rename(copy.#path, this.#path);
     } catch (error) {
       await copy.close();

@@ -24,7 +24,6 @@ const NO_ROOT_PAGE = -1;
 const MAX_FULL_CHECK_BYTES = 64 * 1024 * 1024;
 
 const SLAB_PAGES = 16;
-const PART_BYTES = 64 * 1024;
 
 /** A leaf has the height 1, and an empty tree 0. */
 export type Tree = {
@@ -48,7 +47,6 @@ export class LmdbFile {
   #fd: number;
   /** Memory for the next pages. In Node's shared pool, a cached page would keep many short-lived values alive. */
   #slab = Buffer.alloc(0);
-  readonly #partBuffer = Buffer.allocUnsafeSlow(PART_BYTES);
   /** The page size and the page count, as of the latest call of `readCommits`. */
   pageBytes = 0;
   pageCount = 0;
@@ -77,18 +75,15 @@ export class LmdbFile {
     );
   }
 
-  readValue(leaf: Page, index: number): Buffer {
-    const value = leaf.valueAt(index);
+  readValue(value: Buffer | OverflowReference): Buffer {
     if (value instanceof Uint8Array) return value;
     return this.#readPages(value.page, HEADER_BYTES + value.bytes, PAGE_KIND.overflow).subarray(HEADER_BYTES);
   }
 
-  /** Reads a part of a large value, which the caller must verify. The next call may overwrite the result. */
-  readPart({ page }: OverflowReference, start: number, end: number): Buffer {
-    const length = end - start;
-    const part = length <= PART_BYTES ? this.#partBuffer.subarray(0, length) : Buffer.allocUnsafe(length);
-    if (!this.#readInto(part, page * this.pageBytes + HEADER_BYTES + start)) throw this.createPageError(page);
-    return part;
+  /** Fills `target` from a value, beginning at its byte `start`. The caller must verify the result. */
+  readPart({ page }: OverflowReference, start: number, target: Buffer): void {
+    if (!this.#readInto(target, page * this.pageBytes + HEADER_BYTES + start))
+      throw this.createPageError(page);
   }
 
   countOverflowPages({ page, bytes }: OverflowReference): number {
@@ -230,7 +225,7 @@ class PointerCheck {
   run(withLeaves: boolean): number {
     const { mainTree, freeTree } = this.#commit;
     this.#visit(freeTree.root, freeTree.height, (leaf, index) =>
-      this.#markUnused(this.#file.readValue(leaf, index)),
+      this.#markUnused(this.#file.readValue(leaf.valueAt(index))),
     );
     let recordCount = 0;
     const countRecord = () => {

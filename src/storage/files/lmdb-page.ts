@@ -1,5 +1,6 @@
 import type { Key } from '../engine.ts';
 import { createCorruptionError } from '../storage-error.ts';
+import { FRAGMENT_MARK } from './lmdb-fragments.ts';
 
 /** The layout of LMDB's pages: mdb.c of lmdb-js 3.5 (MDB_page_header, MDB_node, MDB_ovpage), on 64-bit machines. */
 
@@ -119,6 +120,11 @@ export class Page {
   keyAt(index: number): Key {
     const node = this.#nodeOffsetAt(index);
     return this.bytes.toString('latin1', node + NODE_OFFSETS.key, this.#endOfKey(node));
+  }
+
+  /** Whether a node is a further fragment of a record, and not a record of its own. */
+  isFragmentAt(index: number): boolean {
+    return this.bytes[this.#endOfKey(this.#nodeOffsetAt(index)) - 1] === FRAGMENT_MARK;
   }
 
   childAt(index: number): number {

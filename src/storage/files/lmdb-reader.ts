@@ -3,13 +3,17 @@ import { LRUCache } from 'lru-cache';
 import { crc32 } from '../../util/hash.ts';
 import type { Key } from '../engine.ts';
 import { type Commit, LmdbFile, type Tree } from './lmdb-file.ts';
-import type { OverflowReference, Page } from './lmdb-page.ts';
+import { fragmentKey } from './lmdb-fragments.ts';
+import { HEADER_BYTES, type OverflowReference, type Page } from './lmdb-page.ts';
 
 const CACHED_PAGES = 4096;
-const CACHED_LOCATIONS = 16_384;
+const CACHED_LOCATIONS = 65_536;
+const SLICE_BUFFER_BYTES = 64 * 1024;
 const EMPTY_TREE: Tree = { root: 0, height: 0, count: 0, pages: 0 };
 
 type StoredRecord = readonly [key: Key, value: Buffer];
+/** A fragment within its leaf, or the page that has it. */
+type Location = Buffer | OverflowReference;
 
 /**
  * Searches an LMDB database in verified copies of its pages (decision 0017). LMDB's own cursors trust each page, and
@@ -18,8 +22,10 @@ type StoredRecord = readonly [key: Key, value: Buffer];
 export class LmdbReader {
   readonly #file: LmdbFile;
   readonly #pageCache = new LRUCache<number, Page>({ max: CACHED_PAGES });
-  /** Where the values are that `slice` has read from. */
-  readonly #locations = new Map<Key, OverflowReference>();
+  /** The pages that `slice` has read from, by the key of their record and the number of their fragment. */
+  readonly #locations = new Map<Key, OverflowReference[]>();
+  #locationCount = 0;
+  readonly #sliceBuffer = Buffer.allocUnsafeSlow(SLICE_BUFFER_BYTES);
   /** The CRC-32 of each page that has been verified, which includes all branches. LMDB never changes a page in use. */
   readonly #checksums = new Map<number, number>();
   #commit: Commit;
@@ -44,13 +50,18 @@ export class LmdbReader {
     return this.#commit.mainTree.pages * this.#file.pageBytes;
   }
 
+  /** The size of a fragment that fills its page. */
+  get fragmentBytes(): number {
+    return this.#file.pageBytes - HEADER_BYTES;
+  }
+
   /** Switches to the commit that LMDB has just made. Call it after each commit, and stop committing if it throws. */
   followCommit(): void {
     const { previous, latest } = this.#file.readCommits();
     // A removal may have missed its record in a corrupt page. An intact copy in the cache would still contain the
     // record.
     this.#pageCache.clear();
-    this.#locations.clear();
+    this.#clearLocations();
     if (isDeepStrictEqual(latest, this.#commit)) return;
     if (!isDeepStrictEqual(previous, this.#commit))
       throw this.#file.createCorruptionError('is corrupt: its header has changed');
@@ -59,19 +70,45 @@ export class LmdbReader {
   }
 
   slice(key: Key, start: number, end: number): Buffer | null {
-    const value = this.#locations.get(key) ?? this.#locate(key);
-    if (value === null) return null;
-    return value instanceof Uint8Array ? value.subarray(start, end) : this.#file.readPart(value, start, end);
+    const { fragmentBytes } = this;
+    const result = end - start <= SLICE_BUFFER_BYTES ? this.#sliceBuffer : Buffer.allocUnsafe(end - start);
+    let length = 0;
+    for (let fragment = Math.floor(start / fragmentBytes); start + length < end; fragment += 1) {
+      const location = this.#locateCached(key, fragment);
+      if (location === null) return null;
+      const isInLeaf = location instanceof Uint8Array;
+      const storedBytes = isInLeaf ? location.length : location.bytes;
+      const offset = start + length - fragment * fragmentBytes;
+      const target = result.subarray(
+        length,
+        Math.min(end - start, length + Math.max(0, storedBytes - offset)),
+      );
+      if (isInLeaf) target.set(location.subarray(offset, offset + target.length));
+      else this.#file.readPart(location, offset, target);
+      length += target.length;
+      if (storedBytes < fragmentBytes) break;
+    }
+    return result.subarray(0, length);
+  }
+
+  /** Returns the keys of all fragments of a record, including those that remain from a longer value with this key. */
+  listFragmentKeys(key: Key): Key[] {
+    const keys = [key];
+    for (let next = fragmentKey(key, 1); this.#locate(next) !== null; next = fragmentKey(key, keys.length))
+      keys.push(next);
+    return keys;
   }
 
   last(from: Key, to: Key): StoredRecord | null {
     for (let upperBound: Key | null = to; upperBound !== null && upperBound > from; ) {
       const found = this.#findLeaf(upperBound);
       if (found === null) return null;
-      const index = found.leaf.countKeysBelow(upperBound) - 1;
+      const { leaf } = found;
+      let index = leaf.countKeysBelow(upperBound) - 1;
+      while (index >= 0 && leaf.isFragmentAt(index)) index -= 1;
       if (index >= 0) {
-        const key = found.leaf.keyAt(index);
-        return key < from ? null : [key, this.#file.readValue(found.leaf, index)];
+        const key = leaf.keyAt(index);
+        return key < from ? null : this.#readRecord(key, leaf.valueAt(index));
       }
       upperBound = found.start?.branch.keyAt(found.start.index) ?? null;
     }
@@ -79,7 +116,7 @@ export class LmdbReader {
   }
 
   range(from: Key, to: Key): Iterable<StoredRecord> {
-    return this.#scan(from, to, (leaf, index) => [leaf.keyAt(index), this.#file.readValue(leaf, index)]);
+    return this.#scan(from, to, (leaf, index) => this.#readRecord(leaf.keyAt(index), leaf.valueAt(index)));
   }
 
   keys(from: Key, to: Key): Iterable<Key> {
@@ -96,20 +133,49 @@ export class LmdbReader {
       if (found === null) return;
       const { leaf, end } = found;
       const count = leaf.countKeysBelow(to);
-      for (let index = leaf.countKeysBelow(nextKey); index < count; index += 1) yield read(leaf, index);
+      for (let index = leaf.countKeysBelow(nextKey); index < count; index += 1)
+        if (!leaf.isFragmentAt(index)) yield read(leaf, index);
       nextKey = end?.branch.keyAt(end.index) ?? null;
     }
   }
 
-  #locate(key: Key): Buffer | OverflowReference | null {
+  /** A missing fragment ends the value early, which the record's checksum reveals. */
+  #readRecord(key: Key, first: Location): StoredRecord {
+    let fragment = this.#file.readValue(first);
+    if (fragment.length < this.fragmentBytes) return [key, fragment];
+    const fragments = [fragment];
+    while (fragment.length === this.fragmentBytes) {
+      const location = this.#locate(fragmentKey(key, fragments.length));
+      if (location === null) break;
+      fragment = this.#file.readValue(location);
+      fragments.push(fragment);
+    }
+    return [key, Buffer.concat(fragments)];
+  }
+
+  #locateCached(key: Key, fragment: number): Location | null {
+    const cached = this.#locations.get(key)?.[fragment];
+    if (cached !== undefined) return cached;
+    const location = this.#locate(fragmentKey(key, fragment));
+    if (location === null || location instanceof Uint8Array) return location;
+    if (this.#locationCount === CACHED_LOCATIONS) this.#clearLocations();
+    const locations = this.#locations.get(key) ?? [];
+    locations[fragment] = location;
+    this.#locations.set(key, locations);
+    this.#locationCount += 1;
+    return location;
+  }
+
+  #clearLocations(): void {
+    this.#locations.clear();
+    this.#locationCount = 0;
+  }
+
+  #locate(key: Key): Location | null {
     const upperBound = `${key}\0`;
     const leaf = this.#findLeaf(upperBound)?.leaf;
     const index = (leaf?.countKeysBelow(upperBound) ?? 0) - 1;
-    if (leaf === undefined || index < 0 || leaf.keyAt(index) !== key) return null;
-    const value = leaf.valueAt(index);
-    if (this.#locations.size === CACHED_LOCATIONS) this.#locations.clear();
-    if (!(value instanceof Uint8Array)) this.#locations.set(key, value);
-    return value;
+    return leaf === undefined || index < 0 || leaf.keyAt(index) !== key ? null : leaf.valueAt(index);
   }
 
   /** Finds the leaf for the keys just below `upperBound`; null in an empty database. */

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine, Put } from '../../../src/storage/engine.ts';
+import { JOURNAL_BYTES } from '../../../src/storage/files/disk-space.ts';
 import { openJournal, viewJournal } from '../../../src/storage/files/journal-file.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { StorageError } from '../../../src/storage/storage-error.ts';
@@ -84,6 +85,26 @@ describe('the engine of a directory', () => {
     }
     expect(recordsOf(engine)).toEqual(sorted(map));
     await engine.close();
+  });
+
+  it('commits to the database, in order, while its journal cannot grow', async () => {
+    const prng = new Prng(2);
+    const directory = join(root, 'data');
+    const space = { journalBytes: JOURNAL_BYTES.step, ensureSpace: async () => false };
+    const engine = await openJournal(directory, await LmdbEngine.open(directory), space);
+    const map = new Map<string, string>();
+    for (let round = 0; round < 20; round += 1) {
+      const [key, value] = [`k${prng.below(2)}`, `${round}`.padEnd(prng.pick([10, 100_000, 300_000]))];
+      await commit(engine, [[key, text(value)]]);
+      map.set(key, value);
+      expect(recordsOf(engine)).toEqual(sorted(map));
+    }
+    await engine.close();
+    for (const file of ['journal.0', 'journal.1'])
+      expect(readFileSync(join(directory, file))).toHaveLength(space.journalBytes);
+    const reopened = await open(directory);
+    expect(recordsOf(reopened)).toEqual(sorted(map));
+    await reopened.close();
   });
 
   it('can be read without being changed', async () => {

@@ -15,11 +15,14 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { MAX_KEY_BYTES, type Put } from '../../../src/storage/engine.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { checkLmdbFile } from '../../../src/storage/files/lmdb-file.ts';
+import { HEADER_BYTES } from '../../../src/storage/files/lmdb-page.ts';
 import { LmdbReader } from '../../../src/storage/files/lmdb-reader.ts';
 import { PAGE_BYTES } from '../../../src/storage/journal.ts';
 import { MemoryEngine } from '../../../src/storage/memory-engine.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { MORE } from '../../support/more.ts';
+
+const FRAGMENT_BYTES = PAGE_BYTES - HEADER_BYTES;
 
 it('a defragmentation shrinks the file, and keeps the commits before, during and after it', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-shrink-'));
@@ -101,7 +104,10 @@ it('the LMDB engine matches a reference map while its tree grows and shrinks (se
     const removed = [...model.keys('a', 'z')].filter(() => prng.chance(share));
     const batch = removed.map((key): Put<Uint8Array> => [key, null]);
     for (let left = prng.pick([0, 3, 300]); left > 0; left -= 1)
-      batch.push([drawKey(), Buffer.alloc(prng.pick([1, 30, 501, 9000]), left)]);
+      batch.push([
+        drawKey(),
+        Buffer.alloc(prng.pick([1, 30, 501, 9000, FRAGMENT_BYTES, 2 * FRAGMENT_BYTES]), `${left},`),
+      ]);
     model.commit(batch, () => {});
     const oldRoots = readFileSync(file).subarray(0, 2 * PAGE_BYTES);
     expect(await new Promise((done) => engine.commit(batch, done))).toBeNull();
@@ -118,7 +124,29 @@ it('the LMDB engine matches a reference map while its tree grows and shrinks (se
     for (const [key] of batch) {
       assert.deepEqual(engine.get(key), model.get(key));
       assert.deepEqual(engine.last(from, key), model.last(from, key));
+      const [start, end] = [prng.below(4100), prng.below(9100)].sort((a, b) => a - b) as [number, number];
+      if ((model.get(key)?.length ?? 0) > start && end > start)
+        assert.deepEqual(engine.slice(key, start, end), model.slice(key, start, end));
     }
   }
+  const removals = Array.from(model.keys('a', 'z'), (key): Put<Uint8Array> => [key, null]);
+  await new Promise((done) => engine.commit(removals, done));
+  expect(engine.usedBytes, 'the pages of leftover fragments').toBe(0);
+  await engine.close();
+});
+
+it('large values fill the holes that smaller ones have left', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'actorum-holes-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const engine = await LmdbEngine.open(directory);
+  const commit = (batch: Put<Uint8Array>[]) => new Promise((done) => engine.commit(batch, done));
+  const keys = Array.from({ length: 400 }, (_, i) => `small${1000 + i}`);
+  await commit(keys.map((key) => [key, Buffer.alloc(20_000)]));
+  await commit(keys.filter((_, i) => i % 2 === 0).map((key) => [key, null]));
+  // LMDB keeps the pages of the previous commit.
+  for (const value of ['1', '2']) await commit([['other', Buffer.from(value)]]);
+  const fileBytes = statSync(join(directory, 'data.mdb')).size;
+  for (let i = 0; i < 30; i += 1) await commit([[`large${i}`, Buffer.alloc(100_000)]]);
+  expect(statSync(join(directory, 'data.mdb')).size - fileBytes).toBeLessThan(100_000);
   await engine.close();
 });
