@@ -108,6 +108,8 @@ export type Disk = {
    * @throws StorageError when its record is corrupt or missing
    */
   readonly readEntry?: ((index: number, term: number) => Entry) | undefined;
+  /** The size of the replaced records that only open readers need; infinite after a snapshot has replaced all. */
+  readonly pinnedBytes?: number;
 };
 
 export type ScannedItem<T = Json> = readonly [key: string, value: T | undefined];

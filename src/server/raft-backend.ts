@@ -1,7 +1,7 @@
 import { backupPages } from '../replica/raft/backup.ts';
 import { ClusterFormat } from '../wire/format.ts';
 import { type ActorService, takePage } from './actors/actor-service.ts';
-import type { BackupStore } from './actors/backup-store.ts';
+import { BackupAbortedError, type BackupStore } from './actors/backup-store.ts';
 import { nameOf } from './actors/model/record.ts';
 import { ChangeStreams } from './http/change-streams.ts';
 import { isDeletion } from './http/disclosure.ts';
@@ -58,7 +58,23 @@ function createBackupStore(node: ServedNode, format: ClusterFormat): BackupStore
       await awaitReadable(node, null);
       const { index, items } = node.snapshot();
       const header = { version: format.current, cluster: node.invitation().cluster, index };
-      await send(header, backupPages(items)).finally(() => items.close());
+      let abortReason: string | null = null;
+      const subscription = node.backupAborts.subscribe((reason) => {
+        abortReason = reason;
+        subscription.unsubscribe();
+      });
+      // A client that reads nothing must not keep the snapshot open.
+      subscription.add(() => items.close());
+      function* readPages() {
+        const pages = backupPages(items);
+        while (abortReason === null) {
+          const { done, value } = pages.next();
+          if (done) return;
+          yield value;
+        }
+        throw new BackupAbortedError(abortReason);
+      }
+      await send(header, readPages()).finally(() => subscription.unsubscribe());
     },
     async restore(op, bytes) {
       const response = await node.request(op, bytes);

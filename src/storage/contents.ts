@@ -5,6 +5,7 @@ import type { DiskWrite, StateChange } from '../runtime/ports.ts';
 import type { DiskCallback, Draft } from './draft.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { generationAsGarbage, kindRange, logKey, logRange, STORE_TABLE, stateTable } from './keys.ts';
+import type { ReplacedVersion } from './pinned-records.ts';
 import type { Codec } from './records.ts';
 import type { RecoveredState } from './recovery.ts';
 import { StringReader } from './string-reader.ts';
@@ -35,8 +36,9 @@ type CheckpointJob<V> = {
   readonly done: DiskCallback;
   /** How many of the changes are written. */
   writtenCount: number;
-  /** The keys of the versions that this checkpoint replaces. */
-  readonly replacedKeys: Key[];
+  readonly replacedVersions: ReplacedVersion[];
+  /** The keys of the records that mark removed items. */
+  readonly removalKeys: Key[];
 };
 
 /** Turns writes into the records of a batch, and keeps the superblock that the next batch will end with. */
@@ -212,7 +214,12 @@ export class DiskContents<V> {
     );
     draft.dropLog();
     draft.garbage.push({ range: kindRange('L'), beforeBatch: draft.batch });
-    if (state.generation !== 0) draft.stateGarbage.push(generationAsGarbage(state.generation));
+    if (state.generation !== 0)
+      draft.obsoleteRecords.push({
+        versions: [],
+        remainder: generationAsGarbage(state.generation),
+        remainderBytes: Number.POSITIVE_INFINITY,
+      });
     if (this.#checkpointJob !== null) {
       // The snapshot is a later checkpoint, and durable with this batch. So the unfinished checkpoint is not needed.
       draft.callbacks.push(this.#checkpointJob.done);
@@ -276,7 +283,16 @@ export class DiskContents<V> {
       SURPLUS_LIMITS.maxSlices,
       Math.floor(surplusItems / SURPLUS_LIMITS.itemsPerSlice),
     );
-    this.#checkpointJob = { checkpoint, generation, table, changes, done, writtenCount: 0, replacedKeys: [] };
+    this.#checkpointJob = {
+      checkpoint,
+      generation,
+      table,
+      changes,
+      done,
+      writtenCount: 0,
+      replacedVersions: [],
+      removalKeys: [],
+    };
   }
 
   /**
@@ -286,16 +302,17 @@ export class DiskContents<V> {
   addCheckpointSlice(draft: Draft<V>): void {
     const job = this.#checkpointJob;
     if (job === null) return;
-    const { checkpoint, generation, table, changes, done, replacedKeys } = job;
+    const { checkpoint, generation, table, changes, done, replacedVersions, removalKeys } = job;
     const slices = this.countSlicesFor(draft);
     let bytes = 0;
     for (const change of changes.slice(job.writtenCount, job.writtenCount + slices * SLICE_ITEMS)) {
       this.isLagging = bytes >= Math.max(1, slices) * SLICE_BYTES;
       if (this.isLagging) break;
       job.writtenCount += 1;
-      const { put, garbage } = table.change(change, draft.batch);
+      const { put, replacedVersions: versions } = table.change(change, draft.batch);
       draft.put(put);
-      replacedKeys.push(...garbage);
+      replacedVersions.push(...versions);
+      if (change.value === undefined) removalKeys.push(put[0]);
       // This saves the first read of the list from reading all of it.
       if (Array.isArray(change.value) && typeof change.value[0] === 'string')
         this.stringReader.remember(change.name, null, [put[0], put[1] as V]);
@@ -305,7 +322,12 @@ export class DiskContents<V> {
     // This batch completes the checkpoint.
     this.#previousCheckpointTable = table;
     this.#checkpointJob = null;
-    draft.stateGarbage.push({ keys: replacedKeys });
+    draft.obsoleteRecords.push({
+      versions: replacedVersions,
+      remainder: { keys: removalKeys },
+      // The record of a removal has the item's name twice: in its key, and as its content.
+      remainderBytes: removalKeys.reduce((sum, key) => sum + 2 * key.length, 0),
+    });
     draft.callbacks.push(done);
     const state = { ...this.#superblock.state, generation, batch: draft.batch, ...table.tally };
     this.#superblock = { ...this.#superblock, checkpoint, state };

@@ -2,6 +2,7 @@ import { invariant } from '../../machines/assert.ts';
 import type { DiskFailure } from '../runtime/ports.ts';
 import type { Key, Put } from './engine.ts';
 import type { Garbage } from './garbage.ts';
+import type { ObsoleteRecords } from './pinned-records.ts';
 import type { ItemChange } from './table.ts';
 
 export type DiskCallback = (failure: DiskFailure | null) => void;
@@ -34,9 +35,10 @@ export class Draft<V> {
   readonly batch: number;
   /** The callbacks that wait until this batch is durable. */
   readonly callbacks: DiskCallback[] = [];
-  /** The records to remove when the batch is durable. `stateGarbage` must also wait until no reader needs it. */
+  /** The records to remove when the batch is durable. */
   readonly garbage: Garbage[] = [];
-  readonly stateGarbage: Garbage[] = [];
+  /** Records of the state that must also wait until no reader needs them. */
+  readonly obsoleteRecords: ObsoleteRecords[] = [];
   readonly #replacedKeys = new Set<Key>();
   readonly #itemRecords = new Map<Key, V | null>();
   /** The records of the log in this batch, with the indices of their first and last entries. */
@@ -50,11 +52,12 @@ export class Draft<V> {
     this.#itemRecords.set(key, value);
   }
 
-  addChange({ put, garbage }: ItemChange<V>, isRemoval: boolean): void {
+  addChange({ put, replacedVersions }: ItemChange<V>, isRemoval: boolean): void {
     this.put(put);
-    for (const key of garbage) this.#replacedKeys.add(key);
-    // The item was removed and written again in this batch, so its record is not garbage.
-    if (!isRemoval) this.#replacedKeys.delete(put[0]);
+    for (const { key } of replacedVersions) this.#replacedKeys.add(key);
+    if (isRemoval) this.#replacedKeys.add(put[0]);
+    // The item may have been removed earlier in this batch, under the same key.
+    else this.#replacedKeys.delete(put[0]);
   }
 
   /**

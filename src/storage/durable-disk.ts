@@ -14,8 +14,9 @@ import type {
 import { DiskContents } from './contents.ts';
 import { CallbackQueue, type DiskCallback, Draft } from './draft.ts';
 import type { Engine, Key, Put } from './engine.ts';
-import { type Garbage, GarbageQueue } from './garbage.ts';
+import { GarbageQueue } from './garbage.ts';
 import { rangeAfter, STORE_TABLE } from './keys.ts';
+import { PinnedRecords } from './pinned-records.ts';
 import type { Codec } from './records.ts';
 import { findLogRecord, type LogRecord, type RecoveredState } from './recovery.ts';
 import { Scrubber } from './scrubber.ts';
@@ -39,11 +40,10 @@ export class DurableDisk<V> implements Disk {
   readonly #contents: DiskContents<V>;
   readonly #garbageQueue: GarbageQueue<V>;
   readonly #callbacks = new CallbackQueue();
-  /** The open readers, each with the batch whose state it sees. */
-  readonly #batchByReader = new Map<SnapshotReader, number>();
   readonly #chunkTallies = new WeakMap<Checkpoint, Map<string, Tally>>();
-  /** Replaced records of the state, which can be removed when no reader is left that was opened before `batch`. */
-  readonly #garbageHeldByReaders: { readonly batch: number; readonly garbage: readonly Garbage[] }[] = [];
+  readonly #pinnedRecords = new PinnedRecords((garbage) =>
+    this.#failOnCorruption(() => this.#garbageQueue.add(garbage)),
+  );
   /** The superblock of the latest durable batch. */
   #durableSuperblock: Superblock;
   /** The batch that collects writes. */
@@ -139,20 +139,21 @@ export class DurableDisk<V> implements Disk {
     if (checkpoint === null) return null;
     const tallies = this.#chunkTallies.get(checkpoint) ?? new Map();
     this.#chunkTallies.set(checkpoint, tallies);
-    const reader = openState(
+    const reader: SnapshotReader = openState(
       this.#engine,
       this.#codec,
       checkpoint,
       state,
       tallies,
       this.#contents.stringReader,
-      () => {
-        this.#batchByReader.delete(reader);
-        this.#releaseReaderGarbage();
-      },
+      () => this.#pinnedRecords.closeReader(reader),
     );
-    this.#batchByReader.set(reader, state.batch);
+    this.#pinnedRecords.openReader(reader, state.batch);
     return reader;
+  }
+
+  get pinnedBytes(): number {
+    return this.#pinnedRecords.bytes;
   }
 
   readEntry(index: number, term: number): Entry {
@@ -288,10 +289,7 @@ export class DurableDisk<V> implements Disk {
     this.#contents.markCommitted(draft.batch);
     this.#callbacks.add(draft.callbacks, null);
     this.#failOnCorruption(() => this.#garbageQueue.add(draft.immediateGarbage));
-    if (draft.stateGarbage.length > 0) {
-      this.#garbageHeldByReaders.push({ batch: draft.batch, garbage: draft.stateGarbage });
-      this.#releaseReaderGarbage();
-    }
+    for (const records of draft.obsoleteRecords) this.#pinnedRecords.add(draft.batch, records);
   }
 
   /** Runs a change of the contents, and fails the disk if the change finds a corrupt record. */
@@ -312,20 +310,6 @@ export class DurableDisk<V> implements Disk {
     this.#callbacks.add(this.#draft?.callbacks ?? [], failure);
     this.#committingDraft = null;
     this.#draft = null;
-  }
-
-  /** Adds the records that no open reader needs any more to the garbage. */
-  #releaseReaderGarbage(): void {
-    const oldestReadBatch = Math.min(...this.#batchByReader.values());
-    for (
-      let held = this.#garbageHeldByReaders[0];
-      held !== undefined && held.batch <= oldestReadBatch;
-      held = this.#garbageHeldByReaders[0]
-    ) {
-      const { garbage } = held;
-      this.#failOnCorruption(() => this.#garbageQueue.add(garbage));
-      this.#garbageHeldByReaders.shift();
-    }
   }
 }
 

@@ -24,6 +24,7 @@ import {
   versionRange,
   withoutBatch,
 } from './keys.ts';
+import type { ReplacedVersion } from './pinned-records.ts';
 import type { Codec } from './records.ts';
 import { createCorruptionError } from './storage-error.ts';
 import type { StringReader } from './string-reader.ts';
@@ -282,18 +283,19 @@ export function openState<V>(
 type ItemVersion = {
   readonly key: Key;
   readonly fingerprint: number | null;
+  readonly bytes: number;
   /** Earlier versions that the scrubber may not have reached yet. */
-  readonly olderKeys?: readonly Key[];
+  readonly olderVersions?: readonly ReplacedVersion[];
 };
 
 /** The effect of changing an item. */
 export type ItemChange<V> = {
   readonly put: Put<V>;
   /**
-   * The records that can be removed when the change is durable: the replaced version, and for a removal also its own
-   * record.
+   * The records that can be removed when the change is durable. The record of a removal can follow them. If it went
+   * first, an older version would be found again.
    */
-  readonly garbage: readonly Key[];
+  readonly replacedVersions: readonly ReplacedVersion[];
 };
 
 /**
@@ -366,13 +368,15 @@ export class Table<V> {
     if (!isNew) {
       // Moves the item to the end of the map, so that the map is ordered by batch.
       this.#uncommittedVersions.delete(versions.from);
-      this.#uncommittedVersions.set(versions.from, { key, fingerprint });
+      this.#uncommittedVersions.set(versions.from, {
+        key,
+        fingerprint,
+        bytes: this.#measure([key, encoded]),
+      });
     }
-    const garbage =
-      oldVersion === null || oldVersion.key === key ? [] : [...(oldVersion.olderKeys ?? []), oldVersion.key];
-    // The older version must be removed first. Otherwise it would be found again after its removal record is gone.
-    if (value === undefined) garbage.push(key);
-    return { put: [key, encoded], garbage };
+    const replacedVersions =
+      oldVersion === null || oldVersion.key === key ? [] : [...(oldVersion.olderVersions ?? []), oldVersion];
+    return { put: [key, encoded], replacedVersions };
   }
 
   /** Adds an item of a snapshot. There may be millions, so the table does not remember them. */
@@ -409,7 +413,14 @@ export class Table<V> {
     const content = this.#codec.decode(key, value);
     if (content === undefined) throw createCorruptionError(`${describeKey(key)} is corrupt`);
     const fingerprint = isRemoval(content) ? null : this.#codec.fingerprint(value);
-    return { key, fingerprint, olderKeys: versions.flatMap((version) => version?.[0] ?? []) };
+    const olderVersions = versions.flatMap((record) =>
+      record ? [{ key: record[0], bytes: this.#measure(record) }] : [],
+    );
+    return { key, fingerprint, bytes: this.#measure(latestRecord), olderVersions };
+  }
+
+  #measure([key, value]: readonly [key: Key, value: V]): number {
+    return key.length + this.#codec.sizeOf(value);
   }
 
   #addToTally(count: number, fingerprint: number): void {

@@ -7,6 +7,7 @@ import { assign, fromPromise, setup } from 'xstate';
 import { connect } from '../../src/client/index.ts';
 import { adminCommand } from '../../src/server/cli/admin.ts';
 import { startNode } from '../../src/server/index.ts';
+import { BackupReader } from '../../src/server/routes/backup-file.ts';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
@@ -82,11 +83,11 @@ it('a cluster rejects growth before a disk is full, serves all other requests, a
   };
   await expect.poll(() => fillAndRead(small, '/metrics'), PATIENCE).toContain('actorum_disk_full 1\n');
   await expect.poll(() => fillAndRead(large, '/status'), PATIENCE).toMatch(/"warnings":.*the disk of n2/);
-  // The reserve with its margin takes 15 MiB, and the journals up to 8. The other 17 MiB hold 44 values even if the
-  // log still has a copy of each.
+  // The reserve with its margin and the journals take 16 MiB. The other 24 MiB hold 60 values even if the log still
+  // has a copy of each.
   await expect
     .poll(() => fillAndRead(large, '/status').then(() => written.length), PATIENCE)
-    .toBeGreaterThan(40);
+    .toBeGreaterThan(55);
   const fillAndPost = async (path: string, request: object) => {
     await fillAndRead(large, '/status');
     return (await ask(`http://${etcd}`, 'POST', path, JSON.stringify(request))).text;
@@ -114,9 +115,9 @@ it('a cluster rejects growth before a disk is full, serves all other requests, a
   const answers = await Promise.all(deleted.map((path) => ask(small, 'DELETE', path)));
   expect(answers.filter(({ status }) => status !== 200)).toEqual([]);
 
-  // The deleted data frees space without defragmentation, as soon as some real space is left.
-  rmSync(other);
+  // The deleted data frees space without defragmentation, even while the other program has the rest of the disk.
   await expect.poll(async () => (await ask(large, 'PUT', '/kv/more', '1')).status, PATIENCE).toBe(200);
+  rmSync(other);
   const before = availableBytes(root);
   expect(await compact()).toMatchObject({ status: 0 });
   expect(availableBytes(root) - before).toBeGreaterThan(4 * MIB);
@@ -156,6 +157,31 @@ it('a full node frees the space of deleted values whose neighbours remain', asyn
   await expect.poll(readHeadroom, PATIENCE).toBeGreaterThan(MIB);
   await expect.poll(put, PATIENCE).toMatchObject({ status: 200 });
   expect(await ask(url, 'GET', '/kv/kept%2F1%2F3')).toMatchObject({ text: JSON.stringify(value) });
+});
+
+it('a slow backup ends with its reason before it costs the node its writes', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan(['n1']);
+  if (mountSmallDisk(cluster, 'n1', 64) === null) skip('this user may not mount a file system');
+  await cluster.run('n1');
+  await cluster.ready('n1');
+  const url = cluster.url('n1');
+  const writeAll = async (count: number) => {
+    for (let key = 0; key < count; key += 1)
+      await expect.poll(() => ask(url, 'PUT', `/kv/${key}`, VALUE), PATIENCE).toMatchObject({ status: 200 });
+  };
+  // The socket's buffers take only a part of the data, and the disk has no space for a second copy.
+  await writeAll(130);
+  const backup = await sendPlainly(`${url}/backup`);
+  await writeAll(130);
+  await expect.poll(() => cluster.log('n1'), PATIENCE).toContain('n1 has ended a backup');
+  await writeAll(20);
+
+  const reader = new BackupReader();
+  const readBackup = async () => {
+    for await (const chunk of backup) reader.take(chunk);
+  };
+  await expect(readBackup()).rejects.toThrow(/incomplete: n1 has ended a backup.*read the backup faster/);
+  expect((await ask(url, 'GET', '/backup')).text).toMatch(/\n\{"sha256":"\w+"\}\n$/);
 });
 
 it('a compaction removes a deleted value from the state, although its neighbours remain', async () => {

@@ -30,6 +30,7 @@ export class MemoryNode implements ServedNode {
   readonly clockSkewMs = 0;
   readonly notices = NEVER;
   readonly interruptions = NEVER;
+  readonly backupAborts = NEVER;
   readonly measurements = NEVER;
   readonly #items = new StateItems();
   readonly keys: KeyStore;

@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Json } from '../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
@@ -8,6 +9,7 @@ import { ChecksumCodec } from '../../src/storage/records.ts';
 import { decodeBytes } from '../../src/wire/packing.ts';
 import { CrashEngine } from '../support/crash-engine.ts';
 import { start, toChanges } from '../support/disk-model.ts';
+import { MORE } from '../support/more.ts';
 
 const at = (index: number): Checkpoint => ({
   index,
@@ -133,7 +135,7 @@ describe('a checkpoint that takes many commits', () => {
     disk.write({ type: 'persist', hardState: { term: 2, votedFor: null }, log: null });
     disk.sync(() => {});
     finish(engine);
-    expect(engine.records.size).toBe(records - MANY - 10);
+    expect(engine.records.size).toBe(records - MANY);
     expect(shown(disk.openSnapshot())).toEqual({ new: MANY - 10, newer: 10 });
   });
 
@@ -156,6 +158,56 @@ describe('a checkpoint that takes many commits', () => {
     expect(shown(disk.openSnapshot())).toEqual({ theirs: 5 });
     expect([...engine.keys('S', 'T')]).toHaveLength(5);
   });
+});
+
+it('each reader keeps its own version of every item, and no others', () => {
+  const name = fc.constantFrom('a', 'b', 'c');
+  const command = fc.oneof(
+    { weight: 2, arbitrary: fc.uniqueArray(fc.tuple(name, fc.boolean()), { selector: ([name]) => name }) },
+    fc.constant('open' as const),
+    fc.nat(3),
+  );
+  const property = fc.property(fc.array(command, { maxLength: 30, size: 'max' }), (commands) => {
+    const engine = new CrashEngine();
+    const disk = begin(engine);
+    const entries = Array(commands.length + 1).fill({ term: 1, op: null, origin: null, number: 0, bytes: 1 });
+    disk.write({ type: 'persist', hardState: null, log: { from: 1, entries } });
+    disk.sync(() => {});
+    disk.checkpoint(at(1), [], () => {});
+    finish(engine);
+    const latest = new Map<string, string>();
+    const readers: { readonly reader: SnapshotReader; readonly state: ReadonlyMap<string, string> }[] = [];
+    const open = () => ({ reader: disk.openSnapshot() as SnapshotReader, state: new Map(latest) });
+    for (const [i, command] of commands.entries()) {
+      if (command === 'open') readers.push(open());
+      else if (typeof command === 'number') readers.splice(command, 1)[0]?.reader.close();
+      else {
+        const changes = command.map(([name, isKept]) => ({
+          name,
+          value: isKept ? `${name}${i}`.padEnd(1000) : undefined,
+        }));
+        for (const { name, value } of changes)
+          value === undefined ? latest.delete(name) : latest.set(name, value);
+        disk.checkpoint(at(i + 2), changes, () => {});
+      }
+      disk.markGarbage();
+      finish(engine);
+      const current = open();
+      for (const { reader, state } of [...readers, current])
+        expect(new Map([...reader.readAll()].flat())).toEqual(state);
+      current.reader.close();
+      const pinnedValues = new Set(readers.flatMap(({ state }) => [...state.values()]));
+      for (const value of latest.values()) pinnedValues.delete(value);
+      const storedCount = [...engine.range('S', 'T')].filter(([, record]) => record.length > 1000).length;
+      expect(storedCount).toBe(latest.size + pinnedValues.size);
+      expect(disk.pinnedBytes).toBeGreaterThanOrEqual(1000 * pinnedValues.size);
+    }
+    for (const { reader } of readers) reader.close();
+    disk.markGarbage();
+    finish(engine);
+    expect([[...engine.keys('S', 'T')].length, disk.pinnedBytes]).toEqual([latest.size, 0]);
+  });
+  fc.assert(property, { numRuns: 100 * MORE });
 });
 
 describe('a snapshot that is being sent', () => {

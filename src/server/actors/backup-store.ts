@@ -4,6 +4,11 @@ import type { StoreResponse } from './actor-service.ts';
 /** The contents of a backup, as a sequence of pages. Each page is a list of JSON-encoded records, and may be empty. */
 export type BackupPages = Iterable<readonly string[]> | AsyncIterable<readonly string[]>;
 
+/** Thrown by `BackupPages` when the store has closed the snapshot early. The client gets the message. */
+export class BackupAbortedError extends Error {
+  override readonly name = 'BackupAbortedError';
+}
+
 export type BackupHeader = {
   /** The cluster format at the time of the snapshot. */
   readonly version: number;

@@ -2,16 +2,16 @@ import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
 import { parseJson } from '../../../machines/json.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
-import { wallMs, yieldToEventLoop } from '../../host/clock.ts';
+import { pause, wallMs, yieldToEventLoop } from '../../host/clock.ts';
 import { chooseUnusedIndex } from '../../replica/raft/backup.ts';
 import { type ClusterFormat, describeWriter, isSupported } from '../../wire/format.ts';
 import { isRestoreOperation } from '../../wire/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../../wire/values.ts';
-import type { BackupStore } from '../actors/backup-store.ts';
+import { BackupAbortedError, type BackupStore } from '../actors/backup-store.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { failure } from '../http/route-helpers.ts';
 import { HttpError, malformed, unavailable } from '../util/http-error.ts';
-import { formatBackup } from './backup-file.ts';
+import { formatAbort, formatBackup } from './backup-file.ts';
 
 /** The `/backup` and `/restore` routes, which serve the commands `actorum backup` and `actorum restore`. */
 
@@ -22,6 +22,8 @@ import { formatBackup } from './backup-file.ts';
 const MAX_BACKUPS = 4;
 /** A backup is aborted if its client reads nothing for this long. */
 const IDLE_MS = 60_000;
+/** The time for the client of an aborted backup to read the reason. A broken connection may discard its last data. */
+const ABORT_LINGER_MS = 2000;
 /**
  * The maximum body size of one `/restore` request. It is small enough to fit in one message between nodes, and large
  * enough for the largest possible actor as escaped JSON.
@@ -52,9 +54,17 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore, format
       const sent = store.backup(async (header, pages) => {
         async function* pieces() {
           if (request.method === 'HEAD') return;
-          for await (const piece of formatBackup({ ...header, time: wallMs() }, pages)) {
-            yield piece;
-            await yieldToEventLoop();
+          try {
+            for await (const piece of formatBackup({ ...header, time: wallMs() }, pages)) {
+              yield piece;
+              await yieldToEventLoop();
+            }
+          } catch (error) {
+            if (error instanceof BackupAbortedError) {
+              yield formatAbort(error.message);
+              await pause(ABORT_LINGER_MS);
+            }
+            throw error;
           }
         }
         // Log it before the first byte, because a client can keep a part of a backup.

@@ -215,6 +215,26 @@ export class HealthMonitor {
     return this.#findQuorumLimit(this.#ownDeletionLimit(), (report) => report.deletionLimit)?.limit;
   }
 
+  /**
+   * Whether deleted values take more space than some member has left, and each such member can record a further purge
+   * now. A purge leaves half of a member's limit to the deletions of clients. The member takes a checkpoint beyond that.
+   */
+  get isPurgeDue(): boolean {
+    const { id: self, replica, heapBytes } = this.#host;
+    const { unpurgedBytes, deletedBytes } = replica.state.keys;
+    let isNeeded = false;
+    for (const id of [self, ...replica.raft.snapshot.context.peers]) {
+      const { disk, deletionLimit = 0, lacksRoomForDeletions } = this.#reportOf(id) ?? {};
+      // A member that takes no checkpoints must not delay the purge for the others.
+      const takesCheckpoints = !lacksRoomForDeletions && !this.#lagging.some((member) => member.id === id);
+      if (!disk || unpurgedBytes <= disk.roomBytes || !takesCheckpoints) continue;
+      if (deletionLimit - deletedBytes.totalBytes < limitDeletions(decodeDiskUse(disk), heapBytes) / 2)
+        return false;
+      isNeeded = true;
+    }
+    return isNeeded;
+  }
+
   /** Returns the fullest disk of the majority that has the most space; null if no member has a disk. */
   findLimitingDisk(): MemberDisk | null {
     const own = this.#host.disk?.use;
@@ -294,6 +314,11 @@ export class HealthMonitor {
       replica.unsavedBytes <= MAX_UNSAVED.log * heapBytes;
     if (fits || !this.lacksSpaceForDeletions) return;
     replica.halt(describeLackOfSpace(id, 'and its changes do not fit in its memory'));
+  }
+
+  /** The latest measurement of this node's disk; undefined without a data directory. */
+  get ownDisk(): DiskUse | undefined {
+    return this.#host.disk?.use;
   }
 
   /** Measures this node's disk now; undefined without a data directory. */

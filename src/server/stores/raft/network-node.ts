@@ -16,6 +16,7 @@ import { FAILURE_DETECTOR_TIMERS, type Ports, type Timers } from '../../../runti
 import type { DiskUse } from '../../../storage/files/disk-space.ts';
 import { createDivergenceError } from '../../../storage/storage-error.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
+import { formatBytes } from '../../../util/format.ts';
 import { LIN_KV } from '../../../wire/codec.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
@@ -79,11 +80,8 @@ const REQUEST_MS = 5000;
 const POLL_MS = 50;
 /** A history of keys up to this size stays even on a full disk. */
 const KEPT_HISTORY_BYTES = 256 * 1024;
-/**
- * A purge waits for a checkpoint when it has used this share of the free space. Later blocks then reuse the pages of
- * earlier ones. A file that had grown into the rest of the reserve would leave the disk full.
- */
-const PURGE_SHARE = 1 / 16;
+/** Backups may keep this much replaced data even on a full disk. */
+const KEPT_PINNED_BYTES = 1024 * 1024;
 /** How long a purge waits for a checkpoint to free space. */
 const PURGE_STALL_MS = 30_000;
 /** At shutdown, the maximum time to wait for a checkpoint that saves the next start much work. */
@@ -203,6 +201,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#health.countApplied(bytes);
       this.#gate.countApplied(bytes);
       this.#freeHistory();
+      this.#freePinnedRecords();
       const index = this.replica.state.revision;
       for (const waiting of this.#waiting)
         if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
@@ -244,6 +243,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#compactor?.tick(this.#options.heapBytes ?? HEAP_BYTES);
       if (this.#compactor !== null) this.#watchScrubs();
       this.#freeHistory();
+      this.#freePinnedRecords();
       this.#freeValues();
     });
   }
@@ -270,14 +270,28 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     });
   }
 
-  /** Purges deleted values while they take more space than the majority has left. */
+  /**
+   * A backup or a scrub keeps the data that is replaced while it runs. Ends them when that takes more space than this
+   * node has left.
+   */
+  #freePinnedRecords(): void {
+    const { pinnedBytes = 0 } = this.#options.storage.disk;
+    if (pinnedBytes <= KEPT_PINNED_BYTES) return;
+    const disk = this.#health.ownDisk;
+    if (disk === undefined || pinnedBytes <= disk.headroomBytes) return;
+    this.#scrubber.end();
+    if (!this.backupAborts.observed) return;
+    const text =
+      `${this.id} has ended a backup, because the data that was replaced during it takes more than the ` +
+      `${formatBytes(disk.headroomBytes)} that its disk has left; read the backup faster, repeat it under less load, or enlarge the disk`;
+    emit(this.#streams.notices, { kind: 'disk full', text });
+    emit(this.backupAborts, text);
+  }
+
+  /** Purges deleted values while they take more space than a member has left. */
   #freeValues(): void {
     const from = this.#nextPurgedBlock;
-    const disk = this.#health.findLimitingDisk()?.disk;
-    if (from === null || disk === undefined || this.status().role !== 'leader') return;
-    const { unpurgedBytes, deletedBytes } = this.keys;
-    if (unpurgedBytes <= disk.headroomBytes || deletedBytes.unsavedBytes > PURGE_SHARE * disk.freeBytes)
-      return;
+    if (from === null || this.status().role !== 'leader' || !this.#health.isPurgeDue) return;
     this.#nextPurgedBlock = null;
     this.serve({ type: 'purge', from }, 0, ({ outcome }) => {
       const next = outcome.type === 'purge_ok' ? outcome.next : from;

@@ -105,8 +105,9 @@ export class ClusterNode implements NodeCore {
   /** The reason why the node rejects all requests, such as a disk failure. Null while the node is healthy. */
   failure: string | null = null;
   readonly failures: Observable<string>;
-  /** Never emits here; see `ServedNode`. */
+  /** These two never emit here; see `ServedNode`. */
   readonly interruptions = new Subject<string>();
+  readonly backupAborts = new Subject<string>();
   readonly #ports: ClusterPorts;
   /** Emits when a snapshot or a restore has replaced the state. */
   readonly #resets = new Subject<null>();

@@ -84,6 +84,8 @@ export type ServedNode = {
   readonly notices: Observable<Notice>;
   /** Emits the reason why open streams must end: about once a second while `findStreamObstacle` returns one. */
   readonly interruptions: Observable<string>;
+  /** Emits the reason why running backups must close their snapshots at once. */
+  readonly backupAborts: Observable<string>;
   status(): NodeStatus;
   health(): ClusterHealth;
   /** Whether the cluster refuses new data, because no majority has disk space for it. */
