@@ -1,5 +1,7 @@
 import type { Json } from '../../machines/json.ts';
 import { type Bytes, ENCODINGS, type Encoding } from '../../machines/keys/values.ts';
+import { isBytes } from './key-bytes.ts';
+import { fromJsonBytes, toJsonBytes } from './packing.ts';
 
 /** A `KeyState` in checkpoints and snapshots. With a `valueId`, the value is stored apart, and null here. */
 export type KeyItem =
@@ -15,14 +17,14 @@ export type KeyItem =
 type BasicFields = [written: number, value: Json, created: number, version: number];
 
 /**
- * Neighbouring keys with their items, in ascending order. A page is one string, so it is stored, sent and cached
+ * Neighbouring keys with their items, in ascending order. A page is one string of bytes, so it is stored, sent and cached
  * without being parsed, and the garbage collector sees one object for dozens of keys. Each record is:
  *
  *     recordLength keyLength key written created version form [leaseLength lease] (valueId valueBytes | value)
  *
  * Numbers are varints with one code unit for each byte, and `recordLength` counts the units after it.
  */
-export type KeyPage = string;
+export type KeyPage = Bytes;
 
 /** The low bits of `form` are 0 for no encoding, or else its position in `ENCODINGS` plus 1. */
 const ENCODING_MASK = 0b111;
@@ -30,6 +32,8 @@ const HAS_LEASE = 1 << 3;
 const HAS_VALUE_ID = 1 << 4;
 /** `value` is JSON text. Without this flag, it is the string itself. */
 const IS_JSON = 1 << 5;
+/** `value` is JSON text in UTF-8. A single wider character would double the memory of its whole page. */
+const IS_UTF8 = 1 << 6;
 
 /** From this length on, V8's slices refer to the original string. */
 const MIN_SHARED_SLICE = 13;
@@ -45,10 +49,11 @@ export function encodeRecord(key: Bytes, item: KeyItem): KeyPage {
   if (valueId !== undefined) {
     form |= HAS_VALUE_ID;
     tail += encodeVarint(valueId) + encodeVarint(valueBytes);
-  } else if (typeof value === 'string') tail += value;
-  else {
-    form |= IS_JSON;
-    tail += JSON.stringify(value);
+  } else {
+    const text = typeof value === 'string' ? value : JSON.stringify(value);
+    if (!isBytes(text)) form |= IS_UTF8;
+    else if (typeof value !== 'string') form |= IS_JSON;
+    tail += form & IS_UTF8 ? toJsonBytes(value) : text;
   }
   const counters = encodeVarint(written) + encodeVarint(created) + encodeVarint(version);
   const record = encodeVarint(key.length) + key + counters + encodeVarint(form) + tail;
@@ -60,6 +65,11 @@ function encodeVarint(value: number): string {
   let rest = value;
   for (; rest >= 128; rest = Math.floor(rest / 128)) units += String.fromCharCode(128 + (rest % 128));
   return units + String.fromCharCode(rest);
+}
+
+function decodeValue(text: Bytes, form: number): Json {
+  if (form & IS_UTF8) return fromJsonBytes(text);
+  return form & IS_JSON ? (JSON.parse(text) as Json) : text;
 }
 
 /** Reads the records of a page, which are numbered from 0. */
@@ -126,7 +136,7 @@ export class PageReader {
     if (form & HAS_VALUE_ID)
       return [written, null, created, version, lease, encoding, this.#readVarint(), this.#readVarint()];
     const text = this.#readString(this.offsetOf(record + 1) - this.#position);
-    const value = form & IS_JSON ? (JSON.parse(text) as Json) : text;
+    const value = decodeValue(text, form);
     if (lease === null && encoding === null) return [written, value, created, version];
     return [written, value, created, version, lease, encoding];
   }

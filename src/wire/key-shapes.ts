@@ -37,7 +37,7 @@ export function isKeyItem(item: unknown): boolean {
 
 /** Whether this is a `KeyPage` whose keys ascend from `start` on. */
 export function isKeyPage(page: unknown, start: string): boolean {
-  if (typeof page !== 'string') return false;
+  if (typeof page !== 'string' || !isBytes(page)) return false;
   try {
     const reader = new PageReader(page);
     let lowestKey = start;

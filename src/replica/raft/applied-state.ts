@@ -5,13 +5,13 @@ import { REPEATED_BYTES } from '../../../machines/raft/settings.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
-import type { Sliced } from '../../util/sliced.ts';
+import { costOf, type Sliced } from '../../util/sliced.ts';
 import { BLOCKED } from './apply-queue.ts';
-import { estimateSize, isCorruption, unlessCorrupt } from './state-items.ts';
+import { estimateSize, isCorruption } from './state-items.ts';
 import type { ReplicatedState } from './state-machine.ts';
 
-/** When a checkpoint is loaded, this many bytes are verified up front. The rest is verified in the background. */
-const EAGERLY_VERIFIED_BYTES = 4 * 1024 * 1024;
+/** When a checkpoint is loaded, this much of it is verified up front. The rest is verified in the background. */
+const EAGER_VERIFICATION = { chunks: 32, chunkBytes: 128 * 1024 } as const;
 
 /** While a snapshot is read, memory holds the key of each replaced record, and about this many additional bytes. */
 const PINNED_RECORD_BYTES = 100;
@@ -198,22 +198,38 @@ export class AppliedState {
     return this.#catchCorruption(() => loadEntries(this.#disk, firstIndex, entries));
   }
 
-  /** Replaces the in-memory state with the checkpoint on disk. */
-  restore(checkpoint: Checkpoint): void {
+  /**
+   * Replaces the in-memory state with the checkpoint on disk.
+   * @throws StorageError if that is corrupt. The node has then stopped
+   */
+  *restore(checkpoint: Checkpoint): Sliced {
     // Nothing to do if this checkpoint, or a newer one, has already been restored.
     if (checkpoint.index <= this.#restoredIndex) return;
-    this.#catchCorruption(() => {
+    const reader = yield* this.#openVerified(checkpoint);
+    yield* this.state.load(reader);
+    this.appliedBytes = 0;
+    this.#restoredIndex = reader.checkpoint.index;
+  }
+
+  /** Opens the checkpoint on disk, and verifies its beginning. */
+  *#openVerified(checkpoint: Checkpoint): Sliced<SnapshotReader> {
+    try {
       const reader = this.#disk.openSnapshot();
       invariant(
         reader !== null && reader.checkpoint.index >= checkpoint.index,
         'the disk holds what was installed',
         () => ({ checkpoint, holds: reader?.checkpoint }),
       );
-      reader.read(null, EAGERLY_VERIFIED_BYTES);
-      unlessCorrupt(() => this.state.restore(reader));
-      this.appliedBytes = 0;
-      this.#restoredIndex = reader.checkpoint.index;
-    });
+      const { chunks, chunkBytes } = EAGER_VERIFICATION;
+      let { next } = reader.read(null, chunkBytes);
+      for (let count = 1; count < chunks && next !== null; count += 1) {
+        yield costOf(chunkBytes);
+        ({ next } = reader.read(next, chunkBytes));
+      }
+      return reader;
+    } catch (error) {
+      throw this.state.items.reportCorruption(error);
+    }
   }
 
   /**

@@ -22,7 +22,7 @@ import type { Result, Submission } from '../../../machines/requests/events.ts';
 import { adminEventOf } from '../../../machines/requests/forwarding.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
-import type { Sliced } from '../../util/sliced.ts';
+import { runToEnd, type Sliced } from '../../util/sliced.ts';
 import { impossibleMessageNotice, logLossNotices, recoveryHint, recoveryNotice } from '../notices.ts';
 import type { NodeStreams, ReplicaOptions } from '../replica.ts';
 import { AppliedState, type SnapshotProgress } from './applied-state.ts';
@@ -220,8 +220,8 @@ export class RaftReplica {
   }
 
   start(): void {
-    const { restored } = this.#raftInput;
-    if (restored?.checkpoint != null) this.#appliedState.restore(restored.checkpoint);
+    const checkpoint = this.#raftInput.restored?.checkpoint;
+    if (checkpoint != null) unlessCorrupt(() => runToEnd(this.#appliedState.restore(checkpoint)));
     if (this.#isStopped) return;
     this.#followIncarnation();
     this.#raftCore.start(this.#raftInput);
@@ -483,7 +483,7 @@ export class RaftReplica {
       case 'snapshot.end':
         return this.#appliedState.endTransfer(effect.to);
       case 'state.restore':
-        return this.#applyQueue.addCallback(() => this.#restore(effect.checkpoint));
+        return this.#applyQueue.add(this.#restore(effect.checkpoint));
       case 'reads.confirmed': {
         const { context } = this.raft.snapshot;
         return this.#applyQueue.addCallback(() =>
@@ -508,8 +508,8 @@ export class RaftReplica {
     }
   }
 
-  #restore(checkpoint: Checkpoint): void {
-    this.#appliedState.restore(checkpoint);
+  *#restore(checkpoint: Checkpoint): Sliced {
+    yield* this.#appliedState.restore(checkpoint);
     this.#followIncarnation();
     emit(this.#streams.applied, { index: this.state.appliedIndex, entries: [] });
   }

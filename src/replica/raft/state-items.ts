@@ -251,6 +251,14 @@ export class StateItems {
     this.#checkpoint = { reader: checkpoint, referenceCount: 1 };
   }
 
+  /** Returns the items of a checkpoint that `reset` will take later. */
+  preview(checkpoint: SnapshotReader): ItemReader {
+    const items = new StateItems(1);
+    items.onCorruption = this.onCorruption;
+    items.reset(checkpoint);
+    return items;
+  }
+
   /** Discards all in-memory changes, and replaces the items with those in the checkpoint. */
   reset(checkpoint: SnapshotReader): void {
     this.#version += 1;

@@ -226,6 +226,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
 }
 
 function hashOf({ node }: SimulatedHost): number | undefined {
+  node?.raftReplica?.state.keys.validate();
   const items = node?.raftReplica?.state.items.freeze();
   const hash = items && runToEnd(hashState(items));
   items?.close();

@@ -133,7 +133,7 @@ describe('the applied state', () => {
           first.state.checkpoint(at(index));
         }
         const second = stateOn(disk);
-        second.state.restore(at(index));
+        runToEnd(second.state.restore(at(index)));
         expect(second.registers.values()).toEqual(first.registers.values());
         expect(second.registers.appliedIndex).toBe(index);
         // Entries in the checkpoint are not applied again. New entries are applied with the same outcome.
@@ -261,11 +261,11 @@ describe('the applied state', () => {
     apply(other.state, 1, [1, 2, 3, 4, 5].map(write));
     other.state.checkpoint(at(5));
     const { state, registers } = stateOn(disk);
-    state.restore(at(3));
+    runToEnd(state.restore(at(3)));
     expect(registers.appliedIndex).toBe(5);
     // The snapshot contains the entries up to 5, and not the later ones.
     expect(apply(state, 4, [4, 5].map(write))).toEqual([]);
-    state.restore(at(5));
+    runToEnd(state.restore(at(5)));
     expect(apply(state, 6, [write(6)])).toHaveLength(1);
     expect(disk.open).toBe(2);
   });

@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
@@ -11,7 +12,7 @@ import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import type { DurableDisk } from '../../../src/storage/durable-disk.ts';
 import { Prng } from '../../../src/util/prng.ts';
-import { runToEnd } from '../../../src/util/sliced.ts';
+import { runToEnd, SLICE_COST } from '../../../src/util/sliced.ts';
 import { encodeRecord } from '../../../src/wire/key-page.ts';
 import { isStateItem } from '../../../src/wire/state-items.ts';
 import { CrashEngine } from '../../support/crash-engine.ts';
@@ -25,11 +26,14 @@ const HISTORY_BYTES = 20_000;
 
 /** A state on a disk with real records. */
 class Replica {
-  state = new ReplicatedState(undefined, undefined, HISTORY_BYTES);
+  state: ReplicatedState;
+  readonly #historyBytes: number;
   readonly #engine = new CrashEngine();
   readonly #disk: DurableDisk<Uint8Array>;
 
-  constructor() {
+  constructor(historyBytes = HISTORY_BYTES) {
+    this.#historyBytes = historyBytes;
+    this.state = new ReplicatedState(undefined, undefined, historyBytes);
     const result = start(this.#engine);
     this.#commitAll();
     this.#disk = result.opened?.disk as DurableDisk<Uint8Array>;
@@ -46,15 +50,17 @@ class Replica {
     return this.state.apply(number, [entry])[0]?.outcome;
   }
 
-  checkpoint({ restarts }: { readonly restarts: boolean }): void {
+  checkpoint({ restarts }: { readonly restarts: boolean }): SnapshotReader {
     const { appliedIndex: index, membership } = this.state;
     this.#disk.sync(() => {});
     this.#disk.checkpoint({ index, term: 1, membership }, this.state.takeChanges(), () => {});
     this.#commitAll();
     const reader = this.#disk.openSnapshot() as SnapshotReader;
-    if (!restarts) return this.state.items.switchToCheckpoint(reader);
-    this.state = new ReplicatedState(undefined, undefined, HISTORY_BYTES);
-    this.state.restore(reader);
+    if (restarts) {
+      this.state = new ReplicatedState(undefined, undefined, this.#historyBytes);
+      this.state.restore(reader);
+    } else this.state.items.switchToCheckpoint(reader);
+    return reader;
   }
 
   hash(): number {
@@ -117,6 +123,7 @@ it.each(Array.from({ length: MORE }, (_, i) => i + 1))(
       }
       if (entry > 1 && prng.chance(0.3)) restarted.checkpoint({ restarts: prng.chance(0.7) });
       for (const replica of [steady, restarted]) replica.apply(transactionOf(...steps));
+      restarted.state.keys.validate();
       const range = rangeOfPrefix(`${prng.below(30)}`);
       const count = [...model.keys()].filter((key) => isInRange(range, key)).length;
       const query = restarted.state.keys.query(transactionOf({ type: 'get', range, returns: 'count' }));
@@ -136,6 +143,100 @@ it.each(Array.from({ length: MORE }, (_, i) => i + 1))(
     expect([restarted.listStoredValues().length, keys.unpurgedBytes]).toEqual([largeValues.length, 0]);
   },
 );
+
+it('a few keys with large values return their own values, however often the store becomes empty', () => {
+  const key = fc.constantFrom('a', 'b', 'c');
+  const command = fc.oneof(
+    {
+      weight: 4,
+      arbitrary: fc.record({ key, length: fc.constantFrom(600, 30_000, 70_000), isJson: fc.boolean() }),
+    },
+    { weight: 3, arbitrary: fc.record({ deletes: fc.constantFrom('a', 'b', '', '') }) },
+    {
+      weight: 3,
+      arbitrary: fc.constantFrom('drop history', 'drop history', 'purge', 'checkpoint', 'restart'),
+    },
+  );
+  const property = fc.property(fc.array(command, { maxLength: 30, size: 'max' }), (commands) => {
+    const replica = new Replica();
+    const model = new Map<string, Json>();
+    for (const [i, command] of commands.entries()) {
+      if (typeof command === 'string') {
+        replica.apply(
+          command === 'drop history'
+            ? { type: 'compact', revision: 'all' }
+            : command === 'purge'
+              ? { type: 'purge', from: 0 }
+              : transactionOf(),
+        );
+        if (command === 'checkpoint' || command === 'restart')
+          replica.checkpoint({ restarts: command === 'restart' });
+      } else if ('deletes' in command) {
+        replica.apply(
+          transactionOf({ type: 'delete', range: rangeOfPrefix(command.deletes), returnsPrevious: false }),
+        );
+        for (const key of model.keys()) if (key.startsWith(command.deletes)) model.delete(key);
+      } else {
+        const text = `value ${i}`.padEnd(command.length);
+        model.set(command.key, command.isJson ? { text } : text);
+        replica.apply({ type: 'write', key: command.key, value: model.get(command.key) as Json });
+      }
+      replica.state.keys.validate();
+      for (const key of ['a', 'b', 'c'])
+        expect(replica.state.readLocal(key).value).toEqual(model.get(key) ?? null);
+    }
+  });
+  fc.assert(property, { numRuns: 60 * MORE });
+});
+
+it('pages stay a third full while keys are deleted or their values shrink', () => {
+  const prng = new Prng(1);
+  const replica = new Replica();
+  const keys = Array.from({ length: 4000 }, (_, i) => `key${10_000 + i}`);
+  for (const key of keys) replica.apply({ type: 'write', key, value: 'x'.repeat(400) });
+  for (const key of prng.shuffled(keys))
+    replica.apply(
+      prng.chance(0.6) ? { type: 'delete', key } : { type: 'write', key, value: 'x'.repeat(100) },
+    );
+  replica.state.keys.validate();
+  const lengths = Array.from(replica.state.items.scan<PageItem>('page/'), ([, [, page]]) => page.length);
+  expect(Math.min(...lengths)).toBeGreaterThan(2600);
+});
+
+it('a checkpoint is loaded in slices, while readers still see the earlier state', () => {
+  const replica = new Replica(HISTORY_BYTES * 1000);
+  for (let i = 0; i < 8000; i += 1)
+    replica.apply({ type: 'write', key: `key${i}`, value: 'x'.repeat(i % 2 === 0 ? 600 : 400) });
+  const reader = replica.checkpoint({ restarts: false });
+  const receiver = new ReplicatedState(undefined, undefined, HISTORY_BYTES * 1000);
+  let scannedCount = 0;
+  const work = receiver.load({
+    ...reader,
+    *scan(prefix, from) {
+      for (const item of reader.scan(prefix, from)) {
+        scannedCount += 1;
+        yield item;
+      }
+    },
+  });
+  const costs: number[] = [];
+  for (const cost of work) {
+    costs.push(cost);
+    expect([receiver.appliedIndex, receiver.keys.count, receiver.readLocal('key0').value]).toEqual([
+      0,
+      0,
+      null,
+    ]);
+  }
+  // Each item of the history, of the index and of the usage of blocks has a pause of its own.
+  expect(costs.length).toBeGreaterThanOrEqual(scannedCount - 5);
+  expect(Math.max(...costs)).toBeLessThan(SLICE_COST / 4);
+  expect([receiver.keys.count, receiver.keys.history.bytes]).toEqual([
+    8000,
+    replica.state.keys.history.bytes,
+  ]);
+  receiver.keys.validate();
+});
 
 it('overwritten values take at most about twice the space of the current ones', () => {
   const prng = new Prng(1);
@@ -179,11 +280,11 @@ it('each page is in one group of the index when a group is removed or added', ()
   const key = name.slice('page-index/'.length).padEnd(4, '0');
   runToEnd(keys.apply({ type: 'delete', key }, 501));
   keys.flush();
-  keys.reload();
+  keys.reload(runToEnd(keys.loadIndexes(items)));
   expect([items.get(name), keys.count]).toEqual([undefined, 499]);
   runToEnd(keys.apply({ type: 'write', key, value: 1 }, 502));
   keys.flush();
-  keys.reload();
+  keys.reload(runToEnd(keys.loadIndexes(items)));
   expect([items.get(name), keys.count]).toEqual([expect.any(Array), 500]);
 });
 

@@ -6,12 +6,10 @@ import { membershipOf } from '../../../machines/raft/membership.ts';
 import { HISTORY_BYTES } from '../../../src/replica/raft/keys/history.ts';
 import { INLINE_BYTES } from '../../../src/replica/raft/keys/key-items.ts';
 import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
-import type { PageItem } from '../../../src/replica/raft/keys/pages.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 import { advance, runToEnd, type Sliced } from '../../../src/util/sliced.ts';
-import { PageReader } from '../../../src/wire/key-page.ts';
 
 const ALL = rangeOfPrefix('');
 const PAGE_KEYS = 4;
@@ -71,7 +69,7 @@ class Store {
         }
       },
     });
-    this.keys.reload();
+    this.keys.reload(runToEnd(this.keys.loadIndexes(this.items)));
     namesRead.length = 0;
   }
 
@@ -136,6 +134,7 @@ it('a read returns the state at its revision, whatever is written between its sl
     const apply = ([steps, reloads]: [Step[], boolean]) => {
       store.write(...steps);
       if (reloads) store.reload();
+      store.keys.validate();
       return { revision: store.keys.revision, state: [...store.keys.scan(ALL)] };
     };
     const past = before.map(apply);
@@ -151,8 +150,6 @@ it('a read returns the state at its revision, whatever is written between its sl
       apply(entry);
     }
     expect(runToEnd(work)).toMatchObject({ results: cases.map(({ state, step }) => evaluate(state, step)) });
-    for (const [, [, page]] of store.items.scan<PageItem>('page/'))
-      expect(new PageReader(page).count).toBeLessThanOrEqual(PAGE_KEYS);
   });
   fc.assert(property);
 });

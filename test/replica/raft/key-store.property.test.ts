@@ -84,6 +84,7 @@ it('the key history keeps all recent changes within its size limit, and is uncha
       expect(isKeyOperation(op)).toBe(true);
       const outcome = apply(steady, op);
       expect(apply(restarted, op)).toEqual(outcome);
+      restarted.keys.validate();
       states.push([...steady.keys.scan(ALL)]);
       if (outcome?.type === 'error') expect(states.at(-1)).toEqual(states.at(-2));
       if (!restarts) continue;

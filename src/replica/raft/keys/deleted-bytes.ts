@@ -11,6 +11,10 @@ const PAGE_BYTES = 4096;
 const KEY_COPIES_ON_DISK = 4;
 /** For a long key, memory is scarcer: several lists hold a copy, with up to two bytes for each character. */
 const HEAP_BYTES_PER_CHARACTER = 24;
+/** The pages that one entry changes stay in memory until the next checkpoint. They may take this share of its limit. */
+const PAGES_SHARE = 1 / 4;
+/** Pages up to this total size fit into any heap. On a full disk, they need not leave the rest of the limit unused. */
+const NEGLIGIBLE_PAGES_BYTES = 1024 * 1024;
 /** The size of a record without the name of its actor. */
 const RECORD_OVERHEAD_BYTES = 48;
 /** Deletions below this share of the heap are not worth a checkpoint that later entries wait for. */
@@ -38,6 +42,10 @@ export class DeletedBytes {
 
   constructor(items: StateItems) {
     this.#items = items;
+  }
+
+  get totalBytes(): number {
+    return this.#totalBytes;
   }
 
   /** The total as of this node's latest durable checkpoint. */
@@ -80,18 +88,24 @@ export class DeletedBytes {
 
   /**
    * Returns a function that takes each key that one entry deletes, and reports whether all so far are within the limit.
-   * @param estimatePage returns the further space that the page of a key needs
+   * @param measurePage returns the size of a key's page, the first time that the entry changes it
    */
   createBudget(
     { deletionLimit = Number.POSITIVE_INFINITY }: Stamps,
-    estimatePage: (key: string) => number = () => 0,
+    measurePage: (key: string) => number = () => 0,
   ): (key: string) => boolean {
-    let totalBytes = this.#totalBytes;
+    const availableBytes = deletionLimit - this.#totalBytes;
+    let removalBytes = 0;
+    let changedPagesBytes = 0;
     return (key) => {
       // The last key needs only its disk space, so that a full disk allows the deletion of any single key.
-      const fits = totalBytes + estimateDiskSpace(key) <= deletionLimit;
-      totalBytes += estimateRemoval(key) + estimatePage(key);
-      if (fits && Number.isFinite(deletionLimit)) this.#haltIfTooLarge(totalBytes - this.#totalBytes);
+      const fitsDisk = removalBytes + estimateDiskSpace(key) <= availableBytes;
+      const pageBytes = measurePage(key);
+      removalBytes += estimateRemoval(key) + estimateLargePage(pageBytes);
+      changedPagesBytes += pageBytes;
+      const memoryBytes = (changedPagesBytes - NEGLIGIBLE_PAGES_BYTES) / PAGES_SHARE;
+      const fits = fitsDisk && memoryBytes <= availableBytes;
+      if (fits && Number.isFinite(deletionLimit)) this.#haltIfTooLarge(Math.max(removalBytes, memoryBytes));
       return fits;
     };
   }

@@ -8,7 +8,7 @@ import {
 } from '../../../../machines/keys/values.ts';
 import { runToEnd, type Sliced } from '../../../util/sliced.ts';
 import type { KeyItem } from '../../../wire/key-page.ts';
-import type { StateItems } from '../state-items.ts';
+import { type ItemReader, type StateItems, walkItems } from '../state-items.ts';
 import { type KeyWrite, loadKey, valueIdOf, valueSizeOf } from './key-items.ts';
 import type { ValueId } from './value-blocks.ts';
 
@@ -91,26 +91,32 @@ export class KeyHistory {
   /** The latest change of each key that has one. */
   readonly #latestByKey = new Map<Bytes, LinkedChange>();
   #bytes = 0;
-  #revision: number;
-  #floorRevision: number;
-  #compactedRevision: number;
-  #lastBlockNumber: number;
+  #revision = 0;
+  #floorRevision = 0;
+  #compactedRevision = -1;
+  #lastBlockNumber = 0;
   #hasChanged = false;
   /** The revision that readers see while `isolate` records a later one. */
   #heldRevision: number | null = null;
   /** The block that was read last. Readers take a block's changes one by one, and this saves parsing it for each. */
   #cachedBlock: { readonly block: HistoryBlock; readonly item: ReplacedItem } | null = null;
 
-  /** Loads the history that `items` contain. */
+  /** Creates an empty history. */
   constructor(items: StateItems, limitBytes: number, host: HistoryHost) {
     this.#items = items;
     this.#host = host;
     this.#limitBytes = limitBytes;
-    [this.#revision, this.#floorRevision, this.#compactedRevision, this.#lastBlockNumber] =
-      items.peek<BoundsItem>(BOUNDS_ITEM) ?? [0, 0, -1, 0];
-    for (const [name, [bytes, revisions, keys, growths, replacedValues]] of items.scan<ChangesItem>(
-      CHANGES_PREFIX,
-    )) {
+  }
+
+  /** Fills the empty history from a checkpoint. */
+  *load(source: ItemReader): Sliced {
+    const bounds = source.peek<BoundsItem>(BOUNDS_ITEM);
+    if (bounds !== undefined)
+      [this.#revision, this.#floorRevision, this.#compactedRevision, this.#lastBlockNumber] = bounds;
+    for (const [name, changes] of walkItems<ChangesItem>(source, CHANGES_PREFIX)) {
+      yield changes?.[2].length ?? 1;
+      if (changes === undefined) continue;
+      const [bytes, revisions, keys, growths, replacedValues] = changes;
       const number = Number(name.slice(CHANGES_PREFIX.length));
       const block: HistoryBlock = {
         number,
@@ -309,6 +315,13 @@ export class KeyHistory {
   /** Returns the item that a change has replaced; undefined if it has created the key. */
   readReplaced({ block, position }: LinkedChange): KeyItem | undefined {
     return this.#readBlock(block)[position] ?? undefined;
+  }
+
+  /** Yields the large values that only the history refers to, each with its size. */
+  *listReplacedValues(): Iterable<readonly [id: ValueId, bytes: number]> {
+    for (const { replacedValues } of this.#blocks)
+      for (let i = 0; i < replacedValues.length; i += 2)
+        yield [replacedValues[i] as ValueId, replacedValues[i + 1] as number];
   }
 
   /** Writes the buffered changes to the replicated state. Call it before a checkpoint. */

@@ -1,7 +1,11 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
 import { LEASE_NOT_FOUND } from '../../../../machines/keys/lease.machine.ts';
-import type { Transaction, TransactionResult } from '../../../../machines/keys/transactions.ts';
+import {
+  MAX_STEPS,
+  type Transaction,
+  type TransactionResult,
+} from '../../../../machines/keys/transactions.ts';
 import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../machines/keys/values.ts';
 import type {
   CompactOperation,
@@ -18,7 +22,7 @@ import type { ActorStep } from '../../../runtime/chart-actor.ts';
 import { costOf, runToEnd, type Sliced, Slicer } from '../../../util/sliced.ts';
 import { bytesToText } from '../../../wire/key-bytes.ts';
 import type { KeyItem } from '../../../wire/key-page.ts';
-import type { StateItems } from '../state-items.ts';
+import type { ItemReader, StateItems } from '../state-items.ts';
 import { DeletedBytes } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';
 import {
@@ -33,7 +37,7 @@ import {
 import { KeyRegisters, nameOfKey } from './key-registers.ts';
 import { CompactedError, KeyView } from './key-view.ts';
 import { Leases, moveKeyToLease } from './leases.ts';
-import { KeyPages, MAX_KEYS_PER_PAGE } from './pages.ts';
+import { KeyPages, LONG_PAGE, MAX_KEYS_PER_PAGE } from './pages.ts';
 import {
   checkRevision,
   estimateResult,
@@ -53,6 +57,23 @@ const WRITE_COST = 2;
 
 /** The most deletions between two pauses. */
 const MAX_RUN_LENGTH = 64;
+
+/**
+ * The limit for the pages that the puts of one transaction change, because they stay in memory until the next
+ * checkpoint. Only nested transactions have enough puts to exceed it.
+ */
+const MAX_REWRITTEN_BYTES = MAX_STEPS * LONG_PAGE.length;
+const SCATTERED_PUTS_REFUSAL = refuse(
+  'tooLarge',
+  `the puts of the transaction change more than ${MAX_REWRITTEN_BYTES} bytes of stored keys; split it into parts of at most ${MAX_STEPS} puts`,
+);
+
+/** What memory holds of the keys of one state. */
+export type KeyIndexes = {
+  readonly history: KeyHistory;
+  readonly pages: KeyPages;
+  readonly values: ValueBlocks;
+};
 
 type KeyRead = ReadOperation | ReadLeaseOperation;
 type KeyMutation = Exclude<KeyOperation, KeyRead> & Stamps;
@@ -91,11 +112,9 @@ export class KeyStore {
     keysPerPage = MAX_KEYS_PER_PAGE,
   ) {
     this.#keysPerPage = keysPerPage;
-    this.#pages = new KeyPages(items, keysPerPage);
     this.#items = items;
     this.#historyBytes = historyBytes;
-    this.#history = this.#loadHistory();
-    this.#values = new ValueBlocks(items);
+    ({ history: this.#history, pages: this.#pages, values: this.#values } = this.#createIndexes());
     this.#registers = new KeyRegisters(items, steps);
     this.leases = new Leases(items, steps);
     this.deletedBytes = new DeletedBytes(items);
@@ -210,16 +229,33 @@ export class KeyStore {
     this.deletedBytes.flush();
   }
 
-  /**
-   * Reloads everything after a snapshot has replaced the items. The snapshot contains the history, so watches continue.
-   */
-  reload(): void {
+  /** Reads the indexes of a checkpoint for `reload`. Meanwhile, this store still serves its present state. */
+  *loadIndexes(source: ItemReader): Sliced<KeyIndexes> {
+    const indexes = this.#createIndexes();
+    for (const index of Object.values(indexes)) yield* index.load(source);
+    return indexes;
+  }
+
+  /** Continues after a checkpoint has replaced the items. The checkpoint contains the history, so watches continue. */
+  reload(indexes: KeyIndexes): void {
     this.leases.clock.stop();
     this.deletedBytes.reload();
-    this.#history = this.#loadHistory();
-    this.#values = new ValueBlocks(this.#items);
-    this.#pages = new KeyPages(this.#items, this.#keysPerPage);
+    ({ history: this.#history, pages: this.#pages, values: this.#values } = indexes);
     this.watches.resynchronize();
+  }
+
+  /**
+   * Checks the invariants of pages and blocks. It reads all of them, so only tests and the simulator call it.
+   * @throws InvariantViolation
+   */
+  validate(): void {
+    this.#pages.validate();
+    const references = [...this.#history.listReplacedValues()];
+    for (const [, item] of this.#pages.liveView.walk({ from: '', to: null })) {
+      const id = valueIdOf(item);
+      if (id !== undefined) references.push([id, valueSizeOf(item)]);
+    }
+    this.#values.validate(references);
   }
 
   /** Removes a page of an aborted restore. Its large values stay until `clearValues`. */
@@ -289,12 +325,26 @@ export class KeyStore {
     };
     const plan = yield* planTransaction(transaction, context);
     if (plan.type === 'error') return plan;
+    if (plan.writes.length > MAX_STEPS && (yield* this.#changesTooManyPages(plan.writes)))
+      return SCATTERED_PUTS_REFUSAL;
     yield* this.#writeAtomically(plan.writes);
     return { type: 'txn_ok', result: JSON.stringify(plan.result) };
   }
 
+  *#changesTooManyPages(writes: TransactionPlan['writes']): Sliced<boolean> {
+    const measurePage = this.#pages.createPageMeter();
+    let bytes = 0;
+    for (const [key, state] of writes) {
+      if (state === null) continue;
+      bytes += measurePage(key);
+      if (bytes > MAX_REWRITTEN_BYTES) return true;
+      yield 1;
+    }
+    return false;
+  }
+
   #createDeletionBudget(stamps: Stamps): (key: Bytes) => boolean {
-    return this.deletedBytes.createBudget(stamps, this.#pages.createDeletionEstimator());
+    return this.deletedBytes.createBudget(stamps, this.#pages.createPageMeter());
   }
 
   /** The writes are visible once this returns, so the entry must not pause again. */
@@ -335,11 +385,16 @@ export class KeyStore {
     return { type: 'purge_ok', next };
   }
 
-  #loadHistory(): KeyHistory {
-    return new KeyHistory(this.#items, this.#historyBytes, {
+  #createIndexes(): KeyIndexes {
+    const history = new KeyHistory(this.#items, this.#historyBytes, {
       findKey: (key) => this.#findKey(key),
       releaseValue: (id, bytes) => this.#values.release(id, bytes),
     });
+    return {
+      history,
+      pages: new KeyPages(this.#items, this.#keysPerPage),
+      values: new ValueBlocks(this.#items),
+    };
   }
 
   #findKey(key: Bytes): KeyItem | undefined {

@@ -4,10 +4,9 @@ import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { fmix32, hash } from '../../../util/hash.ts';
 import type { Sliced } from '../../../util/sliced.ts';
 import { type SortedMap, sortedMap } from '../../../util/sorted-map.ts';
-import { isBytes } from '../../../wire/key-bytes.ts';
 import { encodeRecord, type KeyItem, type KeyPage, PageReader } from '../../../wire/key-page.ts';
-import { toJsonBytes } from '../../../wire/packing.ts';
-import type { ItemReader, StateItems } from '../state-items.ts';
+import { isKeyPage } from '../../../wire/key-shapes.ts';
+import { type ItemReader, type StateItems, walkItems } from '../state-items.ts';
 import { estimateLargePage } from './deleted-bytes.ts';
 import type { KeyEntry } from './key-items.ts';
 
@@ -22,11 +21,16 @@ type GroupItem = readonly [starts: readonly Bytes[], counts: readonly number[]];
 const GROUP_SIZE = { pages: 64, keyLength: 4096 } as const;
 
 /** These limits shape the replicated state, so all nodes must agree on them. */
-export const MAX_KEYS_PER_PAGE = 128;
-/** A page of this length fits into one page of the database, together with its name. */
-const PAGE_LENGTH = 3800;
-/** A page with fewer keys may be this many times as long, so that the index stays much smaller than the keys. */
-const MIN_KEYS_PER_PAGE = 16;
+export const MAX_KEYS_PER_PAGE = 80;
+/**
+ * A page of this length fits into two pages of the database, together with its name. The database rounds sizes up, so
+ * with a lower limit, the halves of a split page would take twice their size.
+ */
+const PAGE_LENGTH = 7900;
+/** A page with fewer keys may reach `length`, so that the index stays much smaller than long keys. */
+export const LONG_PAGE = { keys: 16, length: 8 * PAGE_LENGTH } as const;
+/** A page that shrinks below this share of both limits is merged with a neighbour. */
+const MIN_FILL = 1 / 3;
 /** A count pauses after so many pages. */
 const PAGES_PER_STEP = 256;
 
@@ -121,18 +125,24 @@ export class KeyPages {
   /** The starts of the pages that have changed since the last `flush`, and whether their entries have, too. */
   readonly #changedPages = new Map<Bytes, boolean>();
 
-  /** Loads the index that `items` contain. */
+  /** Creates an empty index. */
   constructor(items: StateItems, maxKeys: number) {
     this.#items = items;
     this.#maxKeys = maxKeys;
     this.#view = new PageView(items, this.#index);
     this.#index.set('', { start: '', name: PAGE_PREFIX, count: 0 });
     this.#groupStarts.set('', null);
-    for (const [name, [starts, counts]] of items.scan<GroupItem>(GROUP_PREFIX)) {
-      this.#groupStarts.set(name.slice(GROUP_PREFIX.length), null);
+  }
+
+  /** Fills the empty index from a checkpoint. */
+  *load(source: ItemReader): Sliced {
+    for (const [name, group] of walkItems<GroupItem>(source, GROUP_PREFIX)) {
+      const [starts, counts] = group ?? [[], []];
+      if (group !== undefined) this.#groupStarts.set(name.slice(GROUP_PREFIX.length), null);
       for (const [i, start] of starts.entries())
         this.#index.set(start, { start, name: PAGE_PREFIX + start, count: counts[i] as number });
       this.keyCount += counts.reduce((sum, count) => sum + count, 0);
+      yield 1 + starts.length;
     }
   }
 
@@ -168,7 +178,8 @@ export class KeyPages {
     const record = reader.countBelow(key);
     const isNew = !reader.hasKeyAt(record, key);
     const page = reader.splice(record, isNew ? record : record + 1, encodeRecord(key, item));
-    this.#storeOrSplit(entry, page, entry.count + Number(isNew));
+    if (page.length < reader.page.length) this.#storeOrMerge(entry, page, entry.count);
+    else this.#storeOrSplit(entry, page, entry.count + Number(isNew));
   }
 
   /**
@@ -185,20 +196,26 @@ export class KeyPages {
       for (; next < keys.length && reader.hasKeyAt(end, keys[next] as Bytes); next += 1) end += 1;
       invariant(end > first, 'a deleted key exists', () => keys[next]);
       const page = reader.splice(first, end, '');
-      this.#storeOrMerge(entry, page, entry.count - (end - first));
-      bytes += estimateLargePage(measurePage(page));
+      bytes += estimateLargePage(this.#storeOrMerge(entry, page, entry.count - (end - first)));
     }
     return bytes;
   }
 
-  /** Returns a function that predicts the result of `delete`, key by key. It is valid until the next write. */
-  createDeletionEstimator(): (key: Bytes) => number {
+  /**
+   * Returns a function that takes each key that an entry changes, and returns the size of the key's page, or 0 if an
+   * earlier key has had that page. A short page counts as full, because it may be merged with a neighbour. The function
+   * is valid until the next write.
+   */
+  createPageMeter(): (key: Bytes) => number {
+    const countedPages = new Set<PageEntry>();
     let previousPage: KeyRange | undefined;
     return (key) => {
       if (previousPage !== undefined && isInRange(previousPage, key)) return 0;
       const entry = this.#view.locate(key);
       previousPage = { from: entry.start, to: this.#index.nextHigherKey(entry.start) ?? null };
-      return estimateLargePage(measurePage(this.#view.read(entry).page));
+      if (countedPages.has(entry)) return 0;
+      countedPages.add(entry);
+      return Math.max(PAGE_LENGTH, this.#view.read(entry).page.length);
     };
   }
 
@@ -224,6 +241,52 @@ export class KeyPages {
     for (const start of changedGroups) this.#storeGroup(start);
   }
 
+  /**
+   * Checks the invariants of the pages and their index. It reads all pages, and must not run within an entry.
+   * @throws InvariantViolation
+   */
+  validate(): void {
+    const entries = this.#index.valuesArray();
+    const storedNames = Array.from(this.#items.scan(PAGE_PREFIX), ([name]) => name);
+    const indexedNames = entries.flatMap(({ name, count }) => (count === 0 ? [] : [name]));
+    invariant(entries[0]?.start === '', 'the first page begins at the empty key');
+    invariant(
+      JSON.stringify(storedNames) === JSON.stringify(indexedNames),
+      'the index lists exactly the stored pages',
+      () => ({ storedNames, indexedNames }),
+    );
+    for (const [i, entry] of entries.entries()) {
+      const { start, count } = entry;
+      const reader = this.#view.read(entry);
+      const nextStart = entries[i + 1]?.start;
+      invariant(count > 0 || start === '', 'only the first page may be empty', () => start);
+      invariant(reader.count === count, 'the index has the number of keys of each page', () => start);
+      invariant(isKeyPage(reader.page, start), 'the keys of a page ascend from its start', () => start);
+      invariant(
+        nextStart === undefined || reader.countBelow(nextStart) === count,
+        'the keys of a page are below the next page',
+        () => start,
+      );
+      invariant(this.#fitsOnePage(reader.page, count), 'a page is within its limits', () => start);
+    }
+    invariant(
+      entries.reduce((sum, { count }) => sum + count, 0) === this.keyCount,
+      'the number of keys is that of all pages',
+    );
+    if (this.#changedPages.size === 0) this.#validateGroups(entries);
+  }
+
+  #validateGroups(entries: readonly PageEntry[]): void {
+    const groups = Array.from(this.#items.scan<GroupItem>(GROUP_PREFIX), ([, group]) => group);
+    const listed = groups.flatMap(([starts, counts]) => starts.map((start, i) => [start, counts[i]]));
+    // A store that has never had a key has no group.
+    if (listed.length === 0) listed.push(['', 0]);
+    invariant(
+      JSON.stringify(listed) === JSON.stringify(entries.map(({ start, count }) => [start, count])),
+      'after a flush, the stored groups list each page once',
+    );
+  }
+
   #storeGroup(groupStart: Bytes): void {
     const end = this.#groupStarts.nextHigherKey(groupStart);
     const starts: Bytes[] = [];
@@ -236,10 +299,13 @@ export class KeyPages {
     this.#items.set(GROUP_PREFIX + groupStart, [starts, counts] satisfies GroupItem);
   }
 
+  #fitsOnePage(page: KeyPage, count: number): boolean {
+    const maxLength = count < LONG_PAGE.keys ? LONG_PAGE.length : PAGE_LENGTH;
+    return count <= 1 || (count <= this.#maxKeys && page.length <= maxLength);
+  }
+
   #storeOrSplit(entry: PageEntry, page: KeyPage, count: number): void {
-    const maxLength = count < MIN_KEYS_PER_PAGE ? MIN_KEYS_PER_PAGE * PAGE_LENGTH : PAGE_LENGTH;
-    if (count === 1 || (count <= this.#maxKeys && page.length <= maxLength))
-      return this.#store(entry, page, count);
+    if (this.#fitsOnePage(page, count)) return this.#store(entry, page, count);
     const reader = new PageReader(page);
     const half = count >>> 1;
     const start = findSeparator(reader.keyAt(half - 1), reader.keyAt(half));
@@ -248,22 +314,32 @@ export class KeyPages {
     this.#storeOrSplit(upperEntry, page.slice(reader.offsetOf(half)), count - half);
   }
 
-  /** A page that has become small joins the one before it, if that is small, too. */
-  #storeOrMerge(entry: PageEntry, page: KeyPage, count: number): void {
-    const isSmall = count > 0 && count <= this.#maxKeys / 4 && page.length <= PAGE_LENGTH / 8;
-    const previous = isSmall ? this.#index.nextLowerPair(entry.start)?.[1] : undefined;
-    if (previous === undefined || previous.count + count > this.#maxKeys / 2)
-      return this.#store(entry, page, count);
-    const mergedPage = this.#view.read(previous).page + page;
-    if (mergedPage.length > PAGE_LENGTH / 2) return this.#store(entry, page, count);
-    this.#store(entry, '', 0);
-    this.#store(previous, mergedPage, previous.count + count);
+  /**
+   * Stores a page that has shrunk. If it has become small, it is merged with a neighbour, and split again if necessary.
+   * @returns the length of what was stored
+   */
+  #storeOrMerge(entry: PageEntry, page: KeyPage, count: number): number {
+    const isSmall = count > 0 && count < MIN_FILL * this.#maxKeys && page.length < MIN_FILL * PAGE_LENGTH;
+    const neighbour = isSmall
+      ? (this.#index.nextLowerPair(entry.start) ?? this.#index.nextHigherPair(entry.start))?.[1]
+      : undefined;
+    const otherPage = neighbour && this.#view.read(neighbour).page;
+    // A long neighbour makes up for the space that a small page wastes, and would be expensive to write again.
+    if (neighbour === undefined || otherPage === undefined || otherPage.length > PAGE_LENGTH) {
+      this.#store(entry, page, count);
+      return page.length;
+    }
+    const [lower, upper] = neighbour.start < entry.start ? [neighbour, entry] : [entry, neighbour];
+    const mergedPage = lower === entry ? page + otherPage : otherPage + page;
+    this.#store(upper, '', 0);
+    this.#storeOrSplit(lower, mergedPage, count + neighbour.count);
+    return mergedPage.length;
   }
 
   #store({ start, name, count: oldCount }: PageEntry, page: KeyPage, count: number): void {
     this.#items.set(name, count === 0 ? undefined : ([0, page] satisfies PageItem));
     const hasChangedEntry = this.#changedPages.get(start);
-    if (hasChangedEntry === undefined) this.changedBytes += measurePage(page);
+    if (hasChangedEntry === undefined || oldCount === 0) this.changedBytes += page.length;
     if (hasChangedEntry !== true) this.#changedPages.set(start, count !== oldCount);
     if (count === oldCount) return;
     this.keyCount += count - oldCount;
@@ -281,11 +357,6 @@ function findSeparator(lower: Bytes, key: Bytes): Bytes {
   while (lower.charCodeAt(common) === key.charCodeAt(common)) common += 1;
   // Unlike a slice, the result of `join` does not keep the whole key in memory.
   return [key.slice(0, common), key.charAt(common)].join('');
-}
-
-/** Returns the size of a page on disk. With any character beyond a byte, it is stored as JSON. */
-function measurePage(page: KeyPage): number {
-  return (isBytes(page) ? page : toJsonBytes(page)).length;
 }
 
 /** Groups begin at keys with certain hashes, so a new page changes no group but its own. */

@@ -5,7 +5,7 @@ import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { isBytes } from '../../../wire/key-bytes.ts';
 import { decodeBytes, fromJsonBytes, toJsonBytes } from '../../../wire/packing.ts';
-import { estimateSize, type ItemReader, type StateItems } from '../state-items.ts';
+import { estimateSize, type ItemReader, type StateItems, walkItems } from '../state-items.ts';
 
 /** `values/N` is a block: large values in the order in which they were written. A purged one is an empty string. */
 export const BLOCK_PREFIX = 'values/';
@@ -14,6 +14,8 @@ type BlockItem = readonly Json[];
 /** `values-used/N` has the `Usage` of consecutive blocks. A node reads all of them at its start. */
 const USAGE_PREFIX = 'values-used/';
 const BLOCKS_PER_USAGE_ITEM = 64;
+/** The cost of loading one of these items, as `Sliced` counts it. */
+const USAGE_ITEM_COST = 8;
 /** The number of the block to which values are added. */
 const OPEN_BLOCK_ITEM = 'values-open';
 type OpenBlockItem = readonly [unused: 0, block: number];
@@ -87,18 +89,24 @@ export class ValueBlocks {
   readonly #changedUsageItems = new Set<number>();
   /** The blocks that have become sparse, the oldest first. Some may have been removed or purged since. */
   readonly #sparseBlocks = new TinyQueue<number>();
-  #openBlock: number;
+  #openBlock = 0;
 
-  /** Loads the usage of the blocks that `items` contain. */
   constructor(items: StateItems) {
     this.#items = items;
-    this.#openBlock = items.peek<OpenBlockItem>(OPEN_BLOCK_ITEM)?.[1] ?? 0;
-    for (const [name, fields] of items.scan<readonly number[]>(USAGE_PREFIX))
-      this.#usageItems.set(Number(name.slice(USAGE_PREFIX.length)), [...fields]);
+  }
+
+  /** Loads the usage of the blocks of a checkpoint. Call it before any other method. */
+  *load(source: ItemReader): Sliced {
+    this.#openBlock = source.peek<OpenBlockItem>(OPEN_BLOCK_ITEM)?.[1] ?? 0;
+    for (const [name, fields] of walkItems<readonly number[]>(source, USAGE_PREFIX)) {
+      if (fields !== undefined) this.#usageItems.set(Number(name.slice(USAGE_PREFIX.length)), [...fields]);
+      yield USAGE_ITEM_COST;
+    }
     for (const block of this.#listBlocks(0)) {
       const usage = this.#usageOf(block);
       this.unusedBytes += usage[2];
       if (isSparse(usage)) this.#sparseBlocks.push(block);
+      if (block % BLOCKS_PER_USAGE_ITEM === 0) yield USAGE_ITEM_COST;
     }
   }
 
@@ -175,6 +183,51 @@ export class ValueBlocks {
     }
     this.#changedUsageItems.clear();
     this.changedBytes = 0;
+  }
+
+  /**
+   * Checks the invariants of the blocks and their usage. It reads all blocks, and must not run within an entry.
+   * @param references each value that a key or the history refers to
+   * @throws InvariantViolation
+   */
+  validate(references: Iterable<readonly [id: ValueId, bytes: number]>): void {
+    const expectedUsage = new Map<number, readonly [usedSlots: number, usedBytes: number]>();
+    for (const [id, bytes] of references) {
+      const [usedSlots, usedBytes] = expectedUsage.get(blockOf(id)) ?? [0, 0];
+      const bit = 1 << slotOf(id);
+      invariant((usedSlots & bit) === 0, 'each value has one reference', () => id);
+      invariant(
+        estimateSize(readValue(this.#items, id)) === bytes,
+        'a reference has the size of its value',
+        () => id,
+      );
+      expectedUsage.set(blockOf(id), [usedSlots | bit, usedBytes + bytes]);
+    }
+    const storedCount = [...this.#items.scan(BLOCK_PREFIX)].length;
+    invariant(storedCount === expectedUsage.size, 'a block is removed with its last value');
+    let totalUnusedBytes = 0;
+    for (const block of new Set([...this.#listBlocks(0), ...expectedUsage.keys()])) {
+      const usage = this.#usageOf(block);
+      const [usedSlots, usedBytes] = expectedUsage.get(block) ?? [0, 0];
+      const values = this.#readBlock(block);
+      const hasUnusedValues = values.some((value, slot) => value !== '' && (usedSlots & (1 << slot)) === 0);
+      const details = () => ({ block, usage, usedSlots, usedBytes });
+      invariant(
+        usage[0] === usedSlots && usage[1] === usedBytes,
+        'the used values are the referenced ones',
+        details,
+      );
+      invariant(hasUnusedValues === usage[2] > 0, 'unused values count until they are purged', details);
+      invariant(values.length <= BLOCK_LIMITS.values, 'a block is within its limit', details);
+      invariant(usedSlots === 0 || block <= this.#openBlock, 'no block follows the open one', details);
+      invariant(
+        !isSparse(usage) || this.#sparseBlocks.data.includes(block),
+        'a sparse block is queued',
+        details,
+      );
+      totalUnusedBytes += usage[2];
+    }
+    invariant(totalUnusedBytes === this.unusedBytes, 'the unused size is that of all blocks');
   }
 
   #removeBlock(block: number): void {
