@@ -1,0 +1,219 @@
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { Prng } from '../../src/util/prng.ts';
+import { MORE, SOAK } from '../support/more.ts';
+import { EmbeddedCluster } from './embedded-cluster.ts';
+
+/**
+ * A model of space: real nodes on small file systems go through random phases. Whatever they have written before, they
+ * accept writes if their keys and history take at most a third of their disks, and their files level off. The test is
+ * skipped for a user who may not mount a file system.
+ */
+
+const MIB = 1024 * 1024;
+const PATIENCE = { timeout: 120_000, interval: 50 };
+const VALUE_BYTES = [100, 450, 2100, 6000, 15_000, 40_000, 100_000];
+/** Neighbouring values belong to different tenants, so the deletion of a tenant leaves holes everywhere. */
+const TENANTS = 8;
+/** The limits of one transaction. */
+const BATCH = { keys: 128, bytes: 400_000 };
+
+type Write = readonly [key: string, valueBytes: number];
+
+class SpaceModel {
+  readonly #phases: string[] = [];
+  readonly #cluster: EmbeddedCluster;
+  readonly #prng: Prng;
+  readonly #diskBytes: ReadonlyMap<string, number>;
+  readonly #valueBytesByKey = new Map<string, number>();
+  #leader = 'n1';
+  #keyCount = 0;
+
+  constructor(cluster: EmbeddedCluster, prng: Prng, diskBytes: ReadonlyMap<string, number>) {
+    this.#cluster = cluster;
+    this.#prng = prng;
+    this.#diskBytes = diskBytes;
+  }
+
+  /** Writes new keys until the cluster is full, although it has no history or log left to drop. */
+  async fill(valueBytes: number): Promise<void> {
+    // Keys arrive in the order of their names, or at random.
+    const order = this.#prng.pick(['ascending', 'random']);
+    this.#phases.push(`fill with ${valueBytes} bytes, ${order}`);
+    const createWrite = (): Write => {
+      this.#keyCount += 1;
+      const name = order === 'random' ? `${this.#prng.below(1e6)}-${this.#keyCount}` : 1e7 + this.#keyCount;
+      return [`${this.#keyCount % TENANTS}/${this.#prng.below(10)}/${name}`, valueBytes];
+    };
+    for (;;) {
+      const writes = createBatch(createWrite);
+      if (await this.#tryToWrite(writes)) continue;
+      if (this.#dataBytes > this.#smallestDiskBytes / 3 && this.#cluster.node(this.#leader).isFull) return;
+      await this.#write(writes);
+    }
+  }
+
+  /** Deletes random tenants, and then random parts of the others, until the keys take less than this share of a disk. */
+  async deleteDownTo(share: number): Promise<void> {
+    this.#phases.push(`delete down to ${share}`);
+    const tenants = this.#prng.shuffled(Array.from({ length: TENANTS }, (_, tenant) => tenant));
+    for (const prefix of tenants.flatMap((tenant) => [...'0123456789'].map((part) => `${tenant}/${part}/`))) {
+      if (this.#dataBytes < share * this.#smallestDiskBytes) return;
+      await this.#deletePrefix(prefix);
+    }
+  }
+
+  /** Gives random keys values of up to twice their size, as long as the data stays within a third of a disk. */
+  async overwrite(totalBytes: number): Promise<void> {
+    this.#phases.push(`overwrite ${totalBytes} bytes`);
+    const originals = [...this.#valueBytesByKey];
+    for (let written = 0; written < totalBytes; written += BATCH.bytes) {
+      const writes = createBatch(() => {
+        const [key, valueBytes] = this.#prng.pick(originals);
+        return [key, Math.min(100_000, Math.max(100, this.#prng.below(2 * valueBytes)))];
+      });
+      if (this.#dataBytes + 2 * BATCH.bytes > this.#smallestDiskBytes / 3) return;
+      await this.#write([...new Map(writes)]);
+    }
+  }
+
+  async changeLeader(): Promise<void> {
+    const to = this.#prng.pick([...this.#diskBytes.keys()]);
+    this.#phases.push(`${to} leads`);
+    await expect.poll(() => this.#ask('POST', '/leader', { to }), PATIENCE).toMatchObject({ status: 200 });
+    this.#leader = to;
+  }
+
+  /** The rule: each node has space again, without an operator. */
+  async expectSpace(): Promise<void> {
+    const listFullNodes = () => this.#listMembers().flatMap(({ id, disk }) => (disk?.isFull ? [id] : []));
+    await this.#write([['probe', 100]]);
+    await expect.poll(listFullNodes, { ...PATIENCE, message: this.#describe() }).toEqual([]);
+  }
+
+  /** A file grows only while it has no unused pages, so it never needs much of the reserve. */
+  expectFilesLevelledOff(): void {
+    for (const id of this.#diskBytes.keys()) {
+      const fileBytes = statSync(join(this.#cluster.dataDirs.get(id) as string, 'data.mdb')).size;
+      expect(this.#cluster.failure(id), this.#describe()).toBe(null);
+      expect(fileBytes / (this.#diskBytes.get(id) as number), this.#describe()).toBeLessThan(7 / 8);
+    }
+  }
+
+  async expectSameKeys(): Promise<void> {
+    await this.#write([['probe', 100]]);
+    const { keys } = this.#cluster.node(this.#leader);
+    const stored = Array.from(keys.scan({ from: '', to: null }), ({ key, value }) => [
+      key,
+      `${value}`.length,
+    ]);
+    expect(JSON.stringify(stored)).toBe(
+      JSON.stringify([...this.#valueBytesByKey].sort(([a], [b]) => (a < b ? -1 : 1))),
+    );
+  }
+
+  get #dataBytes(): number {
+    let bytes = 0;
+    for (const [key, valueBytes] of this.#valueBytesByKey) bytes += key.length + valueBytes;
+    return bytes;
+  }
+
+  get #smallestDiskBytes(): number {
+    return Math.min(...this.#diskBytes.values());
+  }
+
+  /** Waits until a write is accepted, or the keys take more than a third of a disk. */
+  async #write(writes: readonly Write[]): Promise<void> {
+    const isSettled = async () =>
+      (await this.#tryToWrite(writes)) || this.#dataBytes > this.#smallestDiskBytes / 3;
+    await expect.poll(isSettled, { ...PATIENCE, message: this.#describe() }).toBe(true);
+  }
+
+  async #tryToWrite(writes: readonly Write[]): Promise<boolean> {
+    const success = writes.map(([key, bytes]) => ({ type: 'put', key, value: 'x'.repeat(bytes) }));
+    const send = () => this.#ask('POST', '/txn', { success });
+    let answer = await send();
+    // The outcome is unknown if the machine has stalled. A repetition has the same effect.
+    if (answer.status === 504) {
+      await expect.poll(send, PATIENCE).toMatchObject({ status: 200 });
+      answer = { ...answer, status: 200 };
+    }
+    if (answer.status === 200) for (const write of writes) this.#valueBytesByKey.set(...write);
+    return answer.status === 200;
+  }
+
+  async #deletePrefix(prefix: string): Promise<void> {
+    await expect
+      .poll(() => this.#ask('DELETE', `/kv?prefix=${prefix}`), { ...PATIENCE, message: this.#describe() })
+      .toMatchObject({ status: 200 });
+    for (const key of this.#valueBytesByKey.keys())
+      if (key.startsWith(prefix)) this.#valueBytesByKey.delete(key);
+  }
+
+  #ask(method: string, path: string, body?: unknown) {
+    return this.#cluster.ask(this.#leader, method, path, body);
+  }
+
+  #listMembers() {
+    return this.#cluster.node(this.#leader).health().members;
+  }
+
+  #describe(): string {
+    const disks = JSON.stringify(this.#listMembers().map(({ disk }) => disk));
+    return `${this.#dataBytes} bytes of keys on ${disks}, after: ${this.#phases.join('; ')}`;
+  }
+}
+
+function createBatch(createWrite: () => Write): Write[] {
+  const writes: Write[] = [];
+  for (let bytes = 0; writes.length < BATCH.keys && bytes < BATCH.bytes; ) {
+    const write = createWrite();
+    writes.push(write);
+    bytes += write[1];
+  }
+  return writes;
+}
+
+/** @returns null if this user may not mount a file system */
+async function startCluster(prng: Prng, sizesMib: readonly number[]): Promise<SpaceModel | null> {
+  const diskBytes = new Map(sizesMib.map((mib, i) => [`n${i + 1}`, mib * MIB]));
+  const cluster = await EmbeddedCluster.plan([...diskBytes.keys()]);
+  for (const [id, bytes] of diskBytes) {
+    const root = join(cluster.directory, `disk-${id}`);
+    mkdirSync(root);
+    if (spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${bytes}`, 'tmpfs', root]).status !== 0) return null;
+    onTestFinished(() => void spawnSync('umount', ['--lazy', root]));
+    cluster.dataDirs.set(id, join(root, id));
+  }
+  await Promise.all(Array.from(diskBytes.keys(), (id) => cluster.run(id, '--election-timeout-ms', '2500')));
+  await Promise.all(Array.from(diskBytes.keys(), (id) => cluster.ready(id)));
+  return new SpaceModel(cluster, prng, diskBytes);
+}
+
+const SEEDS = Array.from({ length: SOAK ? 3 * MORE : 1 }, (_, i) => i + 1);
+
+it.for(SEEDS)(
+  'nodes accept writes while their keys take at most a third of their disks (seed %i)',
+  async (seed, { skip }) => {
+    const prng = new Prng(seed);
+    const smallMib = prng.pick(SOAK ? [48, 64, 96] : [48]);
+    // The small disks are always needed for a majority.
+    const sizesMib = prng.pick([
+      [2 * smallMib, smallMib],
+      ...(SOAK ? [[smallMib], [2 * smallMib, smallMib, smallMib]] : []),
+    ]);
+    const model = (await startCluster(prng, sizesMib)) ?? skip('this user may not mount a file system');
+    for (let round = 0; round < (SOAK ? 4 : 3); round += 1) {
+      await model.changeLeader();
+      await model.fill(prng.pick(VALUE_BYTES));
+      await model.changeLeader();
+      await model.deleteDownTo(prng.pick([0.15, 0.3, 0.32]));
+      await model.expectSpace();
+      if (prng.chance(0.5)) await model.overwrite((smallMib * MIB) / 2);
+      model.expectFilesLevelledOff();
+    }
+    await model.expectSameKeys();
+  },
+);
