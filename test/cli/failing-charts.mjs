@@ -1,4 +1,4 @@
-import { protocol, reply, rpc } from 'actorum/protocol';
+import { protocol, reply, rpc, send } from 'actorum/protocol';
 import { assign, createMachine } from 'xstate';
 
 /** Makes ids with a read and a write of one key, which are not atomic. */
@@ -34,4 +34,21 @@ export function counter(dest) {
 export function withoutRead() {
   const node = createMachine({ on: { broadcast: { actions: reply({ type: 'broadcast_ok' }) } } });
   return protocol({ workload: 'broadcast', node });
+}
+
+/** n2 fails long after the restart of another node. */
+export function failingAfterRestart() {
+  const fail = () => {
+    throw new Error('a peer has restarted');
+  };
+  const node = createMachine({
+    context: ({ input: { stored } }) => ({ starts: (stored.starts ?? 0) + 1 }),
+    entry: send('n2', ({ context }) => ({ type: 'started', starts: context.starts })),
+    initial: 'calm',
+    states: {
+      calm: { on: { started: { guard: ({ event }) => event.starts > 1, target: 'failing' } } },
+      failing: { after: { 500: { actions: fail } } },
+    },
+  });
+  return protocol({ node, workload: 'echo', durable: ['starts'] });
 }

@@ -80,6 +80,18 @@ describe('a failed simulation', () => {
     expect(text).not.toMatch(/STALE|disks/);
   });
 
+  it('shows an early crash of one node, although the failure names another', async () => {
+    const text = await simulate('failingAfterRestart()', '--moves 100:kill:n1,200:start:n1');
+    expect(text).toMatch(/\nFAILED: ChartError: n2, /);
+    expect(text).toMatch(/0\.100 s {2}n1 is killed/);
+  });
+
+  it('counts the earliest of very many faults', async () => {
+    const text = await simulate('withoutRead()', '--crash-rate 10 --time-limit 40 --rate 1');
+    const [, total, omitted] = /faults +kill (\d+).*… (\d+) earlier faults/s.exec(text) ?? [];
+    expect(text.match(/ is killed/g)).toHaveLength(Number(total) - Number(omitted));
+  });
+
   it('names the request that the chart ignores', async () => {
     const text = await simulate('withoutRead()', '--node-count 1');
     expect(text).toMatch(/n1 {2}read from c\d {2}IGNORED/);

@@ -9,18 +9,19 @@ import type { SimulationOptions } from '../../testing/simulator/options.ts';
 import { headlineText } from '../../testing/workloads/workload.ts';
 import type { Diagnosis } from '../../trace/format.ts';
 import { roundTime } from '../../trace/tracer.ts';
+import { counted } from '../../util/format.ts';
 import { inWords } from '../../util/usage.ts';
 import { historyText, timeText } from './labels.ts';
 import { ProtocolSteps } from './protocol-steps.ts';
 import { type Note, Session } from './session.ts';
 
 /** The most steps of each kind in a diagnosis. */
-const MOST = { evidence: 6, operations: 12, elections: 3, votes: 4, faults: 4 } as const;
+const MOST = { evidence: 6, operations: 12, elections: 3, votes: 4, faults: 4, faultsOfChart: 40 } as const;
 
 /**
  * Replays a failed run, and selects the few steps that led to its failure: what happened to the entry or the operations
- * in dispute, the elections since then, and the faults of the nodes involved. The selection is a heuristic; `explain`
- * measures which steps matter.
+ * in dispute, the elections since then, and the faults. The selection is a heuristic; `explain` measures which steps
+ * matter.
  * @param failure that of the run. It names the nodes and the entry
  */
 export function diagnose(options: SimulationOptions, failure: string): Diagnosis {
@@ -38,8 +39,10 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
   const summary = summarize(failure, contradiction).map((sentence) => sentence.replace(/\.?$/, '.'));
   const nodes = namesIn(summary.join(' ')).filter((name) => session.run.cluster.names.includes(name));
   // Such an anomaly has no time, and lists its own events.
-  if (isFromHistory && contradiction === undefined)
-    return { summary, nodes, index, t: roundTime(session.nowMs), steps: [] };
+  if (isFromHistory && contradiction === undefined) {
+    const steps = chart ? toSteps(listAllFaults(session.notes, faults)) : [];
+    return { summary, nodes, index, t: roundTime(session.nowMs), steps };
+  }
 
   const evidence = contradiction === undefined ? entryNotes : notesOn(contradiction);
   const t = (contradiction && evidence.at(-1)?.atMs) ?? session.nowMs;
@@ -53,19 +56,22 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
   ];
   const involved = [...nodes, ...votes.flatMap(({ node }) => node ?? [])];
   const sinceMs = (evidence[0] ?? transitions[0])?.atMs ?? 0;
-  const steps = [
+  const steps = toSteps([
     ...transitions,
     // The steps of a chart show its replies.
-    ...(chart ? [] : evidence.slice(-MOST.evidence)),
-    ...selectFaults(notes, faults, involved, sinceMs),
-  ]
-    .sort((a, b) => a.atMs - b.atMs)
-    .map(({ atMs, text }) => ({ t: roundTime(atMs), text }));
+    ...(chart
+      ? listAllFaults(notes, faults)
+      : [...evidence.slice(-MOST.evidence), ...selectFaults(notes, faults, involved, sinceMs)]),
+  ]);
   const diagnosis = { summary, nodes, index, t: roundTime(t), steps };
   if (contradiction !== undefined) return { ...diagnosis, operations: describeOperations(contradiction) };
   if (chart === undefined) return diagnosis;
   const down = session.run.cluster.hosts.filter(({ isDown }) => isDown).map(({ name }) => name);
   return { ...diagnosis, states: chart.describeStates(down) };
+}
+
+function toSteps(notes: readonly Pick<Note, 'atMs' | 'text'>[]): Diagnosis['steps'] {
+  return notes.toSorted((a, b) => a.atMs - b.atMs).map(({ atMs, text }) => ({ t: roundTime(atMs), text }));
 }
 
 /** The violated rule, and how it was violated, unless the rule already says that. */
@@ -91,8 +97,37 @@ function selectVotes(notes: readonly Note[], term: number | undefined): Note[] {
   return notes.filter((note) => note.rule?.guard === 'mayVoteFor' && note.term === term).slice(-MOST.votes);
 }
 
+/** The beginning of a fault, with its end in the text. `endMs` is infinite for a fault that never ends. */
+type FaultNote = Note & { readonly endMs: number };
+
+function describeFaults(notes: readonly Note[], bands: readonly FaultBand[]): FaultNote[] {
+  return notes.flatMap((note) => {
+    const band = note.band === undefined ? undefined : bands[note.band];
+    if (band === undefined) return [];
+    const { fault, fromMs, toMs } = band;
+    // A crash without a duration is one for good.
+    if (toMs === null || (fault === 'kill' && toMs === fromMs))
+      return { ...note, endMs: Number.POSITIVE_INFINITY };
+    const text = toMs === fromMs ? note.text : note.text.replace(/\.$/, `, until ${timeText(toMs)}.`);
+    return { ...note, text, endMs: toMs };
+  });
+}
+
 /**
- * Selects the faults of these nodes that lasted beyond this time, each with its end.
+ * Lists the faults of a user's protocol. Any of them may be the cause, since a node can depend on any other, and a crash
+ * long ago may have erased its state. Of a very long list, the earliest faults that have ended are only counted.
+ */
+function listAllFaults(notes: readonly Note[], bands: readonly FaultBand[]): Pick<Note, 'atMs' | 'text'>[] {
+  const faults = describeFaults(notes, bands);
+  const omitted = faults.slice(0, -MOST.faultsOfChart).filter(({ endMs }) => Number.isFinite(endMs));
+  const [first] = omitted;
+  if (first === undefined) return faults;
+  const text = `… ${counted(omitted.length, 'earlier fault')}. --verbose lists them, and --explain finds those that matter.`;
+  return [{ atMs: first.atMs, text }, ...faults.filter((fault) => !omitted.includes(fault))];
+}
+
+/**
+ * Selects the faults of these nodes that lasted beyond this time, and all faults that never ended.
  * @param nodes the most important one first
  */
 function selectFaults(
@@ -101,18 +136,12 @@ function selectFaults(
   nodes: readonly string[],
   sinceMs: number,
 ): Note[] {
-  const faults = notes.flatMap((note) => {
-    const band = note.band === undefined ? undefined : bands[note.band];
-    if (band === undefined) return [];
-    // A crash without a duration is one for good.
-    if (band.toMs === null || (band.fault === 'kill' && band.toMs === band.fromMs)) return [note];
-    if (band.toMs < sinceMs || band.toMs === band.fromMs) return [];
-    return [{ ...note, text: note.text.replace(/\.$/, `, until ${timeText(band.toMs)}.`) }];
-  });
+  const faults = describeFaults(notes, bands).filter(({ atMs, endMs }) => endMs >= sinceMs && endMs > atMs);
   const byImportance = nodes.flatMap((name) =>
     faults.filter(({ text }) => namesIn(text).includes(name)).reverse(),
   );
-  return [...new Set(byImportance)].slice(0, MOST.faults);
+  const permanent = faults.filter(({ endMs }) => !Number.isFinite(endMs));
+  return [...new Set([...[...new Set(byImportance)].slice(0, MOST.faults), ...permanent])];
 }
 
 /** Notes when leaders append and commit an entry at this index, and when followers replace it. The list grows with the run. */

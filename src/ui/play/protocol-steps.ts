@@ -60,7 +60,11 @@ export class ProtocolSteps {
   select(operations: readonly Operation[], nodes: readonly string[], untilMs: number): ProtocolStep[] {
     const earlier = this.#steps.filter(({ atMs }) => atMs <= roundTime(untilMs));
     const involved = [...nodes, ...operations.flatMap(({ invocation }) => invocation.node ?? [])];
-    const local = earlier.filter(({ node }) => involved.length === 0 || involved.includes(node));
+    const isInvolved = (name: string) => involved.length === 0 || involved.includes(name);
+    // A lost message concerns its sender, too.
+    const local = earlier.filter(
+      ({ node, kind, partners }) => isInvolved(node) || (kind === 'loss' && partners.some(isInvolved)),
+    );
     const selected = new Set([
       ...operations.flatMap((operation) => selectHandling(earlier, operation)),
       ...(['change', 'ignored', 'stale', 'loss'] as const).flatMap((kind) =>
@@ -129,7 +133,7 @@ export class ProtocolSteps {
     const sent = this.#inFlight.get(id);
     if (sent === undefined || isClient(sent.to)) return;
     const text = `${sent.to}  never gets ${describeBody(sent.body, ` from ${sent.from}`)}`;
-    this.#steps.push({ atMs, node: sent.to, kind: 'loss', partners: [], text });
+    this.#steps.push({ atMs, node: sent.to, kind: 'loss', partners: [sent.from], text });
   }
 }
 
