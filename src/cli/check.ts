@@ -79,7 +79,7 @@ Examples:
   npx actorum check examples/order/order.ts
   npx actorum check raft --timeouts 2 --writes 1
 
-Exit status: 0 no property is violated, 1 a property is violated, 2 incomplete search or invalid usage.`,
+Exit status: 0 no property is violated, 1 a property is violated, 2 unknown or invalid usage.`,
 );
 
 const EXIT_CODES = { holds: 0, violated: 1, unknown: 2 };

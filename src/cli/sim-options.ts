@@ -145,7 +145,7 @@ Examples:
   npx actorum sim --actors examples/order/order.ts --test-count 1000
   npx actorum sim --test-count 100 --node-count 5 --nemesis kill:leader@0.5,loss:0.2
 
-Exit status: 0 all properties hold, 1 a property is violated, 2 invalid usage.`,
+Exit status: 0 all properties hold, 1 a property is violated, 2 unknown or invalid usage.`,
   );
 for (const option of runOptions()) SIM.addOption(option);
 

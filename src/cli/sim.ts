@@ -26,7 +26,9 @@ import {
 } from '../testing/simulator/task.ts';
 import { WORKLOADS } from '../testing/workloads/index.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes } from '../testing/workloads/maelstrom.ts';
+import { describeUntaken, formatGaps, mergeCoverage } from '../testing/workloads/transition-coverage.ts';
 import { checkReceivers, requireWorkloadOrProperties } from '../testing/workloads/user-protocol.ts';
+import { exitCodeOf } from '../testing/workloads/workload.ts';
 import type { Diagnosis, TraceSink } from '../trace/format.ts';
 import { diagnose } from '../ui/play/diagnose.ts';
 import { explain } from '../ui/play/explain.ts';
@@ -131,7 +133,7 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
   if (run.outcome.failure === null && !given.json) print(run.outcome.verdict);
   await observers?.linger(process);
   await observers?.close();
-  return run.outcome.failure === null ? 0 : 1;
+  return exitCodeOf(run.outcome.failure === null && (run.outcome.isUnknown ? 'unknown' : true));
 }
 
 /**
@@ -149,6 +151,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   let virtualSeconds = 0;
   let unknownRuns = 0;
   let unseen: Outcome['unseen'];
+  let transitions: Outcome['transitions'];
   let successes: Successes = {};
   /** Acknowledged writes of lww-kv over all runs. */
   const writes = new Map<Mode, Writes>();
@@ -164,6 +167,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
       virtualSeconds += outcome.virtualSeconds;
       if (outcome.isUnknown) unknownRuns += 1;
       unseen = outcome.unseen?.filter((one) => unseen?.includes(one) ?? true) ?? unseen;
+      transitions = mergeCoverage(transitions, outcome.transitions);
       successes = mergeSuccesses(successes, outcome.successes);
       if (outcome.failure !== null) break;
       if (showsProgress) progress.show(() => `${last.index + 1} of ${runs} seeds`);
@@ -188,12 +192,13 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
     print(json ? JSON.stringify({ valid: false, failure, assumptions }) : `FAILED: ${failure}.`);
     return 1;
   }
-  if (json) return 0;
+  if (json) return exitCodeOf(unknownRuns < runs || 'unknown');
+  for (const line of formatGaps(describeUntaken(transitions))) printDetail(given, line);
   const range = `seeds ${seed} to ${seeds.last}`;
   if (unknownRuns === runs) {
     printDetail(given, `The last run ended with ${last.result?.outcome?.verdict}`);
     print(`UNKNOWN: none of the ${runs} runs (${range}) could be judged; try more runs, or fewer faults.`);
-    return 0;
+    return exitCodeOf('unknown');
   }
   if (unseen?.length) {
     const missing = given.fixed.protocol
@@ -215,7 +220,8 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
     unchecked.length === 0
       ? ['every property held', '']
       : ['no violation', `, but no run has exercised ${unchecked.join(' or ')}`];
-  print(`OK: ${claim} in ${runs} runs (${range}), ${time}${caveat}.`);
+  const unjudged = unknownRuns === 0 ? '' : `; ${counted(unknownRuns, 'more run')} could not be judged`;
+  print(`OK: ${claim} in ${counted(runs - unknownRuns, 'run')} (${range}), ${time}${caveat}${unjudged}.`);
   return 0;
 }
 

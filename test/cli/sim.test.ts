@@ -36,8 +36,18 @@ describe('actorum sim', () => {
       .filter((arg) => arg !== '--verbose');
     const again = JSON.parse((await run(...args, '--json')).printed);
     expect(again.traceHash).toBe(first.traceHash);
-    expect(first.valid).toBe(true);
+    expect(first.failure).toBeNull();
   });
+
+  it.each(['', '--json', '--test-count 2 --jobs 1', '--test-count 2 --jobs 1 --json'])(
+    'exits with 2 if it could judge no run: %s',
+    async (options) => {
+      const line = `--seed 1 -w ryw-kv --time-limit 0.1 --rate 0 ${options}`;
+      const { code, printed } = await run(...line.trim().split(' '));
+      expect(printed).toMatch(options.includes('--json') ? /^{"valid":"unknown"/ : /UNKNOWN: .*\n$/);
+      expect(code).toBe(2);
+    },
+  );
 
   it('replays one crash between two operations of a disk', async () => {
     const args = [
@@ -127,7 +137,7 @@ describe('actorum sim', () => {
     );
     expect(code).toBe(0);
     expect(printed).toMatch(
-      /^OK: every property held in 3 runs \(seeds 100 to 102\), [\d.]+ virtual seconds\.$/m,
+      /^OK: every property held in 1 run \(seeds 100 to 102\), [\d.]+ virtual seconds; 2 more runs could not be judged\.$/m,
     );
   });
 

@@ -89,7 +89,7 @@ describe('the commands of the README', () => {
     if (SOAK) return command;
     return command
       .replace('check raft', 'check raft --timeouts 2 --writes 0')
-      .replace(/--test-count \d+/, '--test-count 2 --jobs 1')
+      .replace(/--test-count \d+/, '--seed 1 --test-count 2 --jobs 1')
       .replace(/actorum test .*/, `$& --node-count ${/-w (lww-kv|echo)/.test(line) ? 2 : 3}`)
       .replace('npm start', 'npm start -- --node-count 3 --rate 50 --time-limit 6')
       .replace('npx actorum', 'dist/actorum.js');

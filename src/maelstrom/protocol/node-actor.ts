@@ -6,6 +6,7 @@ import type {
   AnyMachineSnapshot,
   AnyStateMachine,
   AnyStateNode,
+  AnyTransitionDefinition,
   InspectedMicrostepEvent,
   InspectionEvent,
 } from 'xstate';
@@ -40,6 +41,8 @@ export type Step = {
   readonly readings: number[];
   /** The events that the machines have handled. */
   readonly transitions: ActorStep[];
+  /** The transitions of the charts in all microsteps, and the initial transition of each machine that has started. */
+  readonly taken: AnyTransitionDefinition[];
 };
 
 export type Timer = {
@@ -51,8 +54,6 @@ export type Timer = {
 export type NodeActorOptions = {
   /** Whether to freeze all contexts, and to refuse real timers and I/O. Real nodes skip these checks for speed. */
   readonly isStrict: boolean;
-  /** Collects the states that machines enter, including transient ones, and the types of their events. */
-  readonly reached?: Set<AnyStateNode | string> | undefined;
   /** Collects the states that a step has entered and left again, so that no snapshot shows that visit. */
   readonly passedThrough?: Set<AnyStateNode> | undefined;
 };
@@ -130,7 +131,7 @@ export class NodeActor {
    * @throws ChartError that names the node, the state and the event. The node must then get no more steps
    */
   step(cause: Cause, readSource?: Readings): Step {
-    const step: Step = { sent: [], timers: new Map(), readings: [], transitions: [] };
+    const step: Step = { sent: [], timers: new Map(), readings: [], transitions: [], taken: [] };
     this.#currentStep = step;
     try {
       if (readSource === undefined) this.#dispatch(cause);
@@ -278,8 +279,7 @@ export class NodeActor {
         if (inspection.event.type === 'xstate.init') this.#register(actor);
         return;
       case '@xstate.microstep':
-        this.#options.reached?.add(inspection.event.type);
-        for (const { source } of inspection._transitions) this.#options.reached?.add(source);
+        this.#currentStep?.taken.push(...inspection._transitions);
         if (this.#options.passedThrough) this.#noteEnteredStates(actor, inspection);
         return this.#beginTransition(actor, inspection.event, inspection._transitions.length === 0);
       case '@xstate.snapshot':
@@ -326,7 +326,9 @@ export class NodeActor {
       transition: null,
       callKey: null,
     });
-    if ('root' in actor.logic) this.#beginTransition(actor, { type: 'xstate.init' });
+    if (!('root' in actor.logic)) return;
+    this.#currentStep?.taken.push(actor.logic.root.initial);
+    this.#beginTransition(actor, { type: 'xstate.init' });
   }
 
   /** Called when an actor is done, has failed, or was stopped. */
@@ -392,9 +394,7 @@ export class NodeActor {
     if (record.transition !== null) record.transition.snapshot = snapshot;
     record.transition = null;
     record.snapshot = snapshot;
-    const { isStrict, reached } = this.#options;
-    if (reached !== undefined) for (const state of snapshot._nodes ?? []) reached.add(state);
-    if (isStrict) this.#failOnThrow(() => deepFreeze(snapshot.context));
+    if (this.#options.isStrict) this.#failOnThrow(() => deepFreeze(snapshot.context));
   }
 
   /** XState's own scheduler reads the clock and draws random ids, which would count as readings of the chart. */

@@ -1,4 +1,4 @@
-import type { AnyStateNode } from 'xstate';
+import type { AnyTransitionDefinition } from 'xstate';
 import { withoutConsole } from '../../host/virtual-globals.ts';
 import {
   type ClientCall,
@@ -8,17 +8,18 @@ import {
 import { type Cause, isClient, NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, formatSeconds, messageOf } from '../../util/format.ts';
+import { inWords } from '../../util/usage.ts';
 import { findBrokenAssumption, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
 import type { Injection } from '../faults/grammar.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { findTransientGoals } from '../model-check/protocol/calm-run.ts';
+import { describeUntaken, measureCoverage } from '../workloads/transition-coverage.ts';
 import {
   describeAssumptions,
   evaluate,
   excuseStopped,
   isLiveness,
   isWithin,
-  listUnreached,
   type livenessHorizon,
   type ProtocolProperty,
   withoutIds,
@@ -35,10 +36,9 @@ export class PropertyMonitor {
   readonly protocol: ProtocolDefinition;
   /** The first violation of a property. */
   violation: string | null = null;
-  /** For the option of `NodeActor`. */
-  readonly reached = new Set<AnyStateNode | string>();
   readonly down = new Set<string>();
   readonly #names: readonly string[];
+  readonly #taken = new Set<AnyTransitionDefinition>();
   readonly #nodes = new Map<string, NodeActor>();
   /** The receivers of the protocol's own requests that have not arrived yet. */
   readonly #awaited: string[];
@@ -76,7 +76,7 @@ export class PropertyMonitor {
   replay(node: string, cause: Cause & { readings: number[] }): void {
     const actor =
       cause.type === 'start'
-        ? new NodeActor(this.protocol, { isStrict: true, reached: this.reached })
+        ? new NodeActor(this.protocol, { isStrict: true })
         : (this.#nodes.get(node) as NodeActor);
     this.#attempt(() => {
       const step = withoutConsole(() => actor.step(cause, () => cause.readings.shift() ?? 0));
@@ -84,8 +84,9 @@ export class PropertyMonitor {
     });
   }
 
-  observe(node: string, cause: Cause, { timers, sent }: Step, actor: NodeActor): void {
+  observe(node: string, cause: Cause, { timers, sent, taken }: Step, actor: NodeActor): void {
     this.#nodes.set(node, actor);
+    for (const transition of taken) this.#taken.add(transition);
     for (const delayMs of timers.values())
       if (Number.isFinite(delayMs)) this.#longestDelayMs = Math.max(this.#longestDelayMs, Number(delayMs));
     if (cause.type === 'start') this.down.delete(node);
@@ -178,10 +179,12 @@ export class PropertyMonitor {
       '; ',
     );
     const unseen = this.#listUnseen();
+    // Real nodes report their steps only if there are properties.
+    const transitions = this.#checks === 0 ? undefined : measureCoverage(this.protocol.node, this.#taken);
     const verdict: Verdict = {
       ...ofWorkload,
       figures: [['assumptions', assumptions], ...ofWorkload.figures],
-      details: { ...ofWorkload.details, assumptions, unseen },
+      details: { ...ofWorkload.details, assumptions, unseen, transitions },
     };
     if (this.violation !== null) return withFailure(verdict, 'property', this.violation);
     const parts = [];
@@ -192,9 +195,23 @@ export class PropertyMonitor {
       parts.push(`the goals were watched for ${formatSeconds(this.#watchedMs, 1)} without faults`);
     if (unseen.length > 0) parts.push(`not exercised: ${unseen.join(', ')}`);
     if (parts.length === 0) return verdict;
-    return {
+    return this.#requireWatchedGoals({
       ...verdict,
       headlines: [{ kind: 'good', mark: 'PROPERTIES', text: parts.join('; ') }, ...verdict.headlines],
+      notes: [...(verdict.notes ?? []), ...describeUntaken(transitions).map((one) => `no node took ${one}`)],
+    });
+  }
+
+  /** Makes a valid verdict unknown if the run has not judged the liveness properties. */
+  #requireWatchedGoals(verdict: Verdict): Verdict {
+    const goals = this.protocol.properties.filter(isLiveness).map(({ name }) => `"${name}"`);
+    if (verdict.valid !== true || goals.length === 0 || this.#watchedMs !== null) return verdict;
+    const cause = this.#hasLeft ? 'the run left "within"' : 'a request never arrived';
+    const text = `${inWords(goals, 'and')} could not be judged, because ${cause}`;
+    return {
+      ...verdict,
+      valid: 'unknown',
+      headlines: [...verdict.headlines, { kind: 'fair', mark: 'UNKNOWN', text }],
     };
   }
 
@@ -263,13 +280,10 @@ export class PropertyMonitor {
   }
 
   #listUnseen(): string[] {
-    // Real nodes report their steps only if there are properties.
-    if (this.#checks === 0) return [];
-    const properties = this.protocol.properties.flatMap((one) => {
+    return this.protocol.properties.flatMap((one) => {
       if (isLiveness(one) ? this.#watchedMs === null : !this.#lastTrue.has(one)) return [`"${one.name}"`];
       return isLiveness(one) && !this.#lastFalse.has(one) ? [`a state in which "${one.name}" is false`] : [];
     });
-    return [...properties, ...listUnreached(this.protocol.node, this.reached)];
   }
 
   #describeUnmet(goal: ProtocolProperty, waitedMs: number): string {

@@ -59,7 +59,6 @@ export class ProtocolRun extends SimulatedRun<object> {
     const host: ProtocolHost = {
       isStrict: true,
       isVirtual: true,
-      reached: monitor.reached,
       drawSeed: () => this.prng.seed(),
       onStep: (id, cause, step, actor) => {
         this.#determinism.record(id, cause, step, actor);

@@ -3,7 +3,8 @@ import type { Diagnosis } from '../../trace/format.ts';
 import { counted, formatMs, formatNumber, formatPairs, formatSeconds } from '../../util/format.ts';
 import { formatNemesis } from '../faults/grammar.ts';
 import type { RunSource } from '../report/source.ts';
-import { headlineText } from '../workloads/workload.ts';
+import { describeUntaken, formatGaps, type TransitionCoverage } from '../workloads/transition-coverage.ts';
+import { decisiveLast, headlineText } from '../workloads/workload.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';
 import type { RunResult } from './run.ts';
 
@@ -83,14 +84,18 @@ export function linesAbout(run: RunResult, wanted: Wanted, note?: string): reado
   const { options, failure, verdict, stats, traceHash } = run;
   if (wanted.json) {
     const about = { ...verdict.details, traceHash, options, stats, replay: replayCommand(options) };
-    return [JSON.stringify({ valid: failure === null, failure, note, ...about })];
+    const valid = failure === null && (verdict.valid === 'unknown' ? 'unknown' : true);
+    return [JSON.stringify({ valid, failure, note, ...about })];
   }
   if (wanted.result === 'never') return [];
   if (failure === null) {
-    const headlines = verdict.headlines.slice(0, -1).map((one) => `${headlineText(one)}.`);
+    const headlines = decisiveLast(verdict.valid, verdict.headlines)
+      .slice(0, -1)
+      .map((one) => `${headlineText(one)}.`);
+    const gaps = formatGaps(describeUntaken(verdict.details.transitions as TransitionCoverage | undefined));
     return [
       ...(wanted.tail ? run.traceTail() : []),
-      ...(wanted.result === 'always' ? [describeResult(run), ...headlines] : []),
+      ...(wanted.result === 'always' ? [describeResult(run), ...gaps, ...headlines] : []),
     ];
   }
   // The diagnosis tells a contradiction in a few steps. Other anomalies, such as those of actors, list their own events.
@@ -106,7 +111,7 @@ export function linesAbout(run: RunResult, wanted: Wanted, note?: string): reado
 
 /** The verdict on a run that has not failed. */
 export function successLine({ verdict }: RunResult): string {
-  const last = verdict.headlines.at(-1);
+  const last = decisiveLast(verdict.valid, verdict.headlines).at(-1);
   return last === undefined ? 'OK: no node failed.' : `${headlineText(last)}.`;
 }
 

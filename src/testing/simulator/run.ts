@@ -224,11 +224,10 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     // A run without anything to check does not fail: the cluster may have been down all the time.
     const broken = verdict.headlines.find(({ kind }) => kind === 'bad');
     const failure = this.findRootCause(failed ?? (broken === undefined ? null : headlineText(broken)));
-    this.#tracer?.verdict(
-      failure === null ? 'ok' : 'illegal',
-      failure ?? 'every property held',
-      survivalOf(verdict)?.lost,
-    );
+    const lostWrites = survivalOf(verdict)?.lost;
+    if (failure !== null) this.#tracer?.verdict('illegal', failure, lostWrites);
+    else if (verdict.valid === 'unknown') this.#tracer?.verdict('unknown', 'the run could not be judged');
+    else this.#tracer?.verdict('ok', 'every property held', lostWrites);
     // Only requests name a node; faults and subscriptions do not.
     const requests = history.filter(({ node }) => node !== undefined);
     const count = (type: HistoryEvent['type']) => requests.filter((event) => event.type === type).length;

@@ -10,6 +10,7 @@ import { isMemberFault } from '../faults/grammar.ts';
 import type { RunSource } from '../report/source.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
 import type { Successes } from '../workloads/maelstrom.ts';
+import type { TransitionCoverage } from '../workloads/transition-coverage.ts';
 import { ConflictStoreRun } from './conflict-store-run.ts';
 import { LogRun } from './log-run.ts';
 import type { SimulationOptions } from './options.ts';
@@ -35,9 +36,10 @@ export type Outcome = {
   readonly lines: readonly string[];
   /** What the run reached: see `Coverage`. */
   readonly reached: readonly string[];
-  /** With `--actors` and `--protocol`: the states and the `sometimes` properties that the run has not reached. */
+  /** With `--actors` and `--protocol`: the properties, and the states of actors, that the run has not exercised. */
   readonly unseen?: readonly string[] | undefined;
-  /** These two are only for `--protocol`. */
+  /** These three are only for `--protocol`. */
+  readonly transitions?: TransitionCoverage | undefined;
   readonly assumptions?: string | undefined;
   readonly successes?: Successes | undefined;
   readonly traceHash: string;
@@ -109,6 +111,7 @@ export function runTask(
       lines: [...lines, ...linesAbout(result, wanted, blameDuplicates(result))],
       reached,
       unseen: verdict.details.unseen as Outcome['unseen'],
+      transitions: verdict.details.transitions as Outcome['transitions'],
       assumptions: verdict.details.assumptions as Outcome['assumptions'],
       successes: verdict.details.successes as Outcome['successes'],
       traceHash,

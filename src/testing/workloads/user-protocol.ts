@@ -16,6 +16,7 @@ import { UsageError } from '../../util/usage.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { WORKLOADS } from './index.ts';
 import { outcomeBy } from './maelstrom.ts';
+import { listMachines, listStates } from './transition-coverage.ts';
 import {
   type Call,
   type Clients,
@@ -63,43 +64,9 @@ export function describeAssumptions(
   return `the network is ${links.join(', ')}; failures are ${failures}`;
 }
 
-/** The machines of a chart and of its children, each with its states and their names. */
-function listMachines(node: AnyStateMachine) {
-  const descendants = (state: AnyStateNode): AnyStateNode[] =>
-    Object.values(state.states).flatMap((child) => [child, ...descendants(child)]);
-  const machines = new Set([node]);
-  for (const machine of machines) {
-    const states = [machine.root, ...descendants(machine.root)];
-    const invoked = states.flatMap(({ config }) => config.invoke ?? []).map(({ src }) => src);
-    for (const logic of [...Object.values(machine.implementations.actors), ...invoked])
-      if ('root' in Object(logic)) machines.add(logic as AnyStateMachine);
-  }
-  return [...machines].map((machine) => {
-    const owner = machine === node ? '' : ` of ${machine.id}`;
-    const states = descendants(machine.root).filter(({ type }) => type !== 'history');
-    return { machine, states: states.map((state) => ({ state, name: `"${state.path.join('.')}"${owner}` })) };
-  });
-}
-
 /** XState does not report the transitions that a machine takes at its start, so only the chart shows these states. */
 function isAlwaysLeft({ always }: AnyStateNode): boolean {
   return always?.some(({ guard }) => !guard) ?? false;
-}
-
-/**
- * Lists the states and messages of a chart and its children that no run has reached.
- * @param reached as `NodeActor` collects it
- */
-export function listUnreached(node: AnyStateMachine, reached: ReadonlySet<AnyStateNode | string>): string[] {
-  const unreached = listMachines(node).flatMap(({ machine, states }) => [
-    ...states
-      .filter(({ state }) => !reached.has(state) && !isAlwaysLeft(state))
-      .map(({ name }) => `the state ${name}`),
-    ...machine.events
-      .filter((type) => !reached.has(type) && !/^xstate\.|\*/.test(type))
-      .map((type) => `the message "${type}"`),
-  ]);
-  return [...new Set(unreached)];
 }
 
 /**
@@ -108,10 +75,12 @@ export function listUnreached(node: AnyStateMachine, reached: ReadonlySet<AnySta
  */
 export function listTransient(node: AnyStateMachine, passedThrough: ReadonlySet<AnyStateNode>): string[] {
   const passed = new Set([...passedThrough].map(({ id }) => id));
-  const transient = listMachines(node)
-    .flatMap(({ states }) => states)
-    .filter(({ state }) => passed.has(state.id) || isAlwaysLeft(state));
-  return [...new Set(transient.map(({ name }) => name))];
+  const names = [...listMachines(node)].flatMap(([{ root }, owner]) =>
+    listStates(root)
+      .filter((state) => state !== root && (passed.has(state.id) || isAlwaysLeft(state)))
+      .map(({ path }) => `"${path.join('.')}"${owner}`),
+  );
+  return [...new Set(names)];
 }
 
 /** Describes a context or a message of a strict step that has more than `maxValues`; null if there is none. */

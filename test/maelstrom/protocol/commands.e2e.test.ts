@@ -176,9 +176,30 @@ describe('a small chart', () => {
     expect(await check(file)).toMatchObject(ending(1, 'n1 replied to write with the field "ballot"'));
   });
 
+  it('is not said to hold all properties if --timeouts has kept a timer from firing', async () => {
+    const file = saveChart(
+      'deadline',
+      'after: { 100: {}, 1000: {} }',
+      "properties: [always('anything', () => true)]",
+    );
+    expect(await check(`${file} --timeouts 1 --quiet`)).toMatchObject({
+      status: 0,
+      stdout: 'OK: no violation, but --timeouts 1 kept "root: after 1 s" from firing\n',
+    });
+  });
+
+  it('gets UNKNOWN from check if it cannot serve the final reads', async () => {
+    const file = saveChart(
+      'unread',
+      'on: { add: { actions: reply() } }',
+      "workload: 'g-set', requests: [['n1', { type: 'add', element: 1 }]]",
+    );
+    expect(await check(file)).toMatchObject(ending(2, '\nUNKNOWN: the workload g-set was not checked'));
+  });
+
   it('gets advice if it has no requests for check, or no --protocol for sim', async () => {
     const file = saveChart('unasked', '', "workload: 'echo'");
-    expect(await check(file)).toMatchObject(ending(0, 'clients (add "requests" to the protocol)'));
+    expect(await check(file)).toMatchObject(ending(2, 'clients (add "requests" to the protocol)'));
     expect(await runCommand(simCommand, [file], folder)).toMatchObject({
       status: 2,
       stderr: expect.stringContaining('write --protocol unasked.mjs'),
@@ -336,16 +357,29 @@ it.each(['three-phase-commit', 'termination', 'maekawa'])(
   'sim keeps to the assumptions of %s',
   async (name) => {
     const file = save(`${name}.ts`, readFileSync(`examples/protocols/${name}.ts`, 'utf8'));
-    expect(await sim(`${file} --seed 1 --test-count 10`)).toMatchObject({ status: 0 });
+    // Most runs of termination leave its `within`, and are not judged.
+    expect(await sim(`${file} --seed 31 --test-count 10`)).toMatchObject({ status: 0 });
   },
 );
 
 it('sim claims no goal if every run has left "within" before it could be watched', async () => {
   const source = readFileSync('examples/protocols/termination.ts', 'utf8');
   const file = save('leaves.ts', source.replace('down.length === 0', 'down.length < 0'));
-  const { stdout } = await sim(`${file} --seed 1 --test-count 2`);
-  expect(stdout).toMatch(
-    /\nOK: no violation in 2 runs .*, but no run has exercised "termination is detected"\.\n$/,
+  for (const options of ['', ' --test-count 2'])
+    expect(await sim(`${file} --seed 1${options}`)).toMatchObject(
+      ending(2, 'UNKNOWN: "termination is detected" could not be judged, because the run left "within"'),
+    );
+});
+
+it('check passes the example synod, and finds its bug', async () => {
+  const source = readFileSync('examples/protocols/synod.ts', 'utf8');
+  // The explicit search would store more states than this.
+  const options = '--nodes 5 --max-states 1000000';
+  expect(await check(`${save('synod.ts', source)} ${options}`)).toMatchObject(
+    ending(0, 'OK: all properties hold'),
+  );
+  expect(await check(`${save('synod-bug.ts', source, { BUG: '1' })} ${options}`)).toMatchObject(
+    ending(1, 'does not hold: all decisions agree'),
   );
 });
 

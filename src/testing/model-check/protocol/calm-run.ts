@@ -248,6 +248,7 @@ export class CalmRun {
   #step(process: number, input: Input): void {
     if (this.#steps.at(-1)?.error) return;
     const reaction = this.#model.reactions.react(this.#states[process] as ProcessState, input, this.#choose);
+    this.#model.reactions.coverage.addPlayed(reaction);
     this.#steps.push(reaction);
     this.#states[process] = reaction.after;
     const { history } = this;

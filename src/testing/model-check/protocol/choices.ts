@@ -37,6 +37,7 @@ type Outcome = {
   readonly sent: readonly Interned[];
   readonly timers: ReadonlyMap<string, number | null>;
   readonly error: string | null;
+  taken: readonly unknown[];
 };
 
 /** Takes a step in which the first choices have these values. */
@@ -53,7 +54,10 @@ export class Choices<Reaction extends Outcome> {
     const reactions = this.#expand((values) => react(chooseFrom(values)), [], 0);
     if (reactions.length === 1) return reactions;
     const outcomes = new Map<string, Reaction>();
-    for (const reaction of reactions) memoize(outcomes, nameOutcome(reaction), () => reaction);
+    for (const reaction of reactions) {
+      const kept = memoize(outcomes, nameOutcome(reaction), () => reaction);
+      kept.taken = [...new Set([...kept.taken, ...reaction.taken])];
+    }
     return [...outcomes.values()];
   }
 

@@ -141,7 +141,7 @@ function sizeOf(value: unknown): number {
   return parts.reduce((sum, part) => sum + 1 + sizeOf(part), 0);
 }
 
-function listValues({ snapshots, survivor, timerCount }: ProcessState): [name: string, value: unknown][] {
+function listValues({ snapshots, survivor, timerEvents }: ProcessState): [name: string, value: unknown][] {
   const fields = [...snapshots].flatMap(([path, { context = {}, machine }]) => {
     const owner = path === ROOT ? '' : ` of the child ${machine?.id ?? path}`;
     return Object.entries(context).map(([name, value]): [string, unknown] => [
@@ -153,7 +153,7 @@ function listValues({ snapshots, survivor, timerCount }: ProcessState): [name: s
     ['the number of rpc calls', survivor.calls],
     ['the number of random ids', survivor.draws],
     ['the set of children', [...snapshots.keys()].slice(1)],
-    ['the number of timers', timerCount],
+    ['the number of timers', timerEvents.size],
     ...fields,
   ];
 }

@@ -80,6 +80,8 @@ export type Transition = {
   readonly to: Local;
   readonly duplicable: readonly Message[];
   readonly effect: Effect | null;
+  /** Whether a search has taken it. */
+  isCovered: boolean;
 };
 
 /** One state of the cluster. */
@@ -195,6 +197,7 @@ export class ProtocolModel {
       });
       options.push(this.#react(stopped, START, stopped));
     }
+    for (const start of options.flat()) this.cover(start);
     const shared = this.#internShared(this.histories.empty, this.limits.crashes, this.limits.losses ?? 0);
     for (const starts of product(options)) {
       const locals = starts.map(({ to }) =>
@@ -222,6 +225,19 @@ export class ProtocolModel {
   listArrivals(local: Local, message: Message): Transition[] {
     const waiting = this.#intern({ ...local, queue: [...local.queue, message] });
     return [...this.#deliver(waiting, message), ...this.#loseInNetwork(waiting, message)];
+  }
+
+  /** Records that a run takes a transition. It stands for all choices of its step, since equal outcomes are dropped. */
+  cover(transition: Transition): void {
+    if (transition.isCovered) return;
+    transition.isCovered = true;
+    const { reaction, to } = transition;
+    if (reaction !== null) this.#coverStep(reaction.before, reaction.input, to);
+  }
+
+  #coverStep(state: ProcessState, input: Input, { timeoutsLeft }: Local): void {
+    for (const reaction of this.reactions.listAll(state, input))
+      this.reactions.coverage.addSearched(reaction, timeoutsLeft);
   }
 
   /** The state after a transition; null if a bound forbids it. */
@@ -346,7 +362,10 @@ export class ProtocolModel {
       position < 0 ||
       (!isOrdered && this.mayLose(message)) ||
       (isClient(message.src) && !this.hasLiveness && !this.histories.isKept);
-    if (isOptional && this.reactions.listAll(local.state, message).every(isIgnored)) return NONE;
+    if (isOptional && this.reactions.listAll(local.state, message).every(isIgnored)) {
+      this.#coverStep(local.state, message, local);
+      return NONE;
+    }
     const queue = local.queue.filter((one, index) => index !== position && !isOvertaken(one, index));
     const orphan = local.orphans.indexOf(message);
     const orphans = orphan < 0 ? local.orphans : local.orphans.toSpliced(orphan, 1);
@@ -441,7 +460,7 @@ export class ProtocolModel {
     const losses = cause.type === 'loss' && cause.by === 'network' ? 1 : 0;
     const timing = this.#protocol.network.synchronous ? findTiming(from, cause, reaction) : null;
     if (queued.length + calls.length + crashes + losses === 0 && error === null && timing === null)
-      return { from, cause, reaction, choices, to, duplicable, effect: null };
+      return { from, cause, reaction, choices, to, duplicable, effect: null, isCovered: false };
     const crashed = crashes > 0 && !this.#isLossy ? (this.#nodes[from.state.process] as string) : null;
     const key = [idsOf(queued), idsOf(calls), crashes, losses, timing && fingerprint(timing), crashed, error];
     const create = () => ({ queued, calls, crashes, losses, timing, crashed, error });
@@ -453,6 +472,7 @@ export class ProtocolModel {
       to,
       duplicable,
       effect: memoize(this.#effects, key.join(';'), create),
+      isCovered: false,
     };
   }
 

@@ -28,10 +28,13 @@ export type Observation = {
   readonly key: string;
   /** Empty for the services. */
   readonly snapshots: Capture['snapshots'];
-  readonly timerCount: number;
+  /** The type of the event of each running timer, by its name. */
+  readonly timerEvents: ReadonlyMap<string, string>;
   /** What a crash leaves of a node. */
   readonly survivor: Survivor;
 };
+
+export const NO_TIMER_EVENTS: Observation['timerEvents'] = new Map();
 
 /** The counters go on after a crash, so that no id is used twice. */
 type Survivor = { readonly stored: string; readonly calls: number; readonly draws: number };
@@ -73,8 +76,6 @@ export type Cluster = {
   readonly nodes: readonly string[];
   /** For a workload with transactions: the models that replace its own. */
   readonly consistencyModels: readonly ConsistencyModel[] | undefined;
-  /** The states and the types of events that any node has seen. */
-  readonly reached: Set<AnyStateNode | string>;
   /** The states that a step has entered and left again. */
   readonly passedThrough: Set<AnyStateNode>;
 };
@@ -84,7 +85,12 @@ export function createCluster(
   nodes: readonly string[],
   consistencyModels?: readonly ConsistencyModel[],
 ): Cluster {
-  return { protocol, nodes, consistencyModels, reached: new Set(), passedThrough: new Set() };
+  return {
+    protocol,
+    nodes,
+    consistencyModels,
+    passedThrough: new Set(),
+  };
 }
 
 export class NodeProcess implements Process {
@@ -95,8 +101,8 @@ export class NodeProcess implements Process {
   #uptimeMs = 0;
 
   constructor(cluster: Cluster, index: number, { stored, calls, draws }: Survivor) {
-    const { protocol, nodes, reached, passedThrough } = cluster;
-    this.#actor = new NodeActor(protocol, { isStrict: true, reached, passedThrough });
+    const { protocol, nodes, passedThrough } = cluster;
+    this.#actor = new NodeActor(protocol, { isStrict: true, passedThrough });
     this.#index = index;
     this.#draws = draws;
     const input = { id: nodes[index] as string, nodes, stored: JSON.parse(stored) };
@@ -113,14 +119,15 @@ export class NodeProcess implements Process {
         sent: steps.flatMap(({ sent }) => sent).filter(({ dest }) => dest !== 'c0'),
         timers: new Map(steps.flatMap(({ timers }) => [...timers])),
         transitions: steps.flatMap(({ transitions }) => transitions),
+        taken: steps.flatMap(({ taken }) => taken),
         isIdle: false,
       };
     }
     const { snapshot, actors } = this.#actor;
     const isAlone = actors.size === 1;
-    const { sent, timers, transitions, readings } = this.#actor.step(input, read);
+    const { sent, timers, transitions, taken, readings } = this.#actor.step(input, read);
     const isIdle = isAlone && this.#actor.snapshot === snapshot && timers.size + readings.length === 0;
-    return { sent, timers, transitions, isIdle };
+    return { sent, timers, transitions, taken, isIdle };
   }
 
   observe(): Observation {
@@ -131,10 +138,11 @@ export class NodeProcess implements Process {
     const { snapshots, pending } = capture(actor);
     const counters = [this.#index, survivor.calls, survivor.draws, actor.anonymousChildren, this.#uptimeMs];
     const actors = [...snapshots].map(([path, snapshot]) => [path, identify(snapshot)]);
+    const timerEvents = [...actor.timers].map(([name, { event }]) => [name, event.type] as const);
     return {
       key: fingerprint([counters, actors, pending]),
       snapshots,
-      timerCount: actor.timers.size,
+      timerEvents: timerEvents.length === 0 ? NO_TIMER_EVENTS : new Map(timerEvents),
       survivor,
     };
   }
@@ -200,7 +208,7 @@ export class ServicesProcess implements Process {
   }
 
   step(input: Input, choose: Choose) {
-    const step = { sent: [] as Step['sent'], timers: new Map(), transitions: [], isIdle: false };
+    const step = { sent: [] as Step['sent'], timers: new Map(), transitions: [], taken: [], isIdle: false };
     if (input.type !== 'message') return step;
     const { src, dest, body } = input;
     if (isClient(dest)) return { ...step, sent: this.#continueClient(indexOfClient(dest), body) };
@@ -225,7 +233,7 @@ export class ServicesProcess implements Process {
     return {
       key: fingerprint([states, this.#replies]),
       snapshots: new Map(),
-      timerCount: 0,
+      timerEvents: NO_TIMER_EVENTS,
       survivor: NEW_NODE,
     };
   }

@@ -1,15 +1,18 @@
+import type { AnyTransitionDefinition } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { watchingFloor } from '../../../host/virtual-globals.ts';
 import { ChartError } from '../../../maelstrom/protocol/values.ts';
 import { findOversized } from '../../workloads/user-protocol.ts';
 import { nameMachines } from './capture.ts';
 import { type Choice, Choices, countItems } from './choices.ts';
+import { SearchCoverage } from './coverage.ts';
 import {
   type Choose,
   type Cluster,
   type Input,
   type Message,
   NEW_NODE,
+  NO_TIMER_EVENTS,
   NodeProcess,
   type Observation,
   type Process,
@@ -43,6 +46,8 @@ export type Reaction = {
   readonly after: ProcessState;
   readonly sent: readonly Message[];
   readonly timers: ReadonlyMap<string, number | null>;
+  /** The transitions of the chart in this step, and in those with other choices and the same outcome. */
+  taken: readonly AnyTransitionDefinition[];
   /** Why the chart has failed in this step. */
   readonly error: string | null;
 };
@@ -67,7 +72,7 @@ export class CutOff extends Error {
 }
 
 export const START: Input = { type: 'start' };
-const NO_EFFECTS = { sent: [], timers: new Map<string, null>() } as const;
+const NO_EFFECTS = { sent: [], timers: new Map<string, null>(), taken: [] } as const;
 /** So many processes that cannot be rewound stay alive in their latest states, where they save a replay. */
 const MAX_LIVE = 500;
 /** For each type of input, so many steps are repeated at the end. */
@@ -80,6 +85,7 @@ let checkCount = 0;
 
 export class Reactions {
   readonly cluster: Cluster;
+  readonly coverage: SearchCoverage;
   readonly states = new Map<string, ProcessState>();
   readonly messages = new Map<string, Message>();
   readonly choices = new Choices<Reaction>();
@@ -94,6 +100,7 @@ export class Reactions {
   /** @param onStep called before each step. It may throw, to end the search */
   constructor(cluster: Cluster, onStep: (isNew: boolean) => void) {
     this.cluster = cluster;
+    this.coverage = new SearchCoverage(cluster.protocol.node);
     this.#onStep = onStep;
   }
 
@@ -111,7 +118,7 @@ export class Reactions {
     return this.#intern(process, {
       key: JSON.stringify([process, survivor]),
       snapshots: new Map(),
-      timerCount: 0,
+      timerEvents: NO_TIMER_EVENTS,
       survivor,
     });
   }
@@ -185,7 +192,9 @@ export class Reactions {
       const src = this.cluster.nodes[before.process] ?? (input as Message).dest;
       const sent = step.sent.map(({ dest, body }) => this.message(src, dest, body));
       const timers = step.timers.size === 0 ? NO_EFFECTS.timers : step.timers;
-      return { before, input, choices, after, sent, timers, error: null };
+      // A copy has no spare capacity, and a search keeps every reaction.
+      const taken = step.taken.slice();
+      return { before, input, choices, after, sent, timers, taken, error: null };
     } catch (error) {
       if (!(error instanceof ChartError)) throw error;
       return { before, input, choices, after: before, ...NO_EFFECTS, error: error.message };

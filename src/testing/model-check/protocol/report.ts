@@ -4,12 +4,12 @@ import { isClient, ROOT } from '../../../maelstrom/protocol/node-actor.ts';
 import { durationText, eventText } from '../../../runtime/introspection/labels.ts';
 import { counted, formatNumber } from '../../../util/format.ts';
 import { inWords } from '../../../util/usage.ts';
+import { describeUntaken, formatGaps } from '../../workloads/transition-coverage.ts';
 import {
   describeAssumptions,
   isLiveness,
   listRequestTypes,
   listTransient,
-  listUnreached,
 } from '../../workloads/user-protocol.ts';
 import { formatSteps } from '../counterexample.ts';
 import { jsonText, stateText } from '../model.ts';
@@ -45,15 +45,17 @@ export type ProtocolResult = {
   /** What the verdict relies on, in words. */
   readonly assumptions: string;
   readonly bounds: string;
-  /** If all properties hold: what no run has put to the test. */
+  /** If no property is violated: what no run has put to the test, such as a transition of the chart. */
   readonly unexercised?: readonly string[];
+  /** If no property is violated: the bounds that have kept timers from firing, each in a phrase with those timers. */
+  readonly unfired?: readonly string[];
   /** If no property is violated: what the search has not covered, but only sampled. */
   readonly sampled?: readonly string[];
   /** If no property is violated: the states that a step enters and leaves again, which properties do not see. */
   readonly transient?: readonly string[];
   /** If the protocol has `within`: whether a run has left it. */
   readonly reachedConstraint?: boolean;
-  /** Why the search was cut off, and which bound it needs, if that is evident. */
+  /** Why the verdict is unknown, and which bound the search needs, if that is evident. */
   readonly reason?: string;
   readonly advice?: string;
   /** If the search was cut off: the field and the message with the most different values. */
@@ -76,10 +78,12 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
   } as const;
   if (conclusion.type === 'holds') {
     const unexercised = [...findVacuous(check).keys(), ...listGaps(check)];
+    const reason = describeUnchecked(check);
     return {
       ...result,
-      verdict: 'holds',
+      ...(reason === null ? { verdict: 'holds' } : { verdict: 'unknown', reason }),
       unexercised,
+      unfired: listUnfired(check),
       sampled: listSampled(check),
       transient: listUnseen(check),
     };
@@ -114,7 +118,7 @@ export function formatResult(check: ProtocolCheck, conclusion: Conclusion, secon
     case 'counterexample':
       return `${formatCounterexample(check, conclusion.counterexample)}\n\nSearched ${size}.\n${premises}`;
     case 'never':
-      return `never happens: ${conclusion.property}\nNo reachable state satisfies it. Is the protocol missing a request?\n\nSearched ${size}.\n${premises}`;
+      return `never happens: ${conclusion.property}\nNo reachable state satisfies it${['', ...listUnfired(check)].join(', but ')}. Is the protocol missing a request?\n\nSearched ${size}.\n${premises}`;
     case 'not found':
       return `${describeNotFound(check, conclusion.property)}\nIt may hold with other values. "actorum sim" tries many more, and reports whether it has held.\n\nSearched ${size}.\n${premises}`;
     case 'nondeterminism':
@@ -188,8 +192,41 @@ function findVacuous({ reactions, workloadChecker, exercised }: ProtocolCheck): 
   return vacuous;
 }
 
-function listGaps({ options, workloadChecker, reactions: { cluster } }: ProtocolCheck): string[] {
-  const { node, workload, requests } = cluster.protocol;
+/** Why the workload's checker has had nothing to judge; null if it has judged, or if there is no workload. */
+function describeUnchecked(check: ProtocolCheck): string | null {
+  const { workload, unhandledRequest } = check.workloadChecker;
+  const needed = findVacuous(check).get(workload.rule);
+  if (needed === undefined) return null;
+  const cause =
+    unhandledRequest === null
+      ? `it needs ${needed}`
+      : `the chart has no transition for its final "${unhandledRequest}"`;
+  return `the workload ${workload.name} was not checked, because ${cause}`;
+}
+
+/** More timers would hide the rest of the verdict. */
+const MAX_NAMED_TIMERS = 3;
+
+/** For each bound that has kept timers from ever firing, a phrase that names them. */
+function listUnfired({ model: { limits }, reactions: { coverage } }: ProtocolCheck): string[] {
+  const byTimeouts = coverage.listUnfired('timeouts');
+  const byConstraint = limits.constraint?.wasReached ? coverage.listUnfired('within') : [];
+  const describe = (bound: string, timers: readonly string[]) => {
+    const others = timers.length - MAX_NAMED_TIMERS;
+    const named = [...timers.slice(0, MAX_NAMED_TIMERS), ...(others > 0 ? [`${others} more`] : [])];
+    return timers.length === 0 ? [] : [`${bound} kept ${inWords(named, 'and')} from firing`];
+  };
+  return [
+    ...describe(`--timeouts ${limits.timeouts}`, byTimeouts),
+    ...describe(
+      '"within"',
+      byConstraint.filter((timer) => !byTimeouts.includes(timer)),
+    ),
+  ];
+}
+
+function listGaps({ options, workloadChecker, reactions: { cluster, coverage } }: ProtocolCheck): string[] {
+  const { workload, requests } = cluster.protocol;
   const calls = [...workloadChecker.verdicts.keys()].flatMap((history) => history.calls);
   const unserved = new Set([
     ...listRequestTypes(cluster.protocol),
@@ -200,7 +237,7 @@ function listGaps({ options, workloadChecker, reactions: { cluster } }: Protocol
   return [
     ...(options.crashes ? [] : ['crashes (add --crashes 1)']),
     ...(workload !== null && requests.length === 0 ? ['clients (add "requests" to the protocol)'] : []),
-    ...listUnreached(node, cluster.reached),
+    ...describeUntaken(coverage.transitions),
     ...(workload === null ? [] : [...unserved].map((type) => `a successful reply to "${type}"`)),
   ];
 }
@@ -222,33 +259,31 @@ function formatProperties(check: ProtocolCheck): string {
   );
   const width = Math.max('eventually'.length, ...rows.map(({ kind }) => kind.length));
   const lines = [
-    formatHeadline(check, properties.length, vacuous.size),
+    describeUnchecked(check) ?? formatHeadline(check, vacuous.size),
     ...rows.map(({ kind, name }) => `  ${kind.padEnd(width)}  ${name}`),
   ];
   const unseen = listUnseen(check).map((name) => `  the state ${name}`);
   if (unseen.length > 0) lines.push('', 'Not seen by properties when a step only passes through:', ...unseen);
   const gaps = listGaps(check);
-  if (gaps.length > 0) lines.push('', 'Not exercised:', ...gaps.map((gap) => `  ${gap}`));
+  if (gaps.length > 0) lines.push('', ...formatGaps(gaps));
   return lines.join('\n');
 }
 
-function formatHeadline(check: ProtocolCheck, propertyCount: number, vacuousCount: number): string {
-  if (propertyCount === 0) return 'no failure, but also no properties';
+function formatHeadline(check: ProtocolCheck, vacuousCount: number): string {
+  const unfired = listUnfired(check);
   const sampled = listSampled(check);
   const scope = check.model.limits.constraint?.wasReached ? ' up to the bounds of "within"' : '';
   const [unseen, ...moreUnseen] = listUnseen(check);
   const others = moreUnseen.length > 0 ? ` and ${moreUnseen.length} more` : '';
-  const { workload, unhandledRequest } = check.workloadChecker;
-  if (unhandledRequest !== null)
-    return `the workload ${workload.name} was not checked, because the chart has no transition for its final "${unhandledRequest}"`;
   const caveats = [
+    ...unfired,
     ...(vacuousCount > 0
       ? [`${counted(vacuousCount, 'property was', 'properties were')} not exercised`]
       : []),
     ...(sampled.length > 0 ? [`the search tried only ${inWords(sampled, 'and')}`] : []),
     ...(unseen === undefined ? [] : [`steps pass unseen through the state ${unseen}${others}`]),
   ];
-  const verdict = vacuousCount + sampled.length > 0 ? 'no violation' : 'all properties hold';
+  const verdict = unfired.length + vacuousCount + sampled.length > 0 ? 'no violation' : 'all properties hold';
   return `${verdict}${scope}${caveats.length > 0 ? `, but ${caveats.join('; ')}` : ''}`;
 }
 

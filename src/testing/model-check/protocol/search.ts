@@ -58,6 +58,8 @@ type Move = {
   readonly transitions: Transition[];
   /** Null if a bound forbids it. Computed at the first use. */
   result: Leaf | null | undefined;
+  /** Whether some state has allowed it. */
+  isCovered: boolean;
 };
 
 export type SearchState = {
@@ -245,6 +247,8 @@ export class ProtocolSearch {
       if (next === null) return null;
       leaves[leaf.process] = next;
     }
+    if (!move.isCovered) for (const transition of move.transitions) this.#model.cover(transition);
+    move.isCovered = true;
     const traffic = (parent.traffic + move.label.traffic) | 0;
     return { leaves, shared, parent, move, depth, traffic, isOutside, isOpen: !isOutside };
   }
@@ -316,7 +320,10 @@ export class ProtocolSearch {
     const moves: Move[] = [];
     for (const local of locals.items) {
       for (const transition of this.#model.listTransitions(local, inbox.items)) {
-        if ((this.#isDecoupled || transition.to === local) && this.#isSilent(transition, outbox)) continue;
+        if ((this.#isDecoupled || transition.to === local) && this.#isSilent(transition, outbox)) {
+          this.#model.cover(transition);
+          continue;
+        }
         const label = this.#labelOf(
           transition.duplicable.filter((one) => !outbox.items.includes(one)),
           transition.effect,
@@ -324,7 +331,8 @@ export class ProtocolSearch {
         const isEqual = (move: Move) =>
           move.label === label && this.#looksAlike(move.transitions[0]?.to as Local, transition.to);
         const equal = this.#isDecoupled ? moves.find(isEqual) : undefined;
-        if (equal === undefined) moves.push({ leaf, label, transitions: [transition], result: undefined });
+        if (equal === undefined)
+          moves.push({ leaf, label, transitions: [transition], result: undefined, isCovered: false });
         else equal.transitions.push(transition);
       }
     }

@@ -92,6 +92,7 @@ export class Saturation {
     const fire = (step: Step) => {
       const image = this.#applyLabel(depth + 1, children.get(step.from) as number, step.label);
       if (image === EMPTY) return;
+      this.encoding.model.cover(step.transition);
       if (step.transition.effect?.error) {
         this.failure ??= step;
         return;

@@ -1,0 +1,74 @@
+import type { AnyStateMachine, AnyTransitionDefinition } from 'xstate';
+import {
+  measureCoverage,
+  nameTransitions,
+  type TransitionCoverage,
+} from '../../workloads/transition-coverage.ts';
+import type { Input, Observation } from './processes.ts';
+
+/** The parts of a `Reaction` that coverage needs. */
+type Step = {
+  readonly before: Observation;
+  readonly input: Input;
+  readonly after: Observation;
+  readonly taken: readonly AnyTransitionDefinition[];
+};
+
+/**
+ * Records which transitions of the chart the runs of a check have taken. Computing a step is not enough for that,
+ * because a bound or the clock of a synchronous network may still forbid it.
+ */
+export class SearchCoverage {
+  readonly #node: AnyStateMachine;
+  /** The transitions of the search itself, after which it has checked the invariants. */
+  readonly #searched = new Set<AnyTransitionDefinition>();
+  /** The transitions of the runs without faults, which have no bound on timeouts. */
+  readonly #played = new Set<AnyTransitionDefinition>();
+  /** The events of the timers that have fired in the search. */
+  readonly #firedEvents = new Set<string>();
+  /** The states with a running timer, and those of them in which a node had no timeouts left. */
+  readonly #waiting = { within: new Set<Observation>(), timeouts: new Set<Observation>() };
+
+  constructor(node: AnyStateMachine) {
+    this.#node = node;
+  }
+
+  /** @param timeoutsLeft those of the node after this step */
+  addSearched({ before, input, after, taken }: Step, timeoutsLeft: number): void {
+    for (const transition of taken) this.#searched.add(transition);
+    if (input.type === 'timer') this.#firedEvents.add(before.timerEvents.get(input.name) as string);
+    if (after.timerEvents.size === 0) return;
+    this.#waiting.within.add(after);
+    if (timeoutsLeft === 0) this.#waiting.timeouts.add(after);
+  }
+
+  addPlayed({ taken }: Step): void {
+    for (const transition of taken) this.#played.add(transition);
+  }
+
+  get transitions(): TransitionCoverage {
+    return measureCoverage(this.#node, new Set([...this.#searched, ...this.#played]));
+  }
+
+  /**
+   * Names the transitions that the search has never taken, although their timers were running when a bound ended a run.
+   * A delayed event that has no such transition is named itself.
+   */
+  listUnfired(bound: 'timeouts' | 'within'): string[] {
+    const names = nameTransitions(this.#node, this.#searched);
+    const taken = new Set(Array.from(this.#searched, (transition) => names.get(transition)));
+    const unfired = new Set<string>();
+    for (const { timerEvents, snapshots } of this.#waiting[bound]) {
+      const states = [...snapshots.values()].flatMap(({ _nodes = [] }) => _nodes);
+      for (const type of timerEvents.values()) {
+        const untaken = states
+          .flatMap(({ transitions }) => transitions.get(type) ?? [])
+          .flatMap((transition) => names.get(transition) ?? [])
+          .filter((name) => !taken.has(name));
+        for (const name of untaken) unfired.add(`"${name}"`);
+        if (untaken.length === 0 && !this.#firedEvents.has(type)) unfired.add(`the delayed event "${type}"`);
+      }
+    }
+    return [...unfired];
+  }
+}

@@ -1,0 +1,112 @@
+import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
+import { eventText, guardText } from '../../runtime/introspection/labels.ts';
+
+/** Names the states and transitions of a user's chart and of its children, for reports on what no run has tested. */
+
+/** The names of the transitions that a run has taken, and of all others. It is JSON, so that runs can be merged. */
+export type TransitionCoverage = { readonly taken: readonly string[]; readonly untaken: readonly string[] };
+
+/** The id that XState gives to a machine without one. */
+const NO_ID = '(machine)';
+
+/** A state and all states within it. */
+export function listStates(state: AnyStateNode): AnyStateNode[] {
+  return [state, ...Object.values(state.states).flatMap(listStates)];
+}
+
+/**
+ * The machine of a node and those of its children, each with the words that follow the names of its states.
+ * @param started machines that have run. One that an action spawns is not a part of any configuration
+ */
+export function listMachines(
+  node: AnyStateMachine,
+  started: Iterable<AnyStateMachine> = [],
+): Map<AnyStateMachine, string> {
+  const owners = new Map([[node, '']]);
+  // `provide` returns another machine with the same configuration.
+  const ownersByConfig = new Map([[node.config, '']]);
+  const addWithChildren = (machine: AnyStateMachine, name: string) => {
+    const owner = ownersByConfig.get(machine.config) ?? ` of ${machine.id === NO_ID ? name : machine.id}`;
+    ownersByConfig.set(machine.config, owner);
+    owners.set(machine, owner);
+    const invoked = listStates(machine.root)
+      .flatMap(({ config }) => config.invoke ?? [])
+      .map(({ id = 'a child', src }) => [id, src] as const);
+    for (const [key, logic] of [...Object.entries(machine.implementations.actors), ...invoked])
+      if ('root' in Object(logic) && !owners.has(logic as AnyStateMachine))
+        addWithChildren(logic as AnyStateMachine, key);
+  };
+  addWithChildren(node, '');
+  for (const machine of started) if (!owners.has(machine)) addWithChildren(machine, 'a child');
+  return owners;
+}
+
+/**
+ * Names each transition by its state, event and guard, such as `collecting: vote [isNew]`. The copies of a machine that
+ * a factory creates have the same names.
+ * @param taken as `Step` reports them
+ */
+export function nameTransitions(
+  node: AnyStateMachine,
+  taken: Iterable<AnyTransitionDefinition>,
+): Map<AnyTransitionDefinition, string> {
+  const names = new Map<AnyTransitionDefinition, string>();
+  const started = new Set(Array.from(taken, ({ source }) => source.machine));
+  for (const [machine, owner] of listMachines(node, started)) {
+    for (const state of listStates(machine.root)) {
+      const place = `${state.path.join('.') || 'root'}${owner}`;
+      for (const [type, branches] of [...state.transitions, ['', state.always ?? []] as const]) {
+        const conditions = describeConditions(branches);
+        for (const [index, branch] of branches.entries())
+          names.set(branch, `${place}: ${eventText(state, type)}${conditions[index]}`);
+      }
+    }
+  }
+  return names;
+}
+
+/** Inline guards often have equal texts, so those branches get their numbers. */
+function describeConditions(branches: readonly AnyTransitionDefinition[]): string[] {
+  const texts = branches.map(({ guard }, index) => {
+    if (guard !== undefined) return ` [${guardText(guard)}]`;
+    return index === 0 ? '' : ' [else]';
+  });
+  return texts.map((text, index) =>
+    texts.indexOf(text) === texts.lastIndexOf(text) ? text : `${text}, branch ${index + 1}`,
+  );
+}
+
+/** @param taken as `Step` reports them */
+export function measureCoverage(
+  node: AnyStateMachine,
+  taken: ReadonlySet<AnyTransitionDefinition>,
+): TransitionCoverage {
+  const names = nameTransitions(node, taken);
+  return splitNames(
+    [...names.values()],
+    [...taken].flatMap((transition) => names.get(transition) ?? []),
+  );
+}
+
+/** The coverage of several runs. */
+export function mergeCoverage(...runs: readonly (TransitionCoverage | undefined)[]): TransitionCoverage {
+  return splitNames(
+    runs.flatMap((run) => run?.untaken ?? []),
+    runs.flatMap((run) => run?.taken ?? []),
+  );
+}
+
+function splitNames(candidates: readonly string[], takenNames: readonly string[]): TransitionCoverage {
+  const taken = new Set(takenNames);
+  return { taken: [...taken], untaken: [...new Set(candidates)].filter((name) => !taken.has(name)) };
+}
+
+/** One phrase for each transition that no run has taken. */
+export function describeUntaken(coverage: TransitionCoverage | undefined): string[] {
+  return coverage?.untaken.map((name) => `the transition "${name}"`) ?? [];
+}
+
+/** The section of a report that lists what no run has tested. It has no lines if there are no gaps. */
+export function formatGaps(gaps: readonly string[]): string[] {
+  return gaps.length === 0 ? [] : ['Not exercised:', ...gaps.map((gap) => `  ${gap}`)];
+}
