@@ -193,15 +193,15 @@ function findVacuous({ reactions, workloadChecker, exercised }: ProtocolCheck): 
 }
 
 /** Why the workload's checker has had nothing to judge; null if it has judged, or if there is no workload. */
-function describeUnchecked(check: ProtocolCheck): string | null {
-  const { workload, unhandledRequest } = check.workloadChecker;
-  const needed = findVacuous(check).get(workload.rule);
-  if (needed === undefined) return null;
+function describeUnchecked({ reactions, workloadChecker }: ProtocolCheck): string | null {
+  const { workload } = reactions.cluster.protocol;
+  const { hasJudged, unhandledRequest } = workloadChecker;
+  if (workload === null || (hasJudged && unhandledRequest === null)) return null;
   const cause =
     unhandledRequest === null
-      ? `it needs ${needed}`
+      ? 'no request of it was served'
       : `the chart has no transition for its final "${unhandledRequest}"`;
-  return `the workload ${workload.name} was not checked, because ${cause}`;
+  return `the workload ${workload} was not checked, because ${cause}`;
 }
 
 /** More timers would hide the rest of the verdict. */

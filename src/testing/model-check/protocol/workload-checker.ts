@@ -42,6 +42,8 @@ export class WorkloadChecker {
   readonly workload: ProtocolWorkload;
   /** A run without faults for this goal lets the nodes settle. Null if the workload has no final reads. */
   readonly settling: ProtocolProperty | null;
+  /** Whether the checker has read a history in which a node has served an operation. */
+  hasJudged = false;
   /** Whether the checker has accepted a history in which it had something to check. */
   isExercised = false;
   /** The type of a final read for which the chart has no transition. The workload is then not judged. */
@@ -182,6 +184,7 @@ export class WorkloadChecker {
         circumstances: {},
         isUnfinished,
       });
+      this.hasJudged ||= events.some(isServed);
       this.isExercised ||= valid === true && hasEvidence(name, events);
       if (valid !== false) return null;
       return { property, explanation: anomalies.slice(0, 1).map(explain).join(), calls };

@@ -351,7 +351,7 @@ describe('correct stores pass with unusual requests', () => {
     [
       'read-your-writes',
       'a token below the last write',
-      [[['n1', { type: 'write', key: 'x', value: 1 }], read(0), read(1)]],
+      [[['n1', { type: 'write', key: 'x', value: 1 }], read(0)]],
     ],
   ])('%s: %s', async (name, _, requests) => {
     expect(check(await loadExample(name, { requests }), { nodes: 2 })).toMatchObject({ verdict: 'holds' });
