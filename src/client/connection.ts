@@ -83,6 +83,9 @@ export class Connection {
     const { method, path, headers, body } = request;
     const { token: given, fetch, credentials } = this.options;
     const token = typeof given === 'function' ? await given() : given;
+    // The error of `fetch` would quote the token.
+    if (/[\0\r\n]/.test(String(token).trimEnd()))
+      throw new TypeError('option "token" has a line break: it must be one token, not a token file');
     const init = {
       method,
       headers: {

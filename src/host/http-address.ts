@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { UsageError } from '../util/usage.ts';
 import { toTrustAnchors } from './certificates.ts';
+import { describeFileError, formatFileOption } from './secret-files.ts';
 import { parseClientTokens, RIGHTS } from './token.ts';
 
 /** How to reach a node of `actorum serve`. */
@@ -44,7 +45,10 @@ export function readHttpAddress(
     try {
       return file === undefined ? undefined : parse(readFileSync(file, 'utf8'));
     } catch (error) {
-      throw new UsageError(`${option} ${file}: ${(error as Error).message}`, 'pass a readable file');
+      throw new UsageError(
+        `${formatFileOption(option, String(file))}: ${describeFileError(error)}`,
+        'pass a readable file',
+      );
     }
   };
   return {

@@ -429,9 +429,9 @@ function parseFields(options: NodeOptions, formatOption: FormatOption): Fields {
   if (!result.success) {
     const [issue] = result.issues;
     const path = (v.getDotPath(issue)?.replace(/\.\d+$/, '') ?? null) as keyof NodeOptions | null;
-    // Do not print the value of `store`, because the URL may contain a password.
-    const shown =
-      issue.input === undefined ? 'missing' : path === 'store' ? 'not for PostgreSQL' : issue.received;
+    // The URL of `store` may contain a password, and a text in place of `tls` may be a key.
+    const hidden = path === 'store' ? 'not for PostgreSQL' : path === 'tls' ? 'not an object' : null;
+    const shown = issue.input === undefined ? 'missing' : (hidden ?? issue.received);
     throw new UsageError(
       `${path === null ? 'the argument' : formatOption(path)} is ${shown}`,
       `it takes ${issue.message}`,

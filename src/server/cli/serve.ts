@@ -4,6 +4,7 @@ import { choice, command, flagOf, number, parse, RARE, repeated } from '../../cl
 import { tuneHeap } from '../../host/heap.ts';
 import { onLauncherExit } from '../../host/launcher.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../../host/log.ts';
+import { describeFileError, formatFileOption } from '../../host/secret-files.ts';
 import { UsageError } from '../../util/usage.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';
 import { type Debuggable, runInChildProcess, runInProcess } from '../executor/user-code.ts';
@@ -218,8 +219,13 @@ function fromFile(file: string): string[] {
   try {
     content = JSON.parse(readFileSync(file, 'utf8'));
   } catch (error) {
+    // The parser's message may quote the file, which may have a password.
+    const problem =
+      error instanceof SyntaxError
+        ? `it is not valid JSON${/ at position \d+/.exec(error.message)?.[0] ?? ''}`
+        : describeFileError(error);
     throw new UsageError(
-      `--config ${file}: ${(error as Error).message}`,
+      `${formatFileOption('--config', file)}: ${problem}`,
       'it takes a JSON file with options',
     );
   }

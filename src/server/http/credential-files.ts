@@ -7,6 +7,7 @@ import { exhaustMap, Subject, type Subscription, timer } from 'rxjs';
 import { parseCertificates, parseTime, toTrustAnchors } from '../../host/certificates.ts';
 import { utcText, wallMs } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
+import { describeFileError, formatFileOption } from '../../host/secret-files.ts';
 import { type ClientToken, parseClientTokens } from '../../host/token.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { Credentials, Tls } from '../transport/sockets.ts';
@@ -165,7 +166,7 @@ class CredentialFile {
   #content: string | Error;
 
   constructor(option: string, path: string) {
-    this.title = `${option} ${path}`;
+    this.title = formatFileOption(option, path);
     try {
       this.#content = readFileSync(path, 'utf8');
       if (statSync(path).isFile()) this.#path = resolve(path);
@@ -189,7 +190,7 @@ class CredentialFile {
       return parse(this.#content);
     } catch (error) {
       throw new UsageError(
-        `${this.title}: ${(error as Error).message}`,
+        `${this.title}: ${describeFileError(error)}`,
         'see docs/deploy.md for the expected file',
       );
     }

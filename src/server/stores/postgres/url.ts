@@ -1,6 +1,7 @@
 import { userInfo } from 'node:os';
 import type { ClientConfig } from 'pg';
 import { parse, toClientConfig } from 'pg-connection-string';
+import { describeFileError, formatFileOption } from '../../../host/secret-files.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { buildTlsOptions, checkSecurity, type Demands, SECURITY_VARIABLES } from './security.ts';
 
@@ -55,6 +56,14 @@ export function parseUrl(store: string, option: string): readonly [Config, Confi
       user: config.user || process.env.PGUSER || systemUser(),
     };
   } catch (error) {
+    const { path: file } = error as NodeJS.ErrnoException;
+    if (file !== undefined) {
+      const name = formatParameter([...parameters].find(([, value]) => value === file)?.[0] ?? 'a file');
+      throw new UsageError(
+        `${option}: ${formatFileOption(name, file)}: ${describeFileError(error)}`,
+        'name a readable file',
+      );
+    }
     const reason =
       error instanceof TypeError || error instanceof URIError ? 'it is not a URL' : (error as Error).message;
     throw new UsageError(`${option}: ${reason}`, URL_HINT);
