@@ -9,6 +9,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not serve. Its log has the reason."
+      # The other critical alerts read the nodes' own metrics, so they end when the last node goes down.
+      - alert: ActorumClusterDown
+        expr: absent(up{job="actorum"} == 1)
+        for: 30s
+        labels: { severity: critical, job: actorum }
+        annotations:
+          summary: Prometheus reaches no node. All are down, or the job "actorum" has no targets or no valid token.
       - alert: ActorumNoLeader
         expr: max by (job) (actorum_raft_is_leader) == 0
         for: 30s

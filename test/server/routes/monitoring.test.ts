@@ -148,6 +148,16 @@ describe('metrics', () => {
     const rules = spawnSync('promtool', ['check', 'rules', 'examples/alerts.yml'], { encoding: 'utf8' });
     expect([rules.status, rules.stderr]).toEqual([0, '']);
   });
+
+  it.skipIf(!isInstalled('promtool'))(
+    'a total outage and a job without targets raise a critical alert',
+    () => {
+      const tests = spawnSync('promtool', ['test', 'rules', 'test/server/docs/alerts.yml'], {
+        encoding: 'utf8',
+      });
+      expect([tests.status, tests.stderr]).toEqual([0, '']);
+    },
+  );
 });
 
 describe('spans', () => {
