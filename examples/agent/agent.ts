@@ -26,8 +26,6 @@ const Question = z.object({
   text: z.string().min(1),
   image: z.object({ data: z.instanceof(Uint8Array), mediaType: z.string() }).optional(),
 });
-/** Tokens are not stored, so the page sends the part of the answer that it has shown. */
-const Stop = z.object({ shown: z.string().optional() });
 
 type Context = { messages: ModelMessage[]; problem: string | null };
 type Token = { type: 'token'; text: string };
@@ -62,14 +60,14 @@ export const agent = setup({
     context: {} as Context,
     events: {} as
       | ({ type: 'ASK' } & z.infer<typeof Question>)
-      | ({ type: 'STOP' } & z.infer<typeof Stop>)
+      | { type: 'STOP' }
       | { type: 'APPROVE' | 'DENY'; toolCallId: string },
     emitted: {} as Token,
   },
   schemas: {
     events: {
       ASK: Question,
-      STOP: Stop,
+      STOP: z.object({}),
       APPROVE: z.object({ toolCallId: z.string() }),
       DENY: z.object({ toolCallId: z.string() }),
     },
@@ -112,13 +110,8 @@ export const agent = setup({
       },
       on: {
         // Exiting the state aborts `signal`, and with it the call to the model.
-        STOP: {
-          target: 'idle',
-          actions: {
-            type: 'append',
-            params: ({ event }) => (event.shown ? [{ role: 'assistant', content: event.shown }] : []),
-          },
-        },
+        // The draft is dropped. A client that could send it back could store any text as the model's answer.
+        STOP: 'idle',
       },
     },
     deciding: {

@@ -49,7 +49,7 @@ form.onsubmit = async (event) => {
   const image = file && { data: new Uint8Array(await file.arrayBuffer()), mediaType: file.type };
   ref.send({ type: 'ASK', text, image });
 };
-byId('stop').onclick = () => ref.send({ type: 'STOP', shown: draft.textContent ?? '' });
+byId('stop').onclick = () => ref.send({ type: 'STOP' });
 
 function render(): void {
   const snapshot = ref.getSnapshot();
