@@ -14,6 +14,7 @@ import { openapi } from './interop/openapi.ts';
 import { orms } from './interop/orms.ts';
 import { patroni } from './interop/patroni.ts';
 import { nginx, servers, vite } from './interop/servers.ts';
+import { systemd } from './interop/systemd.ts';
 import { deploy, jest, pnpm } from './interop/tooling.ts';
 import { type Recipe, Workspace } from './interop/workspace.ts';
 
@@ -34,6 +35,7 @@ const RECIPES: Record<string, Recipe> = {
   jest,
   pnpm,
   deploy,
+  systemd,
 };
 
 const {
