@@ -6,6 +6,7 @@ const BENCHMARKS = new Map([
   ['sim', 'the speed of the simulator'],
   ['check', 'the model checker beside Spin'],
   ['peers', 'the server beside etcd, DBOS and XState with a row per actor'],
+  ['flood', 'a client with a token, while others flood each port of the leader'],
   ['actors', 'the memory, disk and start time of a server with many idle actors'],
 ]);
 

@@ -19,21 +19,25 @@ import {
   checkOwnCertificate,
   createOriginCheck,
   createRateLimit,
+  findToken,
 } from './http/access.ts';
+import { addAdmission } from './http/admission.ts';
 import { AuditLog } from './http/audit-log.ts';
 import type { Hook } from './http/authorization.ts';
+import { ByteBudget } from './http/byte-budget.ts';
 import { NO_CREDENTIALS, type NodeCredentials } from './http/credential-files.ts';
 import { callExecutor } from './http/executor-calls.ts';
 import { HEADER_LIMIT_BYTES, wantsEvents } from './http/headers.ts';
+import { IdleConnections } from './http/idle-connections.ts';
 import { LIMITS, type Limits } from './http/limits.ts';
 import { OpenResponses } from './http/open-responses.ts';
 import { RequestLog } from './http/request-log.ts';
 import { addResource, type Backend, type OpenBackend, type RouteContext } from './http/route-context.ts';
-import { UnreadBudget } from './http/unread-budget.ts';
 import { createChecks } from './request-checks.ts';
 import { addBatchRoute } from './routes/batch-route.ts';
 import { addConsoleRoutes } from './routes/console-routes.ts';
 import { addCredentialMetrics, addDenialMetrics, createMetrics } from './routes/metrics.ts';
+import { BACKLOG } from './transport/sockets.ts';
 import { HttpError, malformed, unavailable } from './util/http-error.ts';
 import { constant, type Live } from './util/live.ts';
 
@@ -54,10 +58,12 @@ export type HttpOptions = {
   /** The application's `authorize` hook. */
   readonly hook?: Hook | null;
   readonly auditLog?: AuditLog;
-  readonly unread?: UnreadBudget;
+  readonly budget?: ByteBudget;
   readonly etcdMetrics?: Registry | undefined;
   readonly limits?: Partial<Limits>;
 };
+
+type Route = { readonly method: string; readonly url: string };
 
 export type HttpServer = {
   /** The server's base URL, such as `http://HOST:PORT`. Empty if it does not listen on a port. */
@@ -65,8 +71,10 @@ export type HttpServer = {
   readonly actors: ActorService;
   /** Handles a request received by another HTTP server. The caller must strip any mount prefix from the URL first. */
   handle(request: IncomingMessage, response: ServerResponse): void;
-  /** All routes, as URL patterns such as `/actors/:type`. */
-  readonly routes: readonly { readonly method: string; readonly url: string }[];
+  /** The routes of the API, as URL patterns such as `/actors/:type`. */
+  readonly routes: readonly Route[];
+  /** The router's whole table. It also has `HEAD`, and the routes that only return an error such as 405. */
+  readonly routerTable: readonly Route[];
   /** Stops accepting connections, and waits for the requests in flight to finish. */
   close(): Promise<void>;
 };
@@ -93,23 +101,21 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const closing = new AbortController();
 
   const app = createApp(limits, credentials);
-  app.server.maxConnections = limits.connections;
-  const openResponses = new OpenResponses(app.server, limits, options.unread ?? new UnreadBudget(limits));
+  const openResponses = limitClients(app, limits, access, options.budget);
   const admit = createLoadCheck(limits, openResponses);
   const toHttpError = createErrorConverter(requestLog, auditLog);
   app.addHook('onRequest', (request, reply, done) => {
     reply.headers(HEADERS);
     if (checkOrigin(request, reply)) return;
-    // Node.js still dispatches buffered requests after their connection has closed.
-    if (request.socket.destroyed) throw unavailable('the connection is closed', 429);
-    admit(request);
+    admit(request, reply);
+    // Fastify would read the body before it calls a handler for unknown paths.
+    if (request.is404) throw notFound(request.url);
     if (request.url.startsWith('/ready')) checkOwnCertificate(access);
     if (request.headers.accept === RICH_JSON && backend.forwards?.())
       reply.header('actorum-forwarded', 'true');
     done();
   });
-  app.addHook('onSend', (_request, reply, payload, done) => {
-    if (typeof payload === 'string') openResponses.reserve(reply.raw, Buffer.byteLength(payload));
+  app.addHook('onSend', (_request, reply, _payload, done) => {
     if (closing.signal.aborted) reply.header('connection', 'close');
     done();
   });
@@ -124,10 +130,6 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     done();
   });
   app.setErrorHandler((error, request, reply) => send(reply, toHttpError(error, request, reply)));
-  app.setNotFoundHandler(({ url }) => {
-    const text = `there is no ${url.slice(0, 100)}; try /ui/, /actors, /kv/KEY, /kv?prefix=, /members, /health, /ready, /metrics or /openapi.json`;
-    throw new HttpError(404, ERROR.notSupported, text);
-  });
   const routes: RouteContext = {
     app,
     actors: backend.actors,
@@ -135,9 +137,16 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     closing: closing.signal,
     clientRoutes: new Map(),
     toHttpError,
-    ...createChecks({ access, hook, actors: backend.actors, auditLog, streamMs: limits.streamMs }),
+    ...createChecks({
+      access,
+      hook,
+      actors: backend.actors,
+      auditLog,
+      streamMs: limits.streamMs,
+      openResponses,
+    }),
   };
-  const all = addRoutes(routes, backend, () => {
+  const tables = addRoutes(routes, backend, () => {
     addConsoleRoutes(routes);
     backend.addRoutes(routes);
     addBatchRoute(routes, { admit, recordResponse: metrics.recordResponse });
@@ -160,7 +169,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   return {
     url,
     actors: backend.actors,
-    routes: all,
+    ...tables,
     handle: (request, response) => handOver(isOpen() ? app.server : null, request, response),
     async close() {
       closing.abort();
@@ -171,12 +180,35 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   };
 }
 
+/** Limits the connections and the requests of a server, and their memory. */
+function limitClients(
+  app: FastifyInstance,
+  limits: Limits,
+  access: AccessOptions,
+  budget = new ByteBudget(limits),
+): OpenResponses {
+  app.server.maxConnections = limits.connections;
+  const openResponses = new OpenResponses(app.server, {
+    limits,
+    budget,
+    idle: new IdleConnections(app.server, budget),
+    lacksToken: (request) =>
+      access.credentials.current.tokens === null ? access.hasHook() : findToken(access, request) === null,
+  });
+  addAdmission(app, openResponses);
+  return openResponses;
+}
+
+function notFound(url: string): HttpError {
+  const text = `there is no ${url.slice(0, 100)}; try /ui/, /actors, /kv/KEY, /kv?prefix=, /members, /health, /ready, /metrics or /openapi.json`;
+  return new HttpError(404, ERROR.notSupported, text);
+}
+
 /** Returns a function that throws an `HttpError` 429 if a request exceeds the limit of open requests or the rate. */
 function createLoadCheck(limits: Limits, openResponses: OpenResponses) {
   const isWithinRate = createRateLimit(limits.requestsPerSecond);
-  return (request: FastifyRequest) => {
-    if (openResponses.count - openResponses.streams > limits.openRequests)
-      throw unavailable('too many concurrent requests', 429);
+  return (request: FastifyRequest, reply: FastifyReply) => {
+    if (openResponses.isOverloaded(reply.raw)) throw unavailable('too many concurrent requests', 429);
     if (limits.requestsPerSecond !== Number.POSITIVE_INFINITY && !isWithinRate(request.ip))
       throw unavailable(
         `${request.ip} exceeded the limit of ${limits.requestsPerSecond} requests per second`,
@@ -186,7 +218,7 @@ function createLoadCheck(limits: Limits, openResponses: OpenResponses) {
 }
 
 async function listen(app: FastifyInstance, host: string, port: number | null): Promise<string> {
-  if (port !== null) return app.listen({ host, port });
+  if (port !== null) return app.listen({ host, port, backlog: BACKLOG });
   await app.ready();
   return '';
 }
@@ -203,12 +235,14 @@ async function drain(app: FastifyInstance, openResponses: OpenResponses, limits:
   await closed;
 }
 
-/** Calls `add` to register the routes, then adds `/openapi.json` to describe them. Returns the list of all routes. */
-function addRoutes(routes: RouteContext, backend: Backend, add: () => void): HttpServer['routes'] {
-  const all: HttpServer['routes'][number][] = [];
+/** Calls `add` to register the routes, then adds `/openapi.json` to describe them. Returns the lists of routes. */
+function addRoutes(routes: RouteContext, backend: Backend, add: () => void) {
+  const served: Route[] = [];
+  const routerTable: Route[] = [];
   routes.app.addHook('onRoute', ({ method, url }) => {
-    // Skip routes that are registered for an array of methods. They exist only to return errors such as 405.
-    if (typeof method === 'string' && method !== 'HEAD') all.push({ method, url });
+    for (const one of [method].flat()) routerTable.push({ method: one, url });
+    // Only `addRefusal` registers a route for an array of methods.
+    if (typeof method === 'string' && method !== 'HEAD') served.push({ method, url });
   });
   add();
   addResource(routes, '/openapi.json', {
@@ -217,10 +251,15 @@ function addRoutes(routes: RouteContext, backend: Backend, add: () => void): Htt
       const schemas = await callExecutor(executor, 'describeSchemas', undefined);
       if (schemas.failure !== undefined)
         throw new Error(`the schemas cannot be described: ${schemas.failure}`);
-      return (await import('./http/openapi.ts')).buildDocument(all, types, schemas.value, backend.operations);
+      return (await import('./http/openapi.ts')).buildDocument(
+        served,
+        types,
+        schemas.value,
+        backend.operations,
+      );
     },
   });
-  return all;
+  return { routes: served, routerTable };
 }
 
 /** Returns a function that converts any error to an `HttpError`, logs those with a 5xx status, and counts denials. */
@@ -269,6 +308,8 @@ const HEADERS = {
   'cache-control': 'no-store',
   'cross-origin-resource-policy': 'same-origin',
   'x-content-type-options': 'nosniff',
+  // Browsers send no fetch metadata over plain HTTP, except to loopback. This also keeps an `<object>` from loading.
+  'x-frame-options': 'DENY',
 } as const;
 
 function createApp(limits: Limits, credentials: Live<NodeCredentials>): FastifyInstance {
@@ -298,7 +339,7 @@ function createApp(limits: Limits, credentials: Live<NodeCredentials>): FastifyI
   const app = (
     tls === null
       ? Fastify({ ...options, http: server })
-      : Fastify({ ...options, https: { ...server, ...tls } })
+      : Fastify({ ...options, https: { ...server, ...tls, handshakeTimeout: limits.headersMs } })
   ) as FastifyInstance;
   credentials.changes.subscribe(() => {
     const renewed = credentials.current.tls;
@@ -329,7 +370,8 @@ function convertFrameworkError({ statusCode = 500, message }: FastifyError, body
 
 /** Responds to a request that the HTTP parser has rejected, and closes the connection. */
 function refuseConnection(error: NodeJS.ErrnoException, socket: Socket): void {
-  if (error.code === 'ECONNRESET' || !socket.writable) {
+  // Before the end of a TLS handshake, a response would wait forever.
+  if (error.code === 'ECONNRESET' || error.code === 'ERR_TLS_HANDSHAKE_TIMEOUT' || !socket.writable) {
     socket.destroy();
     return;
   }

@@ -4,7 +4,7 @@ import { ERROR } from '../../machines/operations.ts';
 import type { ClusterFormat } from '../wire/format.ts';
 import type { ActorService } from './actors/actor-service.ts';
 import { parseBody } from './actors/model/bodies.ts';
-import { addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
+import { addRefusal, addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import { conflictOperations } from './http/route-schemas.ts';
 import { addConflictRoutes, whenDurable } from './routes/conflict-routes.ts';
 import { addDiskMetrics, addFormatMetrics, addPeerMetrics, createMetricHelpers } from './routes/metrics.ts';
@@ -41,15 +41,13 @@ const REFUSED_ROUTES = {
   '/restore': NO_BACKUP,
 };
 
-const refusing = (text: string) => () => Promise.reject(notSupported(text));
-
 /** Adapts a node of the conflict store to the HTTP server. */
 export function conflictBackend(
   node: ConflictNode,
   format: ClusterFormat,
   { types, executor }: UserCode,
 ): OpenBackend {
-  const refuse = refusing(NO_ACTORS);
+  const refuse = () => Promise.reject(notSupported(NO_ACTORS));
   const actors: ActorService = {
     types,
     executor,
@@ -73,7 +71,8 @@ export function conflictBackend(
       addConflictRoutes(routes, node);
       addNodeRoutes(routes, node);
       addTraceRoute(routes, node, () => node.nodes);
-      for (const [url, text] of Object.entries(REFUSED_ROUTES)) routes.app.all(url, refusing(text));
+      for (const [url, text] of Object.entries(REFUSED_ROUTES))
+        addRefusal(routes.app, routes.app.supportedMethods, url, () => notSupported(text));
     },
     addMetrics(registry) {
       const { gauge, latencies } = createMetricHelpers(registry);

@@ -7,6 +7,7 @@ import { type AccessOptions, checkToken, findToken } from './http/access.ts';
 import type { AuditCaller, AuditLog } from './http/audit-log.ts';
 import { bindHook, type Hook } from './http/authorization.ts';
 import { HookScheduler } from './http/hook-scheduler.ts';
+import type { OpenResponses } from './http/open-responses.ts';
 import type { RequestChecks } from './http/route-context.ts';
 import { readView } from './routes/actor-calls.ts';
 import { HttpError } from './util/http-error.ts';
@@ -17,11 +18,19 @@ type Options = {
   readonly actors: ActorService;
   readonly auditLog: AuditLog;
   readonly streamMs: number;
+  readonly openResponses: OpenResponses;
 };
 
 /** Combines the token file, the `authorize` hook and the audit log into the checks that the routes call. */
-export function createChecks({ access, hook, actors, auditLog, streamMs }: Options): RequestChecks {
-  const scheduler = hook && new HookScheduler(hook);
+export function createChecks({
+  access,
+  hook,
+  actors,
+  auditLog,
+  streamMs,
+  openResponses,
+}: Options): RequestChecks {
+  const scheduler = hook && new HookScheduler(hook, openResponses);
   const findRights = ({ raw }: FastifyRequest): Rights | null => findToken(access, raw)?.rights ?? null;
   const identify = ({ raw }: FastifyRequest): AuditCaller => {
     const token = findToken(access, raw)?.text;

@@ -42,7 +42,7 @@ export type Serving = Omit<HttpServer, 'close'> & {
 };
 
 /** What the HTTP port and the etcd port of one node have in common. */
-export type SharedByPorts = Pick<HttpOptions, 'auditLog' | 'unread' | 'etcdMetrics'>;
+export type SharedByPorts = Pick<HttpOptions, 'auditLog' | 'budget' | 'etcdMetrics'>;
 
 /**
  * Starts the node's HTTP server.

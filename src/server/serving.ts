@@ -13,9 +13,9 @@ import type { Notice } from '../wire/notice.ts';
 import { conflictBackend } from './conflict-backend.ts';
 import type { EtcdServer } from './etcd/index.ts';
 import { AuditLog } from './http/audit-log.ts';
+import { ByteBudget } from './http/byte-budget.ts';
 import { listAdminTokens, selectPeerCredentials } from './http/credential-files.ts';
 import { LIMITS } from './http/limits.ts';
-import { UnreadBudget } from './http/unread-budget.ts';
 import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
 import {
@@ -219,7 +219,7 @@ async function openRaftPorts(
   code: UserCode,
   log: Logger,
 ) {
-  const shared = { auditLog: new AuditLog(log), unread: new UnreadBudget(LIMITS) };
+  const shared = { auditLog: new AuditLog(log), budget: new ByteBudget(LIMITS) };
   const etcd = await openEtcdPort(options, node, log, shared);
   const withMetrics = { ...shared, etcdMetrics: etcd?.metrics };
   const http = await openInterface(options, raftBackend(node, format), code, log, withMetrics).catch(

@@ -14,8 +14,8 @@ import type { Logger } from '../../host/log.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { createRateLimit } from '../http/access.ts';
 import type { AuditLog } from '../http/audit-log.ts';
+import type { ByteBudget } from '../http/byte-budget.ts';
 import type { Limits } from '../http/limits.ts';
-import type { UnreadBudget } from '../http/unread-budget.ts';
 import { describeRemoval, findStreamObstacle } from '../stores/raft/readiness.ts';
 import { HttpError } from '../util/http-error.ts';
 import { identifyClient, listRangeDeletions } from './audit.ts';
@@ -64,12 +64,12 @@ export class Calls {
   readonly #auditLog: AuditLog;
   readonly #isWithinRate: (address: string) => boolean;
   readonly #streams = new Set<ResponseStream<Response>>();
-  readonly #unread: UnreadBudget;
+  readonly #budget: ByteBudget;
   #open = 0;
   #isClosing = false;
 
-  constructor(member: Member, limits: Limits, log: Logger, auditLog: AuditLog, unread: UnreadBudget) {
-    this.#unread = unread;
+  constructor(member: Member, limits: Limits, log: Logger, auditLog: AuditLog, budget: ByteBudget) {
+    this.#budget = budget;
     this.#auditLog = auditLog;
     this.requestBytes = limits.etcdRequestBytes;
     this.member = member;
@@ -97,7 +97,7 @@ export class Calls {
       const response = await this.#serveAudited(method, caller, decode());
       const bytes = await this.runInSlices(buildResponse(method.rpc.output, response, convert));
       if (bytes.length > UNCOUNTED_BYTES && !caller.isClosed()) {
-        caller.onClose(() => this.#unread.release(caller));
+        caller.onClose(() => this.#budget.release(caller));
         this.#hold(caller, bytes.length);
       }
       this.metrics.count(method.rpc, status.OK);
@@ -138,7 +138,7 @@ export class Calls {
     const write: typeof output.write = (bytes, done) => {
       this.#hold(caller, bytes.length);
       output.write(bytes, () => {
-        this.#unread.release(caller, bytes.length);
+        this.#budget.release(caller, 'authorized', bytes.length);
         done();
       });
     };
@@ -149,13 +149,13 @@ export class Calls {
     const responses = new ResponseStream<Response>(
       { write, end },
       (response) => encode(method.rpc.output, response),
-      () => this.#unread.freeCapacityForEvents(),
+      () => this.#budget.freeCapacityForEvents(),
     );
     this.#streams.add(responses);
     caller.onClose(() => {
       responses.end(null);
       this.#streams.delete(responses);
-      this.#unread.release(caller);
+      this.#budget.release(caller);
     });
     try {
       this.#admit(caller, this.#streams.size);
@@ -217,7 +217,7 @@ export class Calls {
   }
 
   #hold(caller: Caller, bytes: number): void {
-    this.#unread.hold(caller, bytes, () => caller.socket()?.destroy());
+    this.#budget.hold(caller, bytes, () => caller.socket()?.destroy());
   }
 
   #convert(error: unknown): RpcError {

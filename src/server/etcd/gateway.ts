@@ -1,9 +1,11 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type DescMethod, fromJsonString, type Message, toBinary } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
+import { isCrossSiteLoad } from '../http/access.ts';
+import type { ByteBudget } from '../http/byte-budget.ts';
+import type { IdleConnections } from '../http/idle-connections.ts';
 import type { Limits } from '../http/limits.ts';
 import { OpenResponses } from '../http/open-responses.ts';
-import type { UnreadBudget } from '../http/unread-budget.ts';
 import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
 import { convertToJson } from './json.ts';
@@ -28,21 +30,23 @@ const HTTP_STATUS: { readonly [code: number]: number } = {
   [status.UNAVAILABLE]: 503,
 };
 
+type Bounds = { readonly limits: Limits; readonly budget: ByteBudget; readonly idle: IdleConnections };
+
 /** Creates an HTTP server that listens nowhere, and gets its connections as `connection` events. */
-export function createGateway(calls: Calls, limits: Limits, unread: UnreadBudget): Server {
+export function createGateway(calls: Calls, bounds: Bounds): Server {
   const options = {
-    headersTimeout: limits.headersMs,
+    headersTimeout: bounds.limits.headersMs,
     requestTimeout: 0,
     keepAliveTimeout: 0,
     connectionsCheckingInterval: 1000,
   };
   const server = createServer(options, (request, response) => {
-    route(calls, limits, request, response).catch((error) =>
+    route(calls, bounds, request, response).catch((error) =>
       error instanceof RpcError ? sendError(response, error) : response.destroy(),
     );
   });
   // It limits pipelining, and closes the responses that are queued on a lost connection.
-  new OpenResponses(server, limits, unread);
+  new OpenResponses(server, { ...bounds, lacksToken: () => false });
   // Node.js starts to check the timeouts with this event.
   server.emit('listening');
   return server;
@@ -50,12 +54,12 @@ export function createGateway(calls: Calls, limits: Limits, unread: UnreadBudget
 
 async function route(
   calls: Calls,
-  limits: Limits,
+  { limits, budget }: Bounds,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   // Browsers send this header with each POST. Otherwise any web page could write to a node on localhost.
-  if (request.headers.origin !== undefined)
+  if (request.headers.origin !== undefined || isCrossSiteLoad(request.headers))
     throw new RpcError(
       status.PERMISSION_DENIED,
       'the etcd port refuses browser requests; use the HTTP port with --allow-origin',
@@ -75,7 +79,7 @@ async function route(
     isClosed: () => request.socket.destroyed,
     onClose: (listener) => response.once('close', listener),
   };
-  const texts = splitObjects(request, 2 * calls.requestBytes);
+  const texts = splitObjects(request, 2 * calls.requestBytes, budget);
   if (method.kind === 'unary') {
     request.setTimeout(limits.requestMs);
     const { value: text = '{}' } = await texts.next();
@@ -135,7 +139,11 @@ function findMethod({ url = '', method: verb }: IncomingMessage): (typeof METHOD
 }
 
 /** Yields the text of each JSON object of a body as soon as it is complete, and at the end any other text. */
-async function* splitObjects(request: IncomingMessage, maxLength: number): AsyncGenerator<string, undefined> {
+async function* splitObjects(
+  request: IncomingMessage,
+  maxLength: number,
+  budget: ByteBudget,
+): AsyncGenerator<string, undefined> {
   let pending = '';
   let depth = 0;
   let place: 'outside' | 'string' | 'escape' = 'outside';
@@ -151,6 +159,7 @@ async function* splitObjects(request: IncomingMessage, maxLength: number): Async
         else if (place === 'string') place = character === '\\' ? 'escape' : 'string';
         else if (character === '{') depth += 1;
         else if (character === '}' && --depth <= 0) {
+          budget.release(request);
           yield pending + chunk.slice(start, i + 1);
           pending = '';
           start = i + 1;
@@ -158,9 +167,11 @@ async function* splitObjects(request: IncomingMessage, maxLength: number): Async
       }
       pending += chunk.slice(start);
       if (pending.length > maxLength) throw etcdError('requestTooLarge');
+      if (start < chunk.length) budget.hold(request, chunk.length - start, () => request.socket.destroy());
     }
     if (pending.trim() !== '') yield pending;
   } finally {
+    budget.release(request);
     request.resume();
   }
 }

@@ -1,3 +1,4 @@
+import { constants, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { type DescMethod, fromBinary, type Message } from '@bufbuild/protobuf';
 import {
@@ -5,9 +6,12 @@ import {
   type handleUnaryCall,
   Server,
   type ServerDuplexStream,
+  ServerInterceptingCall,
+  type ServerInterceptor,
   type ServerUnaryCall,
   status,
 } from '@grpc/grpc-js';
+import type { ByteBudget } from '../http/byte-budget.ts';
 import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
 import { grpcPath, METHODS, type StreamingMethod, type UnaryMethod } from './methods.ts';
@@ -18,13 +22,20 @@ type Handler = handleUnaryCall<Buffer, Buffer> | handleBidiStreamingCall<Buffer,
 
 /** The most calls on one connection. The client queues further ones. */
 const MAX_STREAMS = 10_000;
+/** The memory of a call that waits for its request. */
+const CALL_BYTES = 4096;
 
 /**
  * Creates a gRPC server that listens nowhere, and gets its connections injected.
  * @param sockets the open connections, by the client's `ADDRESS:PORT`
  */
-export function createGrpcServer(calls: Calls, sockets: ReadonlyMap<string, Socket>): Server {
+export function createGrpcServer(
+  calls: Calls,
+  sockets: ReadonlyMap<string, Socket>,
+  budget: ByteBudget,
+): Server {
   const server = new Server({
+    interceptors: [countRequests(budget)],
     'grpc.enable_channelz': 0,
     'grpc.max_concurrent_streams': MAX_STREAMS,
     // As in etcd, a request that is a little too large gets etcd's error instead of gRPC's.
@@ -51,6 +62,31 @@ export function createGrpcServer(calls: Calls, sockets: ReadonlyMap<string, Sock
         call.emit('error', unimplemented(name, instead)),
       );
   return server;
+}
+
+/** Counts each request in the budget until a handler has it. An evicted call ends with `RESOURCE_EXHAUSTED`. */
+function countRequests(budget: ByteBudget): ServerInterceptor {
+  return ({ requestStream }, call) => {
+    // grpc-js reports only whole messages, so this reads a private field.
+    const { stream } = call as unknown as { readonly stream: ServerHttp2Stream };
+    const evict = () => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    const release = () => budget.release(stream);
+    if (!requestStream) budget.hold(stream, CALL_BYTES, evict);
+    stream.on('data', (chunk: Buffer) => budget.hold(stream, chunk.length, evict)).on('close', release);
+    if (!requestStream) {
+      stream.on('end', release);
+      return call as ServerInterceptingCall;
+    }
+    return new ServerInterceptingCall(call, {
+      start: (start) =>
+        start({
+          onReceiveMessage(message, next) {
+            release();
+            next(message);
+          },
+        }),
+    });
+  };
 }
 
 function handleUnary(

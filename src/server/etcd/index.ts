@@ -3,17 +3,20 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import type { TLSSocket } from 'node:tls';
 import { type ConnectionInjector, ServerCredentials } from '@grpc/grpc-js';
 import type { Registry } from 'prom-client';
-import { pollUntil } from '../../host/clock.ts';
+import { NamedTimers, pollUntil } from '../../host/clock.ts';
 import type { Logger } from '../../host/log.ts';
 import { AuditLog } from '../http/audit-log.ts';
+import { ByteBudget } from '../http/byte-budget.ts';
 import { NO_CREDENTIALS, type NodeCredentials } from '../http/credential-files.ts';
+import { IdleConnections } from '../http/idle-connections.ts';
 import { LIMITS, type Limits } from '../http/limits.ts';
-import { UnreadBudget } from '../http/unread-budget.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import {
+  BACKLOG,
   createMutualTlsServer,
   formatHostAndPort,
   type HostAndPort,
+  peerOf,
   readHostAndPort,
   type Tls,
 } from '../transport/sockets.ts';
@@ -30,7 +33,7 @@ export type EtcdOptions = HostAndPort & {
   readonly credentials?: Live<NodeCredentials>;
   readonly log: Logger;
   readonly auditLog?: AuditLog;
-  readonly unread?: UnreadBudget;
+  readonly budget?: ByteBudget;
   readonly limits?: Partial<Limits>;
 };
 
@@ -44,23 +47,28 @@ export type EtcdServer = {
 
 /** How each HTTP/2 connection begins. No method of HTTP/1 does. */
 const PREFACE = 'PRI';
+/** The whole preface of a client, and the head of its first frame (RFC 9113, section 3.4). */
+const HANDSHAKE_BYTES = 24 + 9;
 
 /** @throws Error if it cannot listen on the address */
 export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<EtcdServer> {
   const { host, port, credentials = constant(NO_CREDENTIALS), log, auditLog = new AuditLog(log) } = options;
   const tls = credentials.current.tls && derive(credentials, selectTls);
   const limits = { ...LIMITS, ...options.limits };
-  const { unread = new UnreadBudget(limits) } = options;
-  const calls = new Calls(new Member(node), limits, log, auditLog, unread);
+  const { budget = new ByteBudget(limits) } = options;
+  const calls = new Calls(new Member(node), limits, log, auditLog, budget);
   const sockets = new Map<string, Socket>();
-  const gateway = createGateway(calls, limits, unread);
-  const grpc = acceptGrpc(calls, sockets);
+  const grpc = acceptGrpc(calls, sockets, budget);
   const listener = createListener(tls, limits, (socket, isHttp2) => {
     // With TLS, this socket wraps the one of the `connection` event, and has the client's certificate.
     if (sockets.has(peerOf(socket))) sockets.set(peerOf(socket), socket);
-    if (isHttp2) grpc.accept(socket);
-    else gateway.emit('connection', socket);
+    if (!isHttp2) return void gateway.emit('connection', socket);
+    idle.markBusy(socket);
+    awaitSettings(socket, limits);
+    grpc.accept(socket);
   });
+  const idle = new IdleConnections(listener, budget);
+  const gateway = createGateway(calls, { limits, budget, idle });
   listener.maxConnections = limits.connections;
   listener.on('connection', (socket) => {
     const peer = peerOf(socket);
@@ -85,7 +93,7 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
     await pollUntil(() => sockets.size === 0, limits.drainMs);
     for (const socket of sockets.values()) socket.destroy();
   };
-  await once(listener.listen(port, host), 'listening').catch(async (error) => {
+  await once(listener.listen(port, host, BACKLOG), 'listening').catch(async (error) => {
     await close();
     throw error;
   });
@@ -102,8 +110,8 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
  * Takes gRPC connections while the node is a member. etcd's Go client sends its calls to all connected endpoints in turn,
  * and repeats no write after an error, so a removed node must not stay connected.
  */
-function acceptGrpc(calls: Calls, sockets: ReadonlyMap<string, Socket>) {
-  const server = createGrpcServer(calls, sockets);
+function acceptGrpc(calls: Calls, sockets: ReadonlyMap<string, Socket>, budget: ByteBudget) {
+  const server = createGrpcServer(calls, sockets, budget);
   let injector: ConnectionInjector | null = null;
   return {
     accept(socket: Socket): void {
@@ -117,10 +125,6 @@ function acceptGrpc(calls: Calls, sockets: ReadonlyMap<string, Socket>) {
       injector = null;
     },
   };
-}
-
-function peerOf({ remoteAddress, remotePort }: Socket): string {
-  return `${remoteAddress}:${remotePort}`;
 }
 
 function selectTls({ tls, etcdClientCa }: NodeCredentials): Tls {
@@ -169,6 +173,13 @@ function sniffProtocol(socket: Socket, limits: Limits, done: (isHttp2: boolean) 
     done(start.toString() === PREFACE);
   };
   socket.setTimeout(limits.headersMs, drop).on('readable', sniff);
+}
+
+/** Closes an HTTP/2 connection whose handshake does not arrive in time. Node.js has no such deadline. */
+function awaitSettings(socket: Socket, limits: Limits): void {
+  const timers = new NamedTimers();
+  timers.set('handshake', limits.headersMs, () => socket.bytesRead < HANDSHAKE_BYTES && socket.destroy());
+  socket.once('close', () => timers.clearAll());
 }
 
 /** A port on all interfaces is announced under the host at which the other nodes reach this one. */

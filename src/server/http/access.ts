@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto';
-import type { IncomingMessage } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/operations.ts';
@@ -34,14 +34,24 @@ function readBearerToken({ headers }: IncomingMessage): string | undefined {
   return /^Bearer +(\S+) *$/i.exec(headers.authorization ?? '')?.[1];
 }
 
+/** Each request is checked several times, and a lookup hashes every token. */
+const lookups = new WeakMap<
+  IncomingMessage,
+  { readonly tokens: object; readonly found: ClientToken | null }
+>();
+
 /** Looks up the request's bearer token; null if it is missing or is not in the token file. */
 export function findToken({ credentials }: AccessOptions, request: IncomingMessage): ClientToken | null {
   const { tokens } = credentials.current;
   if (tokens === null) return null;
   const given = readBearerToken(request);
+  if (given === undefined) return null;
+  const known = lookups.get(request);
+  if (known?.tokens === tokens) return known.found;
   let found: ClientToken | null = null;
   // Compare with every token, so that the response time does not reveal which one matched.
   for (const token of tokens) if (isToken(given, token.text)) found = token;
+  lookups.set(request, { tokens, found });
   return found;
 }
 
@@ -121,8 +131,11 @@ export function createOriginCheck({
     isIP(name) !== 0 ||
     name.endsWith('.localhost') ||
     x509?.checkHost(name) !== undefined;
-  return ({ headers, method }, reply) => {
+  return (request, reply) => {
+    const { headers, method } = request;
     const { host = '', origin } = headers;
+    if (isCrossSiteLoad(headers) && !isConsoleVisit(headers, request.routeOptions.url))
+      throw new HttpError(403, ERROR.abort, CROSS_SITE);
     if (origin === undefined && host === accepted) return false;
     const name = stripPort(host);
     if (!name.startsWith('[') && !isOwn(name)) {
@@ -162,6 +175,22 @@ export function createOriginCheck({
     reply.send();
     return true;
   };
+}
+
+const CROSS_SITE =
+  'a page of another origin may not embed or open this address; use fetch with --allow-origin (allowOrigin), or enter the address yourself';
+
+/**
+ * Whether a page of another origin embeds or opens the URL (Fetch Metadata Request Headers). Such requests have no
+ * `Origin`, and the page learns from their `load` and `error` events whether a key exists.
+ */
+export function isCrossSiteLoad({ origin, 'sec-fetch-site': site }: IncomingHttpHeaders): boolean {
+  return origin === undefined && (site === 'cross-site' || site === 'same-site');
+}
+
+/** Other sites may link to the console. Its page contains no data. */
+function isConsoleVisit(headers: IncomingHttpHeaders, route = ''): boolean {
+  return headers['sec-fetch-dest'] === 'document' && ['/', '/ui', '/ui/'].includes(route);
 }
 
 function stripPort(host: string): string {

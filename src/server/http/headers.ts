@@ -1,3 +1,4 @@
+import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
 import { escapeKey } from '../../../machines/json.ts';
 import type { Bytes } from '../../../machines/keys/values.ts';
@@ -14,6 +15,12 @@ const ID_LIMIT_BYTES = 1024;
 export const HEADER_LIMIT_BYTES = 16 * 1024 + 2 * 3 * KEY_LIMIT_BYTES;
 
 const IDEMPOTENCY_KEY_LIMIT = 255;
+
+/** The size of the request line and the headers in bytes, with the usual spaces and line ends. */
+export function measureHead({ method = '', url = '', rawHeaders }: IncomingMessage): number {
+  const lineBytes = method.length + url.length + '  HTTP/1.1\r\n\r\n'.length;
+  return rawHeaders.reduce((bytes, text) => bytes + text.length + 2, lineBytes);
+}
 
 /** Returns the percent-decoded part of the path between `prefix` and `suffix`. It may contain unescaped slashes. */
 export function parseKey(

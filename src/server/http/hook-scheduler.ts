@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { yieldToEventLoop } from '../../host/clock.ts';
 import { unavailable } from '../util/http-error.ts';
 import type { AccessAction, Hook, HookResult } from './authorization.ts';
+import type { OpenResponses } from './open-responses.ts';
 
 /** The most concurrent hook calls of one HTTP request. */
 const MAX_CALLS = 16;
@@ -26,16 +27,20 @@ type Calls = {
  */
 export class HookScheduler {
   readonly #hook: Hook;
+  readonly #responses: OpenResponses;
   readonly #requests = new WeakMap<IncomingMessage, Calls>();
   /** The number of requests with a running call. */
   #active = 0;
 
-  constructor(hook: Hook) {
+  constructor(hook: Hook, responses: OpenResponses) {
     this.#hook = hook;
+    this.#responses = responses;
   }
 
-  /** Calls the hook when the request has its turn. @throws HttpError 429 if its client has gone by then */
+  /** Calls the hook when the request has its turn. @throws HttpError 429 if its client has gone, or too many are waiting */
   readonly call: Hook = async (call, host) => {
+    // A response unpins the request, so a call after that must not pin it again.
+    if (!this.#requests.has(host.request)) this.#responses.pin(host.request);
     const calls = this.#callsOf(host.request);
     const { action } = call.question;
     await new Promise<void>((start) => {
@@ -48,6 +53,7 @@ export class HookScheduler {
       if (host.request.socket.destroyed) throw unavailable('the connection is closed', 429);
       const result = calls.refused.get(action) ?? (await this.#hook(call, host));
       if ('deny' in result && result.status === 401) calls.refused.set(action, result);
+      if ('limit' in result) this.#responses.markAuthorized(host.request);
       if ('user' in result) calls.user ??= result.user;
       return result;
     } finally {

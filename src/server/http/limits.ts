@@ -1,3 +1,5 @@
+import { HEAP_BYTES } from '../../host/heap.ts';
+
 /** The limits of the HTTP port. The etcd port has the same, and responds with etcd's errors. */
 export type Limits = {
   /** The maximum size of a request body. Larger requests get 413. */
@@ -7,13 +9,13 @@ export type Limits = {
   /** The maximum number of requests in flight, not counting streams. Further requests get 429. */
   readonly openRequests: number;
   /**
-   * The maximum total size of the responses that are buffered for slow clients. When it is exceeded, the connection
-   * with the oldest buffered response is closed.
+   * The maximum total size of arriving requests and of the responses that are buffered for slow clients. When it is
+   * exceeded, the slowest clients are evicted.
    */
-  readonly unreadBytes: number;
+  readonly inFlightBytes: number;
   /** The maximum number of requests per second from one IP address. Further requests get 429. */
   readonly requestsPerSecond: number;
-  /** While etcd's watches wait for capacity in `unreadBytes`, a client that reads nothing for this long is disconnected. */
+  /** While etcd's watches wait for capacity in `inFlightBytes`, a client that reads nothing for this long is disconnected. */
   readonly stalledMs: number;
   /** The maximum number of streams and long polls. Further ones get 429. */
   readonly streams: number;
@@ -21,7 +23,7 @@ export type Limits = {
   readonly connections: number;
   /** The longest time for which a stream relies on the credentials that have opened it. */
   readonly streamMs: number;
-  /** The time that a client has to send the request headers. `requestMs` is the time for the whole request. */
+  /** The time that a client has for its handshake, and for a request's headers. `requestMs` is the time for the whole request. */
   readonly headersMs: number;
   readonly requestMs: number;
   /** The size of the in-memory buffer of actors' recent changes, from which their streams resume. */
@@ -40,7 +42,7 @@ export const LIMITS: Limits = {
   bodyBytes: 1024 * 1024,
   etcdRequestBytes: 1.5 * 1024 * 1024,
   openRequests: 10_000,
-  unreadBytes: 128 * 1024 * 1024,
+  inFlightBytes: Math.min(128 * 1024 * 1024, HEAP_BYTES / 4),
   requestsPerSecond: Number.POSITIVE_INFINITY,
   stalledMs: 5000,
   streams: 10_000,

@@ -1,26 +1,53 @@
-import type { Server, ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { ERROR } from '../../../machines/operations.ts';
 import { NamedTimers } from '../../host/clock.ts';
-import { HttpError } from '../util/http-error.ts';
+import { HttpError, unavailable } from '../util/http-error.ts';
+import type { ByteBudget, Share } from './byte-budget.ts';
 import type { EventSink } from './change-streams.ts';
+import { measureHead } from './headers.ts';
+import type { IdleConnections } from './idle-connections.ts';
 import type { Limits } from './limits.ts';
-import type { UnreadBudget } from './unread-budget.ts';
 
 /**
  * The maximum number of pipelined requests on one connection. Beyond it, the connection is closed, so that one client
  * cannot starve the others.
  */
-const MAX_PIPELINED = 1000;
+const MAX_PIPELINED = { authorized: 1000, anonymous: 32 } as const;
+/** The memory of an open request and its response, and of each of its headers, apart from their texts. */
+const REQUEST_BYTES = 4096;
+const HEADER_BYTES = 64;
+/** Node.js reads this much from a socket at a time. */
+export const READ_BYTES = 64 * 1024;
 /** How long a client has to read the rest of a stream that has ended. A shutdown waits for that. */
 const ENDING_MS = 2000;
 
-/** Counts the HTTP requests in flight, and limits the total memory of the responses buffered for slow clients. */
+/** A request without a valid token, until the hook allows something for it. */
+type Anonymous = {
+  readonly response: ServerResponse;
+  /** Its memory without the body. */
+  readonly bytes: number;
+  unpin: (() => void) | null;
+};
+
+type Options = {
+  readonly limits: Limits;
+  readonly budget: ByteBudget;
+  readonly idle: IdleConnections;
+  /** Whether the node asks for credentials, and the request has no valid token. */
+  lacksToken(request: IncomingMessage): boolean;
+};
+
+/** Counts the HTTP requests in flight, and their memory in the node's budget. */
 export class OpenResponses {
   /** The number of requests in flight, including the one currently being handled. */
   count = 0;
+  /** How many of them have no valid token, not counting streams. */
+  #countWithoutToken = 0;
+  readonly #anonymous = new WeakMap<IncomingMessage, Anonymous>();
+  readonly #withoutToken = new WeakSet<ServerResponse>();
   readonly #connections = new WeakMap<Socket, ServerResponse[]>();
-  readonly #unread: UnreadBudget;
+  readonly #budget: ByteBudget;
   /** Connections that carry a stream. A request pipelined behind a stream would never get a response. */
   readonly #streaming = new WeakSet<Socket>();
   /** How many of the open requests are streams or long polls. */
@@ -28,31 +55,112 @@ export class OpenResponses {
   #latest = { text: '', bytes: Buffer.alloc(0) };
   readonly #limits: Limits;
 
-  constructor(server: Server, limits: Limits, unread: UnreadBudget) {
+  constructor(server: Server, { limits, budget, idle, lacksToken }: Options) {
     this.#limits = limits;
-    this.#unread = unread;
-    server.prependListener('request', ({ socket }, response) => {
+    this.#budget = budget;
+    server.prependListener('request', (request, response) => {
+      const { socket } = request;
+      const share = lacksToken(request) ? 'anonymous' : 'authorized';
+      idle.markBusy(socket, share === 'anonymous' ? request : undefined);
       const open = this.#connections.get(socket) ?? this.#follow(socket);
       open.push(response);
       this.count += 1;
       response.once('close', () => {
         open.splice(open.indexOf(response), 1);
         this.count -= 1;
-        this.#unread.release(response);
+        if (this.#withoutToken.delete(response)) this.#countWithoutToken -= 1;
+        this.release(response);
+        if (share === 'anonymous' && open.length === 0) idle.markIdle(socket);
       });
-      if (open.length > MAX_PIPELINED || this.#streaming.has(socket)) socket.destroy();
+      if (share === 'anonymous') this.#addAnonymous(request, response);
+      if (open.length > MAX_PIPELINED[share] || this.#streaming.has(socket)) disconnect(socket);
     });
+  }
+
+  /** Whether too many requests are in flight for this one. Those without a token never keep out one that has a token. */
+  isOverloaded(response: ServerResponse): boolean {
+    const ignored = this.#withoutToken.has(response) ? 0 : this.#countWithoutToken;
+    return this.count - this.streams - ignored > this.#limits.openRequests;
+  }
+
+  /** Counts the calls of a batch as requests, until the returned function is called. */
+  countCalls(batch: ServerResponse, calls: number): () => void {
+    const withoutToken = this.#withoutToken.has(batch) ? calls : 0;
+    this.count += calls;
+    this.#countWithoutToken += withoutToken;
+    return () => {
+      this.count -= calls;
+      this.#countWithoutToken -= withoutToken;
+    };
+  }
+
+  isAnonymous(request: IncomingMessage): boolean {
+    return this.#anonymous.has(request);
+  }
+
+  /** Moves a request out of the anonymous share of the budget, because the hook has allowed something for it. */
+  markAuthorized(request: IncomingMessage): void {
+    const anonymous = this.#anonymous.get(request);
+    if (anonymous === undefined) return;
+    this.unpin(request);
+    this.#budget.release(anonymous.response, 'anonymous');
+    this.#anonymous.delete(request);
+  }
+
+  /** Counts further bytes of an arriving body, until `release`. Beyond the budget, `refuse` may be called. */
+  addToBody(response: ServerResponse, bytes: number, refuse: () => void): void {
+    if (!response.req.socket.destroyed) this.#budget.hold(response, bytes, refuse, this.#shareOf(response));
+  }
+
+  /** Counts the buffers of an anonymous request whose body is still arriving after its response. */
+  holdRefusedBody(request: IncomingMessage): void {
+    const { socket, headers } = request;
+    if (socket.destroyed) return;
+    const release = () => {
+      socket.off('close', release);
+      this.#budget.release(request, 'anonymous');
+    };
+    request.once('end', release);
+    socket.once('close', release);
+    const bytes = Math.min(Number(headers['content-length'] ?? Number.POSITIVE_INFINITY), 2 * READ_BYTES);
+    this.#budget.hold(request, bytes + measureHead(request), () => disconnect(socket), 'anonymous');
+  }
+
+  /** Stops counting what an eviction could free: the arriving body, or the unread response. */
+  release(response: ServerResponse): void {
+    this.#budget.release(response, this.#shareOf(response));
+  }
+
+  /**
+   * Counts a request that is anonymous until `unpin`, its authorization or its response, even if its connection closes.
+   * @throws HttpError 429 if their share of the budget is used up
+   */
+  pin(request: IncomingMessage, bodyBytes = 0): void {
+    const anonymous = this.#anonymous.get(request);
+    if (anonymous === undefined || anonymous.unpin !== null) return;
+    anonymous.unpin = this.#budget.pin(anonymous.bytes + bodyBytes);
+    if (anonymous.unpin === null) throw unavailable('too many requests are waiting for authorization', 429);
+  }
+
+  unpin(request: IncomingMessage): void {
+    const anonymous = this.#anonymous.get(request);
+    if (anonymous === undefined) return;
+    anonymous.unpin?.();
+    anonymous.unpin = null;
   }
 
   /** Sets how many bytes of a response are buffered. Beyond the budget, that closes the slowest connections. */
   reserve(response: ServerResponse, bytes: number): void {
     const { socket } = response.req;
+    const anonymous = this.#anonymous.get(response.req);
+    this.unpin(response.req);
     if (socket.destroyed) return;
-    this.#unread.release(response);
-    this.#unread.hold(response, bytes, () => {
-      for (const lost of this.#connections.get(socket) ?? []) this.#unread.release(lost);
-      socket.destroy();
-    });
+    this.release(response);
+    const evict = () => {
+      for (const lost of this.#connections.get(socket) ?? []) this.release(lost);
+      disconnect(socket);
+    };
+    this.#budget.hold(response, bytes + (anonymous?.bytes ?? 0), evict, this.#shareOf(response));
   }
 
   /** Counts a response as a stream until it closes. @throws HttpError 429 if all stream slots are taken */
@@ -64,6 +172,7 @@ export class OpenResponses {
         connection: 'close',
       });
     }
+    if (this.#withoutToken.delete(response)) this.#countWithoutToken -= 1;
     this.streams += 1;
     response.once('close', () => {
       this.streams -= 1;
@@ -73,7 +182,7 @@ export class OpenResponses {
   /**
    * Starts a streaming response. If another request is pipelined behind it, the connection is closed instead.
    * @param stuckMs the client is disconnected if the buffer stays full for this long; null for never
-   * @returns a sink whose buffered bytes count towards the `unreadBytes` limit; null if the connection is closed
+   * @returns a sink whose buffered bytes count towards the `inFlightBytes` limit; null if the connection is closed
    * @throws HttpError 429 if all stream slots are taken
    */
   stream(response: ServerResponse, stuckMs: number | null = 2 * this.#limits.keepAliveMs): EventSink | null {
@@ -87,7 +196,7 @@ export class OpenResponses {
     response.once('close', () => timers.clearAll());
     response.on('drain', () => {
       timers.clear('stuck');
-      this.#unread.release(response);
+      this.release(response);
     });
     return {
       get destroyed() {
@@ -122,6 +231,20 @@ export class OpenResponses {
     return this.#latest.bytes;
   }
 
+  #addAnonymous(request: IncomingMessage, response: ServerResponse): void {
+    const bytes = REQUEST_BYTES + measureHead(request) + (HEADER_BYTES * request.rawHeaders.length) / 2;
+    this.#anonymous.set(request, { response, bytes, unpin: null });
+    this.#withoutToken.add(response);
+    this.#countWithoutToken += 1;
+    // While the request waits for its turn, Node.js buffers the start of its body.
+    const { 'content-length': length = 0, 'transfer-encoding': encoding } = request.headers;
+    this.reserve(response, encoding === undefined ? Math.min(Number(length), READ_BYTES) : READ_BYTES);
+  }
+
+  #shareOf({ req }: ServerResponse): Share {
+    return this.#anonymous.has(req) ? 'anonymous' : 'authorized';
+  }
+
   #follow(socket: Socket): ServerResponse[] {
     const open: ServerResponse[] = [];
     this.#connections.set(socket, open);
@@ -132,4 +255,14 @@ export class OpenResponses {
     });
     return open;
   }
+}
+
+/** What the HTTP parser's callback returns to end the parsing of HTTP, as after an upgrade. */
+const STOP_PARSING = 2;
+
+/** Closes a connection. Node.js would still parse and dispatch all that it has read, which can be 2,000 requests. */
+function disconnect(socket: Socket): void {
+  const { parser } = socket as { parser?: { onIncoming: unknown } | null };
+  if (parser) parser.onIncoming = () => STOP_PARSING;
+  socket.destroy();
 }

@@ -161,12 +161,22 @@ function add(
   }
   const taken: readonly string[] = methods.includes('GET') ? [...methods, 'HEAD'] : methods;
   const allow = taken.join(', ');
-  app.route({
-    method: app.supportedMethods.filter((method) => !taken.includes(method)),
-    url,
-    handler: ({ method }) => {
-      const text = `${method} is not allowed here; the allowed methods are ${allow}`;
-      throw new HttpError(405, ERROR.notSupported, text, { allow });
-    },
+  const others = app.supportedMethods.filter((method) => !taken.includes(method));
+  addRefusal(app, others, url, (method) => {
+    const text = `${method} is not allowed here; the allowed methods are ${allow}`;
+    return new HttpError(405, ERROR.notSupported, text, { allow });
   });
+}
+
+/** Registers a route that only returns an error. It checks no token, so it must not read a body. */
+export function addRefusal(
+  app: FastifyInstance,
+  methods: readonly string[],
+  url: string,
+  explain: (method: string) => HttpError,
+): void {
+  const refuse = ({ method }: FastifyRequest) => {
+    throw explain(method);
+  };
+  app.route({ method: [...methods], url, onRequest: refuse, handler: refuse });
 }

@@ -39,7 +39,7 @@ const NO_QUERY = Object.freeze({});
 
 export type BatchPorts = {
   /** Checks the load and rate limits for one call. Throws an `HttpError` 429 if either is exceeded. */
-  admit(request: FastifyRequest): void;
+  admit(request: FastifyRequest, reply: FastifyReply): void;
   recordResponse(method: string, route: string, status: number, seconds: number): void;
 };
 
@@ -86,7 +86,7 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
       let found: ReturnType<typeof routeCall> | undefined;
       try {
         found = routeCall(routes, request, given);
-        ports.admit(request);
+        ports.admit(request, reply);
         if (found.call.method !== 'GET' && !mayWrite) {
           routes.authorizeClient(request, 'write');
           mayWrite = true;
@@ -115,10 +115,8 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
       });
     };
     const { openResponses } = routes;
-    openResponses.count += calls.length;
-    const responses = await Promise.all(calls.map(carryOut)).finally(
-      () => (openResponses.count -= calls.length),
-    );
+    const uncount = openResponses.countCalls(reply.raw, calls.length);
+    const responses = await Promise.all(calls.map(carryOut)).finally(uncount);
     reply.type('application/json; charset=utf-8');
     return jsonList(responses);
   };

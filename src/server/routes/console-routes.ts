@@ -1,12 +1,15 @@
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/operations.ts';
+import { yieldToEventLoop } from '../../host/clock.ts';
 import { consolePageFile } from '../../host/package.ts';
 import { modelOf } from '../../runtime/introspection/model.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
+import { READ_BYTES } from '../http/open-responses.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { HttpError } from '../util/http-error.ts';
 
@@ -56,16 +59,21 @@ function serializeChart(type: ActorType) {
   return chart;
 }
 
-let page: { readonly zipped: Buffer; readonly etag: string } | undefined;
+/** All responses share these buffers. */
+let loading: Promise<{ readonly zipped: Buffer; readonly plain: Buffer; readonly etag: string }> | undefined;
+
+async function loadPage() {
+  const zipped = await readFile(consolePageFile()).catch(() => {
+    loading = undefined;
+    const text = `the console needs ${consolePageFile()}; install actorum as a package, and do not bundle it`;
+    throw new HttpError(404, ERROR.notSupported, text);
+  });
+  return { zipped, plain: await promisify(gunzip)(zipped), etag: `W/"${hashContent(zipped)}"` };
+}
 
 async function sendPage({ headers }: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
-  page ??= await readFile(consolePageFile()).then(
-    (zipped) => ({ zipped, etag: `W/"${hashContent(zipped)}"` }),
-    () => {
-      const text = `the console needs ${consolePageFile()}; install actorum as a package, and do not bundle it`;
-      throw new HttpError(404, ERROR.notSupported, text);
-    },
-  );
+  loading ??= loadPage();
+  const page = await loading;
   reply.type('text/html; charset=utf-8').headers({
     'cache-control': 'no-cache',
     // The rest of the Content Security Policy is in the page's meta tag. Browsers accept
@@ -76,9 +84,18 @@ async function sendPage({ headers }: FastifyRequest, reply: FastifyReply): Promi
     vary: 'accept-encoding',
   });
   if (headers['if-none-match'] === page.etag) return reply.code(304).send();
-  if (/\bgzip\b/.test(headers['accept-encoding'] ?? ''))
-    return reply.header('content-encoding', 'gzip').send(page.zipped);
-  return reply.send(await promisify(gunzip)(page.zipped));
+  const acceptsGzip = /\bgzip\b/.test(headers['accept-encoding'] ?? '');
+  if (acceptsGzip) reply.header('content-encoding', 'gzip');
+  const body = acceptsGzip ? page.zipped : page.plain;
+  return reply.header('content-length', body.length).send(Readable.from(slice(body)));
+}
+
+/** TLS would keep an encrypted copy of the whole page for each client that does not read. */
+async function* slice(bytes: Buffer): AsyncIterable<Buffer> {
+  for (let start = 0; start < bytes.length; start += READ_BYTES) {
+    yield bytes.subarray(start, start + READ_BYTES);
+    await yieldToEventLoop();
+  }
 }
 
 function hashContent(content: string | Buffer): string {

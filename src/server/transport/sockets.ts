@@ -24,8 +24,12 @@ export type Credentials = Tls | SharedKeys | null;
 
 export type HostAndPort = { readonly host: string; readonly port: number };
 
+/** The connections that may wait to be accepted. Beyond Node's default of 511, a client would back off for seconds. */
+export const BACKLOG = 4096;
 /** More connections than any cluster needs, and few enough for the operating system. */
 const MAX_CONNECTIONS = 1024;
+/** Beyond this many connections in their handshake, the oldest is closed. So strangers cannot keep a member out. */
+const MAX_STRANGERS = 256;
 const HANDSHAKE_MS = 5000;
 /** The wall clock can jump, so a connection compares it with its certificate's expiry at least this often. */
 const EXPIRY_CHECK_MS = 30_000;
@@ -132,6 +136,8 @@ function closeAtExpiry(socket: TLSSocket): void {
 
 export type Listener = {
   readonly port: number;
+  /** Records that a connection belongs to a node, so that it is never closed to make space for another. */
+  identify(socket: Socket): void;
   /** Accepts no more connections. Resolves when all are closed. */
   close(): Promise<void>;
   /** Closes all connections, also those that are still in their TLS handshake. */
@@ -152,6 +158,8 @@ export async function listen(
 ): Promise<Listener> {
   const tls = credentials.current;
   const sockets = new Set<Socket>();
+  /** By their address, because a TLS server has two sockets for each connection. */
+  const strangers = new Map<string, Socket>();
   // Node itself would close a connection without a valid certificate, and tell neither side why.
   const server =
     tls === null
@@ -161,8 +169,18 @@ export async function listen(
         );
   server.maxConnections = MAX_CONNECTIONS;
   server.on('connection', (socket: Socket) => {
+    const peer = peerOf(socket);
     sockets.add(socket);
-    socket.on('close', () => sockets.delete(socket));
+    strangers.set(peer, socket);
+    socket.on('close', () => {
+      sockets.delete(socket);
+      if (strangers.get(peer) === socket) strangers.delete(peer);
+    });
+    for (const [oldest, stranger] of strangers) {
+      if (strangers.size <= MAX_STRANGERS) break;
+      strangers.delete(oldest);
+      stranger.destroy();
+    }
   });
   server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {
     if (error.code !== 'ECONNRESET') onFailure(hostOf(socket), explain(error.code ?? error.message, tls));
@@ -179,6 +197,7 @@ export async function listen(
   const bound = server.address();
   return {
     port: typeof bound === 'object' && bound !== null ? bound.port : address.port,
+    identify: (socket) => void strangers.delete(peerOf(socket)),
     close: () => new Promise((resolve) => server.close(() => resolve())),
     abort() {
       for (const socket of sockets) socket.destroy();
@@ -204,6 +223,11 @@ function createPeerServer(credentials: Live<Tls | SharedKeys>): TlsServer {
       handshakeTimeout: HANDSHAKE_MS,
     };
   });
+}
+
+/** The address and the port of the other end of a connection. */
+export function peerOf({ remoteAddress, remotePort }: Socket): string {
+  return `${remoteAddress}:${remotePort}`;
 }
 
 /** The other end of a connection, without the port, which differs each time. */

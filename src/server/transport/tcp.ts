@@ -219,6 +219,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
         }
         if (word === 'blocked') {
           if (!isConnectedPeer(value, peers)) return connection.end();
+          listener.identify(socket);
           unidentified.set(connection, 0);
           return liveness?.markBlocked(value.id);
         }
@@ -255,6 +256,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
 
   function admit(connection: Connection, found: Handshake): void {
     const peer = peerOf(found.from);
+    listener.identify(connection.socket);
     peer.incoming.set(connection, found);
     connection.say('greeting', handshakeTo(found.from, found.lane));
     connection.expectMessages();

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect as connectHttp2 } from 'node:http2';
 import { get } from 'node:https';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { duplexPair } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
@@ -205,8 +206,49 @@ describe('limits', () => {
     ).toContainEqual(tooMany);
   });
 
+  it.each(['KV/Put', 'Watch/Watch', 'gateway'])('count the unfinished requests of %s', async (path) => {
+    const { client, url } = await start({ inFlightBytes: 250_000, requestMs: 600_000 });
+    const message = Buffer.alloc(100_000);
+    message.writeUInt32BE(message.length, 1);
+    const session = connectHttp2(url);
+    const send = () => {
+      if (path !== 'gateway') {
+        const headers = {
+          ':method': 'POST',
+          ':path': `/etcdserverpb.${path}`,
+          'content-type': 'application/grpc',
+        };
+        const stream = session.request(headers);
+        stream.write(message);
+        return stream;
+      }
+      const socket = connect(Number(new URL(url).port), '127.0.0.1');
+      socket.write(
+        `POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nContent-Length: 200000\r\n\r\n{${' '.repeat(100_000)}`,
+      );
+      return socket;
+    };
+    const calls = Array.from({ length: 10 }, () =>
+      send()
+        .on('error', () => {})
+        .resume(),
+    );
+    await expect
+      .poll(() => calls.filter(({ destroyed }) => !destroyed).length, PATIENCE)
+      .toBeLessThanOrEqual(2);
+    expect(await client.call('kv/put', { key })).toHaveProperty('header');
+    for (const one of [...calls, session]) one.destroy();
+  });
+
+  it.each(['', 'P', 'PRI * HTTP/2.0', 'POST /'])('close a connection that only sends %j', async (text) => {
+    const { url } = await start({ headersMs: 100 });
+    const socket = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {});
+    socket.resume().write(text);
+    await expect.poll(() => socket.closed, PATIENCE).toBe(true);
+  });
+
   it('make watches wait when one write would exceed the unread bytes of all streams', async () => {
-    const { client, node } = await start({ unreadBytes: 500_000, stalledMs: 120_000 });
+    const { client, node } = await start({ inFlightBytes: 500_000, stalledMs: 120_000 });
     const streams = await Promise.all(Array.from({ length: 20 }, () => watch(client, { key })));
     node.write('a', 'x'.repeat(100_000));
     await expect.poll(() => streams.every(({ responses }) => responses.length > 1), PATIENCE).toBe(true);
@@ -214,7 +256,7 @@ describe('limits', () => {
   });
 
   it('a stalled client is disconnected when it blocks other watches', async () => {
-    const { client, node, url } = await start({ unreadBytes: 1_200_000, stalledMs: 0 });
+    const { client, node, url } = await start({ inFlightBytes: 1_200_000, stalledMs: 0 });
     const stalled = await watch(client, { key });
     const other = await watch(new EtcdClient(url), { key: btoa('b') });
     node.write('a', 'x'.repeat(1_000_000));
@@ -225,7 +267,7 @@ describe('limits', () => {
   });
 
   it('close the connection that has left its responses unread for the longest time', async () => {
-    const { client, node, url } = await start({ unreadBytes: 1_500_000 });
+    const { client, node, url } = await start({ inFlightBytes: 1_500_000 });
     const [first, second] = [await watch(client, { key }), await watch(new EtcdClient(url), { key })];
     node.write('a', 'x'.repeat(1_000_000));
     await expect

@@ -43,7 +43,7 @@ it('a node closes a connection with more than 1,000 requests in flight', async (
 it('a node closes the connection with the oldest unread response, and keeps serving clients that read', async () => {
   // One response is larger than the buffers of the operating system, and two fit into the limit.
   const value = 'x'.repeat(16e6);
-  const server = await startServer({ limits: { unreadBytes: 2.5 * value.length } });
+  const server = await startServer({ limits: { inFlightBytes: 2.5 * value.length } });
   onTestFinished(() => server.close());
   server.node.write('a', value);
   const ask = () => sendPlainly(`${server.url}/kv/a`);
@@ -71,7 +71,7 @@ it.each([
   { length: 16e6, left: 2, what: 'closes the oldest stream with an unread event' },
   { length: 20_000, left: 3, what: 'does not count events that the operating system has accepted' },
 ])('a node $what', async ({ length, left }) => {
-  const server = await startServer({ limits: { unreadBytes: 2.5 * length, keepAliveMs: 600_000 } });
+  const server = await startServer({ limits: { inFlightBytes: 2.5 * length, keepAliveMs: 600_000 } });
   onTestFinished(() => server.close());
   const watch = () => fetch(`${server.url}/kv/a`, { headers: { accept: 'text/event-stream' } });
   const streams = [await watch(), await watch(), await watch()];

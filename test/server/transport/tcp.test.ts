@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
@@ -212,6 +213,18 @@ describe('connections that are not from a node', () => {
     await eventually(() =>
       expect(n1.warnings).toEqual(['closed a connection from 127.0.0.1: it sent no handshake']),
     );
+  });
+
+  it('strangers make space for a member, and never displace one', async () => {
+    const n1 = await open('n1');
+    const events: string[] = [];
+    const n2 = await open('n2', { peers: { n1: n1.address }, onInfo: (text) => events.push(text) });
+    await delivers(n2, n1, 'n1');
+    // More than the port has connections.
+    for (let opened = 0; opened < 1030; opened += 1)
+      await once(keep(connect(portOf(n1.address), '127.0.0.1')).resume(), 'connect');
+    expect(await say(n1, 'hello\n')).toContain('refused');
+    expect(events.filter((text) => text.endsWith('it was closed'))).toEqual([]);
   });
 });
 
