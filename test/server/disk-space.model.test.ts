@@ -37,12 +37,18 @@ class SpaceModel {
     this.#diskBytes = diskBytes;
   }
 
-  /** Writes new keys until the cluster is full, although it has no history or log left to drop. */
-  async fill(valueBytes: number): Promise<void> {
+  /**
+   * Writes new keys until the cluster is full, and they take more than a third of a disk.
+   * @param writesPerKey each new key is followed by overwrites of other keys, up to this many writes in all
+   */
+  async fill(valueBytes: number, writesPerKey = 1): Promise<void> {
     // Keys arrive in the order of their names, or at random.
     const order = this.#prng.pick(['ascending', 'random']);
     this.#phases.push(`fill with ${valueBytes} bytes, ${order}`);
+    let writeCount = 0;
     const createWrite = (): Write => {
+      writeCount += 1;
+      if (writeCount % writesPerKey !== 0) return [`hot/${writeCount % BATCH.keys}`, valueBytes];
       this.#keyCount += 1;
       const name = order === 'random' ? `${this.#prng.below(1e6)}-${this.#keyCount}` : 1e7 + this.#keyCount;
       return [`${this.#keyCount % TENANTS}/${this.#prng.below(10)}/${name}`, valueBytes];
@@ -103,7 +109,6 @@ class SpaceModel {
   }
 
   async expectSameKeys(): Promise<void> {
-    await this.#write([['probe', 100]]);
     const { keys } = this.#cluster.node(this.#leader);
     const stored = Array.from(keys.scan({ from: '', to: null }), ({ key, value }) => [
       key,
@@ -217,3 +222,10 @@ it.for(SEEDS)(
     await model.expectSameKeys();
   },
 );
+
+it.runIf(SOAK)('a node has as much space if only one value of each block remains', async ({ skip }) => {
+  const model = (await startCluster(new Prng(1), [48])) ?? skip('this user may not mount a file system');
+  await model.fill(2100, 30);
+  model.expectFilesLevelledOff();
+  await model.expectSameKeys();
+});

@@ -72,7 +72,9 @@ class Replica {
 
   listStoredValues(): Json[] {
     const blocks = [...this.state.items.scan<Json[]>('values/')];
-    return blocks.flatMap(([, values]) => values.filter((value) => value !== ''));
+    return blocks.flatMap(([, values]) =>
+      values.filter((value) => value !== '' && typeof value !== 'number'),
+    );
   }
 
   #commitAll(): void {
@@ -245,6 +247,30 @@ it('overwritten values take at most about twice the space of the current ones', 
   // Each block gets a value that is never overwritten, so none becomes empty.
   for (let i = 0; i < 6000; i += 1) write(i % 20 === 0 ? `cold${i}` : `hot${prng.below(300)}`);
   expect(replica.listStoredValues().length).toBeLessThan(2.1 * replica.state.keys.count);
+});
+
+it('a purge gathers the last values of many blocks, each of which would take a page of the database', () => {
+  const replica = new Replica();
+  const contentAt = (i: number) => (i % 60 === 0 ? { text: `${i}`.padEnd(700, 'é') } : `${i}`.padEnd(2100));
+  const purge = () => {
+    replica.apply({ type: 'compact', revision: 'all' });
+    replica.apply({ type: 'purge', from: 0 });
+    replica.checkpoint({ restarts: true });
+    replica.state.keys.validate();
+    expect(replica.state.keys.unpurgedBytes).toBe(0);
+    return [...replica.state.items.scan<Json[]>('values/')].filter(([, values]) => estimateSize(values) > 600)
+      .length;
+  };
+  for (let i = 0; i < 3000; i += 1)
+    replica.apply({ type: 'write', key: i % 30 === 0 ? `${i}` : 'hot', value: contentAt(i) });
+  expect(purge()).toBeLessThanOrEqual(5);
+  // The remaining values move a second time.
+  for (let i = 0; i < 3000; i += 30) if (i % 900 !== 0) replica.apply({ type: 'delete', key: `${i}` });
+  expect(purge()).toBeLessThanOrEqual(2);
+  for (let i = 0; i < 3000; i += 900) expect(replica.state.readLocal(`${i}`).value).toEqual(contentAt(i));
+  replica.apply(transactionOf({ type: 'delete', range: ALL, returnsPrevious: false }));
+  purge();
+  expect([...replica.state.items.scan('values/')]).toEqual([]);
 });
 
 it('a purge stops at the space that the leader allows, and says where to continue', () => {

@@ -110,9 +110,9 @@ it('the key history keeps all recent changes within its size limit, and is uncha
     keys.history.clear(keys.revision);
     runToEnd(keys.apply({ type: 'purge', from: 0 }, restarted.appliedIndex + 1));
     const blocks = [...items.scan<string[]>('values/')];
-    expect(blocks.flatMap(([, values]) => values.filter((value) => value !== ''))).toHaveLength(
-      last.filter(({ value }) => typeof value === 'string').length,
-    );
+    expect(
+      blocks.flatMap(([, values]) => values.filter((value) => typeof value === 'string' && value !== '')),
+    ).toHaveLength(last.filter(({ value }) => typeof value === 'string').length);
     const attached = runToEnd(keys.leases.list(() => true)).names.flatMap((lease) =>
       runToEnd(keys.leases.listKeys(lease, () => true)).names.map((key) => `${key} ${lease}`),
     );

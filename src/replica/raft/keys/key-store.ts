@@ -139,9 +139,9 @@ export class KeyStore {
     return this.#pages.changedBytes + this.#values.changedBytes;
   }
 
-  /** The size of the deleted values that a `purge` would remove. */
+  /** About the space that a `purge` would free. */
   get unpurgedBytes(): number {
-    return this.#values.unusedBytes;
+    return this.#values.wastedBytes;
   }
 
   /** Serves a read at this revision, which is the latest. */

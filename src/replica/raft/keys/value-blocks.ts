@@ -1,13 +1,17 @@
 import TinyQueue from 'tinyqueue';
 import { invariant } from '../../../../machines/assert.ts';
 import type { Json } from '../../../../machines/json.ts';
+import type { Bytes } from '../../../../machines/keys/values.ts';
 import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { isBytes } from '../../../wire/key-bytes.ts';
 import { decodeBytes, fromJsonBytes, toJsonBytes } from '../../../wire/packing.ts';
 import { estimateSize, type ItemReader, type StateItems, walkItems } from '../state-items.ts';
 
-/** `values/N` is a block: large values in the order in which they were written. A purged one is an empty string. */
+/**
+ * `values/N` is a block: large values in the order in which they were written. A purged one is an empty string, and one
+ * that has moved to a later block is its new `ValueId`.
+ */
 export const BLOCK_PREFIX = 'values/';
 type BlockItem = readonly Json[];
 
@@ -24,18 +28,23 @@ type OpenBlockItem = readonly [unused: 0, block: number];
 const BLOCK_LIMITS = { values: 30, bytes: 64 * 1024 } as const;
 /** A full block pays for purging this many times its size. */
 const PURGE_FACTOR = 2;
+/** The database may take a whole page for a block whose values are smaller than this together. */
+const THIN_BLOCK_BYTES = 3000;
 /** One `purge` rewrites at most about this much. */
 const MAX_REWRITTEN_BYTES = 1024 * 1024;
 
-/** One bit for each value of a block that is in use, and the sizes of the used values and of the others. */
+/**
+ * One bit for each value of a block that is in use, and the sizes of the used values and of the others. Values that
+ * have moved have no size here.
+ */
 type Usage = readonly [usedSlots: number, usedBytes: number, unusedBytes: number];
 const NO_USAGE: Usage = [0, 0, 0];
 
-/** Says where a value is, and whether it is stored as the bytes of its JSON text. It never changes. */
+/** Says where a value was written. It is odd if the value is stored as the bytes of its JSON text. It never changes. */
 export type ValueId = number;
 
-function toValueId(block: number, slot: number, isJson: boolean): ValueId {
-  return 2 * (block * BLOCK_LIMITS.values + slot) + Number(isJson);
+function toValueId(block: number, slot: number): ValueId {
+  return 2 * (block * BLOCK_LIMITS.values + slot);
 }
 
 function blockOf(id: ValueId): number {
@@ -63,10 +72,17 @@ export function readValue(items: ItemReader, id: ValueId): Json {
 
 /** Like `readValue`, but a string of bytes may come as those bytes, which the next read overwrites. */
 export function peekValue(items: ItemReader, id: ValueId): Json | Uint8Array {
+  const stored = readStored(items, id);
+  return id % 2 === 1 ? fromJsonBytes(stored as Bytes | Uint8Array) : stored;
+}
+
+/** Reads a value as its block has it, and follows it if it has moved. */
+function readStored(items: ItemReader, id: ValueId): Json | Uint8Array {
   const name = nameOfBlock(blockOf(id));
   const stored = items.getElement(name, slotOf(id));
-  if (stored === undefined || stored === '') throw reportMissing(items, name);
-  return id % 2 === 1 ? fromJsonBytes(stored as string | Uint8Array) : stored;
+  if (typeof stored === 'number' && stored > id) return readStored(items, stored);
+  if (stored === undefined || stored === '' || typeof stored === 'number') throw reportMissing(items, name);
+  return stored;
 }
 
 function reportMissing(items: ItemReader, name: string): unknown {
@@ -79,8 +95,6 @@ function reportMissing(items: ItemReader, name: string): unknown {
  * it. All of this depends only on the log, so all nodes have the same blocks.
  */
 export class ValueBlocks {
-  /** The size of the values that are stored, but no longer used. */
-  unusedBytes = 0;
   /** The size of the blocks that were rewritten since the last `flush`. */
   changedBytes = 0;
   readonly #items: StateItems;
@@ -90,6 +104,9 @@ export class ValueBlocks {
   /** The blocks that have become sparse, the oldest first. Some may have been removed or purged since. */
   readonly #sparseBlocks = new TinyQueue<number>();
   #openBlock = 0;
+  /** The size of the values that are stored, but no longer used. */
+  #unusedBytes = 0;
+  #thinBlockCount = 0;
 
   constructor(items: StateItems) {
     this.#items = items;
@@ -104,61 +121,60 @@ export class ValueBlocks {
     }
     for (const block of this.#listBlocks(0)) {
       const usage = this.#usageOf(block);
-      this.unusedBytes += usage[2];
+      this.#unusedBytes += usage[2];
+      this.#thinBlockCount += Number(isThin(usage));
       if (isSparse(usage)) this.#sparseBlocks.push(block);
       if (block % BLOCKS_PER_USAGE_ITEM === 0) yield USAGE_ITEM_COST;
     }
   }
 
-  /** Stores a value of about this size. */
-  add(value: Json, bytes: number): ValueId {
-    let values = this.#readBlock(this.#openBlock);
-    const [, usedBytes, unusedBytes] = this.#usageOf(this.#openBlock);
-    const fits = values.length < BLOCK_LIMITS.values && usedBytes + unusedBytes + bytes <= BLOCK_LIMITS.bytes;
-    if (values.length > 0 && !fits) {
-      this.#openNextBlock();
-      this.#purgeSparseBlocks(PURGE_FACTOR * (usedBytes + unusedBytes));
-      values = [];
-    }
-    // The disk can read a string of bytes without the rest of its block.
-    const isJson = bytes <= BLOCK_LIMITS.bytes && !(typeof value === 'string' && isBytes(value));
-    const block = this.#openBlock;
-    const slot = values.length;
-    const writeMethod = slot === 0 ? 'add' : 'set';
-    const newValues = [...values, isJson ? toJsonBytes(value) : value];
-    this.#items[writeMethod](nameOfBlock(block), newValues, { isCached: false });
-    const usage = this.#usageOf(block);
-    this.#setUsage(block, [usage[0] | (1 << slot), usage[1] + bytes, usage[2]]);
-    return toValueId(block, slot, isJson);
+  /** About the space that `purge` would free. One thin block may be the open one, which stays. */
+  get wastedBytes(): number {
+    return this.#unusedBytes + THIN_BLOCK_BYTES * Math.max(0, this.#thinBlockCount - 1);
   }
 
-  /** Records that neither a key nor the history refers to a value any more. It reads nothing. */
+  /** Stores a value of about this size. */
+  add(value: Json, bytes: number): ValueId {
+    this.#purgeSparseBlocks(PURGE_FACTOR * this.#makeSpace(bytes));
+    // The disk can read a string of bytes without the rest of its block.
+    const isJson = bytes <= BLOCK_LIMITS.bytes && !(typeof value === 'string' && isBytes(value));
+    return this.#append(isJson ? toJsonBytes(value) : value, bytes) + Number(isJson);
+  }
+
+  /** Records that neither a key nor the history refers to a value any more. It reads nothing, unless that has moved. */
   release(id: ValueId, bytes: number): void {
     const block = blockOf(id);
     const [usedSlots, usedBytes, unusedBytes] = this.#usageOf(block);
     const bit = 1 << slotOf(id);
     invariant((usedSlots & bit) !== 0, 'a value is released once', () => id);
+    const newId = this.#findNewId(id);
+    if (newId !== undefined) this.release(newId, this.#measureMoved(newId));
+    const ownBytes = newId === undefined ? bytes : 0;
     if (usedSlots === bit) this.#removeBlock(block);
-    else this.#setUsage(block, [usedSlots ^ bit, usedBytes - bytes, unusedBytes + bytes]);
+    else this.#setUsage(block, [usedSlots ^ bit, usedBytes - ownBytes, unusedBytes + ownBytes]);
   }
 
   /**
-   * Removes all unused values from some blocks, from the block `from` on.
+   * Removes all unused values from some blocks, from the block `from` on. The values of a thin block move to the open
+   * one, where they share the pages of the database with others.
    * @param reserve takes the size of each rewritten block, and returns whether there is space for it
    * @returns the block at which to continue; null after the last one
    */
   *purge(from: number, reserve: (bytes: number) => boolean): Sliced<number | null> {
     let rewrittenBytes = 0;
     for (const block of this.#listBlocks(from)) {
-      const [, usedBytes, unusedBytes] = this.#usageOf(block);
+      const usage = this.#usageOf(block);
+      const [, usedBytes, unusedBytes] = usage;
       if (block % BLOCKS_PER_USAGE_ITEM === 0) yield 1;
-      if (unusedBytes === 0) continue;
+      const mustMove = isThin(usage) && block !== this.#openBlock;
+      if (unusedBytes === 0 && !mustMove) continue;
       if (rewrittenBytes >= MAX_REWRITTEN_BYTES) return block;
       const values = this.#readUsedValues(block);
       // The UTF-8 of a value may be several times the size that `Usage` counts.
       const bytes = estimateSize(values);
       if (!reserve(bytes)) return block;
-      this.#rewriteBlock(block, values);
+      if (mustMove) this.#moveValues(block, values);
+      else this.#rewriteBlock(block, values);
       rewrittenBytes += bytes;
       yield costOf(usedBytes + unusedBytes);
     }
@@ -192,25 +208,33 @@ export class ValueBlocks {
    */
   validate(references: Iterable<readonly [id: ValueId, bytes: number]>): void {
     const expectedUsage = new Map<number, readonly [usedSlots: number, usedBytes: number]>();
-    for (const [id, bytes] of references) {
+    const countReference = (id: ValueId, bytes: number): void => {
       const [usedSlots, usedBytes] = expectedUsage.get(blockOf(id)) ?? [0, 0];
       const bit = 1 << slotOf(id);
+      const newId = this.#findNewId(id);
       invariant((usedSlots & bit) === 0, 'each value has one reference', () => id);
+      expectedUsage.set(blockOf(id), [usedSlots | bit, usedBytes + (newId === undefined ? bytes : 0)]);
+      if (newId !== undefined) countReference(newId, this.#measureMoved(newId));
+    };
+    for (const [id, bytes] of references) {
       invariant(
         estimateSize(readValue(this.#items, id)) === bytes,
         'a reference has the size of its value',
         () => id,
       );
-      expectedUsage.set(blockOf(id), [usedSlots | bit, usedBytes + bytes]);
+      countReference(id, bytes);
     }
     const storedCount = [...this.#items.scan(BLOCK_PREFIX)].length;
     invariant(storedCount === expectedUsage.size, 'a block is removed with its last value');
     let totalUnusedBytes = 0;
+    let thinBlockCount = 0;
     for (const block of new Set([...this.#listBlocks(0), ...expectedUsage.keys()])) {
       const usage = this.#usageOf(block);
       const [usedSlots, usedBytes] = expectedUsage.get(block) ?? [0, 0];
       const values = this.#readBlock(block);
-      const hasUnusedValues = values.some((value, slot) => value !== '' && (usedSlots & (1 << slot)) === 0);
+      const hasUnusedValues = values.some(
+        (value, slot) => value !== '' && typeof value !== 'number' && (usedSlots & (1 << slot)) === 0,
+      );
       const details = () => ({ block, usage, usedSlots, usedBytes });
       invariant(
         usage[0] === usedSlots && usage[1] === usedBytes,
@@ -226,8 +250,63 @@ export class ValueBlocks {
         details,
       );
       totalUnusedBytes += usage[2];
+      thinBlockCount += Number(isThin(usage));
     }
-    invariant(totalUnusedBytes === this.unusedBytes, 'the unused size is that of all blocks');
+    invariant(totalUnusedBytes === this.#unusedBytes, 'the unused size is that of all blocks');
+    invariant(thinBlockCount === this.#thinBlockCount, 'the thin blocks are counted');
+  }
+
+  /**
+   * Opens the next block unless a value of this size fits into the open one.
+   * @returns the size of the block that it has closed, or 0
+   */
+  #makeSpace(bytes: number): number {
+    const [, usedBytes, unusedBytes] = this.#usageOf(this.#openBlock);
+    const count = this.#readBlock(this.#openBlock).length;
+    const fits = count < BLOCK_LIMITS.values && usedBytes + unusedBytes + bytes <= BLOCK_LIMITS.bytes;
+    if (count === 0 || fits) return 0;
+    this.#openNextBlock();
+    return usedBytes + unusedBytes;
+  }
+
+  /** Adds to the open block, and returns the id without its mark for JSON. */
+  #append(stored: Json, bytes: number): ValueId {
+    const block = this.#openBlock;
+    const values = this.#readBlock(block);
+    const slot = values.length;
+    const writeMethod = slot === 0 ? 'add' : 'set';
+    this.#items[writeMethod](nameOfBlock(block), [...values, stored], { isCached: false });
+    const usage = this.#usageOf(block);
+    this.#setUsage(block, [usage[0] | (1 << slot), usage[1] + bytes, usage[2]]);
+    return toValueId(block, slot);
+  }
+
+  /** Moves the used values of a thin block to the open one, and leaves their new ids in their places. */
+  #moveValues(block: number, values: BlockItem): void {
+    const newIds = values.map((stored) => {
+      if (stored === '') return stored;
+      const { length } = stored as Bytes;
+      this.#makeSpace(length);
+      return this.#append(stored, length);
+    });
+    this.#items.set(nameOfBlock(block), newIds, { isCached: false });
+    this.#setUsage(block, [this.#usageOf(block)[0], 0, 0]);
+    this.changedBytes += estimateSize(values);
+  }
+
+  /** A value that has moved counts with its stored length, because only its key knows its size. */
+  #measureMoved(id: ValueId): number {
+    return (readStored(this.#items, id) as Bytes | Uint8Array).length;
+  }
+
+  /** Returns the id to which a value has moved; undefined if it is still in its own block. */
+  #findNewId(id: ValueId): ValueId | undefined {
+    const [usedSlots, usedBytes] = this.#usageOf(blockOf(id));
+    if (usedSlots === 0 || usedBytes > 0) return undefined;
+    const name = nameOfBlock(blockOf(id));
+    const newId = this.#items.getElement(name, slotOf(id));
+    if (typeof newId !== 'number') throw reportMissing(this.#items, name);
+    return newId;
   }
 
   #removeBlock(block: number): void {
@@ -243,8 +322,8 @@ export class ValueBlocks {
 
   /** Frees about this many bytes. So new values never make the blocks more than twice as large as the used ones. */
   #purgeSparseBlocks(wantedBytes: number): void {
-    const targetBytes = this.unusedBytes - wantedBytes;
-    while (this.unusedBytes > targetBytes && this.#sparseBlocks.length > 0) {
+    const targetBytes = this.#unusedBytes - wantedBytes;
+    while (this.#unusedBytes > targetBytes && this.#sparseBlocks.length > 0) {
       const block = this.#sparseBlocks.pop() as number;
       if (isSparse(this.#usageOf(block))) this.#rewriteBlock(block, this.#readUsedValues(block));
     }
@@ -286,7 +365,8 @@ export class ValueBlocks {
 
   #setUsage(block: number, usage: Usage): void {
     const before = this.#usageOf(block);
-    this.unusedBytes += usage[2] - before[2];
+    this.#unusedBytes += usage[2] - before[2];
+    this.#thinBlockCount += Number(isThin(usage)) - Number(isThin(before));
     if (isSparse(usage) && !isSparse(before)) this.#sparseBlocks.push(block);
     const number = Math.floor(block / BLOCKS_PER_USAGE_ITEM);
     const fields = this.#usageItems.get(number) ?? new Array(NO_USAGE.length * BLOCKS_PER_USAGE_ITEM).fill(0);
@@ -299,4 +379,8 @@ export class ValueBlocks {
 
 function isSparse([, usedBytes, unusedBytes]: Usage): boolean {
   return unusedBytes > usedBytes;
+}
+
+function isThin([, usedBytes]: Usage): boolean {
+  return usedBytes > 0 && usedBytes < THIN_BLOCK_BYTES;
 }
