@@ -955,7 +955,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'reduction: a crash loses no message',
     file: 'src/testing/model-check/protocol/model.ts',
-    search: 'crashes > 0 && !this.#isLossy ?',
+    search: 'crashes > 0 && !this.isLossy ?',
     replace: 'false ?',
     test: 'test/testing/model-check/protocol/reductions.test.ts',
     title: '',

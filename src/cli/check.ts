@@ -89,6 +89,8 @@ const MAX_STATES = 50_000_000;
 
 /** How often the check of a protocol looks for a value that grows without a bound. */
 const HINT_INTERVAL_MS = 1000;
+/** A prediction takes many new steps, which would be a large part of a shorter search. */
+const PREDICT_AFTER_MS = 4000;
 /** The search waits at most so long for a prediction of the bound that it needs. */
 const MAX_PREDICTION_MS = 5000;
 
@@ -306,7 +308,7 @@ async function checkProtocol(
   const onProgress = (soFar: SearchProgress): boolean => {
     if (monotonicMs() >= nextHintMs) {
       let advice = suggestBound(search.model);
-      if (advice === null && !hasPredicted) {
+      if (advice === null && !hasPredicted && monotonicMs() >= beganMs + PREDICT_AFTER_MS) {
         const endMs = Math.min(monotonicMs() + MAX_PREDICTION_MS, beganMs + seconds * 1000);
         advice = predictBound(search.model, () => monotonicMs() >= endMs);
         hasPredicted = true;

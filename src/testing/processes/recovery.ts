@@ -1,6 +1,7 @@
 import { sleep } from '../../host/clock.ts';
 import { isServed, type Json } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
+import { FINAL_READS_MS, listProbes, probeRecovery } from '../workloads/recovery.ts';
 import type { Call, Clients, Outcome } from '../workloads/workload.ts';
 import type { Client } from './clients.ts';
 
@@ -114,4 +115,28 @@ export async function awaitAllReplies(
   const report = (served.includes(true) && onExcused) || options.onLate;
   for (const [node, problem] of refusals) report(node, problem);
   return !served.includes(false);
+}
+
+/**
+ * Applies the rule for a user's protocol. Each node first gets the final reads, so that the checker sees its data.
+ * @param performer opens a client
+ */
+export async function awaitService(
+  options: RecoveryOptions,
+  nodes: readonly string[],
+  performer: () => (call: Call) => Promise<Outcome>,
+): Promise<void> {
+  const { clients, nowMs, limitMs, abandoned, onLate } = options;
+  const reading = { ...options, limitMs: Math.min(limitMs, FINAL_READS_MS), onLate: () => {} };
+  const haveRead = await Promise.all(nodes.map((node) => awaitReplies(reading, node, performer())));
+  const probes = listProbes(clients, nodes[0] as string, haveRead.includes(true));
+  const attempts = probeRecovery(probes, nodes, nowMs, limitMs);
+  const perform = performer();
+  let attempt = attempts.next();
+  while (!attempt.done) {
+    await sleep(attempt.value.pauseMs, abandoned);
+    if (abandoned.aborted) return;
+    attempt = attempts.next(isServed(await perform(attempt.value.call)));
+  }
+  if (attempt.value !== null) onLate(nodes.join(' '), attempt.value);
 }

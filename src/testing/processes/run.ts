@@ -11,8 +11,10 @@ import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Circumstances } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
 import { clientTimeoutMs, describeNoSuccess, successesIn } from '../workloads/maelstrom.ts';
+import { mustRecover } from '../workloads/recovery.ts';
 import { isLiveness } from '../workloads/user-protocol.ts';
 import type { Clients, Reply, Request } from '../workloads/workload.ts';
+import { hasFinalReads } from '../workloads/workload.ts';
 import { Client, ClientRunner, SamplingRecorder } from './clients.ts';
 import { Cluster, NO_LINE_BREAK, StartError } from './cluster.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
@@ -20,7 +22,7 @@ import { type Finding, Findings } from './findings.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { Network } from './network.ts';
 import { Pace } from './pace.ts';
-import { awaitAgreement, awaitAllReplies, type RecoveryOptions } from './recovery.ts';
+import { awaitAgreement, awaitAllReplies, awaitService, type RecoveryOptions } from './recovery.ts';
 import { argsOf, type RunHost, type RunOptions } from './run-options.ts';
 import { WallClocks } from './wall-clocks.ts';
 
@@ -329,6 +331,15 @@ export class Run {
       onLate: (node, problem) => this.#noteLate('progress', node, problem, limitMs),
       onUnsupported: (node, problem) => this.#note('workload', node, problem),
     };
+    const { monitor } = this.#host;
+    if (monitor && !hasFinalReads(workload)) {
+      const onLate = (nodes: string, problem: string) => {
+        if (!monitor.hasLeft) options.onLate(nodes, problem);
+      };
+      if (mustRecover(workload, members.length, this.options.nodes.length))
+        await awaitService({ ...options, onLate }, members, () => runner.performer(-1));
+      return;
+    }
     if (workload.nodesMustAgree) {
       // These calls are not in the history.
       const about = { timeoutMs: this.#timeoutMs, replies: workload.replies };

@@ -2,6 +2,7 @@ import type { Json } from '../../../machines/json.ts';
 import type { Prng } from '../../util/prng.ts';
 import { isServed } from '../histories/history.ts';
 import { Recorder } from '../workloads/recorder.ts';
+import { listProbes, type Probe } from '../workloads/recovery.ts';
 import type { Call, Clients as Drawn, Outcome, Reply, Workload } from '../workloads/workload.ts';
 import type { Body, Network } from './network.ts';
 import type { Schedule } from './schedule.ts';
@@ -53,6 +54,7 @@ export class Clients {
   readonly #requests = new Map<string, { readonly msgId: number; sent: number; lost: number }>();
   readonly #addresses = new Map<string, string>();
   #processes = 0;
+  #retries = true;
   /** The number of clients that `single` has added. */
   singles = 0;
 
@@ -125,6 +127,7 @@ export class Clients {
   }
 
   #retry(attempt: () => void): void {
+    if (!this.#retries) return;
     if (this.#options.maelstrom) this.#schedule.after(REPEAT_MS, attempt);
     else attempt();
   }
@@ -164,6 +167,21 @@ export class Clients {
     this.#perform(`c-${node}`, client, this.#processes++, { ...this.#drawn.next(client), node }, (outcome) =>
       isServed(outcome) ? done() : this.#retry(() => this.#probe(node, done)),
     );
+  }
+
+  /** Ends the attempts of `finish`, which would compete with later calls. */
+  stopRetries(): void {
+    this.#retries = false;
+  }
+
+  /** @param hasRead whether some node has served all final reads */
+  listProbes(hasRead: boolean): Probe[] {
+    return listProbes(this.#drawn, this.#options.nodes[0] as string, hasRead);
+  }
+
+  /** Makes a call once. */
+  attempt(call: Call, done: (isServed: boolean) => void): void {
+    this.#perform('c-probe', -1, this.#processes++, call, (outcome) => done(isServed(outcome)));
   }
 
   /** Records what a client has seen without a request, such as the events of a stream. */

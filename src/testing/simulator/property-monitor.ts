@@ -124,6 +124,11 @@ export class PropertyMonitor {
     }
   }
 
+  /** Whether the run has left `within`. Nothing that follows counts against liveness or recovery. */
+  get hasLeft(): boolean {
+    return this.#hasLeft;
+  }
+
   observeCrash(node: string): void {
     this.down.add(node);
     this.#attempt(() => this.#check());
@@ -246,7 +251,7 @@ export class PropertyMonitor {
   #check(): void {
     if (this.#nodes.size < this.#names.length || this.#hasLeft) return;
     this.#checks += 1;
-    if (this.protocol.properties.length === 0) return;
+    if (this.protocol.properties.length === 0 && this.protocol.within === null) return;
     const snapshots = Object.fromEntries(
       this.#names.map((id) => [id, (this.#nodes.get(id) as NodeActor).snapshot]),
     );

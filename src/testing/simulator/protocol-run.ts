@@ -11,6 +11,7 @@ import { encode } from '../../wire/codec.ts';
 import { Channels, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
 import { show } from '../histories/json.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes, successesIn } from '../workloads/maelstrom.ts';
+import { FINAL_READS_MS, mustRecover, probeRecovery, RECOVERY_MS } from '../workloads/recovery.ts';
 import { type ReplyBody, replyProblem } from '../workloads/replies.ts';
 import { askService, createServices, type Service } from '../workloads/services.ts';
 import { findOversized, livenessHorizon, workloadOf } from '../workloads/user-protocol.ts';
@@ -25,10 +26,6 @@ import { type Phase, RunFailure, SimulatedRun, until } from './run.ts';
 
 /** The time without faults and requests before the final reads, as in Maelstrom. */
 const SETTLE_MS = 10_000;
-/** How long nodes get for their final reads, and for the first success of each kind of operation. */
-const RECOVERY_MS = 30_000;
-/** How long the final reads of one node run before those of the next, if it may refuse them for ever. */
-const HEAD_START_MS = 2000;
 /** Enough for a request to reach a node that has just restarted, and for a node to read what has arrived. */
 const ARRIVAL_MS = 100;
 /** After a run that has passed, so many steps of each node are repeated. */
@@ -206,18 +203,38 @@ export class ProtocolRun extends SimulatedRun<object> {
     for (const name of names) {
       this.clients.finish(name, () => waiting.delete(name));
       yield until(
-        this.schedule.nowMs + (mustAllServe ? RECOVERY_MS : HEAD_START_MS),
+        this.schedule.nowMs + (mustAllServe ? RECOVERY_MS : FINAL_READS_MS),
         () => !waiting.has(name),
       );
     }
-    const isServed = () => waiting.size === 0 || (waiting.size < names.length && !mustAllServe);
-    yield until(this.schedule.nowMs + RECOVERY_MS, isServed);
-    if (isServed()) return;
-    throw new RunFailure(
-      this.#blameIgnored(
-        `${[...waiting].join(', ')} served no request within ${RECOVERY_MS / 1000} s after the last fault`,
-      ),
-    );
+    if (mustAllServe) {
+      yield until(this.schedule.nowMs + RECOVERY_MS, () => waiting.size === 0);
+      if (waiting.size > 0) this.#failRecovery([...waiting], 'served no request');
+    } else if (mustRecover(this.workload, names.length, this.cluster.names.length))
+      yield* this.#probe(names, waiting.size < names.length);
+  }
+
+  /** @param hasRead whether some node has served all final reads */
+  *#probe(running: readonly string[], hasRead: boolean): Phase {
+    const { clients, schedule } = this;
+    clients.stopRetries();
+    const attempts = probeRecovery(clients.listProbes(hasRead), running, () => schedule.nowMs);
+    let attempt = attempts.next();
+    while (!attempt.done) {
+      yield until(schedule.nowMs + attempt.value.pauseMs);
+      let isServed: boolean | undefined;
+      clients.attempt(attempt.value.call, (served) => {
+        isServed = served;
+      });
+      yield until(schedule.nowMs + clients.timeoutMs + ARRIVAL_MS, () => isServed !== undefined);
+      attempt = attempts.next(isServed === true);
+    }
+    if (attempt.value !== null && !this.#monitor.hasLeft) this.#failRecovery(running, attempt.value);
+  }
+
+  #failRecovery(nodes: readonly string[], problem: string): never {
+    const failure = `${nodes.join(', ')} ${problem} within ${RECOVERY_MS / 1000} s after the last fault`;
+    throw new RunFailure(this.#blameIgnored(failure));
   }
 
   protected override amend(ofWorkload: Verdict): Verdict {

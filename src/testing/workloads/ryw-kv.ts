@@ -78,6 +78,7 @@ export const rywKv: ProtocolWorkload = {
   mix: { read: 15, write: 20, cas: 15, ryw_read: 50 },
   clients: (options) => new SessionClients(options, rywKv.mix),
   toOperations,
+  toProbe: (request) => (request.type === 'ryw_read' ? { ...request, last_write_index: 0 } : request),
   check: (history, context) => sessionsVerdict(history, context, GUARANTEES),
   basic: {
     replies: {

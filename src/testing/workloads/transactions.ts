@@ -106,6 +106,12 @@ function transactions(
       requireUniqueWrites(steps.filter(([f]) => f !== 'r').map(([, key, value]) => [key, value]));
       return [{ f: 'txn', value: request.txn }];
     },
+    // A transaction must not repeat a write, so it only reads its keys.
+    toProbe(request) {
+      if (!Array.isArray(request.txn)) return request;
+      const keys = new Set(request.txn.filter(isMicroOperation).map(([, key]) => key));
+      return { ...request, txn: [...keys].map((key) => ['r', key, null]) };
+    },
     check: (history, context) => ({
       ...checkStream(history, context.settings),
       messagesPerOperation: messagesPerOperation(history, context),

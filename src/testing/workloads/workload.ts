@@ -63,6 +63,8 @@ export type ProtocolWorkload = Workload & {
    * @throws UsageError if the checker could not tell this request from another one
    */
   toOperations(call: ClientCall, history: readonly ClientCall[]): readonly Operation[];
+  /** A form of a request that a correct cluster can always serve again. Default: the request itself. */
+  toProbe?(request: Request): Request;
 };
 
 /** The workload for users' charts and programs. */

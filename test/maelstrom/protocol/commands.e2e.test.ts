@@ -36,7 +36,7 @@ describe.each([
     '"no node commits while another aborts" does not hold',
     'one schedule',
   ],
-  ['paxos', 'crashes and restarts', 'NOT LINEARIZABLE', 'all properties hold'],
+  ['paxos', 'crashes and restarts', 'NOT LINEARIZABLE', 'states for recovery'],
 ])('the example %s', (name, step, failure, headline) => {
   const source = readFileSync(`examples/protocols/${name}.ts`, 'utf8');
   const correct = save(`${name}.ts`, source);

@@ -167,9 +167,9 @@ export function service() {
   };
 }
 
-export const readOnly = () => ({
+export const readOnly = (workload = 'lin-kv') => ({
   node: createMachine({ on: { read: { actions: reply({ type: 'error', code: 20 }) } } }),
-  workload: 'lin-kv',
+  workload,
 });
 
 export const silentTopology = () => ({
@@ -270,4 +270,20 @@ export function transactions(isBuggy) {
     enqueue(reply({ type: 'txn_ok', txn }));
   });
   return { node: chart({ values: {} }, { on: { txn: { actions } } }), workload: 'txn-read-committed' };
+}
+
+/** A node that refuses all requests after its third id. */
+export function expiringIds() {
+  const generate = [
+    {
+      guard: ({ context }) => context.count < 3,
+      actions: [
+        reply(({ context }) => ({ type: 'generate_ok', id: `${context.id} ${context.count}` })),
+        assign({ count: ({ context }) => context.count + 1 }),
+      ],
+    },
+    { actions: reply({ type: 'error', code: 11 }) },
+  ];
+  const node = createMachine({ context: ({ input: { id } }) => ({ id, count: 0 }), on: { generate } });
+  return { node, workload: 'unique-ids' };
 }

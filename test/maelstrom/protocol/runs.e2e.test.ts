@@ -72,7 +72,9 @@ const SIMULATED: { readonly [subject: string]: readonly Case[] } = {
     ['silentTopology()', CALM, 1, 'did not respond to topology'],
   ],
   'doing nothing': [
-    ['readOnly()', '', 1, 'succeeded, even without faults'],
+    ['expiringIds()', `${CALM} --rate 100`, 1, 'served no "generate"'],
+    ['readOnly()', '', 1, 'served no "write"'],
+    ["readOnly('kafka')", '', 1, 'succeeded, even without faults'],
     ['lww()', '--nemesis client-loss:1', 2, 'NOT EXERCISED'],
     ['lww()', '--nemesis client-loss:1 --test-count 2', 1, 'succeeded in 2 runs'],
   ],
@@ -115,6 +117,7 @@ const JITTER = '--nodes n1,n2 --time-limit 2 --latency 100 --latency-dist unifor
 
 it.each<Case>([
   ['timers()', BRIEF, 0, 'failures are crash-recovery'],
+  ['expiringIds()', `${BRIEF} --rate 50 --recovery-timeout 1`, 1, 'served no "generate"'],
   ["numbers('complete', { lossy: false })", FAULTY, 0, 'not lossy'],
   ...soakOnly<Case[]>(
     ["numbers('complete', { lossy: false })", `${FAULTY},kill,pause --test-count 4`, 0, 'not lossy'],

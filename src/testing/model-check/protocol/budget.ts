@@ -3,7 +3,7 @@ import { isMemoryNearlyFull } from '../../../host/memory.ts';
 import { CutOff } from './reactions.ts';
 
 /** Work in units that do not depend on the machine. The limits are checked after each `poll` of them. */
-export const COSTS = { knownStep: 1, move: 4, newStep: 32, poll: 4096 };
+export const COSTS = { knownStep: 1, move: 4, calmRun: 16, newStep: 32, poll: 4096 };
 export const BATCH = 1000;
 /** This gives the symbolic search most of the time. */
 const EDGES_PER_MOVE = 2000;

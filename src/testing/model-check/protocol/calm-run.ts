@@ -106,6 +106,10 @@ export class CalmRun {
     return this.#nowMs;
   }
 
+  get hasTimers(): boolean {
+    return this.#timers.some((own) => own.size > 0);
+  }
+
   /** Why a chart has failed in this run. */
   get error(): string | null {
     return this.#steps.at(-1)?.error ?? null;
@@ -285,13 +289,16 @@ export class CalmRun {
   }
 }
 
-/** Names what a calm run needs of a local state. Null if the history of requests and faults is not over. */
-export function classifyForCalmRun(
-  model: ProtocolModel,
-  { state, zone, clock, isDown, queue }: Local,
-): string | null {
-  if (isDown && model.reactions.cluster.protocol.failures === 'crash-recovery') return null;
-  if (queue.some(({ src, dest }) => isClient(src) || isClient(dest))) return null;
+/** Whether the requests and faults of a process are over, so that a calm run can start. */
+export function mayBeCalm(model: ProtocolModel, { isDown, queue }: Local): boolean {
+  if (isDown && model.reactions.cluster.protocol.failures === 'crash-recovery') return false;
+  return !queue.some(({ src, dest }) => isClient(src) || isClient(dest));
+}
+
+/** Names what a calm run needs of a local state. Null if none can start. */
+export function classifyForCalmRun(model: ProtocolModel, local: Local): string | null {
+  if (!mayBeCalm(model, local)) return null;
+  const { state, zone, clock, isDown, queue } = local;
   const messages = queue.filter((message) => !model.mayLose(message)).map(({ id }) => id);
   const timers = zone.map(({ name, remainingMs }) => [name, remainingMs]);
   const clockMs = clock.lagsMs.map(([remainingMs]) => remainingMs);
@@ -322,6 +329,7 @@ export function isTransient(reactions: Reactions, goal: ProtocolProperty): boole
   const model = new ProtocolModel(reactions, {
     crashes: 0,
     timeouts: 0,
+    hasExtraTimeouts: false,
     losses: null,
     copies: Number.POSITIVE_INFINITY,
     restarts: 'at once',

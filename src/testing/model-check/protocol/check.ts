@@ -20,6 +20,7 @@ import { suggestBound } from './growth.ts';
 import { type Limits, ProtocolModel } from './model.ts';
 import { createCluster, type Message } from './processes.ts';
 import { CutOff, Nondeterminism, Reactions } from './reactions.ts';
+import type { RecoveryChecker } from './recovery-checker.ts';
 import type { WorkloadChecker } from './workload-checker.ts';
 
 /** The bounds of a search through a user's protocol. */
@@ -92,6 +93,7 @@ export class ProtocolCheck {
     this.#exploration = this.#createExploration({
       crashes,
       timeouts,
+      hasExtraTimeouts: protocol.network.synchronous,
       losses,
       copies: Math.max(COPIES.first, (options.timeouts ?? 0) + 1, (losses ?? 0) + 1),
       restarts: protocol.network.synchronous ? 'later' : 'at once',
@@ -106,6 +108,10 @@ export class ProtocolCheck {
 
   get workloadChecker(): WorkloadChecker {
     return this.#exploration.workloadChecker;
+  }
+
+  get recoveryChecker(): RecoveryChecker | null {
+    return this.#exploration.recoveryChecker;
   }
 
   /** The liveness properties that were false in some state. */

@@ -2,10 +2,20 @@
  * The timers of all nodes on a synchronous network, where the nodes share one clock and never pause. It is a difference
  * bound matrix, as for a timed automaton (Bengtsson and Yi, "Timed Automata: Semantics, Algorithms and Tools", 2004).
  * Requests and crashes come at any time, so the due times are known only within bounds. Times are whole milliseconds.
+ *
+ * Time cannot pass a timer that is due, so a node that has used up its timeouts would stop the clock of all nodes. To
+ * drop its timers would pause it, which this network rules out. So it takes extra timeouts while a node with timeouts
+ * left awaits a timer. Timers that start after an extra timeout are not awaited, or heartbeats would never end.
  */
 export type Clock = {
   /** Ordered by process, and then by age. */
-  readonly timers: readonly { readonly process: number; readonly name: string }[];
+  readonly timers: readonly {
+    readonly process: number;
+    readonly name: string;
+    readonly isAwaited: boolean;
+  }[];
+  /** Whether the latest timeout was an extra one. */
+  readonly isInExtraTime: boolean;
   /** `lagsMs[i][j]` is how much later moment i can be than moment j. Moment 0 is now, and i + 1 is when timer i is due. */
   readonly lagsMs: readonly (readonly number[])[];
 };
@@ -15,34 +25,50 @@ export type Timing = {
   readonly process: number;
   /** The timer that has caused the step. */
   readonly fired: string | null;
+  /** Whether that timeout is beyond the bound of its node. */
+  readonly isExtra: boolean;
+  /** Whether other nodes take extra timeouts for the timers of this process. */
+  readonly mayAwait: boolean;
   /** The delays of the timers that the step has set; null for those that it has ended. */
   readonly changes: readonly (readonly [name: string, delayMs: number | null])[];
 };
 
-export const NO_TIMERS: Clock = { timers: [], lagsMs: [[0]] };
+export const NO_TIMERS: Clock = { timers: [], isInExtraTime: false, lagsMs: [[0]] };
 
 /** Lets any amount of time pass, up to the moment when the first timer is due. */
-export function letTimePass({ timers, lagsMs }: Clock): Clock {
-  return { timers, lagsMs: tighten([lagsMs.map(() => 0), ...lagsMs.slice(1)]) as number[][] };
+export function letTimePass(clock: Clock): Clock {
+  const { lagsMs } = clock;
+  return { ...clock, lagsMs: tighten([lagsMs.map(() => 0), ...lagsMs.slice(1)]) as number[][] };
 }
 
 /** The clock after a step; null if the timer that has caused it cannot be due now. */
-export function applyTiming(clock: Clock, { process, fired, changes }: Timing): Clock | null {
-  const lagsMs = fired === null ? clock.lagsMs : assumeDue(clock, process, fired);
+export function applyTiming(
+  clock: Clock,
+  { process, fired, isExtra, mayAwait, changes }: Timing,
+): Clock | null {
+  if (isExtra && !clock.timers.some(({ isAwaited }) => isAwaited)) return null;
+  const isInExtraTime = fired === null ? clock.isInExtraTime : isExtra;
+  const lagsMs = fired === null ? clock.lagsMs : assumeDue(clock, process, fired, isExtra);
   if (lagsMs === null) return null;
   // Each moment of the result is a known moment plus a delay.
   const kept = clock.timers
+    .map((timer) => (timer.process === process && !mayAwait ? { ...timer, isAwaited: false } : timer))
     .map((timer, index) => ({ timer, base: index + 1, delayMs: 0 }))
     .filter(({ timer }) => timer.process !== process || !changes.some(([name]) => name === timer.name));
   const started = changes.flatMap(([name, delayMs]) =>
     Number.isFinite(delayMs)
-      ? { timer: { process, name }, base: 0, delayMs: Math.ceil(Number(delayMs)) }
+      ? {
+          timer: { process, name, isAwaited: mayAwait && !isInExtraTime },
+          base: 0,
+          delayMs: Math.ceil(Number(delayMs)),
+        }
       : [],
   );
   const running = [...kept, ...started].sort((a, b) => a.timer.process - b.timer.process);
   const moments = [{ base: 0, delayMs: 0 }, ...running];
   return {
     timers: running.map(({ timer }) => timer),
+    isInExtraTime,
     lagsMs: moments.map((a) => moments.map((b) => lagOf(lagsMs, a.base, b.base) + a.delayMs - b.delayMs)),
   };
 }
@@ -54,13 +80,19 @@ export function listRemaining({ timers, lagsMs }: Clock, process: number): [name
   );
 }
 
-/** Of two timers of one process that are due together, the older one fires first. */
-function assumeDue({ timers, lagsMs }: Clock, process: number, name: string): number[][] | null {
+/** Of two timers of one process that are due together, the older one fires first. So does an awaited one before an extra one. */
+function assumeDue(
+  { timers, lagsMs }: Clock,
+  process: number,
+  name: string,
+  isExtra: boolean,
+): number[][] | null {
   const due = 1 + timers.findIndex((timer) => timer.process === process && timer.name === name);
   if (due === 0) return null;
   const row = lagsMs.map((_, other) => {
     const isOlder = other < due && timers[other - 1]?.process === process;
-    return Math.min(lagOf(lagsMs, due, other), isOlder ? -1 : 0);
+    const goesFirst = isOlder || (isExtra && timers[other - 1]?.isAwaited);
+    return Math.min(lagOf(lagsMs, due, other), goesFirst ? -1 : 0);
   });
   return tighten(lagsMs.with(due, row));
 }

@@ -3,18 +3,19 @@ import { UsageError } from '../../../util/usage.ts';
 import { isLiveness, type ProtocolProperty } from '../../workloads/user-protocol.ts';
 import type { Progress } from '../result.ts';
 import { BATCH, type Budget, COSTS } from './budget.ts';
-import { CalmRun, classifyForCalmRun, isTransient, type Miss } from './calm-run.ts';
+import { CalmRun, classifyForCalmRun, isTransient, mayBeCalm } from './calm-run.ts';
 import type { History } from './clients.ts';
 import { Combinations } from './combinations.ts';
 import { type Counterexample, findDroppedCopy, type Run, shrink } from './counterexample.ts';
 import type { Limits, Local, ProtocolModel, World } from './model.ts';
 import type { Message } from './processes.ts';
 import { CutOff } from './reactions.ts';
+import { RecoveryChecker } from './recovery-checker.ts';
 import { SafetyChecker } from './safety.ts';
 import { ClosureTooLarge, errorOf, type Path, ProtocolSearch, type SearchState } from './search.ts';
 import type { ReachableStates } from './symbolic/reachable-states.ts';
 import { SymbolicSearch } from './symbolic/search.ts';
-import { type Violation, WorkloadChecker } from './workload-checker.ts';
+import { type MissedGoal, type Violation, WorkloadChecker } from './workload-checker.ts';
 
 /** The model lacks runs on which a verdict depends, and has them with these changes. */
 export class LimitsTooNarrow extends Error {
@@ -56,6 +57,7 @@ export class Exploration {
   readonly model: ProtocolModel;
   readonly safety: SafetyChecker;
   readonly workloadChecker: WorkloadChecker;
+  readonly recoveryChecker: RecoveryChecker | null;
   /** The liveness properties that were false in some state. */
   readonly exercised = new Set<ProtocolProperty>();
   readonly #budget: Budget;
@@ -74,6 +76,7 @@ export class Exploration {
     this.#overflow = overflow;
     this.safety = new SafetyChecker(cluster, model.histories, () => budget.spend(COSTS.knownStep));
     this.workloadChecker = new WorkloadChecker(cluster);
+    this.recoveryChecker = RecoveryChecker.create(model, this.workloadChecker, budget);
     const { settling } = this.workloadChecker;
     const properties = [...cluster.protocol.properties.filter(isLiveness), ...(settling ? [settling] : [])];
     this.#goals = properties.map((property) => this.#createGoal(property));
@@ -139,7 +142,7 @@ export class Exploration {
   #explore(): Counterexample | null {
     const plain = new ProtocolSearch(this.model, false);
     const shallow = this.#exploreBatch(plain);
-    if (shallow !== null || plain.isComplete) return shallow;
+    if (shallow !== null || plain.isComplete) return shallow ?? this.#checkRecovery(plain, true);
     try {
       return this.#exploreAll(new ProtocolSearch(this.model, true));
     } catch (error) {
@@ -148,7 +151,7 @@ export class Exploration {
     }
   }
 
-  /** The symbolic search gets a turn whenever the work of the explicit one has doubled. */
+  /** The symbolic search and the check of recovery get a turn whenever the work of the explicit one has doubled. */
   #exploreAll(search: ProtocolSearch): Counterexample | null {
     const { edgesPerMove } = this.#budget.options;
     let symbolic = SymbolicSearch.supports(this.model)
@@ -156,16 +159,26 @@ export class Exploration {
       : null;
     let nextTurn = 0;
     while (!search.isComplete) {
-      if (symbolic !== null && search.work >= nextTurn) {
+      const isTurn = search.work >= nextTurn;
+      if (isTurn) {
         nextTurn = 2 * search.work + BATCH;
-        const reachable = symbolic.advance(edgesPerMove * (search.work + BATCH));
-        if (reachable !== null) return this.#checkReachable(reachable);
-        if (symbolic.hasFailed) symbolic = null;
+        const reachable = symbolic?.advance(edgesPerMove * (search.work + BATCH));
+        if (reachable)
+          return this.#checkReachable(reachable) ?? this.#checkRecovery(this.#search as ProtocolSearch, true);
+        if (symbolic?.hasFailed) symbolic = null;
       }
-      const found = this.#exploreBatch(search);
+      const found = this.#exploreBatch(search) ?? (isTurn ? this.#checkRecovery(search, false) : null);
       if (found !== null) return found;
     }
-    return null;
+    return this.#checkRecovery(search, true);
+  }
+
+  /** @param isLast whether the search will add no further states */
+  #checkRecovery(search: ProtocolSearch, isLast: boolean): Counterexample | null {
+    const checker = this.recoveryChecker;
+    const path = checker?.findMiss(search, isLast);
+    if (!checker || !path) return null;
+    return this.#explainMiss(path, ({ locals, shared }) => checker.play(locals, shared.history));
   }
 
   #checkReachable(reachable: ReachableStates): Counterexample | null {
@@ -203,7 +216,7 @@ export class Exploration {
       for (const goal of this.#goals) {
         const path = this.#findMiss(search, state, goal);
         if (path === null) continue;
-        if (!isTransient(this.model.reactions, goal.property)) return this.#explainMiss(path, goal);
+        if (!isTransient(this.model.reactions, goal.property)) return this.#explainMissedGoal(path, goal);
         this.#goals = this.#goals.filter((other) => other !== goal);
         this.#transientGoals.push(this.#createGoal(goal.property));
       }
@@ -222,7 +235,7 @@ export class Exploration {
       for (const state of this.#advance(search)) {
         state.isOpen &&= !this.#holds(goal, anyCombination(state), state.shared.history);
         const path = this.#findMiss(search, state, goal);
-        if (path !== null) return this.#explainMiss(path, goal);
+        if (path !== null) return this.#explainMissedGoal(path, goal);
       }
     }
     return null;
@@ -290,11 +303,7 @@ export class Exploration {
     return new CalmRun(this.model, property, locals, history).holds;
   }
 
-  #play(
-    goal: Goal,
-    locals: readonly Local[],
-    history: History,
-  ): (Violation & { readonly miss: Miss }) | null {
+  #play(goal: Goal, locals: readonly Local[], history: History): MissedGoal | null {
     const { property, passed } = goal;
     this.#budget.spend(COSTS.move);
     if (property === this.workloadChecker.settling)
@@ -305,20 +314,26 @@ export class Exploration {
     return miss && { property: run.error ?? property.name, miss };
   }
 
-  #explainMiss(path: Path, goal: Goal): Counterexample {
-    this.#budget.isEnforced = false;
-    const findMiss = ({ worlds }: Run) => {
-      const { locals, shared } = worlds.at(-1) as World;
+  #explainMissedGoal(path: Path, goal: Goal): Counterexample {
+    return this.#explainMiss(path, ({ locals, shared }, { worlds }) => {
       const hasHeld = () => worlds.some((world) => this.#holds(goal, world.locals, world.shared.history));
-      if (locals.some((local) => classifyForCalmRun(this.model, local) === null)) return null;
       return this.#transientGoals.includes(goal) && hasHeld()
         ? null
         : this.#play({ ...goal, passed: new Set() }, locals, shared.history);
+    });
+  }
+
+  /** @param play makes the run without faults that follows a run */
+  #explainMiss(path: Path, play: (last: World, run: Run) => MissedGoal | null): Counterexample {
+    this.#budget.isEnforced = false;
+    const findMiss = (run: Run) => {
+      const last = run.worlds.at(-1) as World;
+      return last.locals.every((local) => mayBeCalm(this.model, local)) ? play(last, run) : null;
     };
     const run = shrink(this.model, path, (one) => findMiss(one) !== null);
     const dropped = findDroppedCopy(this.model, run);
     if (dropped !== null) throw new TooManyCopies(dropped);
-    return { ...(findMiss(run) as Violation & { readonly miss: Miss }), run };
+    return { ...(findMiss(run) as MissedGoal), run };
   }
 
   #createGoal(property: ProtocolProperty): Goal {

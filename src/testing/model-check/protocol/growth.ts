@@ -4,6 +4,7 @@ import { counted } from '../../../util/format.ts';
 import { Prng } from '../../../util/prng.ts';
 import { ProtocolModel, type World } from './model.ts';
 import { createCluster } from './processes.ts';
+import { takeRandomStep } from './random-step.ts';
 import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
 import { fingerprint, memoize } from './tables.ts';
 
@@ -14,7 +15,7 @@ const GROWTH_SAMPLE = 2000;
 /** A value that has grown so often for one reason, and has never shrunk, probably has no bound. */
 const EVIDENT_INCREASES = 4;
 /** A long run is not the shortest way to its states, so it needs more increases as evidence. */
-const LONG_RUN = { increases: 10, steps: 400, stepsBack: 40, stepsTried: 10_000 };
+const LONG_RUN = { increases: 10, steps: 400, stepsBack: 40, stepsTried: 10_000, stepsInVain: 500 };
 
 /** Names the field and the message with the most different values. */
 export function findGrowth({ states, messages }: Reactions): string[] {
@@ -79,16 +80,21 @@ export function predictBound({ reactions, limits }: ProtocolModel, shouldStop: (
   return suggestBound(model, LONG_RUN.increases);
 }
 
-/** Takes random steps. When the run ends, it goes on from one of the last states of the longest run so far. */
+/**
+ * Takes random steps. When the run ends, it goes on from one of the last states of the longest run so far. It gives up
+ * if that run no longer grows, as in any protocol that ends.
+ */
 function playLongRun(model: ProtocolModel, shouldStop: () => boolean): void {
   const prng = new Prng(1);
   const [beginning] = model.listBeginnings();
   if (beginning === undefined || beginning.starts.some(({ effect }) => effect?.error)) return;
   let longest = [beginning.world];
   let run = [beginning.world];
+  let grewAt = 0;
   for (let tried = 0; tried < LONG_RUN.stepsTried && run.length < LONG_RUN.steps; tried += 1) {
-    if (shouldStop()) return;
-    const next = takeRandomStep(model, run.at(-1) as World, prng);
+    if (run.length > longest.length) grewAt = tried;
+    if (shouldStop() || tried > grewAt + LONG_RUN.stepsInVain) return;
+    const next = takeRandomStep(model, run.at(-1) as World, prng)?.world ?? null;
     if (next !== null) {
       run.push(next);
       continue;
@@ -96,20 +102,6 @@ function playLongRun(model: ProtocolModel, shouldStop: () => boolean): void {
     if (run.length >= longest.length) longest = run;
     run = longest.slice(0, Math.max(1, longest.length - prng.below(LONG_RUN.stepsBack)));
   }
-}
-
-/** Null if no step is possible. */
-function takeRandomStep(model: ProtocolModel, world: World, prng: Prng): World | null {
-  if (model.limits.constraint?.holdsIn(world.locals) === false) return null;
-  const transitions = world.locals.flatMap((local, process) => {
-    const inbox = [...world.duplicable].filter(({ dest }) => model.indexOf(dest) === process);
-    return model.listTransitions(local, inbox);
-  });
-  for (const transition of prng.shuffled(transitions)) {
-    const next = transition.effect?.error ? null : model.apply(world, transition);
-    if (next !== null) return next;
-  }
-  return null;
 }
 
 /** For each value that never shrinks on the shortest way to a state, the steps in which it grows. */

@@ -1,5 +1,6 @@
 import { listClients } from '../../../maelstrom/protocol/definition.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
+import { mustRecover } from '../../workloads/recovery.ts';
 import { isLiveness, nextRequest, workloadOf } from '../../workloads/user-protocol.ts';
 import { hasFinalReads } from '../../workloads/workload.ts';
 import { Histories, type History, isAwaited, listCalls } from './clients.ts';
@@ -97,6 +98,8 @@ export type Beginning = { readonly world: World; readonly starts: readonly Trans
 export type Limits = {
   readonly crashes: number;
   readonly timeouts: number;
+  /** Whether a node on a synchronous network takes further timeouts, so that time goes on for the others (clock.ts). */
+  readonly hasExtraTimeouts: boolean;
   /** The number of messages that may be lost; null if the protocol's assumption applies. */
   readonly losses: number | null;
   /** A queue takes no further copy of a message that it has so often. Otherwise each retry would make a new state. */
@@ -131,8 +134,11 @@ export class ProtocolModel {
   readonly restartsLater: boolean;
   /** Whether some verdict depends on runs without faults. */
   readonly hasLiveness: boolean;
+  /** Whether the cluster must serve requests again after the faults, although the workload has no final reads. */
+  readonly hasRecovery: boolean;
+  /** Whether any message between two nodes may be lost, without a step for that. */
+  readonly isLossy: boolean;
   readonly #nodes: readonly string[];
-  readonly #isLossy: boolean;
   readonly #crashes: readonly Crash[];
   readonly #locals = new Map<string, Local>();
   readonly #shared = new Map<string, Shared>();
@@ -145,9 +151,10 @@ export class ProtocolModel {
     this.#nodes = reactions.cluster.nodes;
     this.limits = limits;
     this.hasLiveness = properties.some(isLiveness) || hasFinalReads(workloadOf(this.#protocol));
-    const showsLosses = network.ordered || network.synchronous || this.hasLiveness;
+    this.hasRecovery = mustRecover(workloadOf(this.#protocol), this.#nodes.length, this.#nodes.length);
+    const showsLosses = network.ordered || network.synchronous || this.hasLiveness || this.hasRecovery;
     // Otherwise nothing can tell a lost message from a late one.
-    this.#isLossy = (network.lossy && limits.losses === null) || !showsLosses;
+    this.isLossy = (network.lossy && limits.losses === null) || !showsLosses;
     const recovers = failures === 'crash-recovery';
     this.restartsLater = recovers && limits.restarts === 'later';
     const crashes: Crash[] = [];
@@ -168,7 +175,7 @@ export class ProtocolModel {
 
   /** Whether the network may lose this message. */
   mayLose(message: Message): boolean {
-    return this.#isLossy && this.#isBetweenNodes(message);
+    return this.isLossy && this.#isBetweenNodes(message);
   }
 
   /** Whether this message never overtakes an earlier one on its link. */
@@ -215,10 +222,20 @@ export class ProtocolModel {
     if (local.isDown && !this.restartsLater) return [];
     const all: Transition[] = [];
     for (const message of local.isDown ? NONE : inbox) {
-      const deliver = () => (local.queue.includes(message) ? NONE : this.#deliver(local, message));
-      for (const transition of memoize(local.transitions, message, deliver)) all.push(transition);
+      const transitions = local.transitions.get(message) ?? this.#addTransitions(local, message);
+      for (const transition of transitions) all.push(transition);
     }
-    return all.concat(memoize(local.transitions, null, () => this.#listOwnTransitions(local)));
+    for (const transition of local.transitions.get(null) ?? this.#addTransitions(local, null))
+      all.push(transition);
+    return all;
+  }
+
+  #addTransitions(local: Local, duplicable: Message | null): readonly Transition[] {
+    let transitions: readonly Transition[] = NONE;
+    if (duplicable === null) transitions = this.#listOwnTransitions(local);
+    else if (!local.queue.includes(duplicable)) transitions = this.#deliver(local, duplicable);
+    local.transitions.set(duplicable, transitions);
+    return transitions;
   }
 
   /** The transitions that a message allows if it is the only one on its link. Their results no longer have it. */
@@ -338,7 +355,7 @@ export class ProtocolModel {
 
   #listTimeouts(local: Local): Transition[] {
     const { timeoutsLeft } = local;
-    if (timeoutsLeft === 0 || local.zone.length === 0) return [];
+    if ((timeoutsLeft === 0 && !this.limits.hasExtraTimeouts) || local.zone.length === 0) return [];
     this.hasUnboundedTimeouts = timeoutsLeft === Number.POSITIVE_INFINITY;
     return local.zone.flatMap(({ name }, index) => {
       const zone = this.#protocol.network.synchronous ? local.zone : fireTimer(local.zone, index);
@@ -346,7 +363,7 @@ export class ProtocolModel {
       return this.#react(local, this.reactions.timer(name), {
         ...local,
         zone,
-        timeoutsLeft: timeoutsLeft - 1,
+        timeoutsLeft: Math.max(0, timeoutsLeft - 1),
       });
     });
   }
@@ -356,7 +373,7 @@ export class ProtocolModel {
     const position = local.queue.indexOf(message);
     const isOvertaken = (one: Message, index: number) =>
       isOrdered && index < position && one.src === message.src;
-    if (!this.#isLossy && local.queue.some(isOvertaken)) return NONE;
+    if (!this.isLossy && local.queue.some(isOvertaken)) return NONE;
     // If the process ignores a message that need not arrive, the delivery would only remove a possibility.
     const isOptional =
       position < 0 ||
@@ -373,7 +390,7 @@ export class ProtocolModel {
   }
 
   #loseInNetwork(local: Local, message: Message): Transition[] {
-    const isCounted = Boolean(this.limits.losses) && !this.#isLossy && this.#isBetweenNodes(message);
+    const isCounted = Boolean(this.limits.losses) && !this.isLossy && this.#isBetweenNodes(message);
     // Without an order, an orphan can be lost at no cost.
     const isFree = !this.isOrdered(message) && local.orphans.includes(message);
     return isCounted && !isFree ? this.#lose(local, message, 'network') : [];
@@ -453,15 +470,17 @@ export class ProtocolModel {
     const { sent = NONE, choices = NONE, error = null } = reaction ?? {};
     const duplicable = sent.filter((message) => this.#isDuplicable(message));
     const queued = sent.filter(
-      (one) => isAwaited(this.#protocol, one) && !(this.#isLossy && duplicable.includes(one)),
+      (one) => isAwaited(this.#protocol, one) && !(this.isLossy && duplicable.includes(one)),
     );
     const calls = this.histories.isKept && reaction !== null ? listCalls(reaction.input, sent) : NONE;
     const crashes = cause.type === 'crash' ? 1 : 0;
     const losses = cause.type === 'loss' && cause.by === 'network' ? 1 : 0;
-    const timing = this.#protocol.network.synchronous ? findTiming(from, cause, reaction) : null;
+    const timing = this.#protocol.network.synchronous
+      ? findTiming({ from, cause, reaction, to }, this.limits)
+      : null;
     if (queued.length + calls.length + crashes + losses === 0 && error === null && timing === null)
       return { from, cause, reaction, choices, to, duplicable, effect: null, isCovered: false };
-    const crashed = crashes > 0 && !this.#isLossy ? (this.#nodes[from.state.process] as string) : null;
+    const crashed = crashes > 0 && !this.isLossy ? (this.#nodes[from.state.process] as string) : null;
     const key = [idsOf(queued), idsOf(calls), crashes, losses, timing && fingerprint(timing), crashed, error];
     const create = () => ({ queued, calls, crashes, losses, timing, crashed, error });
     return {
@@ -486,7 +505,7 @@ export class ProtocolModel {
 
   #intern({ state, zone, clock, timeoutsLeft, isDown, queue, orphans }: LocalFields): Local {
     const timers = zone.map(({ name, remainingMs, lagsMs }) => `${name} ${remainingMs} ${lagsMs}`);
-    if (clock.timers.length > 0) timers.push(fingerprint(clock));
+    if (clock.timers.length > 0 || clock.isInExtraTime) timers.push(fingerprint(clock));
     this.hasRandomIds ||= state.survivor.draws > 0;
     if (state.depth >= (this.deepest[state.process]?.depth ?? 0)) this.deepest[state.process] = state;
     const key = [state.id, timeoutsLeft, isDown, idsOf(queue), idsOf(orphans), ...timers].join(';');
@@ -514,14 +533,25 @@ function* product<T>([first, ...others]: readonly (readonly T[])[]): Generator<T
   else for (const rest of product(others)) for (const item of first) yield [item, ...rest];
 }
 
-function findTiming(from: Local, cause: Transition['cause'], reaction: Reaction | null): Effect['timing'] {
+function findTiming(
+  { from, cause, reaction, to }: Pick<Transition, 'from' | 'cause' | 'reaction' | 'to'>,
+  { hasExtraTimeouts }: Limits,
+): Effect['timing'] {
   if (cause.type === 'elapse') return 'elapse';
   const changes =
     cause.type === 'crash'
       ? from.zone.map(({ name }) => [name, null] as const)
       : [...(reaction?.timers ?? NONE)];
   const fired = cause.type === 'timer' ? cause.name : null;
-  return changes.length === 0 && fired === null ? null : { process: from.state.process, fired, changes };
+  if (changes.length === 0 && fired === null) return null;
+  const isExtra = fired !== null && from.timeoutsLeft === 0;
+  return {
+    process: from.state.process,
+    fired,
+    isExtra,
+    mayAwait: hasExtraTimeouts && to.timeoutsLeft > 0,
+    changes,
+  };
 }
 
 function idsOf(messages: readonly Message[]): string {

@@ -220,6 +220,7 @@ export class Reactions {
     if (state.origin === null) return process;
     try {
       for (const reaction of history.reverse()) {
+        this.#onStep(true);
         const { transitions } = process.step(reaction.input, repeatChoices(reaction));
         nameMachines(transitions, () => this.#nameStep(reaction));
       }

@@ -4,6 +4,7 @@ import { isClient, ROOT } from '../../../maelstrom/protocol/node-actor.ts';
 import { durationText, eventText } from '../../../runtime/introspection/labels.ts';
 import { counted, formatNumber } from '../../../util/format.ts';
 import { inWords } from '../../../util/usage.ts';
+import { RECOVERY_RULE } from '../../workloads/recovery.ts';
 import { describeUntaken, formatGaps } from '../../workloads/transition-coverage.ts';
 import {
   describeAssumptions,
@@ -156,7 +157,13 @@ function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }
 }
 
 /** What has too many possibilities for a search, so that only some were tried. */
-function listSampled({ model, reactions, workloadChecker, sampledValues }: ProtocolCheck): string[] {
+function listSampled({
+  model,
+  reactions,
+  workloadChecker,
+  recoveryChecker,
+  sampledValues,
+}: ProtocolCheck): string[] {
   const sampled = [...sampledValues];
   const uses = [
     ...(reactions.cluster.protocol.properties.some(isLiveness) ? ['liveness'] : []),
@@ -164,6 +171,11 @@ function listSampled({ model, reactions, workloadChecker, sampledValues }: Proto
   ];
   const end = model.limits.constraint?.hasCutCalmRun ? ', until it leaves "within"' : '';
   if (uses.length > 0) sampled.push(`one schedule from each state for ${uses.join(' and ')}${end}`);
+  if (recoveryChecker !== null) {
+    const { isComplete, hasExcused } = recoveryChecker;
+    const exception = hasExcused ? ' (not where every node waits for a lost message)' : '';
+    sampled.push(`one schedule from ${isComplete ? 'each state' : 'some states'} for recovery${exception}`);
+  }
   return sampled;
 }
 
@@ -250,6 +262,7 @@ function formatProperties(check: ProtocolCheck): string {
     ...(protocol.workload === null
       ? []
       : [{ kind: settling ? 'in the end' : 'always', name: workload.rule }]),
+    ...(check.recoveryChecker === null ? [] : [{ kind: 'eventually', name: RECOVERY_RULE }]),
     ...protocol.properties,
   ];
   const rows = [...properties, { kind: 'always', name: 'no node fails' }].map(({ kind, name }) =>
@@ -298,10 +311,11 @@ function formatCounterexample(check: ProtocolCheck, found: Counterexample): stri
   const { model, workloadChecker } = check;
   const { property, run, miss, explanation } = found;
   const { nodes, protocol } = model.reactions.cluster;
-  const kind =
-    property === workloadChecker.workload.rule
-      ? 'always'
-      : protocol.properties.find(({ name }) => name === property)?.kind;
+  const rules = [
+    { kind: 'always', name: workloadChecker.workload.rule },
+    { kind: 'eventually', name: RECOVERY_RULE },
+  ] as const;
+  const kind = [...rules, ...protocol.properties].find(({ name }) => name === property)?.kind;
   const { history, calm, loop } = listHappenings(found);
   const { duplicates, undelivered } = tallyMessages(run);
   const { locals, shared } = run.worlds.at(-1) as World;

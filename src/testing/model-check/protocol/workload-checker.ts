@@ -6,6 +6,7 @@ import { Prng } from '../../../util/prng.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { HistoryError, type HistoryEvent, isServed } from '../../histories/history.ts';
 import { Recorder } from '../../workloads/recorder.ts';
+import { RECOVERY_MS } from '../../workloads/recovery.ts';
 import { replyProblem } from '../../workloads/replies.ts';
 import { withConsistencyModels } from '../../workloads/transactions.ts';
 import {
@@ -34,8 +35,11 @@ export type Violation = {
   readonly calls?: readonly ClientCall[];
 };
 
+/** A violation in a run without faults. */
+export type MissedGoal = Violation & { readonly miss: Miss };
+
 /** As in `sim`, a node gets so long to serve a final read, and a client pauses before it asks again. */
-const FINAL_READS = { deadlineMs: 30_000, timeoutMs: 1000, pauseMs: 100 };
+const FINAL_READS = { deadlineMs: RECOVERY_MS, timeoutMs: 1000, pauseMs: 100 };
 
 /** Applies the checker that `sim` and `test` use to the histories of a search. */
 export class WorkloadChecker {
@@ -64,10 +68,10 @@ export class WorkloadChecker {
     const { calls } = history;
     return memoize(this.verdicts, history, () => {
       for (const call of calls) {
-        const property = this.#findMalformed(call);
+        const property = this.findMalformed(call);
         if (property !== null) return { property, calls };
       }
-      const recorder = this.#record(calls, this.#createClients());
+      const recorder = this.#record(calls, this.createClients());
       return this.#check(recorder.events, calls, { isUnfinished: this.settling !== null });
     });
   }
@@ -81,7 +85,7 @@ export class WorkloadChecker {
     locals: readonly Local[],
     history: History,
     passed: Set<string>,
-  ): (Violation & { readonly miss: Miss }) | null {
+  ): MissedGoal | null {
     if (!history.calls.some((call) => this.workload.toOperations(call, history.calls).length > 0))
       return null;
     const run = new CalmRun(model, this.settling as ProtocolProperty, locals, history);
@@ -98,7 +102,7 @@ export class WorkloadChecker {
   #makeFinalCalls(model: ProtocolModel, run: CalmRun): Violation | null {
     const { protocol, nodes } = this.#cluster;
     const calls = [...run.history.calls];
-    const clients = this.#createClients();
+    const clients = this.createClients();
     const recorder = this.#record(calls, clients);
     // One more client makes all these calls.
     const process = protocol.requests.length;
@@ -114,7 +118,7 @@ export class WorkloadChecker {
         const reply = response && withoutIds(response);
         const start = 2 * calls.length + 1;
         calls.push({ client, node, request, reply, start, end: start + 1 });
-        const property = this.#findMalformed(calls.at(-1) as ClientCall);
+        const property = this.findMalformed(calls.at(-1) as ClientCall);
         if (property !== null) return { property, calls };
         const outcome = clients.ended(-1, call, reply ?? 'no reply');
         if (isServed(outcome)) {
@@ -142,11 +146,11 @@ export class WorkloadChecker {
     );
   }
 
-  #createClients(): Clients {
+  createClients(): Clients {
     return this.workload.clients({ prng: new Prng(1), count: 0, keys: 0, nodes: () => this.#cluster.nodes });
   }
 
-  #findMalformed({ node, request, reply }: ClientCall): string | null {
+  findMalformed({ node, request, reply }: Pick<ClientCall, 'node' | 'request' | 'reply'>): string | null {
     const { replies } = this.workload;
     if (reply === null || !Object.hasOwn(replies, request.type)) return null;
     const problem = replyProblem(replies, request.type, reply, node);

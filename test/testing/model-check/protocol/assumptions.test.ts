@@ -95,6 +95,48 @@ describe('within', () => {
   });
 });
 
+describe('a node that has used up its timeouts on a synchronous network', () => {
+  /** n1 counts its heartbeats for ever. n2 has two deadlines in a row, and n3 suspects n1 after a silence. */
+  const config = {
+    context: ({ input }: { input: { id: string } }) => ({ id: input.id, beats: 0 }),
+    initial: 'trusting',
+    states: {
+      trusting: {
+        always: [
+          { guard: ({ context }: AnyMachineSnapshot) => context.id === 'n1', target: 'beating' },
+          { guard: ({ context }: AnyMachineSnapshot) => context.id === 'n2', target: 'early' },
+        ],
+        on: { heartbeat: { target: 'trusting', reenter: true } },
+        after: { 250: 'suspecting' },
+      },
+      suspecting: {},
+      beating: {
+        entry: [send('n3', { type: 'heartbeat' }), assign({ beats: ({ context }) => context.beats + 1 })],
+        after: { 100: { target: 'beating', reenter: true } },
+      },
+      early: { after: { 1000: 'late' } },
+      late: { after: { 1000: 'expired' } },
+      expired: {},
+    },
+  };
+  const checkAvoids = (state: string, timeouts: number) => {
+    const properties: Options['properties'] = [
+      always('it is avoided', (nodes) => !Object.values(nodes).some(({ value }) => value === state)),
+    ];
+    return check(define(config, { network: { synchronous: true }, requests: [], properties }), { timeouts });
+  };
+
+  it('does not stop the clock of the others', () => {
+    expect(checkAvoids('late', 1).verdict).toBe('violated');
+    expect(checkAvoids('expired', 2).verdict).toBe('violated');
+    expect(checkAvoids('expired', 1).property).toBeNull();
+  });
+
+  it('does not fall silent, and the search ends', () => {
+    expect(checkAvoids('suspecting', 2)).toMatchObject({ property: null, complete: true });
+  });
+});
+
 describe('a synchronous network', () => {
   /** n1 sends heartbeats, and n2 suspects it after a silence. */
   function defineDetector(timeoutMs: number, options: Options = {}) {

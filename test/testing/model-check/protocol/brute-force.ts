@@ -1,6 +1,7 @@
-import { listClients } from '../../../../src/maelstrom/protocol/definition.ts';
+import type { AnyEventObject } from 'xstate';
+import { type ClientCall, listClients } from '../../../../src/maelstrom/protocol/definition.ts';
 import { type Cause, NodeActor } from '../../../../src/maelstrom/protocol/node-actor.ts';
-import { type generateProtocol, viewOf } from './random-protocol.ts';
+import { type generateProtocol, viewOf, viewOfHistory } from './random-protocol.ts';
 
 /**
  * A search without any reduction, which shares no code with the model checker. Each new state of a node comes from a new
@@ -10,42 +11,53 @@ import { type generateProtocol, viewOf } from './random-protocol.ts';
 
 type History = readonly { readonly cause: Cause; readonly coins: number }[];
 type Packet = { readonly src: string; readonly dest: string; readonly body: string };
-type Timers = readonly (readonly [name: string, remainingMs: number])[];
+type Timers = readonly (readonly [name: string, remainingMs: number, isAwaited: boolean])[];
 
 type Node = { chart: Chart; timers: Timers; timeoutsLeft: number; isDown: boolean };
-type State = { nodes: Node[]; packets: Packet[]; crashesLeft: number; lossesLeft: number; timestamp: number };
+type State = {
+  nodes: Node[];
+  packets: Packet[];
+  crashesLeft: number;
+  lossesLeft: number;
+  timestamp: number;
+  isInExtraTime: boolean;
+  history: readonly ClientCall[];
+};
 
 /**
  * @returns the views of the nodes in all reachable states, and on a network with perfect links those without a message
- * in flight; null if there are more than `maxStates`
+ * in flight, and whether two replies can show the same x; null if there are more than `maxStates`
  */
 export function listReachableViews(generated: ReturnType<typeof generateProtocol>, maxStates: number) {
   const system = new System(generated);
   const states = new Map<string, State>();
   const add = (state: State) => {
     const normal = system.normalize(state);
-    const { nodes, packets, ...counters } = normal;
+    const { nodes, packets, history, ...counters } = normal;
     const parts = nodes.map(({ chart, timers, timeoutsLeft, isDown }) => [
       chart.key,
       timers,
       timeoutsLeft,
       isDown,
     ]);
-    const key = [...parts, packets.map(textOf), Object.values(counters)].join(';');
+    const key = [...parts, packets.map(textOf), viewOfHistory(history), Object.values(counters)].join(';');
     if (!states.has(key)) states.set(key, normal);
   };
-  add(system.start());
+  system.start().forEach(add);
+  let repeatsValue = false;
   const views = new Set<string>();
   const quietViews = new Set<string>();
   for (const state of states.values()) {
     if (states.size > maxStates) return null;
     const view = state.nodes.map(({ chart, isDown }) => chart.view + isDown).join(' ');
-    views.add(view);
+    views.add(generated.extras.history ? `${view}|${viewOfHistory(state.history)}` : view);
+    const values = state.history.flatMap(({ reply }) => reply?.id?.x ?? []);
+    repeatsValue ||= new Set(values).size < values.length;
     if (!system.isWithin(state)) continue;
     if (system.isQuiet(state)) quietViews.add(view);
     system.listSuccessors(state).forEach(add);
   }
-  return { views, quietViews: system.hasPerfectLinks ? quietViews : null };
+  return { views, repeatsValue, quietViews: system.hasPerfectLinks ? quietViews : null };
 }
 
 function textOf({ src, dest, body }: Packet): string {
@@ -73,21 +85,43 @@ class System {
     this.hasPerfectLinks = !this.#network.lossy && !this.#network.duplicating;
   }
 
-  start(): State {
+  start(): State[] {
     const { crashes, timeouts, losses = 0 } = this.#bounds;
-    const packets = listClients(this.#definition)
-      .flat()
-      .map(([dest, body], i) => ({ src: `c${i + 1}`, dest, body: JSON.stringify(body) }));
-    let state: State = { nodes: [], packets, crashesLeft: crashes, lossesLeft: losses, timestamp: 0 };
+    const packets = this.#definition.requests.flatMap((_, i) => this.#nextRequest(`c${i + 1}`, []));
+    const counters = { crashesLeft: crashes, lossesLeft: losses, timestamp: 0, isInExtraTime: false };
+    let states: State[] = [{ nodes: [], packets, history: [], ...counters }];
     for (const [index, id] of this.#names.entries()) {
       const cause: Cause = { type: 'start', input: { id, nodes: this.#names, stored: {} }, lastCallId: 0 };
-      state = this.#take(state, index, cause, {
-        timers: [],
-        timeoutsLeft: timeouts,
-        isDown: false,
-      })[0] as State;
+      const node = { timers: [], timeoutsLeft: timeouts, isDown: false };
+      states = states.flatMap((state) => this.#take(state, index, cause, node));
     }
-    return state;
+    return states;
+  }
+
+  #nextRequest(client: string, history: State['history']): Packet[] {
+    const replies = history.flatMap((call) => (call.client === client ? (call.reply as AnyEventObject) : []));
+    const next = listClients(this.#definition)[Number(client.slice(1)) - 1]?.[replies.length];
+    if (next === undefined) return [];
+    const [dest, request] = next;
+    const body = typeof request === 'function' ? request(...replies) : request;
+    return [{ src: client, dest, body: JSON.stringify({ ...body, msg_id: replies.length + 1 }) }];
+  }
+
+  /** Records a request that arrives. The charts reply at once or never, and the client then sends its next request. */
+  #recordCall(state: State, node: string, cause: Cause, { step }: Chart): State {
+    if (cause.type !== 'message' || !cause.src.startsWith('c')) return state;
+    const { src: client, body: request } = cause;
+    const reply = step.sent.find(({ dest }) => dest === client)?.body ?? null;
+    const start = 2 * state.history.length;
+    const history = [
+      ...state.history,
+      { client, node, request, reply, start, end: reply ? start + 1 : Number.POSITIVE_INFINITY },
+    ];
+    return {
+      ...state,
+      history,
+      packets: [...state.packets, ...(reply ? this.#nextRequest(client, history) : [])],
+    };
   }
 
   /** Sorts the messages as far as their order does not matter. */
@@ -127,16 +161,20 @@ class System {
   #take(state: State, index: number, cause: Cause, changes: Partial<Node> = {}): State[] {
     const node = { ...state.nodes[index], ...changes } as Node;
     return this.#react(cause.type === 'start' ? null : node.chart, cause).map((chart) => {
-      const started = [...chart.step.timers].filter((timer): timer is [string, number] => timer[1] !== null);
-      const kept = node.timers.filter(([name]) => !chart.step.timers.has(name));
+      const mayAwait = this.#network.synchronous && node.timeoutsLeft > 0;
+      const started: Timers = [...chart.step.timers].flatMap(([name, ms]) =>
+        ms === null ? [] : [[name, ms, mayAwait && !state.isInExtraTime]],
+      );
+      const kept: Timers = node.timers
+        .filter(([name]) => !chart.step.timers.has(name))
+        .map(([name, ms, isAwaited]) => [name, ms, isAwaited && mayAwait]);
       const timers = [...kept, ...started].sort((a, b) => a[1] - b[1]);
       const src = this.#names[index] as string;
-      const sent = chart.step.sent.map(({ dest, body }) => ({ src, dest, body: JSON.stringify(body) }));
-      return {
-        ...state,
-        nodes: state.nodes.toSpliced(index, 1, { ...node, chart, timers }),
-        packets: [...state.packets, ...sent],
-      };
+      const sent = chart.step.sent
+        .filter(({ dest }) => !dest.startsWith('c'))
+        .map(({ dest, body }) => ({ src, dest, body: JSON.stringify(body) }));
+      const nodes = state.nodes.toSpliced(index, 1, { ...node, chart, timers });
+      return this.#recordCall({ ...state, nodes, packets: [...state.packets, ...sent] }, src, cause, chart);
     });
   }
 
@@ -166,15 +204,20 @@ class System {
   }
 
   #fireTimer(state: State, { timers: [first], timeoutsLeft }: Node, index: number): State[] {
-    if (first === undefined || first[1] > 0 || timeoutsLeft === 0) return [];
-    return this.#take(state, index, { type: 'timer', name: first[0] }, { timeoutsLeft: timeoutsLeft - 1 });
+    if (first === undefined || first[1] > 0) return [];
+    const isInExtraTime = timeoutsLeft === 0;
+    // A node without timeouts goes on only if the clock would otherwise stop before the timers that others await.
+    const awaited = state.nodes.flatMap(({ timers }) => timers.filter(([, , isAwaited]) => isAwaited));
+    if (isInExtraTime && (awaited.length === 0 || awaited.some(([, ms]) => ms === 0))) return [];
+    const changes = { timeoutsLeft: Math.max(0, timeoutsLeft - 1) };
+    return this.#take({ ...state, isInExtraTime }, index, { type: 'timer', name: first[0] }, changes);
   }
 
   /** A millisecond passes at any one node. On a synchronous network it passes at all, and only if nothing else is due. */
   #advanceTime(state: State): State[] {
     const tick = (node: Node): Node => ({
       ...node,
-      timers: node.timers.map(([name, ms]) => [name, Math.max(0, ms - 1)]),
+      timers: node.timers.map(([name, ms, isAwaited]) => [name, Math.max(0, ms - 1), isAwaited]),
     });
     if (!this.#network.synchronous) {
       return state.nodes.flatMap((node, index) =>
@@ -253,7 +296,7 @@ function replay(definition: Definition, history: History) {
     view,
     key,
     step: steps.at(-1) as (typeof steps)[number],
-    stored: { x: context.x, budget: context.budget },
+    stored: Object.fromEntries(definition.durable.map((field) => [field, context[field]])),
   };
 }
 

@@ -1,5 +1,10 @@
 import assert from 'node:assert/strict';
 import {
+  listClients,
+  type ProtocolDefinition,
+  type ScriptedRequest,
+} from '../../../../src/maelstrom/protocol/definition.ts';
+import {
   always,
   type ClusterStatus,
   eventually,
@@ -27,7 +32,7 @@ import { SymbolicSearch } from '../../../../src/testing/model-check/protocol/sym
 import { replay } from '../../../../src/testing/model-check/replay.ts';
 import type { ProtocolProperty } from '../../../../src/testing/workloads/user-protocol.ts';
 import { listReachableViews } from './brute-force.ts';
-import { type generateProtocol, viewOf } from './random-protocol.ts';
+import { type generateProtocol, viewOf, viewOfHistory } from './random-protocol.ts';
 
 /** Compares `check` with searches that have no reductions. Each function returns false if the protocol is too large. */
 
@@ -42,7 +47,8 @@ export function compareSafety(generated: Generated): boolean {
   const { definition, bounds, prng } = generated;
   const expected = [...reference.views];
   const searches: ProtocolCheckOptions[] = [{ ...optionsOf(generated), edgesPerMove: 0 }];
-  const { model } = new ProtocolCheck(definition, bounds);
+  // The count leaves out the check of recovery, for which the explicit search alone tells late messages from lost ones.
+  const { model } = new ProtocolCheck({ ...definition, workload: null }, bounds);
   if (SymbolicSearch.supports(model)) {
     searches.push({ ...bounds, batch: 1, edgesPerMove: Number.POSITIVE_INFINITY });
     const reachable = new SymbolicSearch(model, Number.POSITIVE_INFINITY, () => {}).advance(
@@ -53,21 +59,27 @@ export function compareSafety(generated: Generated): boolean {
   for (const options of searches) {
     const reached = new Set<string>();
     const collect = always('collect', (nodes: NodeSnapshots, status: ClusterStatus) =>
-      Boolean(reached.add(viewAll(nodes, status))),
+      Boolean(reached.add(viewAll(generated, nodes, status))),
     );
     assert.equal(check(having(generated, collect), options).verdict, 'holds');
     assert.deepEqual([...reached].sort(), expected.toSorted());
-    const reaching = having(generated, sometimes('some view', isView(prng.pick(expected))));
+    const reaching = having(generated, sometimes('some view', isView(generated, prng.pick(expected))));
     assert.equal(check(reaching, options).verdict, 'holds');
+    if (definition.workload !== null) {
+      const { property } = check(withoutUniqueIds(generated), options);
+      assert.equal(property, reference.repeatsValue ? 'the ids are unique' : null);
+    }
 
-    const isLast = isView(expected.at(-1) as string);
+    const isLast = isView(generated, expected.at(-1) as string);
     const unsafe = having(
       generated,
       always('not the last view', (nodes, status) => !isLast(nodes, status)),
     );
     const { trace } = check(unsafe, options);
     assert.equal(replay(unsafe, trace, bounds), 'not the last view');
-    for (const index of trace.keys()) assert.equal(replay(unsafe, trace.toSpliced(index, 1), bounds), null);
+    for (const [index, { event }] of trace.entries())
+      if (event.type !== 'actorum.start')
+        assert.equal(replay(unsafe, trace.toSpliced(index, 1), bounds), null);
   }
   if (reference.quietViews !== null)
     assert.deepEqual(listQuietViews(generated).sort(), [...reference.quietViews].sort());
@@ -103,19 +115,31 @@ function having({ definition }: Generated, property: ProtocolProperty) {
   return { ...definition, properties: [property] };
 }
 
-function viewAll(nodes: NodeSnapshots, { down }: ClusterStatus): string {
-  return Object.entries(nodes)
-    .map(([id, snapshot]) => viewOf(snapshot) + down.includes(id))
+/** The same protocol with the field x of a node as each new id. */
+function withoutUniqueIds({ definition }: Generated): ProtocolDefinition {
+  const requests = listClients(definition).map((own) =>
+    own.map(([node, body]): ScriptedRequest => [node, 'id' in body ? { type: body.type } : body]),
+  );
+  return { ...definition, requests };
+}
+
+function viewAll({ extras }: Generated, nodes: NodeSnapshots, status: ClusterStatus): string {
+  const view = Object.entries(nodes)
+    .map(([id, snapshot]) => viewOf(snapshot) + status.down.includes(id))
     .join(' ');
+  return extras.history ? `${view}|${viewOfHistory(status.history)}` : view;
 }
 
 /** Tests for one view. It reads a field only if all earlier ones match, so the checker learns of some fields late. */
-function isView(view: string) {
-  const wanted = view.split(' ').map((part) => JSON.parse(part.replace(/\w+$/, '')));
+function isView(generated: Generated, view: string) {
+  const wanted = view
+    .replace(/\|.*/, '')
+    .split(' ')
+    .map((part) => JSON.parse(part.replace(/\w+$/, '')));
   return (nodes: NodeSnapshots, status: ClusterStatus) =>
     Object.values(nodes).every(({ value }, i) => JSON.stringify(value) === JSON.stringify(wanted[i][0])) &&
     Object.values(nodes).every(({ context }, i) => context.x === wanted[i][1]) &&
-    viewAll(nodes, status) === view;
+    viewAll(generated, nodes, status) === view;
 }
 
 /**
@@ -154,7 +178,8 @@ function countWorlds(model: ProtocolModel): number {
   for (const world of worlds.values()) {
     const parts = world.locals.map(({ state, zone, timeoutsLeft, isDown, queue }) => [
       [state.id, zone, timeoutsLeft, isDown],
-      queue.map(({ id }) => id),
+      // The symbolic search forgets the later requests for a node that stays down.
+      queue.filter(({ body }) => !isDown || body.msg_id === 1).map(({ id }) => id),
     ]);
     names.add(JSON.stringify([parts, world.shared.id]));
     const transitions = world.locals.flatMap((local) => model.listTransitions(local, []));

@@ -1,4 +1,5 @@
 import {
+  type AnyEventObject,
   type AnyMachineSnapshot,
   assign,
   cancel,
@@ -9,20 +10,30 @@ import {
 } from 'xstate';
 import {
   always,
+  type ClusterStatus,
   type NodeSnapshots,
   type ProtocolDefinition,
   protocol,
+  reply,
   rpc,
   send,
 } from '../../../../src/maelstrom/protocol/index.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 
-/** Each variant but the first makes one further assumption, and sometimes the others, too. */
-export const VARIANTS = ['plain', 'within', 'synchronous', 'losses', 'crash of a sender'] as const;
+/** The variants after the first stress one assumption each. The last one draws all features independently. */
+export const VARIANTS = [
+  'plain',
+  'within',
+  'synchronous',
+  'losses',
+  'crash of a sender',
+  'all features',
+] as const;
 
 function drawAssumptions(seed: number, variant: (typeof VARIANTS)[number]) {
   const prng = new Prng(seed ^ 0xa55);
-  const has = (name: typeof variant) => variant === name || (variant !== 'plain' && prng.chance(0.25));
+  const has = (name: typeof variant) =>
+    variant === name || (variant !== 'plain' && prng.chance(variant === 'all features' ? 0.45 : 0.25));
   const countOnes = (nodes: NodeSnapshots, field: string) =>
     Object.values(nodes).filter(({ context }) => context[field] === 1).length;
   const constraints: ProtocolDefinition['within'][] = [
@@ -41,21 +52,80 @@ function drawAssumptions(seed: number, variant: (typeof VARIANTS)[number]) {
   };
 }
 
+/** What clients do beyond one request without a reply, and the other features that only the last variant has. */
+function drawExtras(seed: number, variant: (typeof VARIANTS)[number]) {
+  const prng = new Prng(seed ^ 0xc11e);
+  const has = (share = 0.5) => variant === 'all features' && prng.chance(share);
+  return {
+    /** The properties read `history`. */
+    history: has(),
+    /** A client computes a request from an earlier reply. */
+    sequence: has(),
+    /** More equal messages are in flight than the search allows at first. */
+    burst: has(0.35),
+    workload: has(),
+    randomStart: has(0.35),
+    volatile: has(),
+    secondCrash: has(0.3),
+  };
+}
+
+function drawRequests(
+  prng: Prng,
+  nodes: string[],
+  { sequence, burst, workload }: ReturnType<typeof drawExtras>,
+) {
+  const generate = (id: number) => [prng.pick(nodes), { type: 'generate', id }];
+  const go = [prng.pick(nodes), ({ id }: AnyEventObject) => ({ type: 'go', value: 1 - id.x })];
+  return [
+    ...(sequence ? [[generate(1), go]] : []),
+    ...(sequence || burst ? [] : [[prng.pick(nodes), { type: 'go' }]]),
+    ...(burst ? [[3, 1].map((copies) => ['n1', { type: 'add', copies }])] : []),
+    ...(workload || (burst && !sequence) ? [['n2', { type: 'generate', id: 2 }]] : []),
+  ];
+}
+
+/** It shows the state of a node. Only the id of the request makes it unique. */
+function createId({
+  context: { x, count },
+  event,
+}: {
+  context: AnyMachineSnapshot['context'];
+  event: AnyEventObject;
+}) {
+  return event.id === undefined ? { x } : { x, count, request: event.id };
+}
+
+const REQUEST_HANDLERS = {
+  generate: {
+    actions: reply((args: Parameters<typeof createId>[0]) => ({ type: 'generate_ok', id: createId(args) })),
+  },
+  add: {
+    actions: [
+      send(({ event }: { event: AnyEventObject }) => Array(event.copies).fill('n2'), { type: 'added' }),
+      reply({ type: 'add_ok' }),
+    ],
+  },
+  added: { actions: assign({ count: ({ context }) => Math.min(4, context.count + 1) }) },
+};
+
 /** A random protocol with history, timers, random numbers, a child and a call to a service, under random assumptions. */
 export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number] = 'plain') {
   const prng = new Prng(seed);
   const { within, synchronous, losses, crashes } = drawAssumptions(seed, variant);
-  const nodes = ['n1', 'n2', 'n3'].slice(0, prng.pick([2, 2, 3]));
+  const extras = drawExtras(seed, variant);
+  const isFull = variant === 'all features';
+  const nodes = ['n1', 'n2', 'n3'].slice(0, isFull ? 2 : prng.pick([2, 2, 3]));
   const network = {
     lossy: prng.chance(0.6),
     ...prng.pick([{}, {}, { duplicating: false }, { ordered: true }]),
     ...(synchronous && { synchronous }),
     // With duplicates, only a run without faults could show a loss.
-    ...(losses !== undefined && { duplicating: false }),
+    ...(losses !== undefined && !isFull && { duplicating: false }),
     ...(variant === 'crash of a sender' && { lossy: false, duplicating: false, ordered: seed % 2 === 0 }),
   };
-  // A queue must stay below the checker's bound on equal messages, which the reference does not have.
-  const cost = network.lossy && Object.keys(network).length === 1 ? 0 : 1;
+  // Without duplicates, a chart that sends for ever has endless states.
+  const cost = network.lossy && losses === undefined && Object.keys(network).length === 1 ? 0 : 1;
 
   function createAction(): object {
     const [type, field] = [prng.pick(['p', 'q']), prng.pick(['x', 'y'])];
@@ -110,11 +180,13 @@ export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number
   });
   const node = createMachine({
     entry: reportRestart,
+    on: REQUEST_HANDLERS,
     context: ({ input }: { input: { id: string; stored: object } }) => ({
       index: nodes.indexOf(input.id),
       x: 0,
-      y: 0,
-      budget: 2,
+      y: extras.randomStart ? Math.floor(Math.random() * 2) : 0,
+      count: 0,
+      budget: isFull ? 1 : 2,
       ...input.stored,
     }),
     invoke: prng.chance(0.15) ? call : [],
@@ -130,8 +202,11 @@ export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number
   } as never);
   const definition = protocol({
     node,
-    durable: ['x', 'budget'],
-    requests: Array.from({ length: 1 + prng.below(2) }, () => [prng.pick(nodes), { type: 'go' }]),
+    ...(extras.workload && { workload: 'unique-ids' }),
+    durable: extras.volatile ? ['budget'] : ['x', 'budget'],
+    requests: isFull
+      ? (drawRequests(prng, nodes, extras) as never)
+      : Array.from({ length: 1 + prng.below(2) }, () => [prng.pick(nodes), { type: 'go' }]),
     network,
     failures: prng.pick(['crash-recovery', 'crash-stop'] as const),
     ...(within && { within }),
@@ -139,14 +214,38 @@ export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number
   });
   const bounds = {
     nodes: nodes.length,
-    crashes: Math.max(crashes, prng.pick([0, 0, 1])),
+    crashes: Math.max(crashes, prng.pick([0, 0, 1]), extras.secondCrash ? 2 : 0),
     ...(losses !== undefined && { losses }),
     timeouts: prng.pick([1, 2, Number.POSITIVE_INFINITY]),
   };
-  return { definition, nodes, bounds, prng, seed };
+  return { definition, nodes, bounds, prng, seed, extras };
+}
+
+/** Whether a protocol has each feature of `protocol()` and of the bounds. */
+export function listFeatures({ definition, bounds, extras }: ReturnType<typeof generateProtocol>) {
+  const { secondCrash: _, ...features } = extras;
+  return {
+    ...features,
+    ...definition.network,
+    within: definition.within !== null,
+    crashStop: bounds.crashes > 0 && definition.failures === 'crash-stop',
+    crashRecovery: bounds.crashes > 0 && definition.failures === 'crash-recovery',
+    losses: Boolean(bounds.losses),
+    timeouts: Number.isFinite(bounds.timeouts),
+  };
+}
+
+/** A history without its times: each call with its reply, and the calls that ended before it began. */
+export function viewOfHistory(history: ClusterStatus['history']): string {
+  const calls = history.toSorted((a, b) => a.client.localeCompare(b.client) || a.start - b.start);
+  const views = calls.map(({ client, node, request, reply, start }) => [
+    [client, node, request.value, reply?.type, reply?.id],
+    calls.flatMap(({ end }, index) => (end < start ? index : [])),
+  ]);
+  return JSON.stringify(views);
 }
 
 /** What the properties of the tests see of a node. */
-export function viewOf({ value, context: { x, y }, children }: AnyMachineSnapshot): string {
-  return JSON.stringify([value, x, y, children.child?.getSnapshot().value]);
+export function viewOf({ value, context: { x, y, count }, children }: AnyMachineSnapshot): string {
+  return JSON.stringify([value, x, y, count, children.child?.getSnapshot().value]);
 }

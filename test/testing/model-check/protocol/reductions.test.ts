@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MORE, SOAK } from '../../../support/more.ts';
 import { compareLiveness, compareSafety } from './differential.ts';
-import { generateProtocol, VARIANTS } from './random-protocol.ts';
+import { generateProtocol, listFeatures, VARIANTS } from './random-protocol.ts';
 
 /** These are small enough for the reference. The high ones are the first that notice some bugs in scripts/mutants.list.ts. */
 const SAFETY_SEEDS = {
@@ -10,6 +10,7 @@ const SAFETY_SEEDS = {
   synchronous: [0, 1, 13],
   losses: [0, 1, 20],
   'crash of a sender': [1, 22, 27],
+  'all features': [1, 15, 33, 36, 42, 46, 51, 60, 64],
 };
 const LIVENESS_SEEDS = { ...SAFETY_SEEDS, plain: [...SAFETY_SEEDS.plain, 3, 5] };
 
@@ -35,4 +36,17 @@ describe.each(VARIANTS)('random protocols of the variant "%s"', { timeout: 300_0
       );
     }
   });
+});
+
+it('the seeds have each feature together with every other, unless the two exclude each other', () => {
+  const drawn = SAFETY_SEEDS['all features'].map(
+    (seed) => new Map(Object.entries(listFeatures(generateProtocol(seed, 'all features')))),
+  );
+  const names = [...(drawn[0]?.keys() ?? [])].sort();
+  const missing = names.flatMap((one, index) =>
+    names
+      .slice(index + 1)
+      .flatMap((other) => (drawn.some((has) => has.get(one) && has.get(other)) ? [] : `${one} ${other}`)),
+  );
+  expect(missing).toEqual(['crashRecovery crashStop', 'duplicating ordered', 'duplicating synchronous']);
 });

@@ -1,0 +1,199 @@
+import { describe, expect, it } from 'vitest';
+import { type AnyEventObject, enqueueActions } from 'xstate';
+import { type ProtocolDefinition, reply, send } from '../../../../src/maelstrom/protocol/index.ts';
+import { check } from '../../../../src/testing/model-check/check.ts';
+import { CALM, drawProtocolOptions } from '../../../../src/testing/simulator/options.ts';
+import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
+import { summarizeProtocol } from '../../../../src/testing/simulator/read-options.ts';
+import { RECOVERY_RULE } from '../../../../src/testing/workloads/recovery.ts';
+import { define, type Options } from './define.ts';
+
+/** After the faults end, some node must serve each request of the workload again. */
+
+type Context = { id: string; data: Record<string, unknown> };
+type Args = { context: Context; event: AnyEventObject };
+
+const WRITE = { type: 'write', key: 0, value: 1 };
+const READ = { type: 'read', key: 0 };
+const refuse = { actions: reply({ type: 'error', code: 11 }) };
+const serve = {
+  actions: enqueueActions(({ context: { data }, event, enqueue }) => {
+    const { type, key, value, from, to } = event as AnyEventObject;
+    if (type !== 'write' && !(key in data)) return enqueue(reply({ type: 'error', code: 20 }));
+    if (type === 'read') return enqueue(reply({ type: 'read_ok', value: data[key] }));
+    if (type === 'cas' && data[key] !== from) return enqueue(reply({ type: 'error', code: 22 }));
+    enqueue.assign({ data: { ...data, [key]: value ?? to } });
+    enqueue(reply({ type: `${type}_ok` }));
+  }),
+};
+const SERVING = { read: serve, write: serve, cas: serve };
+
+/** n1 begins in the state `first`, and the others in `waiting`. A state without a transition for a request refuses it. */
+function defineStore(states: object, options: Options = {}): ProtocolDefinition {
+  const starting = {
+    always: [{ guard: ({ context }: Args) => context.id === 'n1', target: 'first' }, 'waiting'],
+  };
+  const config = {
+    context: ({ input }: { input: { id: string } }) => ({ id: input.id, data: {} }),
+    on: { read: refuse, write: refuse, cas: refuse },
+    initial: 'starting',
+    states: { starting, waiting: {}, ...states },
+  };
+  const requests = [
+    ['n1', WRITE],
+    ['n2', READ],
+  ] as const;
+  return define(config, { workload: 'lin-kv', requests, ...options });
+}
+
+/** n1 hands its data to n2 after a second. */
+function defineHandover(handingOver: object, options?: Options): ProtocolDefinition {
+  const adopt = enqueueActions(({ event, enqueue }) =>
+    enqueue.assign({ data: (event as AnyEventObject).data }),
+  );
+  const entry = send('n2', ({ context }: Args) => ({ type: 'shard', data: context.data }));
+  const states = {
+    first: { on: SERVING, after: { 1000: 'handingOver' } },
+    handingOver: { entry, ...handingOver },
+    waiting: { on: { shard: { target: 'second', actions: adopt } } },
+    second: { on: SERVING },
+  };
+  return defineStore(states, options);
+}
+
+function simulate(definition: ProtocolDefinition): string | null {
+  const options = { ...drawProtocolOptions(1, summarizeProtocol(definition)), ...CALM, seconds: 2 };
+  return new ProtocolRun(definition, options).run().failure;
+}
+
+describe('a store that hands over its data', () => {
+  it('fails if that one message can be lost', () => {
+    expect(check(defineHandover({}), { nodes: 2 }).property).toBe(RECOVERY_RULE);
+  });
+
+  it('fails in a search that the symbolic one ends', () => {
+    const options = { nodes: 2, batch: 1, edgesPerMove: Number.POSITIVE_INFINITY };
+    expect(check(defineHandover({}, { network: { duplicating: false } }), options).property).toBe(
+      RECOVERY_RULE,
+    );
+  });
+
+  it.each([
+    ['repeats the message', { after: { 500: { target: 'handingOver', reenter: true } } }, {}],
+    ['has a network that loses nothing', {}, { network: { lossy: false } }],
+  ])('passes if it %s', (_, handingOver, options) => {
+    expect(check(defineHandover(handingOver, options), { nodes: 2 })).toMatchObject({
+      verdict: 'holds',
+      sampled: ['one schedule from each state for recovery'],
+    });
+  });
+});
+
+describe('check and sim agree', () => {
+  const byKey = (parity: number) => ({ guard: ({ event }: Args) => event.key % 2 === parity, ...serve });
+  const shard = (parity: number) => ({
+    on: { read: byKey(parity), write: byKey(parity), cas: byKey(parity) },
+  });
+  const ignoring = { on: { read: {}, write: {}, cas: {} } };
+
+  it.each([
+    ['stops for good', { first: { on: SERVING, after: { 1000: 'waiting' } } }, false],
+    [
+      'serves only reads in the end',
+      { first: { on: SERVING, after: { 1000: 'reading' } }, reading: { on: { read: serve } } },
+      false,
+    ],
+    [
+      'pauses for 20 s',
+      {
+        first: { on: SERVING, after: { 1000: 'paused' } },
+        paused: { after: { 20000: 'resumed' } },
+        resumed: { on: SERVING },
+      },
+      true,
+    ],
+    ['has followers that ignore requests', { first: { on: SERVING }, waiting: ignoring }, true],
+    [
+      'serves each key at only one node',
+      {
+        first: shard(0),
+        waiting: { always: { guard: ({ context }: Args) => context.id === 'n2', target: 'second' } },
+        second: shard(1),
+      },
+      true,
+    ],
+  ])('on a store that %s', (_, states, recovers) => {
+    const definition = defineStore(states, {
+      requests: [
+        ['n1', WRITE],
+        ['n2', { ...READ, key: 1 }],
+      ],
+    });
+    expect(check(definition).property).toBe(recovers ? null : RECOVERY_RULE);
+    expect(simulate(definition)).toEqual(recovers ? null : expect.stringContaining('served no "'));
+  });
+
+  it('that nothing outside "within" counts', () => {
+    const states = { first: { on: SERVING, after: { 1000: 'waiting' } } };
+    const definition = defineStore(states, { within: ({ n1 }) => n1?.value === 'first' });
+    expect([check(definition).property, simulate(definition)]).toEqual([null, null]);
+  });
+});
+
+it.each([
+  [2, null],
+  [3, RECOVERY_RULE],
+])(
+  'requires service after a crash for good only of a majority: with %i nodes, %s fails',
+  (nodes, property) => {
+    const definition = defineStore({ first: { on: SERVING } }, { failures: 'crash-stop' });
+    expect(check(definition, { nodes, crashes: 1 }).property).toBe(property);
+  },
+);
+
+describe('a chart that waits for a lost message without a timer', () => {
+  const ask = {
+    target: 'asking',
+    actions: [
+      enqueueActions(({ event, enqueue }) => enqueue.assign({ request: event })),
+      send(({ context }: Args) => (context.id === 'n1' ? 'n2' : 'n1'), { type: 'ask' }),
+    ],
+  };
+  const respond = reply(({ context }: { context: { request: { src: string } } }) => context.request, {
+    type: 'error',
+    code: 20,
+  });
+  const defineAsking = (idle: object, requests: Options['requests']) =>
+    define(
+      {
+        context: ({ input }: { input: { id: string } }) => ({ id: input.id, request: null }),
+        on: { ask: { actions: reply({ type: 'answer' }) } },
+        initial: 'idle',
+        states: {
+          idle: { on: { read: { ...ask, ...idle } } },
+          asking: { on: { answer: { target: 'idle', actions: respond } } },
+        },
+      },
+      { workload: 'lin-kv', requests: requests ?? [] },
+    );
+
+  it('is not judged where every node has an open request, and the verdict says so', () => {
+    expect(
+      check(
+        defineAsking({}, [
+          ['n1', READ],
+          ['n2', READ],
+        ]),
+        { nodes: 2 },
+      ),
+    ).toMatchObject({
+      property: null,
+      sampled: [expect.stringContaining('not where every node waits for a lost message')],
+    });
+  });
+
+  it('fails if the other node is free, and cannot serve either', () => {
+    const onlyFirst = { guard: ({ context }: Args) => context.id === 'n1' };
+    expect(check(defineAsking(onlyFirst, [['n1', READ]]), { nodes: 2 }).property).toBe(RECOVERY_RULE);
+  });
+});
