@@ -1,10 +1,11 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, it } from 'vitest';
 import { checkCommand } from '../../src/cli/check.ts';
 import { simCommand } from '../../src/cli/sim.ts';
 import { SOLUTIONS } from '../../src/maelstrom/solutions.ts';
 import { runCommand } from '../support/command.ts';
+import { SOAK } from '../support/more.ts';
 
 /** The mistake that each lesson explains. */
 const MISTAKES = {
@@ -44,4 +45,32 @@ it.each(Object.keys(SOLUTIONS))('our solution of %s passes check with a crash', 
   const args = [`examples/protocols/${name}.ts`, '--nodes', '2', '--crashes', '1'];
   const { status, stdout } = await runCommand(checkCommand, args);
   expect(status, stdout).toBe(0);
+  expect(stdout).not.toContain('the transition');
 });
+
+const EXAMPLES_PAGE = readFileSync('examples/protocols/README.md', 'utf8');
+const SLOW_EXAMPLES = ['paxos.ts', 'raft.ts', 'termination.ts', 'maekawa.ts', 'synod.ts'];
+/** The file and the options of `check` in each row of the page's tables. */
+const EXAMPLES = [...EXAMPLES_PAGE.matchAll(/^\| \[.*\]\(([\w-]+\.ts)\).*\| (?:`(.*)`)? *\|$/gm)].map(
+  ([, file = '', options = '']) => ({ file, options }),
+);
+
+it('each example is the solution of a workload, or has a row on their page', () => {
+  const files = readdirSync('examples/protocols').filter((name) => name.endsWith('.ts'));
+  const solutions = Object.keys(SOLUTIONS).map((name) => `${name}.ts`);
+  expect([...solutions, ...EXAMPLES.map(({ file }) => file)].sort()).toEqual(files.sort());
+});
+
+it.each(EXAMPLES.filter(({ file }) => SOAK || !SLOW_EXAMPLES.includes(file)))(
+  'the page of the examples explains each transition of $file that check does not take',
+  async ({ file, options }) => {
+    const args = `examples/protocols/${file} ${options}`.trim().split(' ');
+    const { status, stdout } = await runCommand(checkCommand, args);
+    expect(status, stdout).toBe(0);
+    const explained = EXAMPLES_PAGE.split('\n')
+      .filter((row) => row.startsWith(`| \`${file}\``))
+      .flatMap((row) => row.split('|')[2]?.match(/\w[^`]*(?=`)/g) ?? []);
+    const untaken = stdout.match(/(?<=the transition ").*(?=")/g) ?? [];
+    expect([...untaken].sort()).toEqual(explained.sort());
+  },
+);
