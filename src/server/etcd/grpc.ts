@@ -2,13 +2,10 @@ import { constants, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { type DescMethod, fromBinary, type Message } from '@bufbuild/protobuf';
 import {
-  type handleBidiStreamingCall,
-  type handleUnaryCall,
   Server,
-  type ServerDuplexStream,
   ServerInterceptingCall,
+  type ServerInterceptingCallInterface,
   type ServerInterceptor,
-  type ServerUnaryCall,
   status,
 } from '@grpc/grpc-js';
 import type { ByteBudget } from '../http/byte-budget.ts';
@@ -16,106 +13,158 @@ import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
 import { grpcPath, METHODS, type StreamingMethod, type UnaryMethod } from './methods.ts';
 import { MAX_DEPTH } from './requests.ts';
+import type { Output } from './stream.ts';
 
-type Call = ServerUnaryCall<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>;
-type Handler = handleUnaryCall<Buffer, Buffer> | handleBidiStreamingCall<Buffer, Buffer>;
+type Sockets = ReadonlyMap<string, Socket>;
 
 /** The most calls on one connection. The client queues further ones. */
 const MAX_STREAMS = 10_000;
 /** The memory of a call that waits for its request. */
 const CALL_BYTES = 4096;
+const NO_MORE_REQUESTS = { done: true, value: undefined } as const;
+
+const ignore = () => {};
 
 /**
  * Creates a gRPC server that listens nowhere, and gets its connections injected.
+ *
+ * An interceptor serves all calls, so the registered handlers never run. grpc-js would wrap each call of a handler in a
+ * Node stream, and send its status only a turn after its message.
  * @param sockets the open connections, by the client's `ADDRESS:PORT`
  */
-export function createGrpcServer(
-  calls: Calls,
-  sockets: ReadonlyMap<string, Socket>,
-  budget: ByteBudget,
-): Server {
+export function createGrpcServer(calls: Calls, sockets: Sockets, budget: ByteBudget): Server {
+  const handlers = new Map<string, (call: GrpcCall) => void>();
+  for (const method of METHODS)
+    handlers.set(grpcPath(method.rpc), (call) =>
+      method.kind === 'unary' ? serveUnary(calls, method, call) : serveStream(calls, method, call),
+    );
+  for (const { service, methods, instead } of UNSERVED)
+    for (const name of methods)
+      handlers.set(`/${service}/${name}`, (call) => call.end(unimplemented(name, instead)));
+  const intercept: ServerInterceptor = ({ path, requestStream }, call) => {
+    const onRequest = countRequests(budget, call, requestStream);
+    const start = () => new GrpcCall(call, sockets).start(handlers.get(path) ?? ignore, onRequest);
+    return new ServerInterceptingCall(call, { start });
+  };
   const server = new Server({
-    interceptors: [countRequests(budget)],
     'grpc.enable_channelz': 0,
     'grpc.max_concurrent_streams': MAX_STREAMS,
     // As in etcd, a request that is a little too large gets etcd's error instead of gRPC's.
     'grpc.max_receive_message_length': 2 * calls.requestBytes,
-  });
-  const callerOf = (call: Call): Caller => ({
-    requiresLeader: call.metadata.get('hasleader')[0] === 'true',
-    socket: () => sockets.get(call.getPeer()),
-    isClosed: () => call.cancelled,
-    // grpc-js emits this at the end of every call.
-    onClose: (listener) => call.on('cancelled', listener),
+    interceptors: [intercept],
   });
   const asIs = (bytes: Buffer) => bytes;
-  const register = (path: string, kind: 'unary' | 'bidi', handler: Handler) =>
-    server.register(path, handler, asIs, asIs, kind);
-  for (const method of METHODS) {
-    const path = grpcPath(method.rpc);
-    if (method.kind === 'unary') register(path, 'unary', handleUnary(calls, method, callerOf));
-    else register(path, 'bidi', handleStream(calls, method, callerOf));
-  }
-  for (const { service, methods, instead } of UNSERVED)
-    for (const name of methods)
-      register(`/${service}/${name}`, 'bidi', (call: Call) =>
-        call.emit('error', unimplemented(name, instead)),
-      );
+  const unaryPaths = new Set(METHODS.filter(({ kind }) => kind === 'unary').map(({ rpc }) => grpcPath(rpc)));
+  for (const path of handlers.keys())
+    server.register(path, ignore, asIs, asIs, unaryPaths.has(path) ? 'unary' : 'bidi');
   return server;
 }
 
-/** Counts each request in the budget until a handler has it. An evicted call ends with `RESOURCE_EXHAUSTED`. */
-function countRequests(budget: ByteBudget): ServerInterceptor {
-  return ({ requestStream }, call) => {
-    // grpc-js reports only whole messages, so this reads a private field.
-    const { stream } = call as unknown as { readonly stream: ServerHttp2Stream };
-    const evict = () => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
-    const release = () => budget.release(stream);
-    if (!requestStream) budget.hold(stream, CALL_BYTES, evict);
-    stream.on('data', (chunk: Buffer) => budget.hold(stream, chunk.length, evict)).on('close', release);
-    if (!requestStream) {
-      stream.on('end', release);
-      return call as ServerInterceptingCall;
-    }
-    return new ServerInterceptingCall(call, {
-      start: (start) =>
-        start({
-          onReceiveMessage(message, next) {
-            release();
-            next(message);
-          },
-        }),
-    });
-  };
+/**
+ * Counts each request of a call in the budget until it is served. An evicted call ends with `RESOURCE_EXHAUSTED`.
+ * @returns the function to call whenever a request has been read
+ */
+function countRequests(
+  budget: ByteBudget,
+  call: ServerInterceptingCallInterface,
+  isStream: boolean,
+): () => void {
+  // grpc-js reports only whole messages, so this reads a private field.
+  const { stream } = call as unknown as { readonly stream: ServerHttp2Stream };
+  const evict = () => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+  const release = () => budget.release(stream);
+  stream.on('data', (chunk: Buffer) => budget.hold(stream, chunk.length, evict)).on('close', release);
+  if (isStream) return release;
+  budget.hold(stream, CALL_BYTES, evict);
+  stream.on('end', release);
+  return ignore;
 }
 
-function handleUnary(
-  calls: Calls,
-  method: UnaryMethod,
-  callerOf: (call: Call) => Caller,
-): handleUnaryCall<Buffer, Buffer> {
-  return async (call, respond) => {
-    const result = await calls.serve(method, callerOf(call), () => decode(calls, method.rpc, call.request));
-    if (result instanceof RpcError) respond(result);
-    else respond(null, result);
-  };
+/** One call. It is an iterator of its requests, of which it reads each only on demand. */
+class GrpcCall implements Caller, Output, AsyncIterableIterator<Buffer> {
+  requiresLeader = false;
+  readonly #call: ServerInterceptingCallInterface;
+  readonly #sockets: Sockets;
+  readonly #closeListeners: (() => void)[] = [];
+  #state: 'open' | 'halfClosed' | 'closed' = 'open';
+  #resolveNext: (result: IteratorResult<Buffer>) => void = ignore;
+
+  constructor(call: ServerInterceptingCallInterface, sockets: Sockets) {
+    this.#call = call;
+    this.#sockets = sockets;
+  }
+
+  /** Calls `serve`, unless the client has cancelled the call already. grpc-js would never report the end of such a call. */
+  start(serve: (call: GrpcCall) => void, onRequest: () => void): void {
+    this.#call.start({
+      onReceiveMetadata: (metadata) => {
+        this.requiresLeader = metadata.get('hasleader')[0] === 'true';
+        serve(this);
+      },
+      onReceiveMessage: (value: Buffer) => {
+        onRequest();
+        this.#resolveNext({ done: false, value });
+      },
+      onReceiveHalfClose: () => {
+        if (this.#state === 'open') this.#state = 'halfClosed';
+        this.#resolveNext(NO_MORE_REQUESTS);
+      },
+      // grpc-js calls this at the end of every call.
+      onCancel: () => {
+        this.#state = 'closed';
+        for (const listener of this.#closeListeners) listener();
+        this.#resolveNext(NO_MORE_REQUESTS);
+      },
+    });
+  }
+
+  socket(): Socket | undefined {
+    return this.#sockets.get(this.#call.getPeer());
+  }
+
+  isClosed(): boolean {
+    return this.#state === 'closed';
+  }
+
+  onClose(listener: () => void): void {
+    this.#closeListeners.push(listener);
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  next(): Promise<IteratorResult<Buffer>> {
+    if (this.#state !== 'open') return Promise.resolve(NO_MORE_REQUESTS);
+    return new Promise((resolve) => {
+      this.#resolveNext = resolve;
+      this.#call.startRead();
+    });
+  }
+
+  write(bytes: Buffer, done: () => void): void {
+    this.#call.sendMessage(bytes, done);
+  }
+
+  end(error: RpcError | null): void {
+    this.#call.sendStatus({ code: error?.code ?? status.OK, details: error?.message ?? 'OK' });
+  }
 }
 
-function handleStream(
-  calls: Calls,
-  method: StreamingMethod,
-  callerOf: (call: Call) => Caller,
-): handleBidiStreamingCall<Buffer, Buffer> {
-  return (call) => {
-    const input = {
-      requests: call.iterator({ destroyOnReturn: false }),
-      decode: (bytes: Buffer) => decode(calls, method.rpc, bytes),
-    };
-    void calls.stream(method, callerOf(call), input, {
-      write: (bytes, done) => call.write(bytes, done),
-      end: (error) => (error === null ? call.end() : call.emit('error', error)),
-    });
-  };
+async function serveUnary(calls: Calls, method: UnaryMethod, call: GrpcCall): Promise<void> {
+  const request = await call.next();
+  if (request.done || !(await call.next()).done)
+    return call.end(new RpcError(status.UNIMPLEMENTED, `${method.rpc.name} takes exactly one request`));
+  if (call.isClosed()) return;
+  const result = await calls.serve(method, call, () => decode(calls, method.rpc, request.value));
+  if (result instanceof RpcError) return call.end(result);
+  call.write(result, ignore);
+  call.end(null);
+}
+
+function serveStream(calls: Calls, method: StreamingMethod, call: GrpcCall): Promise<void> {
+  const input = { requests: call, decode: (bytes: Buffer) => decode(calls, method.rpc, bytes) };
+  return calls.stream(method, call, input, call);
 }
 
 function decode({ requestBytes }: Calls, { input }: DescMethod, bytes: Buffer): Message {

@@ -178,6 +178,23 @@ describe('limits', () => {
     expect([fromPage.status, node.requests]).toEqual([403, []]);
   });
 
+  it.each([0, 2])('refuse a unary call with %i requests, and apply none of them', async (count) => {
+    const { url, node } = await start();
+    const session = connectHttp2(url);
+    onTestFinished(() => session.destroy());
+    const call = session.request({
+      ':method': 'POST',
+      ':path': '/etcdserverpb.KV/Put',
+      'content-type': 'application/grpc',
+    });
+    const { input } = KV.method.put;
+    const put = toBinary(input, fromJson(input, { key }));
+    for (let i = 0; i < count; i += 1) call.write(Buffer.from([0, 0, 0, 0, put.length, ...put]));
+    const [headers] = await once(call.end(), 'response');
+    expect(decodeURI(headers['grpc-message'])).toBe('Put takes exactly one request');
+    expect([headers['grpc-status'], node.keys.count]).toEqual(['12', 0]);
+  });
+
   it('allow the deepest transaction that etcd allows, and the other nodes accept its entry', async () => {
     const { client, node } = await start();
     const nest = (depth: number): object => ({
