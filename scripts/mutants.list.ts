@@ -776,12 +776,21 @@ export const MUTANTS: readonly Mutant[] = [
   },
   // A lease that is not renewed ends.
   {
-    name: 'a leader skips the leases that it took in an earlier term',
-    file: 'src/replica/raft/keys/leases.ts',
-    search: '    this.clock.start(term, monotonicMs);\n    this.#nextDueName = DUE_PREFIX;',
-    replace: '    this.clock.start(term, monotonicMs);',
+    name: 'a leader forgets a lease that it has renewed in memory',
+    file: 'src/replica/raft/keys/due-leases.ts',
+    search: '      else this.#queue.add(dueMs, lease);\n',
+    replace: '',
     test: 'test/server/stores/raft/lease-timer.test.ts',
-    title: 'a re-elected leader retries an expiry',
+    title: 'a lease that is kept alive',
+  },
+  // A lease never ends early.
+  {
+    name: 'a term does not record the latest time that it has logged',
+    file: 'src/replica/raft/keys/lease-items.ts',
+    search: '  if (leaseCount > 0) storeTerm(items, term, leaseCount, nowMs);\n',
+    replace: '',
+    test: 'test/server/stores/raft/lease-timer.test.ts',
+    title: 'renewals in memory count once',
   },
   // Only its owner can use a lease.
   {

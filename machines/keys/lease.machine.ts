@@ -3,9 +3,15 @@ import { chartActions } from '../chart.ts';
 import { ERROR, type Outcome } from '../operations.ts';
 
 /**
- * A lease deletes its keys unless it is renewed in time. Grants, renewals and expiries all go through the log, so a
- * deposed leader can neither renew nor expire a lease. All times are those of the replicated lease clock, which never
- * runs faster than real time.
+ * A lease deletes its keys unless it is renewed in time. Grants, revocations and expiries go through the log. Most
+ * renewals do not: the leader keeps them in its memory, after a majority has confirmed that it leads. Three rules keep
+ * such a lease from ending early (decision 0097):
+ *
+ * 1. An expiry carries the due time from the leader's memory.
+ * 2. The leader does not renew an overdue lease in memory, because its expiry may be in the log already.
+ * 3. The memory is lost with the leader's term, so the TTL starts again at the end of that term.
+ *
+ * All times are those of the replicated lease clock, which never runs faster than real time.
  */
 export type LeaseContext = {
   /** How long the lease lasts after a renewal. */
@@ -19,17 +25,25 @@ export type LeaseEvent =
   | { readonly type: 'grant'; readonly ttlMs: number; readonly nowMs: number }
   /** The log renews the lease. */
   | { readonly type: 'renew'; readonly nowMs: number }
+  /** The leader has a renewal, and a majority has since confirmed that it leads. No other node sees this event. */
+  | { readonly type: 'keepAlive'; readonly nowMs: number }
+  /** The leader has changed. `lastLoggedMs` is the latest time in the old leader's entries; the clock continues from it. */
+  | { readonly type: 'term.ended'; readonly lastLoggedMs: number }
   /** The log ends the lease at a client's request. */
   | { readonly type: 'revoke' }
-  /** A leader has found the lease in the index of due times, and has appended this entry. */
-  | { readonly type: 'expire'; readonly nowMs: number };
+  /** A leader has found the lease overdue. `leaderDueMs` is the due time in its memory as it appended this entry, or 0. */
+  | { readonly type: 'expire'; readonly nowMs: number; readonly leaderDueMs: number };
 
 export type LeaseEffect =
   /** Store the lease in the replicated state, and in the index of due times. */
   | { readonly type: 'store'; readonly ttlMs: number; readonly dueMs: number }
+  /** Keep the due time in the leader's memory, and acknowledge the renewal. */
+  | { readonly type: 'remember'; readonly ttlMs: number; readonly dueMs: number }
+  /** Send the renewal through the log instead. */
+  | { readonly type: 'deferToLog' }
   /** Delete the lease and its keys, all in one revision. */
   | { readonly type: 'remove' }
-  /** Respond to the entry with an error. */
+  /** Respond to the request with an error. */
   | { readonly type: 'refuse'; readonly outcome: Outcome };
 
 /** The limits of a lease's TTL, which are etcd's. */
@@ -55,20 +69,27 @@ export const leaseMachine = setup({
   types: { context: {} as LeaseContext, events: {} as LeaseEvent, emitted: {} as LeaseEffect },
   actions: {
     startTtl: update('grant', (_context, { ttlMs, nowMs }) => ({ ttlMs, dueMs: nowMs + ttlMs })),
-    restartTtl: update('renew', ({ ttlMs }, { nowMs }) => ({ dueMs: nowMs + ttlMs })),
+    restartTtl: update('renew', 'keepAlive', ({ ttlMs }, { nowMs }) => ({ dueMs: nowMs + ttlMs })),
+    assumeRenewal: update('term.ended', ({ ttlMs }, { lastLoggedMs }) => ({ dueMs: lastLoggedMs + ttlMs })),
     store: effects(({ ttlMs, dueMs }) => [{ type: 'store', ttlMs, dueMs }]),
+    remember: effects(({ ttlMs, dueMs }) => [{ type: 'remember', ttlMs, dueMs }]),
+    deferToLog: effects(() => [{ type: 'deferToLog' }]),
     remove: effects(() => [{ type: 'remove' }]),
     refuseUnknown: effects(() => [{ type: 'refuse', outcome: LEASE_NOT_FOUND }]),
     refuseDuplicate: effects(() => [{ type: 'refuse', outcome: LEASE_EXISTS }]),
   },
   guards: {
     /** More than a TTL has passed since the latest renewal. Times are rounded down, so exactly one is not enough. */
-    isOverdue: guard('expire', ({ dueMs }, { nowMs }) => nowMs > dueMs),
+    isOverdue: guard('expire', 'keepAlive', ({ dueMs }, { nowMs }) => nowMs > dueMs),
+    /** More than a TTL has passed since the latest renewal in the log, and since the latest in the leader's memory. */
+    isOverdueAtLeader: guard(
+      'expire',
+      ({ dueMs }, { nowMs, leaderDueMs }) => nowMs > Math.max(dueMs, leaderDueMs),
+    ),
   },
 }).createMachine({
   id: 'lease',
-  description:
-    'One lease. All its events come from the log, so it is the same on every node, whichever leads.',
+  description: 'One lease. The log grants and ends it on every node, and the leader renews it in memory.',
   context: { ttlMs: 0, dueMs: 0 },
   initial: 'absent',
   states: {
@@ -77,17 +98,52 @@ export const leaseMachine = setup({
       on: {
         grant: { target: 'granted', actions: ['startTtl', 'store'] },
         renew: { actions: 'refuseUnknown' },
+        keepAlive: { actions: 'refuseUnknown' },
         revoke: { actions: 'refuseUnknown' },
       },
     },
     granted: {
       description:
         'Keys can be attached to the lease. A renewal that precedes the expiry in the log keeps it alive.',
+      initial: 'held',
       on: {
         grant: { actions: 'refuseDuplicate' },
-        renew: { actions: ['restartTtl', 'store'] },
+        renew: { target: '.held', actions: ['restartTtl', 'store'] },
         revoke: { target: 'absent', actions: 'remove' },
-        expire: { guard: 'isOverdue', target: 'absent', actions: 'remove' },
+      },
+      states: {
+        held: {
+          description:
+            'The log has granted or renewed the lease in this term, so the leader may renew it in memory.',
+          on: {
+            keepAlive: [
+              {
+                guard: 'isOverdue',
+                actions: 'deferToLog',
+                description: 'An expiry may be in the log already, so the log must decide which comes first.',
+              },
+              { actions: ['restartTtl', 'remember'] },
+            ],
+            expire: { guard: 'isOverdueAtLeader', target: '#lease.absent', actions: 'remove' },
+            'term.ended': {
+              target: 'inherited',
+              actions: 'assumeRenewal',
+              description:
+                'The old leader may have renewed the lease at its last moment, so the TTL starts again.',
+            },
+          },
+        },
+        inherited: {
+          description:
+            "No leader has renewed the lease since an earlier term. Further changes of leader do not restart its TTL, so a dead client's lease ends.",
+          on: {
+            keepAlive: {
+              actions: 'deferToLog',
+              description: 'The next leader must learn from the log that the client is alive.',
+            },
+            expire: { guard: 'isOverdue', target: '#lease.absent', actions: 'remove' },
+          },
+        },
       },
     },
   },

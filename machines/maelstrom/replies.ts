@@ -114,6 +114,7 @@ export function outcomeFields(outcome: ClientOutcome): Body {
     case 'txn_ok':
     case 'lease_ok':
     case 'renew_leases_ok':
+    case 'keep_alive_ok':
     case 'read_lease_ok':
     case 'compact_ok':
     case 'purge_ok':

@@ -59,6 +59,8 @@ export type Progress = {
   readonly due: Due;
   /** The follower was in the latest majority, so it gets entries and rounds of reads at once: see `planAppends`. */
   readonly quick: boolean;
+  /** For so many more checks of the quorum, the follower gets each commit index at once, because its clients wait for it. */
+  readonly eagerChecks: number;
   /** The latest round of reads that the follower has acknowledged. */
   readonly ackedRound: number;
   /** The latest round of reads that the follower has been sent. */

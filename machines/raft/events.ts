@@ -173,6 +173,8 @@ export type ForwardRequest = Header & {
   readonly reads: readonly QueuedRead[];
   /** Requests for the owner of the durable actors; left out for none. */
   readonly actors?: readonly OwnerRequest[];
+  /** Reads or watches at the sender wait for entries to be applied, so it asks for each commit index at once. */
+  readonly awaitsCommit?: true;
 };
 
 /** A request that changes a durable actor. All its copies have the same origin and number, in every term. */
@@ -279,6 +281,8 @@ export type RaftEvent =
       /** The entries to append. They are of that term. */
       readonly entries: readonly Entry[];
       readonly reads: readonly QueuedRead[];
+      /** That node asks for each commit index at once. */
+      readonly awaitsCommit?: true;
     }
   /** The log is durable up to its entry at `index`, which is of `term`. */
   | { readonly type: 'log.durable'; readonly index: number; readonly term: number }

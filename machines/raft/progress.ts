@@ -20,6 +20,9 @@ const NOTHING_INFLIGHT: Progress['inflight'] = [];
 const MIN_WINDOW_BYTES = 16 * 1024;
 const WINDOW_STEP_BYTES = 8 * 1024;
 
+/** A request for commit indexes lasts for this many checks of the quorum, and so for at least one election timeout. */
+const EAGER_CHECKS = 2;
+
 /** A new leader assumes that the follower has the whole log, and probes whether it does. */
 export function freshProgress(log: Log): Progress {
   return {
@@ -34,6 +37,7 @@ export function freshProgress(log: Log): Progress {
     grace: 0,
     due: 'now',
     quick: true,
+    eagerChecks: 0,
     ackedRound: 0,
     sentRound: 0,
     sentCommit: 0,
@@ -61,6 +65,7 @@ export function copyOf(progress: Progress): Draft {
     grace: progress.grace,
     due: progress.due,
     quick: progress.quick,
+    eagerChecks: progress.eagerChecks,
     ackedRound: progress.ackedRound,
     sentRound: progress.sentRound,
     sentCommit: progress.sentCommit,
@@ -83,6 +88,13 @@ export function enter(state: ReplicationState, before: Progress, next: number): 
 export function markDue(before: Progress): Progress {
   const progress = copyOf(before);
   progress.due = 'now';
+  return progress;
+}
+
+/** A copy whose follower gets each commit index at once, for a while. */
+export function markEager(before: Progress): Progress {
+  const progress = copyOf(before);
+  progress.eagerChecks = EAGER_CHECKS;
   return progress;
 }
 
@@ -117,14 +129,18 @@ export type Portion = {
  *
  * A decision needs only a majority. So the followers that made the last majority get everything at once. The others get it
  * a few milliseconds later, in one message with what came since. If a quick follower fails, the others become quick.
+ * A new commit index waits in the same way, unless the follower has asked for it.
  * @param round the latest round of reads that waits for a majority; 0 for none
  */
 export function planAppends(context: RaftContext, to: string, before: Progress, round: number): Portion {
   const isProbing = before.state === 'probing';
+  const awaitsCommit =
+    before.eagerChecks > 0 && before.state === 'replicating' && before.sentCommit < context.commitIndex;
   // The follower of a `snapshot` that is still set here has all of it, and `planAllFollowers` ends it.
   const isUrgent =
     before.due === 'now' ||
     before.quick ||
+    awaitsCommit ||
     isProbing ||
     before.snapshot !== null ||
     to === context.transferee;
@@ -134,7 +150,11 @@ export function planAppends(context: RaftContext, to: string, before: Progress, 
     : planPipeline(context, to, before);
   let sent = appends;
   if (sent.length === 0) {
-    const isDue = before.due === 'now' || before.sentRound < round || before.snapshot !== null;
+    const isDue =
+      before.due === 'now' ||
+      before.sentRound < round ||
+      before.snapshot !== null ||
+      (awaitsCommit && before.sentCommit < next - 1);
     if (!isDue) return postpone(context, before, round);
     sent = [{ to, prevIndex: next - 1, count: 0 }];
   }

@@ -2,17 +2,28 @@ import type { EventOf } from '../chart.ts';
 import { NOTHING_DECIDED, type OwnLog, type RaftContext } from './context.ts';
 import type { Entry, Incarnation, RaftEvent } from './events.ts';
 import { append, entryAt, type Log, lastIndex } from './log.ts';
+import { markEager } from './progress.ts';
 
 /**
  * How client requests enter a leader's log, each of them once. Nodes repeat requests that get no response, and networks
  * duplicate messages. Copies have the same origin and number.
  */
 
+type Proposal = EventOf<RaftEvent, 'requests.proposed'>;
+
+/** Takes a node's requests, and notes whether its clients wait for the commit index. */
+export function acceptRequests(context: RaftContext, event: Proposal): Partial<RaftContext> {
+  const patch = appendRequests(context, event);
+  if (event.awaitsCommit !== true) return patch;
+  const { progress } = context;
+  const follower = Object.hasOwn(progress, event.from) ? progress[event.from] : undefined;
+  return follower === undefined
+    ? patch
+    : { ...patch, progress: { ...progress, [event.from]: markEager(follower) } };
+}
+
 /** Appends the requests that are not in the log yet. Reads wait for the next round. */
-export function acceptRequests(
-  context: RaftContext,
-  event: EventOf<RaftEvent, 'requests.proposed'>,
-): Partial<RaftContext> {
+function appendRequests(context: RaftContext, event: Proposal): Partial<RaftContext> {
   const { log, ownLog, reads } = context;
   const queued = event.reads.length === 0 ? reads : { ...reads, waiting: [...reads.waiting, ...event.reads] };
   const first = event.entries[0];

@@ -255,6 +255,7 @@ export function forgetActivity(context: RaftContext): ContextPatch {
     const progress = copyOf(oldProgress);
     progress.active = false;
     progress.wasActive = oldProgress.active;
+    progress.eagerChecks = Math.max(0, oldProgress.eagerChecks - 1);
     progress.grace = graceAfterCheck(context, oldProgress);
     // The leader abandons the snapshot transfer to a silent follower. When it returns, the follower says where to
     // continue.

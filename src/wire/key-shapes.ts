@@ -131,7 +131,8 @@ function isOneOf(value: unknown, allowed: readonly unknown[]): boolean {
 
 /** Whether this is an operation on keys or leases that goes through the log. */
 export function isKeyOperation(op: Fields): boolean {
-  if (!isCount(op.nowMs ?? 0) || !isCount(op.deletionLimit ?? 0)) return false;
+  if (!isCount(op.nowMs ?? 0) || !isCount(op.leaderDueMs ?? 0) || !isCount(op.deletionLimit ?? 0))
+    return false;
   switch (op.type) {
     case 'write':
       return isStorable(op.key) && isWritable(op);

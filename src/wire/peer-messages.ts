@@ -61,7 +61,8 @@ const LOG_SHAPES: { readonly [T in PeerMessage['type']]: (body: Fields, src: str
   'forward.request': (body, src) =>
     isListOf(body.entries, (entry) => isProposed(entry, body.term, src)) &&
     isListOf(body.reads, (read) => isQueuedRead(read, src)) &&
-    isListOf(body.actors ?? [], (request) => isOwnerRequest(request, src)),
+    isListOf(body.actors ?? [], (request) => isOwnerRequest(request, src)) &&
+    (body.awaitsCommit ?? true) === true,
   'admin.request': (body) =>
     isCount(body.incarnation) &&
     isCount(body.floor) &&
@@ -262,6 +263,7 @@ function isIdempotencyKey(value: unknown): boolean {
 function isUnloggedOperation(value: unknown): boolean {
   if (!isFields(value)) return false;
   if (value.type === 'read_lease') return isLeaseId(value.id);
+  if (value.type === 'keep_alive') return isListOf(value.ids, isLeaseId);
   if (value.type === 'read_actor') return isActor(value);
   return value.type === 'read' ? isStorable(value.key) : value.type === 'members' && isFlag(value.local);
 }
@@ -306,6 +308,8 @@ function isOutcome(value: unknown): boolean {
       return isLeaseId(value.id) && isCount(value.ttlMs) && isCount(value.revision);
     case 'renew_leases_ok':
       return isListOf(value.ttlsMs, isCount);
+    case 'keep_alive_ok':
+      return isListOf(value.ttlsMs, (ttlMs) => isNullOr(ttlMs, isCount));
     case 'read_lease_ok':
       return isCount(value.ttlMs) && isCount(value.remainingMs);
     case 'purge_ok':

@@ -49,8 +49,9 @@ export function isOutboxMessage(value: unknown): boolean {
 /** The shapes that `ReplicatedState.restore` expects, by the beginning of an item's name. */
 const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['origin/', v.tuple([count, count, v.array(count)])],
-  ['lease/', v.tuple([count, count, v.optional(v.string())])],
+  ['lease/', v.tuple([count, count, count, v.optional(v.string())])],
   ['lease-clock', v.tuple([count, count])],
+  ['lease-term/', v.tuple([count, count, count])],
   ['lease-count', v.tuple([count, count])],
   ['deleted-bytes', v.tuple([count, count])],
   [

@@ -90,6 +90,8 @@ export class RaftReplica {
   /** Whether the next checkpoint is meant to free space. It then keeps no log for followers that are down. */
   #isFreeingSpace = false;
   #onDrained: (() => void) | null = null;
+  /** When this node last asked a leader for commit indexes. */
+  #commitRequest = { term: 0, sentMs: 0 };
   /** The cached clock reading for the current batch of input; null until `#nowMs` is first called for that batch. */
   #turnTimeMs: number | null = null;
   /**
@@ -153,6 +155,7 @@ export class RaftReplica {
         isLeader: () => this.raft.snapshot.matches('leader'),
         obstacle: () => this.readGate.obstacle,
         serve: (key) => unlessCorrupt(() => this.state.readLocal(key)),
+        onWait: () => this.requestCommitIndex(),
         redirect: (submission) => this.#redirectedReads.push(submission),
         endTurn: () => this.endTurn(),
         respond: (response) => this.#readResponses.push(response),
@@ -280,6 +283,22 @@ export class RaftReplica {
     this.endTurn();
   }
 
+  /**
+   * Asks the leader to send each commit index at once, instead of with its next message or after `batchDelayMs`. Call it
+   * whenever a client waits for this node to apply entries. The leader complies for at least an election timeout, so
+   * most calls send nothing.
+   */
+  requestCommitIndex(): void {
+    if (this.#isStopped) return;
+    const { leader, term, settings } = this.raft.snapshot.context;
+    if (leader === null || leader === this.#nodeId) return;
+    const nowMs = this.#ports.nowMs();
+    const latest = this.#commitRequest;
+    if (latest.term === term && nowMs < latest.sentMs + settings.electionTimeoutMs / 2) return;
+    this.#commitRequest = { term, sentMs: nowMs };
+    this.#send(leader, { type: 'forward.request', term, entries: [], reads: [], awaitsCommit: true });
+  }
+
   /** Starts a leadership transfer to the node `to`, if this node is the leader. */
   transferLeadership(to: string): void {
     this.#raftCore.send({ type: 'transfer.requested', to });
@@ -356,7 +375,7 @@ export class RaftReplica {
       const { state } = this;
       const refusal = checkIncarnation(message, state.incarnationOf(message.from), state.appliedIndex);
       if (refusal !== null && message.from !== this.#nodeId) this.#send(message.from, refusal);
-      const { term, actors, entries, reads } = message;
+      const { term, actors, entries, reads, awaitsCommit } = message;
       if (actors !== undefined) emit(this.ownerRequests, { term, requests: actors });
       if (actors !== undefined && entries.length + reads.length === 0) return;
       const stampedEntries = unlessCorrupt(() => entries.map((entry) => this.#addStamps(entry))) ?? [];
@@ -366,6 +385,7 @@ export class RaftReplica {
         term,
         entries: stampedEntries,
         reads,
+        ...(awaitsCommit && { awaitsCommit }),
       });
     }
     if (message.type === 'forward.refusal') {
@@ -380,19 +400,18 @@ export class RaftReplica {
     const wasGateClosed = this.readGate.obstacle !== null;
     this.readGate.followLeader(message);
     if (wasGateClosed) this.readers.advance(this.state.revision);
+    if (this.state.keys.watches.size > 0) this.requestCommitIndex();
   }
 
   /** Adds the leader's `Stamps` to an entry that it is about to append. */
   #addStamps(entry: Entry): Entry {
     const { op } = entry;
     if (op === null) return entry;
-    const { clock } = this.state.keys.leases;
-    const needsLeaseTime =
-      (op.type === 'lease' || op.type === 'renew_leases') && clock.term === this.raft.snapshot.context.term;
+    const isAboutLeases = op.type === 'lease' || op.type === 'renew_leases';
     const deletionLimit = canDelete(op) ? this.#findDeletionLimit?.() : undefined;
-    if (!needsLeaseTime && deletionLimit === undefined) return entry;
+    if (!isAboutLeases && deletionLimit === undefined) return entry;
     const stamps: Stamps = {
-      ...(needsLeaseTime && { nowMs: clock.read() }),
+      ...(isAboutLeases && this.state.keys.leases.createStamps(op, this.raft.snapshot.context.term)),
       ...(deletionLimit !== undefined && { deletionLimit }),
     };
     return { ...entry, op: { ...op, ...stamps } };

@@ -57,6 +57,8 @@ type ReadersHost = {
    * already sent the client an error.
    */
   serve(key: Json): Extract<Outcome, { type: 'read_ok' }> | null;
+  /** Called when a read begins to wait for entries. */
+  onWait(): void;
   /** Forwards a read to the leader. The result comes back through `Readers.settle`. */
   redirect(submission: Submission): void;
   /** Flushes pending responses and messages. Called after a timer has fired. */
@@ -181,6 +183,7 @@ export class Readers {
     const timerName = `ryw-read ${readerNumber}`;
     switch (effect.type) {
       case 'timer.set':
+        this.#host.onWait();
         return timers.set(timerName, effect.ms, () => {
           this.#sendEvent(readerNumber, { type: 'wait.timeout' });
           this.#host.endTurn();

@@ -3,7 +3,7 @@ import type { Sliced } from '../../util/sliced.ts';
 import { pack } from '../../wire/packing.ts';
 import { ACTOR_PREFIXES } from './actor-tables.ts';
 import { JSON_KEY_PREFIX } from './keys/key-items.ts';
-import { LEASE_INDEXES, LEASE_PREFIX } from './keys/leases.ts';
+import { LEASE_INDEXES, LEASE_PREFIX } from './keys/lease-items.ts';
 import { PAGE_PREFIX } from './keys/pages.ts';
 import { BLOCK_PREFIX } from './keys/value-blocks.ts';
 import type { FrozenItems } from './state-items.ts';

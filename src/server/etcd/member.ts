@@ -24,7 +24,7 @@ export const MAX_RESPONSE_BYTES = Math.min(128 * 1024 * 1024, Math.floor(HEAP_BY
 const READ_RESULT = { isJson: false, maxLength: MAX_RESPONSE_BYTES, pageLength: MAX_RESPONSE_BYTES / 8 };
 const DEFERRED_RESULT = { ...READ_RESULT, defersValues: true };
 
-/** The most renewals in one log entry, and the size of each. */
+/** The most renewals in one request to the leader, and the size of each. */
 const RENEWALS = { count: 500, bytes: 24 } as const;
 
 /** Returns the 64-bit id under which etcd's clients know the member or the cluster with this name. */
@@ -96,7 +96,7 @@ export class Member {
     throw isRefused && this.node.status().leader === null ? etcdError('noLeader') : toRpcError(outcome);
   }
 
-  /** Renews a lease, and returns its TTL, or 0 if it has ended. The renewals of a turn share a log entry. @throws RpcError */
+  /** Renews a lease, and returns its TTL, or 0 if it has ended. The renewals of a turn share a request. @throws RpcError */
   renew(id: string): Promise<number> {
     if (this.#renewals === null || this.#renewals.ids.length === RENEWALS.count) {
       const ids: string[] = [];

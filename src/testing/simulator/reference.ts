@@ -103,19 +103,21 @@ class ReferenceState {
   readonly #named = new Set<string>();
   readonly #nodes = new Map<string, NodeRequests>();
   /** The granted leases, the time of the lease clock, and the lease of each key that has one. */
-  readonly #granted = new Map<string, { readonly ttlMs: number; renewedMs: number }>();
+  readonly #granted = new Map<string, { readonly ttlMs: number; renewedMs: number; term: number }>();
   #nowMs = 0;
+  /** The time of the lease clock after the latest entry about leases in each term. */
+  readonly #lastMsByTerm = new Map<number, number>();
   readonly #leases = new Map<string, string>();
   onChange: ((change: ReferenceChange) => void) | null = null;
   #index = 0;
   /** The digest of all pairs. It does not depend on their order, and every pair changes it. */
   digest = 0n;
 
-  apply({ op, origin, number }: Entry): void {
+  apply({ op, origin, number, term }: Entry): void {
     this.#index += 1;
     if (op === null || origin === null || op.type === 'members' || !this.#isFirst(origin, number)) return;
     if (op.type === 'txn') return this.#transact(op);
-    if (op.type === 'lease' || op.type === 'renew_leases') return this.#changeLeases(op);
+    if (op.type === 'lease' || op.type === 'renew_leases') return this.#changeLeases(op, term);
     // The checkers of their workloads check all other actors.
     if (op.type !== 'write' && op.type !== 'cas' && op.type !== 'delete') return;
     const key = nameOfKey(op.key);
@@ -151,16 +153,22 @@ class ReferenceState {
     }
   }
 
-  #changeLeases(op: LeaseOperation | RenewLeasesOperation): void {
+  #changeLeases(op: LeaseOperation | RenewLeasesOperation, term: number): void {
     this.#nowMs = Math.max(this.#nowMs, op.nowMs ?? 0);
+    this.#lastMsByTerm.set(term, this.#nowMs);
+    const renewal = { renewedMs: this.#nowMs, term };
     if (op.type === 'renew_leases') {
-      for (const [id, lease] of this.#granted) if (op.ids.includes(id)) lease.renewedMs = this.#nowMs;
+      for (const [id, lease] of this.#granted) if (op.ids.includes(id)) Object.assign(lease, renewal);
       return;
     }
     const lease = this.#granted.get(op.id);
-    if (op.action === 'grant') this.#granted.set(op.id, lease ?? { ttlMs: op.ttlMs, renewedMs: this.#nowMs });
+    if (op.action === 'grant') this.#granted.set(op.id, lease ?? { ttlMs: op.ttlMs, ...renewal });
     if (op.action === 'grant' || lease === undefined) return;
-    if (op.action === 'expire' && this.#nowMs - lease.renewedMs <= lease.ttlMs) return;
+    const dueMs =
+      lease.term === term
+        ? Math.max(lease.renewedMs + lease.ttlMs, op.leaderDueMs ?? 0)
+        : (this.#lastMsByTerm.get(lease.term) ?? 0) + lease.ttlMs;
+    if (op.action === 'expire' && this.#nowMs <= dueMs) return;
     this.#granted.delete(op.id);
     this.#deleteAll((name) => this.#leases.get(name) === op.id);
   }

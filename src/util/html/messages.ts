@@ -29,7 +29,7 @@ const MESSAGES: { readonly [type: string]: (body: Body) => string } = {
   'vote.response': ({ granted }) => (granted ? 'my vote' : 'no'),
   'campaign.request': () => 'take over',
   'snapshot.request': () => 'snapshot',
-  'forward.request': () => 'request',
+  'forward.request': ({ awaitsCommit }) => (awaitsCommit ? 'committed yet?' : 'request'),
   'forward.response': () => 'response',
   'gossip.push': () => 'new value',
   write: ({ value }) => `write ${valueText(value)}`,

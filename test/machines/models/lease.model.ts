@@ -13,24 +13,43 @@ const model: Model<Machine> = {
   events: ({ context: { dueMs } }): LeaseEvent[] => [
     { type: 'grant', ttlMs: TTL_MS, nowMs: dueMs + 3 },
     { type: 'renew', nowMs: dueMs + 7 },
+    { type: 'keepAlive', nowMs: dueMs },
+    { type: 'keepAlive', nowMs: dueMs + 1 },
+    { type: 'term.ended', lastLoggedMs: dueMs + 11 },
     { type: 'revoke' },
-    { type: 'expire', nowMs: dueMs },
-    { type: 'expire', nowMs: dueMs + 1 },
+    { type: 'expire', nowMs: dueMs, leaderDueMs: 0 },
+    { type: 'expire', nowMs: dueMs + 1, leaderDueMs: 0 },
+    { type: 'expire', nowMs: dueMs + 1, leaderDueMs: dueMs + 1 },
   ],
   serialize: ({ value }) => JSON.stringify(value),
 };
 
-/** A lease ends only by a revocation, or by an expiry more than a TTL after its latest renewal. */
+/**
+ * A lease ends only by a revocation, or by an expiry more than a TTL after its latest renewal. The first end of a term
+ * after a renewal in the log counts as one, and only until then may the leader renew it in memory.
+ */
 const reference: Reference<Machine> = () => {
   let renewedMs: number | null = null;
+  let isHeld = false;
+  const restart = (type: string, nowMs: number) => {
+    renewedMs = nowMs;
+    isHeld = true;
+    return [{ type, ttlMs: TTL_MS, dueMs: nowMs + TTL_MS }];
+  };
   const take = (event: LeaseEvent): unknown[] => {
-    if (event.type === 'grant' && renewedMs !== null) return ['leaseExists'];
-    if ((event.type === 'renew' || event.type === 'revoke') && renewedMs === null) return ['leaseNotFound'];
-    if (event.type === 'grant' || event.type === 'renew') {
-      renewedMs = event.nowMs;
-      return [{ type: 'store', ttlMs: TTL_MS, dueMs: renewedMs + TTL_MS }];
+    if (event.type === 'grant') return renewedMs === null ? restart('store', event.nowMs) : ['leaseExists'];
+    if (renewedMs === null)
+      return event.type === 'expire' || event.type === 'term.ended' ? [] : ['leaseNotFound'];
+    if (event.type === 'renew') return restart('store', event.nowMs);
+    if (event.type === 'term.ended') {
+      if (isHeld) renewedMs = event.lastLoggedMs;
+      isHeld = false;
+      return [];
     }
-    if (renewedMs === null || (event.type === 'expire' && event.nowMs - renewedMs <= TTL_MS)) return [];
+    const isInTime = event.type !== 'revoke' && event.nowMs - renewedMs <= TTL_MS;
+    if (event.type === 'keepAlive')
+      return isHeld && isInTime ? restart('remember', event.nowMs) : [{ type: 'deferToLog' }];
+    if (isInTime || (event.type === 'expire' && isHeld && event.nowMs <= event.leaderDueMs)) return [];
     renewedMs = null;
     return [{ type: 'remove' }];
   };
@@ -39,13 +58,14 @@ const reference: Reference<Machine> = () => {
       effect.type === 'refuse' && 'reason' in effect.outcome ? effect.outcome.reason : effect,
     );
     assert.deepEqual(said, take(event));
-    assert.equal(after.value, renewedMs === null ? 'absent' : 'granted');
+    assert.deepEqual(after.value, renewedMs === null ? 'absent' : { granted: isHeld ? 'held' : 'inherited' });
+    if (renewedMs !== null) assert.equal(after.context.dueMs, renewedMs + TTL_MS);
   };
 };
 
 export const leaseTests = chartTests<Machine>({
   machine: leaseMachine,
-  worlds: [{ model, states: 2 }],
+  worlds: [{ model, states: 3 }],
   walks: [{ model, seed: 1, count: 40, steps: 40 }],
   reference,
 });

@@ -199,7 +199,8 @@ export class ScriptedCluster {
 
   #send(src: string, dest: string, body: Body): void {
     if (dest.startsWith('c')) return this.#network.sendForClient(src, dest, body);
-    if (/^(forward|admin)/.test(String(body.type))) this.#tell(`${src} -> ${dest}  ${body.type}`);
+    const summary = body.awaitsCommit === true ? 'asks for the commit index' : body.type;
+    if (/^(forward|admin)/.test(String(body.type))) this.#tell(`${src} -> ${dest}  ${summary}`);
     const lagMs = body.type === 'append.request' ? (this.#lagMs.get(dest) ?? 0) : 0;
     if (lagMs === 0) this.#network.send(src, dest, body);
     else this.#schedule.after(lagMs, () => this.#network.send(src, dest, body));

@@ -30,6 +30,7 @@ function node(maxReaders: number) {
       isLeader: () => state.leads,
       obstacle: () => null,
       serve: () => ({ type: 'read_ok', value: state.applied }),
+      onWait: () => {},
       redirect: (submission) => void redirects.push(submission),
       endTurn: () => {},
       respond: (response) => {

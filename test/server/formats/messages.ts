@@ -31,6 +31,7 @@ const OPERATIONS: readonly ClientOperation[] = [
   { type: 'delete', key: 'a' },
   { type: 'lease', action: 'grant', id: '7', ttlMs: 3_600_000 },
   { type: 'write', key: 'leased', value: 1, lease: '7' },
+  { type: 'keep_alive', ids: ['7'] },
   send('inbox', 'ADD'),
   send('paused', 'ADD'),
   { type: 'pause', actor: 't', id: 'paused' },

@@ -380,14 +380,24 @@ describe('leases', () => {
   );
 
   guarantee(
-    'a new leader expires the leases of the old one, but not early',
+    'a new leader expires the leases of the old one, but not before a TTL after their last renewal',
     async ({ other, key, inject }) => {
       const watch = await other.watch({ key });
-      const grantedMs = monotonicMs();
-      await other.put(key, 1, (await other.grant(SHORT_MS)).id);
+      const lease = await other.grant(SHORT_MS);
+      let renewedMs = 0;
+      const keepRenewing = async () => {
+        for (let i = 0; i < 4; i += 1) {
+          await sleepActive(SHORT_MS / 8);
+          renewedMs = monotonicMs();
+          await lease.renew();
+        }
+      };
+      await Promise.all([other.put(key, 1, lease.id), keepRenewing()]);
+      // This entry has the time that has passed, although the log has none of the renewals.
+      await other.grant(SHORT_MS);
       await inject((cluster) => cluster.elect('n2'));
       expect(await receive(watch, 2)).toMatchObject([{ value: 1 }, { value: undefined }]);
-      expect(monotonicMs() - grantedMs).toBeGreaterThanOrEqual(SHORT_MS);
+      expect(monotonicMs() - renewedMs).toBeGreaterThanOrEqual(SHORT_MS);
     },
   );
 });

@@ -15,6 +15,7 @@ import { requestMachine } from '../../../machines/requests/request.machine.ts';
 import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
 import type { Model } from '../../../src/testing/model-check/model.ts';
 import { gossipModel } from '../../../src/testing/model-check/models/gossip.ts';
+import { leaseModel } from '../../../src/testing/model-check/models/lease.ts';
 import { ownershipModel } from '../../../src/testing/model-check/models/ownership.ts';
 import {
   createRaftSearch,
@@ -23,6 +24,7 @@ import {
 } from '../../../src/testing/model-check/models/raft-searches.ts';
 import { requestsModel } from '../../../src/testing/model-check/models/requests.ts';
 import { sessionModel } from '../../../src/testing/model-check/models/session.ts';
+import { createEndlessLease, EARLY_LEASES } from '../../support/lease-mutants.ts';
 import { createRaftMutant } from '../../support/raft-mutants.ts';
 
 /** A bug in a protocol, and what a check must say of it. */
@@ -44,6 +46,7 @@ const raft =
     const search = RAFT_SEARCHES.find(({ name }) => name === title) as RaftSearch;
     return createRaftSearch(search, chart.provide(parts) as typeof raftMachine) as Model;
   };
+const LEASE_LIMITS = { renewals: 2, expirations: 1, elections: 2, ticks: 4 };
 const withoutOldVoters = (context: RaftContext): RaftContext => ({
   ...context,
   membership: { ...context.membership, outgoing: [] },
@@ -241,6 +244,25 @@ export const PLANTED: readonly PlantedBug[] = [
       ) as unknown as Model,
     property: /reads its writes/,
     steps: 4,
+  },
+  ...(
+    [
+      ['a new leader ignores the renewals in the memory of the old one', 9],
+      ["an expiry ignores the renewals in its leader's memory", 6],
+      ['a leader renews an overdue lease in memory', 6],
+      ['a leader renews an inherited lease in memory', 7],
+    ] as const
+  ).map(([name, steps]) => ({
+    name,
+    model: () => leaseModel(LEASE_LIMITS, EARLY_LEASES[name]()) as unknown as Model,
+    property: /lasts for its TTL/,
+    steps,
+  })),
+  {
+    name: 'each change of leader restarts the TTL of a lease',
+    model: () => leaseModel(LEASE_LIMITS, createEndlessLease()) as unknown as Model,
+    property: /only once/,
+    steps: 5,
   },
   {
     name: 'a node takes the versions of another one instead of merging them',

@@ -9,6 +9,7 @@ import {
 import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../machines/keys/values.ts';
 import type {
   CompactOperation,
+  KeepAliveOperation,
   KeyOperation,
   LeaseOperation,
   Operation,
@@ -36,7 +37,8 @@ import {
 } from './key-items.ts';
 import { KeyRegisters, nameOfKey } from './key-registers.ts';
 import { CompactedError, KeyView } from './key-view.ts';
-import { Leases, moveKeyToLease } from './leases.ts';
+import { moveKeyToLease, NO_TERM } from './lease-items.ts';
+import { Leases } from './leases.ts';
 import { KeyPages, LONG_PAGE, MAX_KEYS_PER_PAGE } from './pages.ts';
 import {
   checkRevision,
@@ -75,7 +77,7 @@ export type KeyIndexes = {
   readonly values: ValueBlocks;
 };
 
-type KeyRead = ReadOperation | ReadLeaseOperation;
+type KeyRead = ReadOperation | ReadLeaseOperation | KeepAliveOperation;
 type KeyMutation = Exclude<KeyOperation, KeyRead> & Stamps;
 
 /** The keys of the replicated state, with their history, leases and watches. Every write goes through a register. */
@@ -147,15 +149,16 @@ export class KeyStore {
   /** Serves a read at this revision, which is the latest. */
   read(op: KeyRead, index: number): Outcome {
     if (op.type === 'read') return this.#registers.perform(op, index, this.#find(nameOfKey(op.key))).outcome;
+    if (op.type === 'keep_alive') return { type: 'keep_alive_ok', ttlsMs: this.leases.keepAlive(op.ids) };
     return this.leases.has(op.id)
       ? { type: 'read_lease_ok', ...this.leases.measure(op.id) }
       : LEASE_NOT_FOUND;
   }
 
-  /** Applies an entry with this revision. While it pauses, readers see the keys as they were before it. */
-  *apply(op: KeyMutation, index: number): Sliced<Outcome> {
+  /** Applies an entry with this revision and term. While it pauses, readers see the keys as they were before it. */
+  *apply(op: KeyMutation, index: number, term = NO_TERM): Sliced<Outcome> {
     this.#writeRevision = index;
-    const outcome = yield* this.#dispatch(op);
+    const outcome = yield* this.#dispatch(op, term);
     this.watches.publish(this.#writtenKeys.splice(0));
     return outcome;
   }
@@ -238,7 +241,7 @@ export class KeyStore {
 
   /** Continues after a checkpoint has replaced the items. The checkpoint contains the history, so watches continue. */
   reload(indexes: KeyIndexes): void {
-    this.leases.clock.stop();
+    this.leases.stopAsLeader();
     this.deletedBytes.reload();
     ({ history: this.#history, pages: this.#pages, values: this.#values } = indexes);
     this.watches.resynchronize();
@@ -273,12 +276,12 @@ export class KeyStore {
    * then be neither read nor watched.
    */
   restartHistory(revision: number): void {
-    this.leases.clock.stop();
+    this.leases.stopAsLeader();
     this.#history.clear(revision, revision - 1);
     this.watches.resynchronize();
   }
 
-  *#dispatch(op: KeyMutation): Sliced<Outcome> {
+  *#dispatch(op: KeyMutation, term: number): Sliced<Outcome> {
     switch (op.type) {
       case 'txn':
         return yield* this.#transact(op);
@@ -287,10 +290,10 @@ export class KeyStore {
       case 'purge':
         return yield* this.#purge(op);
       case 'lease':
-        return yield* this.#changeLease(op);
+        return yield* this.#changeLease(op, term);
       case 'renew_leases':
         yield op.ids.length;
-        return { type: 'renew_leases_ok', ttlsMs: this.leases.renew(op) };
+        return { type: 'renew_leases_ok', ttlsMs: this.leases.renew(op, term) };
       case 'delete':
         if (!this.deletedBytes.createBudget(op)(nameOfKey(op.key))) return refuseDeletion(0);
         return this.#perform(op);
@@ -300,9 +303,9 @@ export class KeyStore {
     }
   }
 
-  *#changeLease(op: LeaseOperation): Sliced<Outcome> {
+  *#changeLease(op: LeaseOperation, term: number): Sliced<Outcome> {
     const { id } = op;
-    const decision = this.leases.apply(op);
+    const decision = this.leases.apply(op, term);
     if (decision?.type === 'refuse') return decision.outcome;
     if (decision?.type === 'remove') {
       const { names, hasMore } = yield* this.leases.listKeys(id, this.#createDeletionBudget(op));

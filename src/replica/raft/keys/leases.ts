@@ -1,39 +1,51 @@
 import type { Subject } from 'rxjs';
+import type { SnapshotFrom } from 'xstate';
 import { type LeaseEffect, type LeaseEvent, leaseMachine } from '../../../../machines/keys/lease.machine.ts';
 import type { Bytes } from '../../../../machines/keys/values.ts';
-import type { LeaseOperation, RenewLeasesOperation } from '../../../../machines/operations.ts';
+import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../../machines/operations.ts';
 import { type ActorStep, emit } from '../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../runtime/step.ts';
+import { DueQueue } from '../../../util/due-queue.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { type StateItems, walkItems } from '../state-items.ts';
-import { LeaseClock, readLeaseTime } from './lease-clock.ts';
-
-/** `lease/ID` is a lease, and `leased/ID/KEY` exists for each of its keys. */
-export const LEASE_PREFIX = 'lease/';
-const LEASED_KEY_PREFIX = 'leased/';
-/** `lease-due/TIME/ID` orders the leases by their due times. */
-const DUE_PREFIX = 'lease-due/';
-const LEASE_COUNT_ITEM = 'lease-count';
-/** The items that are derived from leases and keys, and so are in no backup. */
-export const LEASE_INDEXES = [LEASED_KEY_PREFIX, DUE_PREFIX, LEASE_COUNT_ITEM];
-export type LeaseItem =
-  | readonly [dueMs: number, ttlMs: number]
-  | readonly [dueMs: number, ttlMs: number, owner: string];
-type CountItem = readonly [0, count: number];
+import { DueLeases } from './due-leases.ts';
+import { LeaseClock } from './lease-clock.ts';
+import {
+  buildLeaseItem,
+  countLeases,
+  DUE_PREFIX,
+  LEASED_KEY_PREFIX,
+  NO_TERM,
+  parseDueItemName,
+  readLease,
+  readTerm,
+  storeLease,
+} from './lease-items.ts';
 
 /** Takes each name of a list, and reports whether all so far fit. */
 type NameBudget = (name: string) => boolean;
 export type NamePage = { readonly names: readonly string[]; readonly hasMore: boolean };
 
+type LeaseSnapshot = SnapshotFrom<typeof leaseMachine>;
+
+/** What the leader of a term keeps only in its memory. */
+type Leadership = {
+  readonly term: number;
+  /** The due time of each lease that it has renewed without the log. */
+  readonly dueMsById: Map<string, number>;
+  readonly dueLeases: DueLeases;
+};
+
 /** The approximate memory that a name takes in a list, in addition to its characters. */
 const NAME_OVERHEAD_BYTES = 80;
-const TIME_DIGITS = 16;
-/** Each renewal leaves a removed item in the index until the next checkpoint. One search skips at most this many. */
-const MAX_SCANNED_ITEMS = 5000;
 
-const stepper = createStepper(leaseMachine);
-const absentSnapshot = stepper.start(undefined).snapshot;
-const grantedSnapshot = stepper.machine.resolveState({ value: 'granted', context: absentSnapshot.context });
+/** The transition function of the `lease` chart. */
+export const leaseStepper = createStepper(leaseMachine);
+const absentSnapshot = leaseStepper.start(undefined).snapshot;
+const heldSnapshot = leaseStepper.machine.resolveState({
+  value: { granted: 'held' },
+  context: absentSnapshot.context,
+});
 
 /** Creates a budget that limits a list of names to about `maxBytes` of memory. */
 export function createByteBudget(maxBytes: number): NameBudget {
@@ -44,29 +56,15 @@ export function createByteBudget(maxBytes: number): NameBudget {
   };
 }
 
-/** Records that a key has moved from one lease to another. Null stands for no lease. */
-export function moveKeyToLease(items: StateItems, key: Bytes, from: string | null, to: string | null): void {
-  if (from === to) return;
-  if (from !== null) items.set(`${LEASED_KEY_PREFIX}${from}/${key}`, undefined);
-  if (to !== null) items.set(`${LEASED_KEY_PREFIX}${to}/${key}`, [0, null]);
-}
-
-/** Stores a lease from a backup, with its full TTL. */
-export function loadLease(items: StateItems, id: string, ttlMs: number, owner?: string): void {
-  storeLease(items, id, buildLeaseItem(readLeaseTime(items) + ttlMs, ttlMs, owner));
-}
-
-function buildLeaseItem(dueMs: number, ttlMs: number, owner: string | undefined): LeaseItem {
-  return owner === undefined ? [dueMs, ttlMs] : [dueMs, ttlMs, owner];
-}
-
-/** Runs the `lease` chart of each lease. Between two events, a lease is only its stored item, also on the leader. */
+/**
+ * Runs the `lease` chart of each lease. Between two events, a lease is its stored item. Entries of the log see only
+ * that, so they have the same effect on every node. The leader's own decisions also see its renewals in memory.
+ */
 export class Leases {
   readonly clock: LeaseClock;
   readonly #items: StateItems;
   readonly #steps: Subject<ActorStep> | undefined;
-  /** The name in the index of due times from which `takeDue` continues. */
-  #nextDueName = DUE_PREFIX;
+  #leadership: Leadership | null = null;
 
   constructor(items: StateItems, steps?: Subject<ActorStep>) {
     this.clock = new LeaseClock(items);
@@ -78,17 +76,42 @@ export class Leases {
     return countLeases(this.#items);
   }
 
+  /** The term in which this node manages the leases as the leader; null if it does not. */
+  get leaderTerm(): number | null {
+    return this.#leadership?.term ?? null;
+  }
+
+  /** Whether some lease was neither granted nor renewed in `term`. */
+  hasInherited(term: number): boolean {
+    return readTerm(this.#items, term).leaseCount < this.count;
+  }
+
   has(id: string): boolean {
-    return this.#items.get(LEASE_PREFIX + id) !== undefined;
+    return readLease(this.#items, id) !== undefined;
   }
 
   findOwner(id: string): string | undefined {
-    return this.#items.get<LeaseItem>(LEASE_PREFIX + id)?.[2];
+    return readLease(this.#items, id)?.[3];
   }
 
-  /** Lists the ids of leases, as they are when the work begins. As in etcd, the one that expires first comes first. */
-  list(fits: NameBudget): Sliced<NamePage> {
-    return this.#listNames(DUE_PREFIX, '', fits, dueItemName(0, '').length);
+  /**
+   * Lists the ids of leases, as they are when the work begins. As in etcd, the one that expires first comes first, but
+   * only the leader knows of the latest renewals.
+   */
+  *list(fits: NameBudget): Sliced<NamePage> {
+    const indexed = yield* this.#listNames(DUE_PREFIX, '', (name) => fits(parseDueItemName(name).id), 0);
+    const queue = new DueQueue<string>();
+    for (const name of indexed.names) {
+      const { id, storedDueMs } = parseDueItemName(name);
+      queue.add(Math.max(storedDueMs, this.#findRememberedDueMs(id)), id);
+      yield 1;
+    }
+    const names: string[] = [];
+    for (let id = queue.takeFirst(); id !== undefined; id = queue.takeFirst()) {
+      names.push(id);
+      yield 1;
+    }
+    return { names, hasMore: indexed.hasMore };
   }
 
   /** Lists the keys of a lease in order, from the key `from` on, as they are when the work begins. */
@@ -98,43 +121,67 @@ export class Leases {
 
   /** Returns a lease's TTL and its remaining time. Both are 0 if it does not exist. */
   measure(id: string): { readonly ttlMs: number; readonly remainingMs: number } {
-    const [dueMs, ttlMs] = this.#items.get<LeaseItem>(LEASE_PREFIX + id) ?? [0, 0];
+    const { ttlMs, dueMs } = this.#loadAsLeader(id).context;
     return { ttlMs, remainingMs: Math.max(0, dueMs - this.clock.read()) };
   }
 
-  /** Starts the clock of a new leader, which takes all due leases again. */
+  /** Starts the clock of a new leader, which must have applied all entries of earlier terms. */
   startAsLeader(term: number, monotonicMs: () => number): void {
-    this.clock.start(term, monotonicMs);
-    this.#nextDueName = DUE_PREFIX;
+    this.clock.start(monotonicMs);
+    const dueLeases = new DueLeases(this.#items, (id) => this.#loadAsLeader(id).context.dueMs);
+    this.#leadership = { term, dueMsById: new Map(), dueLeases };
   }
 
-  /** Returns the ids of at most `limit` further leases whose time has run out, the earliest first. */
+  /** Stops the clock, and forgets the renewals in memory. A leader may do so within its term only if it holds no lease. */
+  stopAsLeader(): void {
+    this.clock.stop();
+    this.#leadership = null;
+  }
+
+  /** Returns the ids of at most `limit` further leases whose time has run out. */
   takeDue(limit: number): string[] {
-    const endName = dueItemName(this.clock.read(), '');
-    const ids: string[] = [];
-    let scannedItemCount = 0;
-    for (const [name, item] of this.#items.scanWithRemovals(DUE_PREFIX, this.#nextDueName)) {
-      if (name >= endName || ids.length >= limit || scannedItemCount === MAX_SCANNED_ITEMS) break;
-      scannedItemCount += 1;
-      this.#nextDueName = `${name}\0`;
-      if (item !== undefined) ids.push(name.slice(endName.length));
-    }
-    return ids;
+    return this.#leadership?.dueLeases.take(this.clock.read(), limit) ?? [];
   }
 
-  /** Applies an entry, and returns the lease's decision. After `remove`, the caller deletes the keys and the lease. */
-  apply(op: LeaseOperation): LeaseEffect | undefined {
-    const nowMs = this.clock.advance(op.nowMs);
+  /** Returns what the leader of `term` adds to an entry about leases as it appends it. */
+  createStamps(op: LeaseOperation | RenewLeasesOperation, term: number): Stamps {
+    if (this.leaderTerm !== term) return {};
+    const nowMs = this.clock.read();
+    const isExpiry = op.type === 'lease' && op.action === 'expire';
+    return isExpiry ? { nowMs, leaderDueMs: this.#findRememberedDueMs(op.id) } : { nowMs };
+  }
+
+  /**
+   * Renews leases in the leader's memory. A majority must have confirmed the leader since the request arrived.
+   * @returns the TTL of each lease, 0 if it has ended, or null if its renewal must go through the log
+   */
+  keepAlive(ids: readonly string[]): (number | null)[] {
+    const event = { type: 'keepAlive', nowMs: this.clock.confirm() } as const;
+    return ids.map((id) => {
+      const effect = this.#step(id, this.#loadAsLeader(id), event);
+      if (effect?.type !== 'remember') return effect?.type === 'refuse' ? 0 : null;
+      this.#leadership?.dueMsById.set(id, effect.dueMs);
+      return effect.ttlMs;
+    });
+  }
+
+  /**
+   * Applies an entry of `term`, and returns the lease's decision. After `remove`, the caller deletes the keys and the
+   * lease.
+   */
+  apply(op: LeaseOperation, term: number): LeaseEffect | undefined {
+    const nowMs = this.clock.advance(op.nowMs, term);
     if (op.action === 'grant')
-      return this.#sendEvent(op.id, { type: 'grant', ttlMs: op.ttlMs, nowMs }, op.owner);
-    return this.#sendEvent(op.id, op.action === 'expire' ? { type: 'expire', nowMs } : { type: 'revoke' });
+      return this.#applyEvent(op.id, { type: 'grant', ttlMs: op.ttlMs, nowMs }, term, op.owner);
+    if (op.action === 'revoke') return this.#applyEvent(op.id, { type: 'revoke' }, term);
+    return this.#applyEvent(op.id, { type: 'expire', nowMs, leaderDueMs: op.leaderDueMs ?? 0 }, term);
   }
 
   /** Applies an entry of renewals. Returns the TTL of each lease, or 0 if it has ended. */
-  renew(op: RenewLeasesOperation): number[] {
-    const event = { type: 'renew', nowMs: this.clock.advance(op.nowMs) } as const;
+  renew(op: RenewLeasesOperation, term: number): number[] {
+    const event = { type: 'renew', nowMs: this.clock.advance(op.nowMs, term) } as const;
     return op.ids.map((id) => {
-      const effect = this.#sendEvent(id, event);
+      const effect = this.#applyEvent(id, event, term);
       return effect?.type === 'store' ? effect.ttlMs : 0;
     });
   }
@@ -142,20 +189,27 @@ export class Leases {
   /** Gives each lease its full TTL again, because a recovery may have lost its latest renewal. */
   *renewAll(): Sliced {
     for (const id of (yield* this.list(() => true)).names) {
-      this.#sendEvent(id, { type: 'renew', nowMs: readLeaseTime(this.#items) });
+      this.#applyEvent(id, { type: 'renew', nowMs: this.clock.appliedMs }, NO_TERM);
       yield 1;
     }
   }
 
   remove(id: string): void {
     storeLease(this.#items, id, undefined);
+    this.#leadership?.dueMsById.delete(id);
   }
 
-  #sendEvent(id: string, event: LeaseEvent, newOwner?: string): LeaseEffect | undefined {
-    const item = this.#items.get<LeaseItem>(LEASE_PREFIX + id);
-    const before =
-      item === undefined ? absentSnapshot : stepper.at(grantedSnapshot, { ttlMs: item[1], dueMs: item[0] });
-    const { snapshot, effects } = stepper.step(before, event);
+  #applyEvent(id: string, event: LeaseEvent, term: number, newOwner?: string): LeaseEffect | undefined {
+    const effect = this.#step(id, this.#load(id, term), event);
+    if (effect?.type !== 'store') return effect;
+    const owner = event.type === 'grant' ? newOwner : this.findOwner(id);
+    storeLease(this.#items, id, buildLeaseItem(effect.dueMs, effect.ttlMs, term, owner));
+    this.#leadership?.dueLeases.onStored(id, effect.dueMs);
+    return effect;
+  }
+
+  #step(id: string, before: LeaseSnapshot, event: LeaseEvent): LeaseEffect | undefined {
+    const { snapshot, effects } = leaseStepper.step(before, event);
     if (this.#steps?.observed)
       emit(this.#steps, {
         actor: `lease ${id}`,
@@ -165,14 +219,30 @@ export class Leases {
         snapshot,
         effects,
       });
-    const [effect] = effects;
-    if (effect?.type === 'store') {
-      const owner = item === undefined ? newOwner : item[2];
-      storeLease(this.#items, id, buildLeaseItem(effect.dueMs, effect.ttlMs, owner));
-      const name = dueItemName(effect.dueMs, id);
-      if (name < this.#nextDueName) this.#nextDueName = name;
-    }
-    return effect;
+    return effects[0];
+  }
+
+  /**
+   * Returns the state of a lease in `term`. A lease of an earlier term gets its `term.ended` only here, so that an
+   * election costs the same with any number of leases.
+   */
+  #load(id: string, term: number | null, rememberedDueMs = 0): LeaseSnapshot {
+    const item = readLease(this.#items, id);
+    if (item === undefined) return absentSnapshot;
+    const [storedDueMs, ttlMs, leaseTerm] = item;
+    const held = leaseStepper.at(heldSnapshot, { ttlMs, dueMs: Math.max(storedDueMs, rememberedDueMs) });
+    if (leaseTerm === term) return held;
+    const { lastLoggedMs } = readTerm(this.#items, leaseTerm);
+    return leaseStepper.step(held, { type: 'term.ended', lastLoggedMs }).snapshot;
+  }
+
+  /** To a node that has stopped leading, every lease is one of an earlier term. */
+  #loadAsLeader(id: string): LeaseSnapshot {
+    return this.#load(id, this.leaderTerm, this.#findRememberedDueMs(id));
+  }
+
+  #findRememberedDueMs(id: string): number {
+    return this.#leadership?.dueMsById.get(id) ?? 0;
   }
 
   /** @param skipped the number of characters to leave out at the start of each name */
@@ -192,23 +262,4 @@ export class Leases {
       items.close();
     }
   }
-}
-
-/** Writes or deletes a lease, with its indexes. */
-function storeLease(items: StateItems, id: string, item: LeaseItem | undefined): void {
-  const before = items.get<LeaseItem>(LEASE_PREFIX + id);
-  items.set(LEASE_PREFIX + id, item);
-  if (before !== undefined) items.set(dueItemName(before[0], id), undefined);
-  if (item !== undefined) items.add(dueItemName(item[0], id), [0, null]);
-  const countChange = Number(item !== undefined) - Number(before !== undefined);
-  if (countChange !== 0)
-    items.set(LEASE_COUNT_ITEM, [0, countLeases(items) + countChange] satisfies CountItem);
-}
-
-function countLeases(items: StateItems): number {
-  return items.get<CountItem>(LEASE_COUNT_ITEM)?.[1] ?? 0;
-}
-
-function dueItemName(dueMs: number, id: string): string {
-  return `${DUE_PREFIX}${String(dueMs).padStart(TIME_DIGITS, '0')}/${id}`;
 }

@@ -1,4 +1,8 @@
-import type { LeaseOperation, RenewLeasesOperation } from '../../../../machines/operations.ts';
+import type {
+  KeepAliveOperation,
+  LeaseOperation,
+  RenewLeasesOperation,
+} from '../../../../machines/operations.ts';
 import { MAX_LEAD_MS } from '../../../replica/raft/keys/lease-clock.ts';
 import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
 import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
@@ -6,9 +10,12 @@ import type { Ports } from '../../../runtime/ports.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 
-const TICK_MS = 100;
-/** The leader logs the time of the lease clock when no other entry has carried it for so long. */
-const LOG_TIME_MS = MAX_LEAD_MS / 2;
+/** How often the leader looks for overdue leases. */
+export const TICK_MS = 100;
+/** The leader starts a round of reads when no majority has confirmed it for so long, so that the lease clock goes on. */
+const CONFIRM_MS = MAX_LEAD_MS / 2;
+/** While it has inherited leases, the leader logs the time whenever its term has grown by this share. */
+const UNLOGGED_SHARE = 1 / 10;
 /** Limits the burst when many leases run out together, so that clients' requests are still accepted. */
 export const MAX_OPEN_EXPIRIES = 500;
 /** A refused expiry is proposed again after this many ticks. */
@@ -16,7 +23,10 @@ const RETRY_TICKS = 20;
 /** Writes wait while a lease's keys are counted. After a refusal, one tick for so many keys leaves them most of the time. */
 const KEYS_PER_TICK = 500;
 
-type Propose = (op: LeaseOperation | RenewLeasesOperation, done: (response: StoreResponse) => void) => void;
+type Propose = (
+  op: LeaseOperation | RenewLeasesOperation | KeepAliveOperation,
+  done: (response: StoreResponse) => void,
+) => void;
 
 /** While this node leads, runs the lease clock and proposes the expiry of due leases. */
 export class LeaseTimer {
@@ -31,7 +41,7 @@ export class LeaseTimer {
   readonly #logged = new Set<string>();
   /** The time of the lease clock at which this leader has started to count. */
   #startMs = 0;
-  #isLoggingTime = false;
+  #isConfirmingTime = false;
   #ticks = 0;
   #isTicking = false;
 
@@ -55,8 +65,8 @@ export class LeaseTimer {
       const { leases } = state.keys;
       const { leader, term, settings } = raft.snapshot.context;
       if (leader !== settings.id || state.appliedTerm !== term || state.isRestoring)
-        return leases.clock.stop();
-      if (leases.clock.term !== term) {
+        return leases.stopAsLeader();
+      if (leases.leaderTerm !== term) {
         leases.startAsLeader(term, this.#ports.nowMs);
         this.#startMs = leases.clock.appliedMs;
       }
@@ -72,7 +82,7 @@ export class LeaseTimer {
     this.update();
     if (!this.#isTicking) return;
     this.#expireDue();
-    this.#logTime();
+    this.#confirmTime();
   }
 
   #expireDue(): void {
@@ -106,14 +116,23 @@ export class LeaseTimer {
     this.#failed.set(id, Math.max(this.#failed.get(id) ?? 0, this.#ticks + ticks));
   }
 
-  /** The intervals start short and then double, so that the clock also advances if leaders keep changing. */
-  #logTime(): void {
-    const { clock } = this.#replica.state.keys.leases;
-    const intervalMs = Math.min(LOG_TIME_MS, Math.max(1, clock.appliedMs - this.#startMs));
-    if (this.#isLoggingTime || clock.read() < clock.appliedMs + intervalMs) return;
-    this.#isLoggingTime = true;
-    this.#propose({ type: 'renew_leases', ids: [] }, () => {
-      this.#isLoggingTime = false;
+  /**
+   * Keeps the clock running. A round of reads is enough for that, but the next leader continues from the time in the
+   * log. That matters only to inherited leases, which would never end while leaders keep changing. The intervals between
+   * the entries grow with the term, so a term of a day adds about a hundred.
+   */
+  #confirmTime(): void {
+    if (this.#isConfirmingTime) return;
+    const { leases } = this.#replica.state.keys;
+    const { appliedMs, confirmedMs } = leases.clock;
+    const nowMs = leases.clock.read();
+    const needsEntry =
+      nowMs - appliedMs > UNLOGGED_SHARE * (appliedMs - this.#startMs) &&
+      leases.hasInherited(this.#replica.state.appliedTerm);
+    if (!needsEntry && nowMs < confirmedMs + CONFIRM_MS) return;
+    this.#isConfirmingTime = true;
+    this.#propose({ type: needsEntry ? 'renew_leases' : 'keep_alive', ids: [] }, () => {
+      this.#isConfirmingTime = false;
     });
   }
 }

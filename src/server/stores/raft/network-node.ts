@@ -434,6 +434,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   reaches(index: number, timeoutMs: number): Promise<boolean> {
     if (this.replica.state.revision >= index) return Promise.resolve(true);
+    this.replica.requestCommitIndex();
     return new Promise((resolve) => {
       const waiting = { index, resolve };
       this.#waiting.add(waiting);

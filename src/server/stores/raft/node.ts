@@ -32,6 +32,7 @@ import { ClockSkew } from './clock-skew.ts';
 import { LeaseTimer } from './lease-timer.ts';
 import { NodeActors } from './node-actors.ts';
 import { RaftActors } from './raft-actors.ts';
+import { renewLeases } from './renewals.ts';
 import type { NodeStatus } from './served-node.ts';
 import { StepDown } from './step-down.ts';
 
@@ -194,7 +195,12 @@ export class ClusterNode implements NodeCore {
     this.keys = replica.state.keys;
     for (const slicer of this.#slicers) slicer.pace(ports, options.sliceCost);
     this.actors = new NodeActors(types, replica.state.actorTables, this.#durable, this.#resets);
-    const leaseTimer = new LeaseTimer(replica, ports, (op, done) => this.ask(op, EXPIRY_BYTES, done), notify);
+    const leaseTimer = new LeaseTimer(
+      replica,
+      ports,
+      (op, done) => this.#submitOne(op, EXPIRY_BYTES, done),
+      notify,
+    );
     this.#restore = replica.state.restoreStatus;
     listen(streams.applied, ({ entries }) => {
       const [before, restore] = [this.#restore, replica.state.restoreStatus];
@@ -251,6 +257,12 @@ export class ClusterNode implements NodeCore {
 
   /** Submits an operation to the cluster. Calls `done` exactly once, with the outcome or an error. */
   ask(op: ClientOperation, bytes: number, done: (response: StoreResponse) => void): void {
+    if (op.type === 'renew_leases')
+      renewLeases(op.ids, (part, next) => this.#submitOne(part, bytes, next), done);
+    else this.#submitOne(op, bytes, done);
+  }
+
+  #submitOne(op: ClientOperation, bytes: number, done: (response: StoreResponse) => void): void {
     if (this.failure !== null) return done(this.#refusal());
     if (this.replica.state.isRestoring && !DURING_RESTORE.has(op.type))
       return done({ outcome: RESTORING_ERROR, index: null });

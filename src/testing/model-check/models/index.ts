@@ -1,5 +1,6 @@
 import type { Model } from '../model.ts';
 import { gossipModel } from './gossip.ts';
+import { leaseModel } from './lease.ts';
 import { OWNERSHIP_SEARCHES, ownershipModel } from './ownership.ts';
 import { createRaftSearch, RAFT_SEARCHES, raftModel } from './raft-searches.ts';
 import { requestsModel } from './requests.ts';
@@ -92,6 +93,17 @@ export const PROTOCOLS: readonly Protocol[] = [
       crashes: { usual: 1, most: 9, help: 'crashes of followers, which lose their memory' },
     },
     sessionModel as never,
+  ),
+  protocol(
+    'lease',
+    'a lease never ends early, although renewals stay out of the log',
+    {
+      renewals: { usual: 2, most: 9, help: 'client renewals' },
+      expirations: { usual: 1, most: 9, help: 'expiries that leaders append' },
+      elections: { usual: 2, most: 9, help: 'leader changes' },
+      ticks: { usual: 4, most: 9, help: 'ticks of time, each as long as the TTL' },
+    },
+    leaseModel as never,
   ),
   protocol(
     'gossip',

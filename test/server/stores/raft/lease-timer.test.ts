@@ -5,6 +5,7 @@ import { planRecovery } from '../../../../src/replica/raft/disaster-recovery.ts'
 import type { RaftReplica } from '../../../../src/replica/raft/raft-replica.ts';
 import { ReplicatedState } from '../../../../src/replica/raft/state-machine.ts';
 import { LeaseTimer, MAX_OPEN_EXPIRIES } from '../../../../src/server/stores/raft/lease-timer.ts';
+import { runToEnd } from '../../../../src/util/sliced.ts';
 import { SOAK } from '../../../support/more.ts';
 
 /** What becomes of a proposal. One that times out may still be applied. */
@@ -27,16 +28,27 @@ function startLeader(count = 1, decideFate = (): Fate => 'succeeds') {
     timer.update();
     return results;
   };
-  const stamp = (op: LeaseOperation | RenewLeasesOperation) => ({ ...op, nowMs: leases.clock.read() });
+  const stamp = (op: LeaseOperation | RenewLeasesOperation) => ({
+    ...op,
+    ...leases.createStamps(op, context.term),
+  });
   const timer: LeaseTimer = new LeaseTimer(
     { state, raft: { snapshot: { context } } } as RaftReplica,
     { nowMs: () => nowMs, timers: { set: (_name, _ms, fire) => timers.push(fire), clear() {} } },
     (op, done) => {
-      const stamped = { ...stamp(op), ...limits };
       const fate = decideFate();
       const fail = (code: typeof ERROR.timeout | typeof ERROR.temporarilyUnavailable) =>
         done({ outcome: { type: 'error', code, text: fate }, index: null });
       if (fate === 'is refused') return fail(ERROR.temporarilyUnavailable);
+      if (op.type === 'keep_alive') {
+        uncommitted.push(() => {
+          const outcome = fate === 'is lost' ? null : state.keys.read(op, 0);
+          if (fate === 'succeeds' && outcome !== null) done({ outcome, index: 0 });
+          else fail(ERROR.timeout);
+        });
+        return;
+      }
+      const stamped = { ...stamp(op), ...limits };
       uncommitted.push((isStamped) => {
         const results = fate === 'is lost' ? [] : apply(isStamped ? stamped : op);
         if (fate === 'succeeds') results.map(done);
@@ -62,7 +74,13 @@ function startLeader(count = 1, decideFate = (): Fate => 'succeeds') {
   };
   const grant = (id: string, ttlMs: number) => apply(stamp({ type: 'lease', action: 'grant', id, ttlMs }));
   for (let id = 1; id <= count; id += 1) grant(String(id), 5000);
-  return { state, timers, limits, notices, apply, grant, elect, pass };
+  /** Renews a lease as a node does, and returns where the renewal is kept. */
+  const renew = (id = '1') => {
+    if (leases.keepAlive([id])[0] !== null) return 'memory';
+    apply(stamp({ type: 'renew_leases', ids: [id] }));
+    return 'log';
+  };
+  return { state, timers, limits, notices, apply, grant, elect, pass, renew };
 }
 
 it.each([
@@ -109,7 +127,83 @@ it('a re-elected leader retries an expiry that was not committed before the elec
   pass(5000);
   pass(100, { commits: false });
   elect();
-  expect([pass(0), pass(1000)]).toEqual([1, 0]);
+  expect([pass(5000), pass(100)]).toEqual([1, 0]);
+});
+
+it('a lease that is kept alive adds one entry after an election, and ends a TTL after its last renewal', () => {
+  const { state, elect, pass, renew } = startLeader();
+  elect();
+  expect(renew()).toBe('log');
+  const { appliedIndex } = state;
+  for (let i = 0; i < 100; i += 1) expect([pass(4000), renew()]).toEqual([1, 'memory']);
+  expect(state.appliedIndex).toBe(appliedIndex);
+  pass(1000);
+  expect(state.keys.leases.measure('1')).toEqual({ ttlMs: 5000, remainingMs: 4000 });
+  expect([pass(4000), pass(100)]).toEqual([1, 0]);
+});
+
+it.each([300, 2000, 4000, 60_000])(
+  'renewals in memory count once if the leader then changes every %i ms',
+  (termMs) => {
+    const { apply, elect, pass, renew } = startLeader();
+    for (let i = 0; i < 10; i += 1) expect([pass(4000), renew()]).toEqual([1, 'memory']);
+    // This entry takes the time in the log far beyond the stored due time of the lease.
+    apply({ type: 'lease', action: 'revoke', id: '404', nowMs: 40_000 });
+    let lastedMs = 0;
+    for (; lastedMs < 60_000; lastedMs += 100) {
+      if (lastedMs % termMs === 0) elect();
+      if (pass(100) === 0) break;
+    }
+    expect(lastedMs).toBeGreaterThanOrEqual(5000);
+    expect(lastedMs).toBeLessThanOrEqual(5500);
+  },
+);
+
+it('a lease whose expiry is in the log is not renewed in memory', () => {
+  const { state, pass } = startLeader();
+  pass(5000);
+  pass(100, { commits: false });
+  expect([state.keys.leases.keepAlive(['1']), pass(100), state.keys.leases.keepAlive(['1'])]).toEqual([
+    [null],
+    0,
+    [0],
+  ]);
+});
+
+it('a lease that is granted again under the same id has none of its earlier renewals', () => {
+  const { apply, grant, pass, renew } = startLeader();
+  pass(1000);
+  renew();
+  apply({ type: 'lease', action: 'revoke', id: '1' });
+  grant('1', 2000);
+  expect([pass(2000), pass(100)]).toEqual([1, 0]);
+});
+
+it('a lease expires although its grant took longer than its TTL to be applied', () => {
+  const { state, apply, pass } = startLeader();
+  const grant = { type: 'lease', action: 'grant', id: '2', ttlMs: 2000, nowMs: 0 } as const;
+  pass(3000);
+  apply(grant);
+  expect([state.keys.leases.count, pass(100)]).toEqual([2, 1]);
+});
+
+it('an inherited lease that is never renewed adds few entries', () => {
+  const { state, elect, grant, pass } = startLeader(0);
+  grant('1', 1e9);
+  elect();
+  pass(3_600_000, { stepMs: 500 });
+  expect(state.appliedIndex).toBeLessThan(100);
+});
+
+it('the leader lists leases in the order in which they expire, and stores nothing for them afterwards', () => {
+  const { state, elect, pass, renew } = startLeader(3);
+  pass(1000);
+  renew('1');
+  expect(runToEnd(state.keys.leases.list(() => true)).names).toEqual(['2', '3', '1']);
+  elect();
+  renew('2');
+  pass(5100);
+  expect([...state.items.scan('lease')].map(([name]) => name)).toEqual(['lease-clock', 'lease-count']);
 });
 
 it('a short lease ends before a longer one that was granted earlier', () => {

@@ -1,10 +1,14 @@
 import { afterEach, expect, it, vi } from 'vitest';
+import type { leaseMachine } from '../../../../machines/keys/lease.machine.ts';
 import { KeyHistory } from '../../../../src/replica/raft/keys/history.ts';
 import { KeyRegisters } from '../../../../src/replica/raft/keys/key-registers.ts';
 import { KeyStore } from '../../../../src/replica/raft/keys/key-store.ts';
 import { LeaseClock } from '../../../../src/replica/raft/keys/lease-clock.ts';
+import { leaseStepper } from '../../../../src/replica/raft/keys/leases.ts';
 import { KeyWatches, type WatchSink } from '../../../../src/replica/raft/keys/watches.ts';
 import { StateItems } from '../../../../src/replica/raft/state-items.ts';
+import { createStepper } from '../../../../src/runtime/step.ts';
+import { EARLY_LEASES } from '../../../support/lease-mutants.ts';
 import { MORE, soakOnly } from '../../../support/more.ts';
 import { KeyRun } from './key-run.ts';
 
@@ -54,6 +58,14 @@ function plantInWatches(skipped: number, wrap: (sink: WatchSink) => WatchSink['s
   vi.spyOn(KeyWatches.prototype, 'open').mockImplementation(function (this: KeyWatches, range, after, sink) {
     return open.call(this, range, after + skipped, { ...sink, send: wrap(sink) });
   });
+}
+
+/** Makes all nodes run another version of the lease chart. */
+function plantLeaseChart(chart: typeof leaseMachine): void {
+  const { step, machine } = createStepper(chart);
+  vi.spyOn(leaseStepper, 'step').mockImplementation(({ value, context }, event) =>
+    step(machine.resolveState({ value, context }), event),
+  );
 }
 
 const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): void }[] = [
@@ -129,10 +141,15 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
     bug: 'the lease clock runs too fast',
     problem: 'ended early',
     plant: () =>
-      vi.spyOn(LeaseClock.prototype, 'start').mockImplementation(function (this: LeaseClock, term, nowMs) {
-        start.call(this, term, () => 1.3 * nowMs());
+      vi.spyOn(LeaseClock.prototype, 'start').mockImplementation(function (this: LeaseClock, nowMs) {
+        start.call(this, () => 1.3 * nowMs());
       }),
   },
+  ...Object.entries(EARLY_LEASES).map(([bug, createChart]) => ({
+    bug,
+    problem: 'ended early',
+    plant: () => plantLeaseChart(createChart()),
+  })),
 ];
 
 it.each(BUGS)('the checkers detect it if $bug', async ({ problem, plant }) => {

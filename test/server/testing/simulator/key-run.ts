@@ -17,6 +17,7 @@ import type { Timers } from '../../../../src/runtime/ports.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { awaitReadable } from '../../../../src/server/routes/raft-requests.ts';
+import { TICK_MS as LEASE_TICK_MS } from '../../../../src/server/stores/raft/lease-timer.ts';
 import type { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
 import { simulatedCore } from '../../../../src/server/testing/simulator/actor-run.ts';
 import { HttpError } from '../../../../src/server/util/http-error.ts';
@@ -161,6 +162,11 @@ export class KeyRun extends LogRun {
     host.start();
   }
 
+  #transferLeadership(): void {
+    const leader = this.cluster.hosts.find((host) => host.isRunning && host.leads);
+    if (this.#isActive) leader?.transferLeadership(this.#pickHost().name);
+  }
+
   /** Appends to some lists and reads the others, on condition that the former have not changed since it read them. */
   async #append(): Promise<void> {
     const found = this.#readLocally(this.#pickHost(), transactionOf(...LISTS.map(get)));
@@ -230,7 +236,7 @@ export class KeyRun extends LogRun {
     const ttlMs = this.#random.pick([200, 500, 1200]);
     const lease: HeldLease = { id, lastsUntilMs: 0, revokedMs: null, expiredMs: null, lock: null };
     this.#leases.push(lease);
-    for (let round = 0; round < 3 && this.#isActive; round += 1) {
+    for (let round = 0; round < 12 && this.#isActive; round += 1) {
       const sentMs = this.schedule.nowMs;
       const answer = await this.#ask(
         round === 0 ? { type: 'lease', action: 'grant', id, ttlMs } : { type: 'renew_leases', ids: [id] },
@@ -240,8 +246,13 @@ export class KeyRun extends LogRun {
         return;
       lease.lastsUntilMs = sentMs + ttlMs;
       if (round === 0) void this.#attempt(this.#acquire(lease));
-      if (lease.lock !== null && this.#random.chance(0.5)) break;
-      await this.#sleep(1.3 * ttlMs);
+      if (lease.lock !== null && this.#random.chance(0.15)) break;
+      // A leader may repeat an expiry long after a renewal has overtaken it.
+      if (this.#random.chance(0.4)) void this.#ask({ type: 'lease', action: 'expire', id });
+      // Most renewals are in time, and stay in the leader's memory. The others race with the expiry, also of a new leader.
+      const isLate = this.#random.chance(0.25);
+      if (isLate && round > 1 && this.#random.chance(0.6)) this.#transferLeadership();
+      await (isLate ? this.#sleep(ttlMs + LEASE_TICK_MS, ttlMs) : this.#sleep(0.7 * ttlMs, 0.2 * ttlMs));
     }
     if (this.#random.chance(0.4) || !this.#isActive) return;
     lease.revokedMs = this.schedule.nowMs;
@@ -374,8 +385,8 @@ export class KeyRun extends LogRun {
     });
   }
 
-  #sleep(maxMs: number): Promise<void> {
-    return new Promise((resolve) => this.#resumeAfter(this.#random.between(1, maxMs), resolve));
+  #sleep(maxMs: number, minMs = 1): Promise<void> {
+    return new Promise((resolve) => this.#resumeAfter(this.#random.between(minMs, maxMs), resolve));
   }
 
   #resumeAfter(delayMs: number, resolve: () => void): void {
