@@ -40,6 +40,7 @@ and openssl.
 const PORTS = ['none', 'http', 'https', 'hook', 'peer', 'etcd', 'open-etcd'] as const;
 type Port = (typeof PORTS)[number];
 const IDS = ['n1', 'n2', 'n3'];
+const CLIENTS = 100;
 const TOKEN = newToken();
 const pathOf = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 const usesTls = (port: Port) => port === 'https' || port === 'peer' || port === 'etcd';
@@ -79,21 +80,39 @@ function protect(port: Port, directory: string): string[] {
 /** Returns a function that sends one request with the token. It resolves to the body, and rejects unless that has 200. */
 function createClient(port: Port, keepAlive: boolean) {
   const agent = usesTls(port)
-    ? new TlsAgent({ keepAlive, rejectUnauthorized: false })
-    : new Agent({ keepAlive });
+    ? new TlsAgent({ keepAlive, scheduling: 'fifo', rejectUnauthorized: false })
+    : new Agent({ keepAlive, scheduling: 'fifo' });
   const headers = { authorization: `Bearer ${TOKEN}` };
   return async (url: string, body?: string) => {
     const sent = request(usesTls(port) ? url.replace('http', 'https') : url, {
       agent,
       headers,
       method: body === undefined ? 'GET' : 'PUT',
-      signal: AbortSignal.timeout(30_000),
+      signal: AbortSignal.timeout(60_000),
     });
     const [response] = await once(sent.on('error', () => {}).end(body), 'response');
     const received = await text(response);
     if (response.statusCode !== 200) throw new Error(`${response.statusCode} ${received}`);
     return received;
   };
+}
+
+async function writeKeys(
+  ask: ReturnType<typeof createClient>,
+  url: string,
+  seconds: number,
+  perSecond: number,
+) {
+  const clients = Array.from({ length: CLIENTS }, (_, key) => async () => {
+    try {
+      await ask(`${url}/kv/${key}`, '1');
+      return true;
+    } catch (error) {
+      process.stderr.write(`a write has failed: ${(error as Error).message}\n`);
+      return false;
+    }
+  });
+  return openLoop(clients, 1000 * seconds, perSecond);
 }
 
 function readPeakMb(pid: number | undefined): number {
@@ -126,29 +145,32 @@ async function measure(port: Port, seconds: number) {
       hasGrpc: port === 'open-etcd',
       paths: port.endsWith('etcd') ? ['/v3/kv/range'] : ['/health', '/actors/note/a', '/txn', '/nothing'],
     };
+    // Opens the connections that are kept alive.
+    await Promise.all(Array.from({ length: CLIENTS }, () => ask(`${url}/health`)));
     const startMb = readPeakMb(cluster.pid(leader));
     const args = [...process.execArgv, pathOf('flood/attackers.ts'), JSON.stringify(flood)];
-    const attackers = port === 'none' ? null : spawn(process.execPath, args, { stdio: 'inherit' });
-    let writes = 0;
-    const write = () => {
-      writes += 1;
-      return (writes % 10 === 0 ? askAnew : ask)(`${url}/kv/${writes % 100}`, '1').then(
-        () => true,
-        (error) => {
-          process.stderr.write(`a write has failed: ${error.message}\n`);
-          return false;
-        },
-      );
-    };
-    const load = await openLoop(Array(100).fill(write), 1000 * seconds, 100).finally(() =>
-      attackers?.kill('SIGKILL'),
-    );
+    const attackers =
+      port === 'none' ? null : spawn(process.execPath, args, { stdio: ['pipe', 'inherit', 'inherit'] });
+    const [load, anew] = await Promise.all([
+      writeKeys(ask, url, seconds, 90),
+      writeKeys(askAnew, url, seconds, 10),
+    ]).finally(() => attackers?.kill('SIGKILL'));
+    const [completed, failed] = [load.completed + anew.completed, load.failed + anew.failed];
     if (attackers?.exitCode != null) throw new Error('the flood has ended early');
     if (cluster.hasEnded(leader))
       throw new Error(`${leader} has ended: ${cluster.output(leader).slice(-2000)}`);
     const keptLeadership = JSON.parse(await ask(`${url}/health`)).term === term;
-    if (load.failed > 0 || !keptLeadership) process.exitCode = 1;
-    return { port, ...load, keptLeadership, startMb, peakMb: readPeakMb(cluster.pid(leader)) };
+    if (failed > 0 || !keptLeadership) process.exitCode = 1;
+    return {
+      port,
+      ...load,
+      completed,
+      failed,
+      connectingP99Ms: anew.p99Ms,
+      keptLeadership,
+      startMb,
+      peakMb: readPeakMb(cluster.pid(leader)),
+    };
   } finally {
     await cluster.end();
   }
@@ -172,6 +194,7 @@ function tableOf(rows: readonly Row[]): string {
     ['failed', ({ failed }) => String(failed)],
     ['p50, ms', ({ p50Ms }) => p50Ms.toFixed(1)],
     ['p99, ms', ({ p99Ms }) => p99Ms.toFixed(1)],
+    ['p99 on a new connection', ({ connectingP99Ms }) => connectingP99Ms.toFixed(1)],
     ['same leader', ({ keptLeadership }) => (keptLeadership ? 'yes' : 'no')],
     ['MB before', ({ startMb }) => String(startMb)],
     ['peak MB', ({ peakMb }) => String(peakMb)],

@@ -1,4 +1,4 @@
-// The clients without credentials of `npm run bench -- flood`. They run in a process of their own, until it is killed.
+// The clients without credentials of `npm run bench -- flood`. They run in a process of their own, until its input ends.
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -19,6 +19,7 @@ const PAUSE_MS = 100;
 const HOST = '127.0.0.1';
 
 const { port, usesTls, hasGrpc, paths } = taskOf<Flood>();
+process.stdin.resume().on('end', () => process.exit());
 const openTcp = () => connect(port, HOST);
 const open = () => (usesTls ? connectTls({ host: HOST, port, rejectUnauthorized: false }) : openTcp());
 const head = (line: string, ...headers: string[]) =>

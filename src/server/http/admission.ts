@@ -23,6 +23,7 @@ const PARSED_BYTES = { character: 3, value: 48 } as const;
 /** Call this before any other hook or route is added. */
 export function addAdmission(app: FastifyInstance, responses: OpenResponses): void {
   const turns = new Turns();
+  app.server.on('connection', () => turns.countConnection());
   app.addHook('onRequest', ({ raw }, reply, done) => {
     const proceed = () => {
       // Node.js still dispatches buffered requests after their connection has closed.
