@@ -332,7 +332,9 @@ function createApp(limits: Limits, credentials: Live<NodeCredentials>): FastifyI
     // No route has a JSON schema, so skip Fastify's schema compilers, which take 60 ms to load.
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     clientErrorHandler: refuseConnection,
-    frameworkErrors: (error: FastifyError, _request: FastifyRequest, reply: FastifyReply) => {
+    frameworkErrors: (error: FastifyError, { headers }: FastifyRequest, reply: FastifyReply) => {
+      // No hook runs for a malformed URL, so Node.js would discard a body of any size.
+      if (headers['content-length'] ?? headers['transfer-encoding']) reply.header('connection', 'close');
       send(reply, malformed(error.message));
     },
   } as const;

@@ -164,9 +164,12 @@ it('a node stops parsing a long pipeline without a token', async () => {
   expect(parsed).toBe(33);
 });
 
-it('a node closes a connection that goes on sending a refused body', async () => {
-  const socket = send((await start({})).url, head('POST /health', 100 * MB));
-  expect(await socket.status).toBe(405);
+it.each([
+  ['POST /health', 405],
+  ['PUT /kv/%zz', 400],
+])('a node closes a connection that goes on sending the body of %s', async (line, status) => {
+  const socket = send((await start({})).url, head(line, 100 * MB));
+  expect(await socket.status).toBe(status);
   socket.write(Buffer.alloc(20 * MB));
   await expect.poll(() => socket.closed, PATIENCE).toBe(true);
 });

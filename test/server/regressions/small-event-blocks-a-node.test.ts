@@ -4,6 +4,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { assign, createMachine, setup } from 'xstate';
 import { z } from 'zod';
 import { MAX_NUMERIC_KEYS, RICH_JSON, revive } from '../../../src/client/wire/rich-json.ts';
+import { reviveBody } from '../../../src/server/actors/model/bodies.ts';
 import { Codec } from '../../../src/server/actors/model/values.ts';
 import type { Authorize } from '../../../src/server/index.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -81,6 +82,17 @@ it.each(['Set', 'Map'])('limits the numbers among the keys of a %s, but not the 
   expect(await send(MAX_NUMERIC_KEYS, Number)).toBe(200);
   expect(await send(MAX_NUMERIC_KEYS + 1, Number)).toBe(400);
   expect(await send(5 * MAX_NUMERIC_KEYS, String)).toBe(200);
+});
+
+it('captures no stack for the errors of a request', () => {
+  const { error } = reviveBody({ error: { message: 'no' }, $types: [['Error', 'error']] }, false) as {
+    error: Error;
+  };
+  expect([error.message, error.stack, new Error().stack]).toEqual([
+    'no',
+    expect.not.stringContaining(' at '),
+    expect.stringContaining(' at '),
+  ]);
 });
 
 it('examines a value once, however often `$types` names it', () => {

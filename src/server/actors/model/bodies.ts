@@ -35,7 +35,7 @@ export function parseBody(body: unknown): Json {
 export function reviveBody(body: unknown, mayBeExport: boolean): unknown {
   // An export has its rich values a second time, and the import restores those that are skipped here.
   const isExport = mayBeExport && Object(body).snapshot?.actorum?.values !== undefined;
-  return revive(body, (entry) => {
+  const onFault = (entry: unknown) => {
     if (isExport) return;
     const limits =
       'clients cannot send a RegExp, a BigInt of over 1000 digits, a URL with a host of 400 characters, ' +
@@ -43,5 +43,13 @@ export function reviveBody(body: unknown, mayBeExport: boolean): unknown {
     throw malformed(
       `$types has ${JSON.stringify(entry).slice(0, 200)}, which does not fit the body or the limits: ${limits}`,
     );
-  });
+  };
+  // A body can name 40,000 errors. Capturing their stacks is slow, and would show only this function.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  try {
+    return revive(body, onFault);
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
+  }
 }
