@@ -13,8 +13,11 @@ import {
   takeUntil,
   tap,
 } from 'rxjs';
+import type { ActorSummary } from '../../../machines/durable/changes.ts';
+import type { JsonText } from '../../../machines/json.ts';
 import { unlessCorrupt } from '../../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../../runtime/ports.ts';
+import { isSameSummary } from '../../wire/stored-actors.ts';
 import type { ChangeSink } from '../actors/actor-service.ts';
 import { ChangeHistory, type RecordedChange } from '../stores/raft/change-history.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
@@ -90,7 +93,7 @@ export class ChangeStreams {
   /**
    * Maps each watched key to a subject that emits its changes, so that a change reaches only the streams for its key.
    */
-  readonly #changesByKey = new Map<string, Subject<RecordedChange>>();
+  readonly #changesByKey = new Map<string, Subject<NewChange>>();
   readonly #keepAlives = new Subject<void>();
   /** Emits to end all open streams. */
   readonly #ends = new Subject<void>();
@@ -103,10 +106,7 @@ export class ChangeStreams {
     this.#subscription = node.actors.changes.subscribe((change) => {
       if (change === null) return this.#restart();
       const entry = this.#history.add(change);
-      if (this.#size === 0) return;
-      // Read the value once for all streams, because each read may build it again.
-      const recorded = { index: entry.index, key: entry.key, value: entry.value };
-      this.#changesByKey.get(change.key)?.next(recorded);
+      this.#changesByKey.get(change.key)?.next(shareChange(entry, change.summary));
     });
     // Keep-alives let both sides detect dead connections.
     const contact = observeContact(node, options.timers, 'keep actors alive', options.keepAliveMs);
@@ -174,11 +174,28 @@ export class ChangeStreams {
     this.#ends.next();
   }
 
-  #observeChanges(key: string): Observable<RecordedChange> {
+  #observeChanges(key: string): Observable<NewChange> {
     const changes = this.#changesByKey.get(key) ?? new Subject();
     this.#changesByKey.set(key, changes);
     return changes.pipe(finalize(() => changes.observed || this.#changesByKey.delete(key)));
   }
+}
+
+/** A change that has just been committed. A deletion has no summary. */
+type NewChange = RecordedChange & { readonly summary: ActorSummary | undefined };
+
+/** Each read of an entry's value may build it again. The result builds it once for all streams, and only on demand. */
+function shareChange(entry: RecordedChange, summary: NewChange['summary']): NewChange {
+  let value: JsonText | undefined;
+  return {
+    index: entry.index,
+    key: entry.key,
+    summary,
+    get value() {
+      value ??= entry.value;
+      return value;
+    },
+  };
 }
 
 class ChangeStream {
@@ -190,6 +207,8 @@ class ChangeStream {
   #index: number;
   /** True while the response buffer is full and the stream is waiting for `drain`. */
   #isBehind = false;
+  /** The summary of the latest change that was sent, if it is known. */
+  #summary: NewChange['summary'];
 
   constructor(
     response: ChangeSink,
@@ -215,8 +234,12 @@ class ChangeStream {
   }
 
   /** Sends a new change, unless the stream is waiting for `drain`. */
-  offer(change: RecordedChange): void {
-    if (!this.#isBehind && change.index > this.#index) this.#send(change);
+  offer(change: NewChange): void {
+    const { index, summary } = change;
+    if (this.#isBehind || index <= this.#index) return;
+    const keepsState = summary !== undefined && isSameSummary(this.#summary, summary);
+    if (keepsState && this.#response.needsOnlyStates) this.#index = index;
+    else this.#send(change, summary);
   }
 
   keepAlive(): void {
@@ -246,8 +269,9 @@ class ChangeStream {
     }
   }
 
-  #send(change: RecordedChange): void {
+  #send(change: RecordedChange, summary?: ActorSummary): void {
     this.#index = change.index;
+    this.#summary = summary;
     this.#isBehind = !this.#response.change(change.index, change.value);
   }
 }

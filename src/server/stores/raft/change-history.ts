@@ -1,3 +1,4 @@
+import type { ActorSummary } from '../../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../../machines/json.ts';
 
 /** A committed step or deletion of the actor with the name `key`. */
@@ -6,6 +7,8 @@ export type Change = {
   readonly index: number;
   /** The snapshot that its streams get. */
   readonly text: JsonText | DeferredText;
+  /** Undefined for a deletion. */
+  readonly summary?: ActorSummary | undefined;
 };
 
 /** A long text that is built only when a stream needs it. `length` also covers what it holds until then. */

@@ -210,7 +210,7 @@ function formatChange({ name, row, viewDelta, emitted = '[]' }: AppliedChange, i
     viewDelta === undefined
       ? responseText(index, view, emitted)
       : deferResponse(index, viewDelta, view.length, emitted);
-  return { key: name, index, text };
+  return { key: name, index, text, summary: row?.summary };
 }
 
 /** Streams buffer every step, and few are read. So the buffer shares the base instead of holding a copy of the view. */
