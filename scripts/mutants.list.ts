@@ -659,6 +659,22 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/regressions/each-turn-writes-the-whole-conversation.test.ts',
     title: 'a call of a suspended actor',
   },
+  {
+    name: 'a new shared object shifts the labels of the others',
+    file: 'src/server/actors/model/value-writer.ts',
+    search: 'const label = earlier?.get(object);',
+    replace: 'const label = undefined as number | undefined;',
+    test: 'test/server/actors/model/tagged-json.property.test.ts',
+    title: 'changes the labels',
+  },
+  {
+    name: 'a shared object is copied if its first place is plain JSON',
+    file: 'src/server/actors/model/value-graph.ts',
+    search: 'this.#requireTags(value);\n      this.#requireTags(holder);',
+    replace: 'this.#requireTags(holder);',
+    test: 'test/server/actors/model/tagged-json.property.test.ts',
+    title: 'any graph of values',
+  },
   // A read on PostgreSQL needs a lease.
   {
     name: 'worker reads without a lease',

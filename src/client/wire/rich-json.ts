@@ -40,7 +40,8 @@ function hideBuffers(container: object): object {
   return Object.fromEntries(Object.entries(container).map(([name, field]) => [name, hideBuffer(field)]));
 }
 
-function kindOf(value: unknown, keepsUndefined: boolean): string | undefined {
+/** Returns the name that `$types` has for a value, or undefined if it lists none. */
+export function kindOf(value: unknown, keepsUndefined: boolean): string | undefined {
   if (isBinary(value)) return value instanceof BufferView ? 'Buffer' : binaryKindOf(value);
   if (typeof value === 'object') return KINDS.find(([, of]) => value instanceof of)?.[0];
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
@@ -94,8 +95,8 @@ export function plainText(
   onLoss?: (what: string, path: readonly string[]) => void,
   repeats = new Repeats(),
 ): JsonText {
-  /** The objects from the root to the current one: each as it was given, and as it is written. */
-  const outer: (readonly [given: object, written: object, name: string, isRepeated: boolean])[] = [];
+  /** The objects from the root to the current one: each after its `toJSON`, as it is written, and as it was. */
+  const outer: (readonly [given: object, written: object, name: string, isRepeated: boolean, object])[] = [];
   const pathOf = (name: string) => [...root, ...[...outer.map((one) => one[2]), name].slice(1)];
   const text = JSON.stringify(hideBuffer(value), function (this: Fields, name, json: unknown) {
     const original = this[name];
@@ -120,7 +121,9 @@ export function plainText(
     }
     if (typeof given === 'bigint' || given instanceof RegExp) return String(given);
     if (typeof given !== 'object' || given === null) return given;
-    if (outer.some(([one]) => one === given)) {
+    // `toJSON` may return a new object each time.
+    const identity = original as object;
+    if (outer.some((one) => one[0] === given || one[4] === identity)) {
       onLoss?.('a circular reference', pathOf(name));
       return null;
     }
@@ -136,9 +139,7 @@ export function plainText(
             }
           : given;
     const written = hideBuffers(container);
-    // `toJSON` may return a new object each time.
-    const identity = original as object;
-    outer.push([given, written, name, outer.at(-1)?.[3] || repeats.seen.has(identity)]);
+    outer.push([given, written, name, outer.at(-1)?.[3] || repeats.seen.has(identity), identity]);
     repeats.seen.add(identity);
     return written;
   });

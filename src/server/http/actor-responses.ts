@@ -12,6 +12,7 @@ import type { ActorView } from '../../../machines/operations.ts';
 import { plainText, revive, richText } from '../../client/wire/rich-json.ts';
 import { isFields } from '../../wire/values.ts';
 import { CLUSTER_META, listEventTypes } from '../actors/model/actor-types.ts';
+import { toRichJson } from '../actors/model/tagged-json.ts';
 import { resolveNodes } from '../actors/model/xstate-internals.ts';
 import type { Limit } from './authorization.ts';
 
@@ -38,8 +39,8 @@ export function formatSnapshot(
   view?: JsonText,
   hasAccepts = false,
 ): JsonText {
-  const shown = limit === null ? text : limitSnapshot(text, limit);
-  if (machine === null) return withoutTypes(shown);
+  if (machine === null) return withoutTypes(limit === null ? text : limitSnapshot(text, limit));
+  const shown = limit === null ? toRichJson(text) : limitSnapshot(text, limit);
   const { value, status } = parseHead(view ?? text);
   const state = describeState(machine, value);
   return jsonObject(shown, state.fields, {
@@ -53,7 +54,8 @@ export type Head = Pick<ActorView, 'value' | 'status'>;
 /** Reads the state value and the status from the JSON of a snapshot, and avoids parsing the context that follows them. */
 export function parseHead(text: string): Head {
   // A nested field of that name leaves a brace open. Then the short text is invalid, and the whole one is parsed.
-  const head = parseJson(`${text.slice(0, text.indexOf(',"context":'))}}`) ?? JSON.parse(text);
+  const start = withoutTypes(text.slice(0, text.indexOf(',"context":')));
+  const head = parseJson(`${start}}`) ?? JSON.parse(withoutTypes(text));
   return { value: head.value, status: head.status };
 }
 
@@ -100,7 +102,7 @@ const PUBLIC_FIELDS = ['index', 'time', 'cause', 'ignored', 'value', 'status', '
 const HIDDEN_ERROR = 'the actor is suspended';
 
 function limitSnapshot(text: JsonText, { context, show }: Limit): JsonText {
-  const all = revive(JSON.parse(text));
+  const all = revive(JSON.parse(toRichJson(text)));
   const hasDetails = show.includes('details');
   const shown = hasDetails
     ? { ...all }

@@ -13,6 +13,7 @@ import type { MachineOf, Machines } from '../../client/wire/machine-types.ts';
 import { revive, richText } from '../../client/wire/rich-json.ts';
 import { isFields } from '../../wire/values.ts';
 import { decodeField, type ValueText } from '../actors/model/bodies.ts';
+import { toRichJson } from '../actors/model/tagged-json.ts';
 import { type Codec, describeError } from '../actors/model/values.ts';
 import { HttpError } from '../util/http-error.ts';
 
@@ -287,7 +288,7 @@ function decodeQuestion(
 }
 
 function parseSnapshot(text: string): AuthorizedSnapshot {
-  const { value, status, context } = revive(JSON.parse(text));
+  const { value, status, context } = revive(JSON.parse(toRichJson(text)));
   return { value, status, context };
 }
 

@@ -1,6 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { encodeRow } from '../../../machines/durable/encoding.ts';
 import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/durable/requests.ts';
+import type { JsonText } from '../../../machines/json.ts';
 import { toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../client/wire/actor-lists.ts';
@@ -10,6 +11,7 @@ import { isFields } from '../../wire/values.ts';
 import type { ActorFilter, FoundActor } from '../actors/actor-service.ts';
 import { parseBody, reviveBody, type ValueText } from '../actors/model/bodies.ts';
 import { nameOf } from '../actors/model/record.ts';
+import { toRichJson } from '../actors/model/tagged-json.ts';
 import { MAX_IMPORT_BYTES } from '../actors/step/export.ts';
 import { formatHistoryItem } from '../actors/step/history.ts';
 import { isCurrent } from '../actors/step/step.ts';
@@ -270,6 +272,9 @@ async function exportOne(
   return text;
 }
 
+/** A page ends after this many characters. With `$types`, its steps can be far longer than they are in the store. */
+const MAX_HISTORY_LENGTH = 8_000_000;
+
 async function history(caller: Caller, request: FastifyRequest, reply: FastifyReply): Promise<string> {
   const { actor, id } = parseTarget(request, 'history');
   const after = parseIndex(parseQuery(request, QUERIES.history).after, 'after') ?? 0;
@@ -279,13 +284,17 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
   const { items, hasMore, index, isTruncated } = found;
   // Authorize each step separately, because the actor may have belonged to another user at the time of that step.
-  const shown = await Promise.all(
-    items.map(({ index: at, step }) =>
-      unlessForbidden(permission.show({ text: formatHistoryItem(at, step), view: step.view })),
-    ),
-  );
-  const texts = shown.filter((text) => text !== null);
-  return formatPage(reply, texts, hasMore ? items.at(-1)?.index : null, index, { truncated: isTruncated });
+  const shown: Promise<JsonText | null>[] = [];
+  let length = 0;
+  for (const { index: at, step } of items) {
+    if (length > MAX_HISTORY_LENGTH) break;
+    const text = toRichJson(formatHistoryItem(at, step));
+    length += text.length;
+    shown.push(unlessForbidden(permission.show({ text, view: step.view })));
+  }
+  const texts = (await Promise.all(shown)).filter((text) => text !== null);
+  const next = hasMore || shown.length < items.length ? items[shown.length - 1]?.index : null;
+  return formatPage(reply, texts, next, index, { truncated: isTruncated });
 }
 
 /**

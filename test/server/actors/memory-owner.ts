@@ -14,6 +14,7 @@ import { InProcessExecutor, launchInProcess } from '../../../src/server/actors/e
 import { NO_SANDBOX, type RunnerHost } from '../../../src/server/actors/executor/ports.ts';
 import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 import { splitName } from '../../../src/server/actors/model/record.ts';
+import { toRichJson } from '../../../src/server/actors/model/tagged-json.ts';
 import { Owner } from '../../../src/server/actors/owner/owner.ts';
 import type { OwnerHost } from '../../../src/server/actors/owner/ports.ts';
 import type { ActorStore, Loaded } from '../../../src/server/actors/owner/store.ts';
@@ -169,7 +170,7 @@ export class MemoryOwner {
   /** What a read shows; null for an actor that does not exist. */
   readActor(name: string): ActorView | null {
     const row = this.rows.get(name)?.[1];
-    return row === undefined ? null : JSON.parse(show(this.types, name, row, STILL).row.view);
+    return row === undefined ? null : JSON.parse(toRichJson(show(this.types, name, row, STILL).row.view));
   }
 
   #own(machines: readonly AnyStateMachine[]): void {
@@ -344,6 +345,6 @@ export function tickingClock(tickMs: () => number): () => number {
 
 function answerOf(outcome: Outcome, index: number): Answer {
   if (outcome.type === 'send_ok')
-    return { index, ...JSON.parse(outcome.view), emitted: JSON.parse(outcome.emitted) };
+    return { index, ...JSON.parse(toRichJson(outcome.view)), emitted: JSON.parse(outcome.emitted) };
   return outcome.type === 'error' ? { index, code: outcome.code, text: outcome.text } : { index };
 }

@@ -1,13 +1,12 @@
 // An agent passes its messages to each call of its model. That input was a second copy in the row, and PostgreSQL got
 // the whole row with each step, so a conversation wrote quadratically. The conformance suite repeats this file.
 import { randomBytes } from 'node:crypto';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromPromise, raise, sendTo } from 'xstate';
-import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
-import { Writes } from '../../../src/server/stores/postgres/rows.ts';
 import { SOAK } from '../../support/more.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
-import { onPostgres, ownNodes } from '../own-nodes.ts';
+import { ownNodes } from '../own-nodes.ts';
+import { countWrites } from '../support/count-writes.ts';
 
 ignoreStalls();
 
@@ -54,19 +53,6 @@ function nest(agent: AnyStateMachine): AnyStateMachine {
   const forward = sendTo('agent', ({ event }: Any) => event);
   const on = { NEXT: { actions: forward }, EDIT: { actions: forward }, CLEAR: { actions: forward } };
   return createMachine({ invoke: { id: 'agent', src: 'agent' }, on } as Any, { actors: { agent } });
-}
-
-/** Returns a function that counts the characters which the store has got since its last call. */
-function countWrites(): () => number {
-  const lists = vi.spyOn(Writes.prototype, 'lists');
-  const apply = vi.spyOn(ActorTables.prototype, 'apply');
-  onTestFinished(() => void vi.restoreAllMocks());
-  return () => {
-    const written = onPostgres() ? lists.mock.results : apply.mock.calls;
-    const { length } = JSON.stringify(written);
-    vi.clearAllMocks();
-    return length;
-  };
 }
 
 const AGENTS = [

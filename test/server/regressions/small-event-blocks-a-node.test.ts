@@ -23,7 +23,6 @@ const note = createMachine({
   context: {},
   on: {
     NOTE: { actions: () => {} },
-    KEEP: { actions: assign(({ event }) => ({ [event.name]: event.list })) },
     DATES: {
       actions: assign(({ event }) => ({
         map: new Map([[1, { [event.name]: event.list.map(() => new Date(0)) }]]),
@@ -50,19 +49,19 @@ it.each([
   ['PUT /actors/note/a', `{"input":{${FIELDS}}}`],
   ['PUT /actors/note/a', `{"snapshot":{${FIELDS}}}`],
   ['POST /actors/note/a/replace', `{"context":{${FIELDS}}}`],
-])('%s encodes nothing before the hook allows it, and then stops at the limit', async (line, body) => {
+])('%s encodes nothing before the hook allows it, and then a short text', async (line, body) => {
   const ask = await start();
   const encode = vi.spyOn(Codec.prototype, 'encode');
   onTestFinished(() => encode.mockRestore());
   expect((await ask(null, line, body)).status).toBe(401);
   expect(encode).not.toHaveBeenCalled();
-  const { status, body: error } = await ask('ann', line, body);
-  expect([status, error.text]).toEqual([413, expect.stringContaining('shorter field names')]);
+  await ask('ann', line, body);
+  expect(encode.mock.results[0]?.value.length).toBeLessThan(2 * body.length);
 });
 
-it.each(['KEEP', 'DATES'])('stops at the limit if the machine builds such a value for %s', async (type) => {
+it('stops at the limit if `$types` would repeat the name for the values that the machine builds', async () => {
   const ask = await start();
-  const body = `{"type":"${type}","name":"${NAME}","list":${ZEROS}}`;
+  const body = `{"type":"DATES","name":"${NAME}","list":${ZEROS}}`;
   expect((await ask('ann', 'POST /actors/note/a', body)).body.text).toContain('shorter field names');
 });
 

@@ -14,7 +14,7 @@ export type DataSource = { readonly view: string; readonly index: Pick<ChildInde
 /** Shorter data is stored whole. */
 const MIN_SHARED_LENGTH = 2000;
 /** Each step that changes a parent compares it with these children again, so their number and length are limited. */
-const MAX_SHARED = { children: 32, characters: 16_000_000 } as const;
+export const MAX_SHARED = { children: 32, characters: 16_000_000 } as const;
 
 export function sharesData({ data }: ChildRecord): boolean {
   return typeof data !== 'string';

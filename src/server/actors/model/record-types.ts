@@ -1,7 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { TextDelta } from '../../../../machines/durable/changes.ts';
 import type { Json } from '../../../../machines/json.ts';
-import type { Patches } from './patches.ts';
 
 /** The records in the `details` of an actor's row. `details.ts` encodes them, and `record.ts` builds and reads rows. */
 
@@ -155,8 +154,6 @@ export type Details = MachineRecord & {
   /** The stack trace of the error that caused the suspension. */
   readonly stack?: string;
   readonly isPaused?: true;
-  /** What the view and `events` lack to restore the `RootData` exactly. */
-  readonly patches?: Patches | undefined;
-  /** The plain JSON of the root's `DelayedEvents`. */
+  /** The root's `DelayedEvents`. Like the view, whose objects they can share, they are tagged JSON or plain JSON. */
   readonly events?: string | undefined;
 };

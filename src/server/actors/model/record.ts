@@ -2,12 +2,11 @@ import type { ActorRow, ActorSummary, Listing } from '../../../../machines/durab
 import type { Resting } from '../../../../machines/durable/durable-actor.machine.ts';
 import { type Json, type JsonText, jsonObject, toJson, withoutTypes } from '../../../../machines/json.ts';
 import type { ActorView } from '../../../../machines/operations.ts';
-import { plainText, Repeats, type Types, withTypes } from '../../../client/wire/rich-json.ts';
+import { plainText } from '../../../client/wire/rich-json.ts';
 import { storageFault } from '../../../wire/values.ts';
 import { type DataSource, readData, shareData, sharesData } from './child-data.ts';
 import { ChildIndex, decodeDetails, encodeDetails } from './details.ts';
 import type { Indexed } from './indexes.ts';
-import { applyTypes, type Path, setAt } from './patches.ts';
 import type {
   ChildData,
   ChildRecord,
@@ -16,7 +15,8 @@ import type {
   Invocation,
   TimerRecord,
 } from './record-types.ts';
-import { type Codec, decodePlain, type Refs } from './values.ts';
+import { joinView, mark, splitView, TAG } from './tagged-json.ts';
+import { type Codec, decodePlain, type Part, type Refs } from './values.ts';
 
 /**
  * This file defines the storage format of an actor. If you change it so that earlier builds cannot read it, add a new
@@ -28,11 +28,11 @@ export type * from './record-types.ts';
 /** The state and the application data of a top-level actor. */
 export type RootData = ChildData & { readonly value: Json; readonly status: ActorView['status'] };
 
-/** The latest encoded `$types`, and the end of the view that lists them. The actor's next step need not parse them. */
-let latestTypes: { readonly types: Types; readonly suffix: string } | undefined;
+/** An output that is really null. A missing output is written as null, too. */
+const NULL_OUTPUT = `${mark(`["${TAG.kind}","null",`)}null${mark(']')}`;
 
 /**
- * Encodes the `RootData` of an actor. The context and the output are stored once, as the JSON that clients see.
+ * Encodes the `RootData` of an actor. The context and the output are stored once, within the JSON that clients see.
  * @throws Unstorable if a value cannot be serialized
  */
 export function encodeView(
@@ -41,57 +41,46 @@ export function encodeView(
   events: DelayedEvents | undefined,
   pathOf: (path: string) => string,
   refs?: Refs,
-): Pick<ActorRow, 'view'> & Pick<Details, 'patches' | 'events'> {
-  const data = { context: context ?? null, output: output ?? null, $events: events ?? null };
-  const { plain, patches = {}, copies } = codec.split(data, pathOf, refs);
-  const isShown = (path: Path) => path[0] !== '$events';
-  // Record in `$types` that the output is really null, because a missing output is also written as null.
-  const types: Types = output === null ? [['null', 'output']] : [];
-  const hiddenDates: Path[] = [];
-  for (const path of patches.dates ?? []) {
-    if (isShown(path)) types.push(['Date', ...path]);
-    else hiddenDates.push(path);
-  }
-  for (const [kind, path] of patches.bytes ?? []) if (isShown(path)) types.push([kind, ...path]);
-  for (const [, path] of patches.unset ?? []) if (isShown(path)) types.push(['undefined', ...path]);
-  const repeats = patches.others && new Repeats();
-  for (const [position, path] of (patches.others?.paths ?? []).entries())
-    if (isShown(path))
-      setAt(plain, path, JSON.parse(plainText(copies[position], types, path, undefined, repeats)));
-  const dates = hiddenDates.length === 0 ? undefined : hiddenDates;
-  const hiddenBytes = patches.bytes?.filter(([, path]) => !isShown(path));
-  const bytes = hiddenBytes?.length ? hiddenBytes : undefined;
-  const hasPatches = dates || bytes || patches.unset || patches.refs || patches.others;
-  const json = viewText(value, status, plain.context, plain.output);
-  const view = withTypes(json, types);
-  if (types.length > 0) latestTypes = { types, suffix: view.slice(json.length - 1) };
-  return {
-    view,
-    patches: hasPatches ? { ...patches, dates, bytes } : undefined,
-    events: events && JSON.stringify(plain.$events),
-  };
+): Pick<ActorRow, 'view'> & Pick<Details, 'events'> {
+  const parts: Part[] = [
+    { name: 'context', value: context ?? null, isView: true },
+    { name: 'output', value: output ?? null, isView: true },
+  ];
+  if (events !== undefined) parts.push({ name: '$events', value: events, isView: false });
+  const { texts, isTagged } = codec.encodeParts(parts, pathOf, refs, { isTagged: output === null });
+  const [contextText, outputText, eventsText] = texts as [JsonText, JsonText, string?];
+  const head = toJson({ value, status });
+  const view = isTagged
+    ? joinView([head.slice(0, -1), contextText, output === null ? NULL_OUTPUT : outputText, '}'])
+    : (`${head.slice(0, -1)},"context":${contextText},"output":${outputText}}` as JsonText);
+  return { view, events: eventsText };
 }
 
 /**
  * Decodes what `encodeView` has encoded.
  * @throws Error if the actor holds an instance of an unregistered class
  */
-export function decodeView(codec: Codec, view: JsonText, { patches, events }: Details, refs: Refs): RootData {
-  const { value, status, context, output, $types = [] } = parseWithTypes(view);
-  // The output of a suspended actor is the reason for the suspension.
-  const hasOutput = status !== 'error' && (output !== null || $types[0]?.[0] === 'null');
-  const $events = events === undefined ? undefined : JSON.parse(events);
-  const data = { value, status, context, output: hasOutput ? output : undefined, $events };
-  applyTypes(data, $types);
-  if (patches !== undefined) codec.patch(data, patches, refs);
-  return data;
-}
-
-function parseWithTypes(view: JsonText): RootData & { readonly $types?: Types } {
-  if (latestTypes === undefined) return JSON.parse(view);
-  const { types, suffix } = latestTypes;
-  if (view.slice(-suffix.length) !== suffix) return JSON.parse(view);
-  return { ...JSON.parse(`${view.slice(0, -suffix.length)}}`), $types: types };
+export function decodeView(codec: Codec, view: JsonText, { events }: Details, refs: Refs): RootData {
+  const parts = splitView(view);
+  if (parts === null) {
+    const { value, status, context, output } = JSON.parse(view);
+    const $events = events === undefined ? undefined : JSON.parse(events);
+    // The output of a suspended actor is the reason for the suspension.
+    return {
+      value,
+      status,
+      context,
+      output: status === 'error' ? undefined : (output ?? undefined),
+      $events,
+    };
+  }
+  const [head, contextText, outputText] = parts;
+  const { value, status } = JSON.parse(`${head}}`);
+  const reader = codec.createReader(refs);
+  const context = reader.read(contextText);
+  const output = status === 'error' || outputText === 'null' ? undefined : reader.read(outputText);
+  const $events = events === undefined ? undefined : (reader.read(events) as DelayedEvents);
+  return { value, status, context, output, $events };
 }
 
 export function parseView(row: ActorRow): ActorView {
@@ -151,10 +140,20 @@ export function responseText(index: number, view: JsonText, emitted: JsonText): 
 
 /** Returns a copy of the row that shows another status. For `error`, the output is the reason. */
 export function withStatus(row: ActorRow, status: 'error' | 'paused', output: string | null): ActorRow {
-  const { value, context, $types = [] } = JSON.parse(row.view) as ActorView & { readonly $types?: Types };
-  const types = $types.filter(([, field]) => field === 'context');
-  const view = withTypes(viewText(value, status, context, output), types);
+  const view = replaceStatus(row.view, status, output);
   return { ...row, view, details: moveDetails(row, view), summary: { ...row.summary, status } };
+}
+
+function replaceStatus(view: JsonText, status: string, output: string | null): JsonText {
+  const parts = splitView(view);
+  if (parts === null) {
+    const { value, context } = JSON.parse(view) as ActorView;
+    return viewText(value, status, context, output);
+  }
+  const [head, context] = parts;
+  const { value } = JSON.parse(`${head}}`);
+  const outputText = output === null ? 'null' : `"${mark(TAG.escape)}${toJson(output).slice(1)}`;
+  return joinView([toJson({ value, status }).slice(0, -1), context, outputText, '}']);
 }
 
 /** Returns the details of a row for another view. They differ if a child shares data with the view. */

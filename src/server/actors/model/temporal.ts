@@ -7,8 +7,8 @@ type TemporalClass = (abstract new () => object) & { from(text: string, options?
 /** The classes of one Temporal implementation, keyed by their standard names such as `PlainDate`. */
 type Implementation = ReadonlyMap<string, TemporalClass>;
 
-/** A serialized Temporal value: its class name, its string form, and the name of its implementation. */
-export type StoredTemporal = readonly [name: string, text: string, source: string];
+/** A serialized Temporal value: its class name, the name of its implementation, and its string form. */
+export type StoredTemporal = readonly [name: string, source: string, text: string];
 
 /** The Temporal polyfills that the node loads automatically if the application has installed them. */
 export const POLYFILLS = ['temporal-polyfill', '@js-temporal/polyfill'];
@@ -40,11 +40,11 @@ export class TemporalCodec {
   /** Serializes a Temporal value. Returns null if its implementation is unknown, since it could not be restored. */
   encode(name: string, value: object): StoredTemporal | null {
     const found = this.#find(name).find(([, one]) => value instanceof one);
-    return found === undefined ? null : [name, String(value), found[0]];
+    return found === undefined ? null : [name, found[0], String(value)];
   }
 
   /** Restores a Temporal value. If its implementation is gone, any other is used, so that polyfills can be swapped. */
-  decode([name, text, source]: StoredTemporal): object {
+  decode([name, source, text]: StoredTemporal): object {
     const all = this.#find(name);
     const [, one] = all.find(([own]) => own === source) ?? all[0] ?? [];
     if (one === undefined) throw new Error(`it holds a Temporal.${name}, and this code has no Temporal`);

@@ -1,5 +1,4 @@
-import { DevalueError, parse, stringify } from 'devalue';
-import { binaryKindOf, decodeBytes, encodeBytes, isBinary } from '../../../client/wire/bytes.ts';
+import { decodeBytes, isBinary } from '../../../client/wire/bytes.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import { define, isObject, replaceObjects } from '../../../util/containers.ts';
 import { UsageError } from '../../../util/usage.ts';
@@ -11,16 +10,27 @@ import {
   markRejection,
   selectFields,
 } from './error-fields.ts';
-import { applyPatches, formatPath, isFlatJson, type Patches, Splitter } from './patches.ts';
-import { type StoredTemporal, TemporalCodec, temporalNameOf } from './temporal.ts';
+import { PLAIN, TAG } from './tagged-json.ts';
+import { TemporalCodec, temporalNameOf } from './temporal.ts';
+import {
+  builtInFormOf,
+  CONTAINERS,
+  type Fields,
+  type FieldsForm,
+  type Form,
+  hasSymbolData,
+  refuse,
+} from './value-forms.ts';
+import { TooLong, Unstorable, ValueGraph } from './value-graph.ts';
+import { type Revivers, ValueReader } from './value-reader.ts';
+import { ValueWriter, type WriterOptions } from './value-writer.ts';
 
-/** This file serializes application values: as JSON with patches (see `patches.ts`), and with devalue where needed. */
+/** This file serializes application values: as JSON where that is exact, and otherwise as tagged JSON. */
 
-export { plainText };
+export { plainText, TooLong, Unstorable };
 
 /** @inline */
 type Class = abstract new (...args: never[]) => object;
-type Fields = { [name: string]: unknown };
 
 /**
  * An entry of `meta.classes`, which registers a class for serialization. Given just a class, instances are stored as
@@ -42,15 +52,11 @@ export type Refs = {
   /** Returns the address of a durable actor's ref, or undefined if `value` is not such a ref. */
   addressOf(value: object): readonly string[] | undefined;
   refOf(address: readonly string[]): unknown;
+  /** The labels of the shared objects that were decoded with these refs. Encoding keeps them. */
+  readonly labels?: WeakMap<object, number>;
 };
 
-/** Thrown when a value cannot be stored. The message identifies the value and gives the reason. */
-export class Unstorable extends Error {}
-
-/** Thrown as soon as the encoding of a value is known to exceed its limit. */
-export class TooLong extends Unstorable {}
-
-/** No row holds more characters. A long field name is repeated in each patch below it, so a small value can get there. */
+/** No row holds more characters. A small value can get there, because a string is written at each place that has it. */
 const MAX_LENGTH = 4_000_000;
 
 /**
@@ -65,20 +71,18 @@ export function refusing(create: () => Error): () => never {
   };
 }
 
-/** An object as plain JSON, and what is needed to restore it. */
-export type Split = {
-  /** It shares its unchanged parts with the given object. */
-  readonly plain: Fields;
-  /** Undefined if the JSON is exact. */
-  readonly patches: Patches | undefined;
-  /** The values of `patches.others` as they will be restored. An error, for example, has lost its credentials. */
-  readonly copies: readonly unknown[];
-};
+/** One of the values that are encoded together. The plain JSON of a view is what clients see of its value. */
+export type Part = { readonly name: string | null; readonly value: unknown; readonly isView: boolean };
 
-/** The prefix of an encoded value that has patches. It is followed by the JSON of `[plain, patches]`. */
-const RICH = '#';
-/** This key only tells `console.log` how to print an object, so it is not stored. Prisma adds it to extended rows. */
-const INSPECT = Symbol.for('nodejs.util.inspect.custom');
+/** The texts of several values. Either all are tagged JSON, or all are plain JSON. */
+export type EncodedParts = { readonly texts: readonly string[]; readonly isTagged: boolean };
+
+type PathOf = (path: string) => string;
+
+/** The prefix of an encoded value that is tagged JSON. */
+const TAGGED = '#';
+/** The order of the fields of an error that are not enumerable. It is that of its JSON, so that each is written once. */
+const ERROR_ORDER = ['name', 'message', 'cause'];
 const ERRORS = {
   Error,
   AggregateError,
@@ -89,23 +93,6 @@ const ERRORS = {
   TypeError,
   URIError,
 };
-/**
- * Built-in classes whose instances need an extra check before encoding. devalue would silently store a subclass
- * instance as its base class, and would drop any added properties.
- */
-const CONTAINERS: readonly Class[] = [Array, Map, Set, Date, RegExp, URL];
-
-/**
- * A marker that is substituted for a value that devalue would encode lossily. devalue cannot encode the marker and
- * throws, and its error gives the property path of the original value.
- */
-class Refused {
-  readonly what: string;
-
-  constructor(what: string) {
-    this.what = what;
-  }
-}
 
 /** Serializes and deserializes application values, including instances of the classes registered in `meta.classes`. */
 export class Codec {
@@ -142,16 +129,16 @@ export class Codec {
   }
 
   /**
-   * Serializes a value to a string.
+   * Serializes a value to a string, in time that is linear in its length.
    * @param pathOf formats a property path, such as `.items[2]`, for use in an error message
-   * @param maxLength encoding stops with `TooLong` once the paths of the patches alone have more characters
+   * @param maxLength encoding stops with `TooLong` soon after this many characters
    * @throws Unstorable if the value contains a function, a symbol, a promise, or an instance of an unregistered class
    */
-  encode(value: unknown, pathOf: (path: string) => string, refs?: Refs, maxLength = MAX_LENGTH): string {
-    if (isFlatJson(value)) return JSON.stringify(value);
-    const innerPathOf = (path: string) => pathOf(path.slice('[0]'.length));
-    const { plain, patches } = this.split({ 0: value }, innerPathOf, refs, maxLength);
-    return patches === undefined ? JSON.stringify(value) : RICH + JSON.stringify([plain[0], patches]);
+  encode(value: unknown, pathOf: PathOf, refs?: Refs, maxLength = MAX_LENGTH): string {
+    const { texts, isTagged } = this.encodeParts([{ name: null, value, isView: false }], pathOf, refs, {
+      maxLength,
+    });
+    return isTagged ? TAGGED + texts[0] : (texts[0] as string);
   }
 
   /**
@@ -159,74 +146,66 @@ export class Codec {
    * @throws Error if it contains an instance of an unregistered class
    */
   decode(text: string, refs?: Refs): unknown {
-    return decodeWith(text, (root, patches) => this.patch(root, patches, refs));
+    return text.startsWith(TAGGED)
+      ? this.createReader(refs).read(text.slice(TAGGED.length))
+      : JSON.parse(text);
   }
 
   /**
-   * Splits the fields of a new object into plain JSON and patches. Values that need devalue are also decoded, so that
-   * nothing is stored that cannot be read.
+   * Serializes values that can share objects. Nothing is returned that `createReader` could not read.
+   * @param options `isTagged` asks for tagged JSON even if plain JSON would be exact
    * @throws Unstorable see `encode`
    */
-  split(
-    fields: Fields,
-    pathOf: (path: string) => string,
-    refs?: Refs,
-    maxLength = MAX_LENGTH,
-    shared?: ReadonlySet<object>,
-  ): Split {
-    let length = 0;
-    const countPath = (added: number) => {
-      length += added;
-      if (length > maxLength)
-        throw new TooLong(
-          `${pathOf('') || 'its state'} has more than ${maxLength} characters when it is encoded; use less data, or shorter field names`,
-        );
+  encodeParts(
+    parts: readonly Part[],
+    pathOf: PathOf,
+    refs: Refs | undefined,
+    { maxLength = MAX_LENGTH, isTagged = false },
+  ): EncodedParts {
+    const write = (graph: ValueGraph, values: readonly unknown[], options: WriterOptions) => {
+      const writer = new ValueWriter(graph, options);
+      const texts = parts.map(({ name, isView }, at) => writer.write(values[at], name, isView));
+      return { texts, needsCopy: writer.needsCopy };
     };
-    const splitter = new Splitter(countPath, refs && ((one) => refs.addressOf(one)), shared);
-    const plain = splitter.split(fields) as Fields;
-    const { dates, unset, others, seen } = splitter;
-    if (plain === fields && unset.length === 0) return { plain, patches: undefined, copies: [] };
-    const patches = {
-      dates: unlessEmpty(dates),
-      bytes: unlessEmpty(splitter.bytes),
-      unset: unlessEmpty(unset),
-      refs: unlessEmpty(splitter.refs),
-    };
-    if (others.length === 0) return { plain, patches, copies: [] };
-
-    const paths = others.map(({ path }) => path);
-    const expand = (path: string) => path.replace(/^\[(\d+)\]/, (_, at) => formatPath(paths[at] ?? []));
-    const visited = new Set<object>();
-    const text = this.stringify(
-      others.map(({ value }) => value),
-      (path) => pathOf(expand(path)),
-      refs,
-      visited,
-    );
-    // An object that is both in the JSON and among the other values would become two. Leave it to devalue everywhere.
-    if (shared === undefined && [...visited].some((one) => seen.has(one)))
-      return this.split(fields, pathOf, refs, maxLength, visited);
+    const values = parts.map(({ value }) => value);
+    const known = new KnownRefs(refs);
+    const graph = this.#traverse(values, known, pathOf, maxLength);
+    if (!isTagged && !graph.needsTags) return { texts: values.map((one) => JSON.stringify(one)), isTagged };
+    const { texts, needsCopy } = write(graph, values, { labels: refs?.labels, isDecoded: false });
+    if (!graph.needsCheck && !needsCopy) return { texts, isTagged: true };
+    const reader = this.createReader(known);
+    let copies: readonly unknown[];
     try {
-      return { plain, patches: { ...patches, others: { paths, text } }, copies: this.parse(text, refs) };
+      copies = texts.map((text) => reader.read(text));
     } catch (error) {
       throw new Unstorable(`${pathOf('') || 'its state'} could not be read again: ${describeError(error)}`);
     }
+    if (!needsCopy) return { texts, isTagged: true };
+    // Clients must see only what is stored. An error, for example, has lost its credentials.
+    const stored = this.#traverse(copies, known, pathOf, maxLength);
+    return { texts: write(stored, copies, { labels: known.labels, isDecoded: true }).texts, isTagged: true };
   }
 
-  /**
-   * Restores the object that `split` has got, by changing its parsed JSON in place.
-   * @throws Error if it contains an instance of an unregistered class
-   */
-  patch(plain: object, patches: Patches, refs?: Refs): void {
-    applyPatches(plain, patches, {
+  /** Returns a reader for tagged texts of `encodeParts`, which it must get in their order. */
+  createReader(refs?: Refs): ValueReader {
+    const revivers: Revivers = {
+      create: (name) => this.#create(name),
+      decode: (name, data) => this.#decodeInstance(name, data),
+      temporal: (stored) => this.#temporal.decode(stored),
+      bytes: decodeBytes,
       refOf: (address) => refs?.refOf(address),
-      parseOthers: (text) => this.parse(text, refs),
-    });
+    };
+    return new ValueReader(revivers, refs?.labels);
+  }
+
+  /** Returns the objects that occur more than once within a value. */
+  findRepeated(value: unknown, refs: Refs): ReadonlySet<object> {
+    return this.#traverse([value], refs, String, Infinity).repeated;
   }
 
   canStore(value: unknown, refs?: Refs): boolean {
     try {
-      this.split({ value }, String, refs);
+      this.encode(value, String, refs, Infinity);
       return true;
     } catch {
       return false;
@@ -241,105 +220,62 @@ export class Codec {
 
   /** Replaces each error inside a value with a copy that has no credentials. */
   cleanErrors<T>(value: T, refs?: Refs): T {
-    return replaceObjects(value, (one) =>
-      isError(one) || isRejection(one) ? this.split({ one }, String, refs).copies[0] : one,
-    );
-  }
-
-  /**
-   * Serializes values with devalue alone, for `parse`.
-   * @param visited gets every object within the values
-   */
-  stringify(
-    values: readonly unknown[],
-    pathOf: (path: string) => string,
-    refs: Refs | undefined,
-    visited = new Set<object>(),
-  ): string {
-    const objects = (reduce: (one: object) => unknown) => (one: unknown) =>
-      typeof one === 'object' && one !== null && reduce(one);
-    try {
-      return stringify(values, {
-        Ref: objects((one) => {
-          visited.add(one);
-          return refs?.addressOf(one);
-        }),
-        Instance: objects((one) => this.#reduce(one, refs)),
-        Temporal: objects((one) => this.#reduceTemporal(one)),
-        // devalue would store the whole buffer of a view, and would take a `Buffer` for a `Uint8Array`.
-        Bytes: objects((one) => isBinary(one) && [binaryKindOf(one), encodeBytes(one)]),
-        Entries: objects((one) => this.#reduceEntries(one, refs)),
-        Refused: objects(checkContainer),
-      });
-    } catch (error) {
-      if (!(error instanceof DevalueError)) throw error;
-      throw new Unstorable(`${pathOf(error.path)} cannot be stored: ${explainRefusal(error.value)}`);
-    }
-  }
-
-  parse(text: string, refs?: Refs): readonly unknown[] {
-    // With circular references, an object is created before all its fields have been decoded. Remember each object, so
-    // that its fields can be assigned again once decoding has finished.
-    const revived = new Map<object, { readonly object: object; fill(): void }>();
-    const reviving =
-      <Data extends object>(create: (data: Data) => object, fill: (object: object, data: Data) => void) =>
-      (data: Data) => {
-        const object = revived.get(data)?.object ?? create(data);
-        revived.set(data, { object, fill: () => fill(object, data) });
-        // Assign the fields now as well as after decoding, because an enclosing class's `decode` may read them
-        // immediately.
-        fill(object, data);
-        return object;
-      };
-    const values = parse(text, {
-      Ref: (address) => refs?.refOf(address),
-      Instance: reviving((fields: Fields) => this.#create(fields), fillInstance),
-      Temporal: (stored) => this.#temporal.decode(stored),
-      Bytes: ([kind, base64]) => decodeBytes(kind, base64),
-      Entries: reviving(
-        () => ({}),
-        (object, entries: readonly (readonly [string, unknown] | undefined)[]) => {
-          for (const entry of entries) if (entry !== undefined) define(object, ...entry);
-        },
-      ),
+    return replaceObjects(value, (one) => {
+      if (!isError(one) && !isRejection(one)) return one;
+      const known = new KnownRefs(refs);
+      return this.decode(this.encode(one, String, known, Infinity), known);
     });
-    for (const { fill } of revived.values()) fill();
-    return values;
   }
 
-  /** Returns the serializable fields of an error or an instance of a registered class, or null for any other object. */
-  #reduce(value: object, refs?: Refs): Fields | Refused | null {
+  #traverse(values: readonly unknown[], refs: Refs, pathOf: PathOf, maxLength: number): ValueGraph {
+    const graph = new ValueGraph({ formOf: (value) => this.#formOf(value, refs), pathOf, maxLength });
+    for (const value of values) graph.add(value);
+    return graph;
+  }
+
+  #formOf(value: object, refs: Refs): Form {
     let prototype = Object.getPrototypeOf(value);
+    if (prototype === Date.prototype) return builtInFormOf(value);
+    const address = refs.addressOf(value);
+    if (address !== undefined) return { type: 'ref', address };
     // Store an unregistered error class as its nearest registered base class. The error keeps its name and fields.
     while (isError(value) && !this.#names.has(prototype))
       prototype = Object.getPrototypeOf(prototype) ?? Error.prototype;
-    const $class = this.#names.get(prototype);
-    if ($class === undefined) return null;
-    const given = this.#byName.get($class) as Class | CustomClass;
-    if (typeof given !== 'function') return { $class, $data: given.encode(value as never) };
-    if (!isError(value) && hasSymbolData(value))
-      return new Refused(`this ${$class} has a symbol as a key; give it encode and decode in meta.classes`);
-    const names = Object.getOwnPropertyNames(value);
-    const own = isError(value)
-      ? this.#selectErrorFields(value, names, refs)
-      : names.map((name) => [name, (value as Fields)[name]] as const);
-    const $hidden = own
-      .map(([name]) => name)
-      .filter((name) => name in value && !Object.prototype.propertyIsEnumerable.call(value, name));
-    // Prefix `$` to field names that would collide with `$class` and `$hidden`, and to `__proto__`, which devalue
-    // rejects.
-    const fields = own.map(([name, field]) => [/^\$|^__proto__$/.test(name) ? `$${name}` : name, field]);
-    return { $class, $hidden, ...Object.fromEntries(fields) };
+    const name = this.#names.get(prototype);
+    if (name !== undefined) return this.#instanceFormOf(value, name, refs);
+    const temporalName = temporalNameOf(value);
+    if (temporalName !== null) return this.#temporalFormOf(value, temporalName);
+    if (!isRejection(value) || isBinary(value)) return builtInFormOf(value);
+    const getters = ['status', 'statusText', 'url'].filter((one) => one in value);
+    const fields = Object.fromEntries(
+      this.#selectErrorFields(value, [...Object.keys(value), ...getters], refs),
+    );
+    return { type: 'fields', owner: PLAIN, fields, names: Object.keys(fields) };
   }
 
-  /** Returns the entries of a thrown non-`Error` object, or of a plain one that devalue refuses. Else false. */
-  #reduceEntries(value: object, refs?: Refs): readonly unknown[] | false {
-    if (!isRejection(value)) return isPlain(value) && needsEntries(value) && Object.entries(value);
-    const getters = ['status', 'statusText', 'url'].filter((name) => name in value);
-    return this.#selectErrorFields(value, [...Object.keys(value), ...getters], refs);
+  /** Returns the form of an error or of an instance of a registered class. */
+  #instanceFormOf(value: object, owner: string, refs: Refs): Form {
+    const given = this.#byName.get(owner) as Class | CustomClass;
+    if (typeof given !== 'function')
+      return { type: 'wrapper', head: [TAG.encoded, owner], data: given.encode(value as never) };
+    const own = Object.getOwnPropertyNames(value);
+    const isHidden = (name: string) =>
+      name in value && !Object.prototype.propertyIsEnumerable.call(value, name);
+    if (!isError(value)) {
+      if (hasSymbolData(value))
+        return refuse(`this ${owner} has a symbol as a key; give it encode and decode in meta.classes`);
+      return withHidden({ type: 'fields', owner, fields: value, names: own }, own.filter(isHidden));
+    }
+    const fields = Object.fromEntries(this.#selectErrorFields(value, own, refs));
+    const all = Object.keys(fields);
+    const hidden = [...new Set([...ERROR_ORDER.filter((name) => all.includes(name)), ...all])].filter(
+      isHidden,
+    );
+    const names = [...all.filter((name) => !isHidden(name)), ...hidden];
+    return withHidden({ type: 'fields', owner, fields, names }, hidden);
   }
 
-  #selectErrorFields(error: object, own: readonly string[], refs?: Refs): ReturnType<typeof selectFields> {
+  #selectErrorFields(error: object, own: readonly string[], refs: Refs): ReturnType<typeof selectFields> {
     if (this.#selecting.has(error)) return [];
     const inherited = ['name', 'message', 'code', 'cause'].filter((name) => name in error);
     this.#selecting.add(error);
@@ -350,22 +286,32 @@ export class Codec {
     return fields;
   }
 
-  /** Serializes a Temporal value. devalue's own support is not used, because it needs a global `Temporal` to decode. */
-  #reduceTemporal(value: object): StoredTemporal | Refused | null {
-    const name = temporalNameOf(value);
-    if (name === null) return null;
-    const advice = 'write meta: { classes: { Temporal } }';
-    return (
-      this.#temporal.encode(name, value) ?? new Refused(`it is a Temporal.${name} of a polyfill; ${advice}`)
-    );
+  #temporalFormOf(value: object, name: string): Form {
+    const stored = this.#temporal.encode(name, value);
+    if (stored === null)
+      return refuse(`it is a Temporal.${name} of a polyfill; write meta: { classes: { Temporal } }`);
+    const [, source, text] = stored;
+    return { type: 'wrapper', head: [TAG.temporal, name, source], data: text };
   }
 
-  #create({ $class, $data }: Fields): object {
-    const given = this.#byName.get(String($class));
-    if (given === undefined) throw new Error(`it holds an instance of ${$class}, which meta.classes lacks`);
-    if (typeof given !== 'function') return given.decode($data as never);
+  #create(name: string): object {
+    const given = this.#findClass(name);
+    if (typeof given !== 'function')
+      throw new Error(`it holds the fields of a ${name}, but meta.classes now has a decode for that class`);
     const isErrorClass = given === Error || given.prototype instanceof Error;
     return isErrorClass ? Reflect.construct(Error, [], given) : Object.create(given.prototype);
+  }
+
+  #decodeInstance(name: string, data: unknown): object {
+    const given = this.#findClass(name);
+    if (typeof given !== 'function') return given.decode(data as never);
+    throw new Error(`it holds an encoded ${name}, but meta.classes no longer has a decode for that class`);
+  }
+
+  #findClass(name: string): Class | CustomClass {
+    const given = this.#byName.get(name);
+    if (given === undefined) throw new Error(`it holds an instance of ${name}, which meta.classes lacks`);
+    return given;
   }
 }
 
@@ -375,43 +321,57 @@ export class Codec {
  * @returns undefined if the text cannot be decoded this way
  */
 export function decodePlain(text: string): unknown {
-  const refOf = (address: readonly string[]) => address;
-  const parseOthers = (others: string) =>
-    parse(others, {
-      Ref: refOf,
-      Instance: ({ $class, $hidden, $data, stack, ...fields }: Fields) => $data ?? fields,
-      Temporal: ([, text]) => text,
-      Bytes: ([, base64]) => base64,
-      Entries: Object.fromEntries,
-    });
+  const instances: Fields[] = [];
+  const reader = new ValueReader({
+    create: () => instances[instances.push({}) - 1] as Fields,
+    decode: (_, data) => data,
+    temporal: ([, , shown]) => shown,
+    bytes: (_, base64) => base64,
+    refOf: (address) => address,
+  });
   try {
-    return decodeWith(text, (root, patches) =>
-      applyPatches(root, { ...patches, bytes: undefined }, { refOf, parseOthers }),
-    );
+    const value = text.startsWith(TAGGED) ? reader.read(text.slice(TAGGED.length)) : JSON.parse(text);
+    for (const instance of instances) {
+      // Show the name and the message of an error, but not its stack.
+      delete instance.stack;
+      for (const name of Object.getOwnPropertyNames(instance)) define(instance, name, instance[name]);
+    }
+    return value;
   } catch {
     return undefined;
   }
 }
 
-function decodeWith(text: string, patch: (root: object, patches: Patches) => void): unknown {
-  if (!text.startsWith(RICH)) return JSON.parse(text);
-  const [plain, patches] = JSON.parse(text.slice(RICH.length)) as [unknown, Patches];
-  // Here, null stands for a value that a patch supplies.
-  const root: Fields = plain === null ? {} : { 0: plain };
-  patch(root, patches);
-  return root[0];
-}
+/** Refs that decode each address to the very object that was encoded, and that have labels of their own. */
+class KnownRefs implements Refs {
+  readonly #refs: Refs | undefined;
+  #byAddress: Map<string, object> | undefined;
+  #labels: WeakMap<object, number> | undefined;
 
-function unlessEmpty<T>(list: readonly T[]): readonly T[] | undefined {
-  return list.length === 0 ? undefined : list;
-}
-
-function fillInstance(instance: object, { $class, $data, $hidden = [], ...fields }: Fields): void {
-  if ($data !== undefined) return;
-  for (const [stored, field] of Object.entries(fields)) {
-    const name = stored.startsWith('$') ? stored.slice(1) : stored;
-    define(instance, name, field, !($hidden as string[]).includes(name));
+  constructor(refs: Refs | undefined) {
+    this.#refs = refs;
   }
+
+  get labels(): WeakMap<object, number> {
+    this.#labels ??= new WeakMap();
+    return this.#labels;
+  }
+
+  addressOf(value: object): readonly string[] | undefined {
+    const address = this.#refs?.addressOf(value);
+    if (address === undefined) return undefined;
+    this.#byAddress ??= new Map();
+    this.#byAddress.set(JSON.stringify(address), value);
+    return address;
+  }
+
+  refOf(address: readonly string[]): unknown {
+    return this.#byAddress?.get(JSON.stringify(address));
+  }
+}
+
+function withHidden(form: FieldsForm, hidden: readonly string[]): FieldsForm {
+  return hidden.length === 0 ? form : { ...form, hidden };
 }
 
 function classOf(given: Class | CustomClass): Class {
@@ -426,36 +386,8 @@ export function hasOnlyPublicFields(given: Class): boolean {
   return true;
 }
 
-function checkContainer(value: object): Refused | null {
-  const container = CONTAINERS.find((one) => value instanceof one);
-  if (container === undefined) return null;
-  if (Object.getPrototypeOf(value) !== container.prototype) return new Refused(explainRefusal(value));
-  const added = Object.keys(value).find((name) => container !== Array || !/^\d+$/.test(name));
-  return added === undefined
-    ? null
-    : new Refused(`this ${container.name} has the field "${added}"; keep that beside it`);
-}
-
-function explainRefusal(value: unknown): string {
-  if (value instanceof Refused) return value.what;
-  if (typeof value !== 'object' || value === null) return `it is a ${typeof value}; store plain data instead`;
-  if (typeof (value as Fields).then === 'function') return 'it is a promise; invoke it, and keep its output';
-  if (isPlain(value)) return 'it has a symbol as a key; use a string';
-  if ('sessionId' in value && 'send' in value) return 'it is an actor that this one has not spawned';
-  const { name = 'a class' } = value.constructor ?? {};
-  return `it is an instance of ${name}; add the class to meta.classes, or keep its data in plain fields`;
-}
-
 function isPlain(value: object): boolean {
   return Object.getPrototypeOf(value) === Object.prototype;
-}
-
-function needsEntries(value: object): boolean {
-  return Object.hasOwn(value, '__proto__') || (Object.hasOwn(value, INSPECT) && !hasSymbolData(value));
-}
-
-function hasSymbolData(value: object): boolean {
-  return Object.getOwnPropertySymbols(value).some((key) => key !== INSPECT);
 }
 
 /**

@@ -1,11 +1,19 @@
 import * as v from 'valibot';
 import { canonical } from '../../../../machines/json.ts';
-import { decodeBytes, encodeBytes, isBinary, isBinaryKind } from '../../../client/wire/bytes.ts';
+import {
+  binaryKindOf,
+  decodeBytes,
+  encodeBytes,
+  isBinary,
+  isBinaryKind,
+  isBuiltInBinary,
+} from '../../../client/wire/bytes.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
-import { define } from '../../../util/containers.ts';
+import { define, isObject } from '../../../util/containers.ts';
 import { crc32, hash } from '../../../util/hash.ts';
 import { isFields } from '../../../wire/values.ts';
-import type { Path } from '../model/patches.ts';
+import { isRejection } from '../model/error-fields.ts';
+import { isDense, isJsonPrimitive } from '../model/value-forms.ts';
 import type { Codec, Refs } from '../model/values.ts';
 
 /**
@@ -25,33 +33,47 @@ export const EXACT_VALUES = v.object({
       }),
     ),
   ),
-  /** The fields whose value is `undefined`, as in `Patches`. */
+  /** The fields whose value is `undefined`, each with its position among the keys of its object. */
   unset: v.array(v.tuple([v.number(), v.array(v.string())])),
   /** The encoded list of the values at those places. */
   text: v.string(),
 });
 type ExactValues = v.InferOutput<typeof EXACT_VALUES>;
 type Fields = { [name: string]: unknown };
+type Path = readonly string[];
 
 /** Lists the values within `root` that JSON changes, or that only look like refs. Returns undefined if there are none. */
 export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactValues | undefined {
-  const { plain, patches } = codec.split(root, String, refs, Number.POSITIVE_INFINITY);
-  const { dates = [], bytes = [], unset = [], others } = patches ?? {};
-  const paths = [...dates, ...(others?.paths ?? []), ...findMarkers(plain, [])].filter(
-    (path) => refs.addressOf(Object(readPath(root, path))) === undefined,
-  );
-  if (paths.length + bytes.length + unset.length === 0) return undefined;
-  const values = paths.map((path) => readPath(root, path));
-  return {
-    places: paths.map((path, at) => ({ path: [...path], hash: hashJson(values[at]) })),
-    bytes: bytes.map(([kind, path]) => ({
-      path: [...path],
-      kind,
-      checksum: crc32(readPath(plain, path) as string),
-    })),
-    unset: unset.map(([position, path]) => [position, [...path]]),
-    text: codec.stringify(values, String, refs),
+  const repeated = codec.findRepeated(root, refs);
+  const found = { places: [], bytes: [], unset: [] } as Required<Omit<ExactValues, 'text'>>;
+  const values: unknown[] = [];
+  const visit = (value: unknown, path: string[]): void => {
+    if (isJsonPrimitive(value) || (isObject(value) && refs.addressOf(value) !== undefined)) return;
+    const isUnique = isObject(value) && !repeated.has(value);
+    if (isUnique && isBuiltInBinary(value))
+      found.bytes?.push({ path, kind: binaryKindOf(value), checksum: crc32(encodeBytes(value)) });
+    else if (isUnique && isJsonContainer(value)) {
+      for (const [position, [name, field]] of Object.entries(value).entries()) {
+        if (field === undefined) found.unset.push([position, [...path, name]]);
+        else if (!isJsonPrimitive(field)) visit(field, [...path, name]);
+      }
+    } else {
+      found.places.push({ path, hash: hashJson(value) });
+      values.push(value);
+    }
   };
+  visit(root, []);
+  if (Object.values(found).every((list) => list?.length === 0)) return undefined;
+  return { ...found, text: codec.encode(values, String, refs, Number.POSITIVE_INFINITY) };
+}
+
+/** Reports whether JSON keeps an object, apart from its values. An import would take one with XState's marker for a ref. */
+function isJsonContainer(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === Array.prototype)
+    return isDense(value as unknown[]) && !(value as unknown[]).includes(undefined);
+  const isPlain = prototype === Object.prototype && Object.getOwnPropertySymbols(value).length === 0;
+  return isPlain && !isRejection(value) && !('xstate$$type' in value);
 }
 
 /**
@@ -64,7 +86,7 @@ export function applyExactValues(
   { places, bytes = [], unset, text }: ExactValues,
   refs: Refs,
 ): readonly unknown[] {
-  const values = codec.parse(text, refs);
+  const values = codec.decode(text, refs) as readonly unknown[];
   const missing = unset.filter(([, path]) => {
     const holder = readPath(root, path.slice(0, -1));
     // The client's copy has such a field already, but as the last one.
@@ -74,7 +96,7 @@ export function applyExactValues(
       Reflect.deleteProperty(holder, path.at(-1) as string)
     );
   });
-  codec.patch(root, { unset: missing });
+  insertUnset(root, missing);
   for (const { path, kind, checksum } of bytes) {
     const value = readPath(root, path);
     // A client without the class has sent the same bytes as a `Uint8Array`.
@@ -93,11 +115,22 @@ export function applyExactValues(
   return values;
 }
 
-/** Yields the paths of the objects that have XState's marker for a ref. */
-function* findMarkers(json: object, path: Path): Iterable<Path> {
-  if ('xstate$$type' in json) yield path;
-  for (const [name, field] of Object.entries(json))
-    if (Object(field) === field) yield* findMarkers(field, [...path, name]);
+/** Adds the unset fields at their positions, so that each object keeps the order of its keys. */
+function insertUnset(root: object, unset: ExactValues['unset']): void {
+  const orders = new Map<Fields, { readonly names: string[]; readonly first: number }>();
+  for (const [position, path] of unset) {
+    const holder = readPath(root, path.slice(0, -1)) as Fields;
+    const order = orders.get(holder) ?? { names: Object.keys(holder), first: position };
+    order.names.splice(position, 0, path.at(-1) as string);
+    orders.set(holder, order);
+  }
+  for (const [holder, { names, first }] of orders) {
+    for (const name of names.slice(first)) {
+      const value = Object.hasOwn(holder, name) ? holder[name] : undefined;
+      delete holder[name];
+      define(holder, name, value);
+    }
+  }
 }
 
 function readPath(root: unknown, path: Path): unknown {

@@ -164,6 +164,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   /** The number of children that this step has started or stopped. */
   #childActions = 0;
   #remote: Map<string, object> | null = null;
+  #labels: WeakMap<object, number> | null = null;
   /** Refs to other actors that arrived after the step, by `sessionId`. Reusing them keeps `===` on refs working. */
   #later: Map<string, WeakRef<object>> | null = null;
   /** The actors that took a transition for the event being delivered. */
@@ -491,6 +492,12 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (ADDRESS in value) return value[ADDRESS] as never;
     const host = xstate.hostOf(value);
     return host instanceof LiveActor ? (host.#addressOfKey(host.keyOf(value as Actor)) as never) : undefined;
+  }
+
+  /** See `Refs.labels`. */
+  get labels(): WeakMap<object, number> {
+    this.#labels ??= new WeakMap();
+    return this.#labels;
   }
 
   /** Returns an actor ref for an address. A ref to another top-level actor supports `send`, but not `getSnapshot`. */

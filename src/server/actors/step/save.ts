@@ -3,7 +3,7 @@ import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { canonical, type Json } from '../../../../machines/json.ts';
 import type { ActorView } from '../../../../machines/operations.ts';
 import { hash } from '../../../util/hash.ts';
-import { shareData } from '../model/child-data.ts';
+import { MAX_SHARED, shareData } from '../model/child-data.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';
 import type { Indexed } from '../model/indexes.ts';
 import {
@@ -15,7 +15,7 @@ import {
   encodeView,
   type TimerRecord,
 } from '../model/record.ts';
-import { isLongerThan, type Refs, Unstorable } from '../model/values.ts';
+import { isLongerThan, type Refs, TooLong, Unstorable } from '../model/values.ts';
 import type { Actor } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import { type LiveActor, type LiveChild, MAX_PARTS, TOO_MANY_PARTS } from './live-actor.ts';
@@ -39,8 +39,12 @@ type Fields = { [name: string]: unknown };
  * @throws Unstorable if a value cannot be serialized or the actor is too large
  */
 export function save(live: LiveActor, indexed?: Indexed): ActorRow {
-  const row = live.runAs('runtime', () => new Saver(live).save(indexed));
-  if (row.view.length + row.details.length <= MAX_ROW_LENGTH) return row;
+  try {
+    const row = live.runAs('runtime', () => new Saver(live).save(indexed));
+    if (row.view.length + row.details.length <= MAX_ROW_LENGTH) return row;
+  } catch (error) {
+    if (!(error instanceof TooLong)) throw error;
+  }
   throw new Unstorable(`its state has more than ${MAX_ROW_LENGTH} characters; split it into several actors`);
 }
 
@@ -76,7 +80,7 @@ class Saver {
     const referenced: string[] = [];
     const delayed = this.#listDelayedEvents(root);
     const pathOf = (path: string) => describePath(path, delayed);
-    const { view, patches, events } = encodeView(
+    const { view, events } = encodeView(
       types.codec,
       snapshot,
       delayed,
@@ -96,7 +100,6 @@ class Saver {
       children: children.length === 0 ? undefined : children,
       timers: timers.length === 0 ? undefined : timers,
       spawned: spawned || undefined,
-      patches,
       events,
     };
     const status = snapshot.status as ActorView['status'];
@@ -247,12 +250,13 @@ class Saver {
     const lost = Object.entries(snapshot.$lost ?? {}).filter(([name]) => data[name] === undefined);
     const encode = () => {
       if (lost.length > 0) data.$lost = Object.fromEntries(lost);
-      return codec.encode(data, (path) => `${describePath(path, events)} of its child "${actor.id}"`, refs);
+      const pathOf = (path: string) => `${describePath(path, events)} of its child "${actor.id}"`;
+      return codec.encode(data, pathOf, refs, MAX_SHARED.characters);
     };
     // The parent has already received the child's results in events, and rarely reads these fields from the child.
     // So if one cannot be stored, drop it instead of failing the step. Reading a dropped field throws an error.
     const results = [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])];
-    // The codec can be more compact than JSON, because devalue stores equal strings once.
+    // The estimate is of the JSON that a value shows, which can be longer than what the codec stores.
     const huge = results.filter((name) => isLongerThan(data[name], 1.5 * MAX_ROW_LENGTH));
     try {
       const text = huge.length === 0 ? encode() : null;
@@ -264,12 +268,11 @@ class Saver {
       const pathOf = (path: string) => `${name}${path} of the child "${actor.id}"`;
       try {
         if (huge.includes(name) || codec.encode(data[name], pathOf, this.#live).length > MAX_ROW_LENGTH)
-          throw new Unstorable(
-            `${pathOf('')} cannot be stored: it has more than ${MAX_ROW_LENGTH} characters`,
-          );
+          throw new TooLong();
       } catch (fault) {
         if (!(fault instanceof Unstorable)) throw fault;
-        lost.push([name, fault.message]);
+        const tooLong = `${pathOf('')} cannot be stored: it has more than ${MAX_ROW_LENGTH} characters`;
+        lost.push([name, fault instanceof TooLong ? tooLong : fault.message]);
         delete data[name];
       }
     }
@@ -289,6 +292,7 @@ class Saver {
   #collectRefs(keys: string[]): Refs {
     const live = this.#live;
     return {
+      labels: live.labels,
       refOf: (address) => live.refOf(address),
       addressOf(value) {
         const address = live.addressOf(value);

@@ -1,11 +1,12 @@
+import { hash } from 'node:crypto';
 import type { DeltaPiece, TextDelta } from '../../../../machines/durable/changes.ts';
 import { appendPiece, composeDeltas, joinPieces, lengthAfter, lengthOfPiece } from '../../../wire/delta.ts';
-import { countInBytes, formatDelta, parseDelta } from './step-views.ts';
 
 /**
  * PostgreSQL writes a changed value whole, also to the WAL. So a long view or long details are a piece table (Crowley
  * 1998, "Data Structures for Text Sequences", section 6.4). The table `long_texts` has a base to which steps only append.
- * The actor's row and its steps have short deltas from that base, in the form of `step-views.ts`.
+ * The actor's row and its steps have short deltas from that base, which the SQL function `apply_delta` decodes. Their
+ * offsets are in UTF-8 bytes, because PostgreSQL cannot count UTF-16 code units.
  */
 
 /** A long text as it is stored. */
@@ -26,6 +27,7 @@ export type LoadedText = readonly [base: number, baseBytes: number, column: stri
 
 /** A text before and after a change, and the delta between the two if there is one. */
 export type TextChange = {
+  readonly field: keyof typeof MIN_LONG_LENGTH;
   readonly before: string;
   readonly after: string;
   readonly delta: TextDelta | null | undefined;
@@ -34,8 +36,9 @@ export type TextChange = {
 /** How a changed text is stored, and what must be appended to its base for that. */
 export type TextWrite = { readonly text: LongText; readonly appended: string };
 
-/** A shorter text is stored in the actor's row. */
-const MIN_LONG_LENGTH = 8000;
+/** A shorter text is stored whole. A base saves more for a view, because each step would store that a second time. */
+const MIN_LONG_LENGTH = { view: 1000, details: 8000 } as const;
+const CHECKSUM_DIGITS = 8;
 /** New text stays in the delta until this much of it is adjacent. That limits the number of rows in a base. */
 const MIN_APPENDED_BYTES = 512;
 /** A shorter range is appended again with the new text after it, so that a growing list needs few pieces. */
@@ -55,9 +58,9 @@ export function writeLongText(
   change: TextChange,
   index: number,
 ): TextWrite | undefined {
-  const { before, after } = change;
+  const { field, before, after } = change;
   if (stored !== undefined && after === before) return { text: stored, appended: '' };
-  if (after.length < MIN_LONG_LENGTH) return undefined;
+  if (after.length < MIN_LONG_LENGTH[field]) return undefined;
   const bytes = Buffer.from(after);
   return (stored && continueBase(stored, change, bytes)) ?? startBase(after, bytes, index);
 }
@@ -111,4 +114,46 @@ function* splitIntoRuns(pieces: readonly DeltaPiece[]): Iterable<readonly DeltaP
     yield pieces.slice(afterLiteral, at + 1);
     [start, afterLiteral] = [at + 1, at + 1];
   }
+}
+
+/** Serializes a delta for the SQL function `apply_delta`, with a checksum of the resulting text. */
+function formatDelta([, pieces]: TextDelta, bytes: Buffer): string {
+  const checksum = hash('sha256', bytes).slice(0, CHECKSUM_DIGITS);
+  const toUtf8 = (piece: DeltaPiece) =>
+    isAscii(piece) ? piece : Buffer.from(piece as string, 'latin1').toString();
+  return checksum + JSON.stringify(pieces.map(toUtf8));
+}
+
+/** The reverse of `formatDelta`. It drops the checksum, which only the database verifies. */
+function parseDelta(column: string): TextDelta {
+  const pieces: readonly DeltaPiece[] = JSON.parse(column.slice(CHECKSUM_DIGITS));
+  return [0, pieces.map((piece) => (typeof piece === 'string' ? toBytes(piece) : piece))];
+}
+
+/** Converts a delta from the text `before` to offsets in bytes, and to literals with one character per byte. */
+function countInBytes(before: string, delta: TextDelta): TextDelta {
+  const [checksum, pieces] = delta;
+  if (isAscii(before) && pieces.every(isAscii)) return delta;
+  const offsets = pieces.flatMap((piece) => (typeof piece === 'string' ? [] : piece)).sort((a, b) => a - b);
+  const bytesAt = new Map<number, number>();
+  let [previous, bytes] = [0, 0];
+  for (const offset of offsets) {
+    bytes += Buffer.byteLength(before.slice(previous, offset));
+    bytesAt.set(offset, bytes);
+    previous = offset;
+  }
+  const convert = (piece: DeltaPiece): DeltaPiece => {
+    if (typeof piece === 'string') return toBytes(piece);
+    return [bytesAt.get(piece[0]) as number, bytesAt.get(piece[1]) as number];
+  };
+  return [checksum, pieces.map(convert)];
+}
+
+function toBytes(text: string): string {
+  return Buffer.from(text).toString('latin1');
+}
+
+/** False if the piece is literal text with a non-ASCII character. A range of the old text counts as ASCII. */
+function isAscii(piece: DeltaPiece): boolean {
+  return typeof piece !== 'string' || Buffer.byteLength(piece) === piece.length;
 }

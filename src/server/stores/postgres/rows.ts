@@ -36,7 +36,6 @@ import {
 import { damagedRow } from '../../actors/model/record.ts';
 import { type LoadedText, type LongText, loadLongText, writeLongText } from './long-texts.ts';
 import { SEPARATOR } from './schema.ts';
-import { type Base, extendBase, formatDelta } from './step-views.ts';
 
 /** Converts between in-memory actor data and the rows of the tables of the schema. */
 
@@ -92,7 +91,6 @@ export function encodeClientId(clientId: string): { readonly key: string; readon
 export type PostgresActor = StoredActor & {
   readonly born: number;
   readonly key: string;
-  readonly base?: Base | undefined;
   /** How its texts are stored, if they are long. */
   readonly longView?: LongText | undefined;
   readonly longDetails?: LongText | undefined;
@@ -337,7 +335,7 @@ export class Writes {
   }
 
   #advance(change: ActorChange, row: ActorRow, own: number, before: PostgresActor | null): PostgresActor {
-    const { name, timeMs, delta, emitted, step } = change;
+    const { name, timeMs, emitted, step } = change;
     const longView = this.#writeText(change, 'view', own, before?.row, before?.longView);
     const longDetails = this.#writeText(change, 'details', own, before?.row, before?.longDetails);
     if (before?.longDetails && before.longDetails.base !== longDetails?.base)
@@ -347,7 +345,6 @@ export class Writes {
     const key =
       before !== null && isSameSummary(was, summary) ? before.key : groupKey(prefixOf(name), summary);
     let { index = own, born = own, sinceMs = 0, firstStep = 0, nextStep = 0 } = before ?? {};
-    let base = before?.base;
     if (step !== undefined) {
       const { cause, limit } = step;
       if (was?.value !== summary.value) sinceMs = Math.ceil(timeMs);
@@ -357,22 +354,16 @@ export class Writes {
       const [first, part] = [Math.max(firstStep, nextStep - limit), Math.ceil(limit / 4) || 1];
       if (Math.floor(first / part) > Math.floor(firstStep / part)) this.#discard('steps', name, own, first);
       firstStep = first;
-      // Store the step as a delta from an earlier step, its base. A base cannot be deleted while a step needs it, so
-      // start a new base after `part` steps. Also start one when the deltas together are larger than the full view.
-      if (longView !== undefined) base = undefined;
-      else if (base && before && delta?.view && number - base.number < part && base.weight < row.view.length)
-        base = extendBase(base, before.row.view, delta.view);
-      else base = { index: own, number, delta: null, weight: 0 };
       this.#step(
         name,
         own,
         number,
         before?.index ?? 0,
         { cause, view: row.view, emitted: emitted ?? '[]' },
-        longView ?? base,
+        longView,
         isSameSummary(was, summary),
       );
-    } else if (row.view !== before?.row.view) base = undefined;
+    }
     if (emitted !== undefined) index = own;
     return {
       row,
@@ -382,7 +373,6 @@ export class Writes {
       nextStep,
       born,
       key,
-      base,
       longView,
       longDetails,
       damaged: before?.damaged,
@@ -397,11 +387,16 @@ export class Writes {
     before: ActorRow | undefined,
     stored: LongText | undefined,
   ): LongText | undefined {
-    const change = { before: before?.[field] ?? '', after: (row as ActorRow)[field], delta: delta?.[field] };
+    const change = {
+      field,
+      before: before?.[field] ?? '',
+      after: (row as ActorRow)[field],
+      delta: delta?.[field],
+    };
     const written = writeLongText(stored, change, index);
     if (written === undefined) return undefined;
     const { text, appended } = written;
-    // No escaping is needed, because both texts consist of the output of `JSON.stringify`.
+    // No escaping is needed, because both texts consist of tabs and the output of `JSON.stringify`.
     if (appended !== '') this.#appended.push(toText(name), field, text.base, text.baseBytes, appended);
     return text;
   }
@@ -434,14 +429,12 @@ export class Writes {
     number: number,
     before: number,
     { cause, view, emitted }: StoredStep,
-    base?: Base | LongText,
+    longView?: LongText,
     keepsState = false,
   ): void {
     this.#steps.push(toText(name), index, number, before, toText(cause));
-    // The delta's offsets stay valid after escaping, because `toText` never changes the output of `JSON.stringify`.
-    if (base?.delta == null) this.#steps.push(toText(view), null, null, null);
-    else if ('column' in base) this.#steps.push(base.column, null, base.base, view.length);
-    else this.#steps.push(formatDelta(base.delta, view), base.index, null, view.length);
+    if (longView === undefined) this.#steps.push(toText(view), null, null);
+    else this.#steps.push(longView.column, longView.base, view.length);
     this.#steps.push(toText(emitted), keepsState);
   }
 

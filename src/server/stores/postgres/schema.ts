@@ -38,9 +38,8 @@ export function mayBeCut(texts: readonly string[]): boolean {
 }
 
 /** SQL that returns the full view (the client-visible state) of the `steps` row `s`, applying its delta if needed. */
-export const WHOLE_VIEW = `case when s.long_base is not null then $schema.long_text(s.name, 'view', s.long_base, s.view)
-  when s.base is null then s.view else $schema.apply_delta(
-  (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end`;
+export const WHOLE_VIEW = `case when s.long_base is null then s.view
+  else $schema.long_text(s.name, 'view', s.long_base, s.view) end`;
 /** SQL that returns the approximate size of the full view of the `steps` row `s`, without applying its delta. */
 export const VIEW_BYTES = 'coalesce(s.length, octet_length(s.view))';
 

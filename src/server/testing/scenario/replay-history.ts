@@ -75,10 +75,10 @@ export function replayHistory(
   if (from !== undefined) {
     const { context = null } = revived(from);
     const data = { value: from.value, status: 'active', context };
-    const { view, patches } = encodeView(types.codec, data, undefined, (path) => `from${path}`);
+    const { view } = encodeView(types.codec, data, undefined, (path) => `from${path}`);
     row = buildRow(
       { view, value: canonical(from.value as Json), status: 'active' },
-      { patches, ...(version && { version }) },
+      version ? { version } : {},
     );
   }
   let steps = 0;

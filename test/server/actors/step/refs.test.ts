@@ -13,6 +13,7 @@ import {
   stopChild,
 } from 'xstate';
 import { ActorSnapshot } from '../../../../src/client/snapshots.ts';
+import { toRichJson } from '../../../../src/server/actors/model/tagged-json.ts';
 import { formatHistoryItem } from '../../../../src/server/actors/step/history.ts';
 import { MemoryOwner } from '../memory-owner.ts';
 
@@ -246,7 +247,9 @@ it.each([null, undefined, 0])('the client shows the output %s', async (output) =
     machineOf({ initial: 'end', states: { end: { type: 'final' } }, output: () => output }),
   ]);
   await owner.create('t/a');
-  expect(new ActorSnapshot(JSON.parse(owner.rows.get('t/a')?.[1].view ?? '')).output).toBe(output);
+  expect(new ActorSnapshot(JSON.parse(toRichJson(owner.rows.get('t/a')?.[1].view ?? ''))).output).toBe(
+    output,
+  );
 });
 
 it.each(['rejects', 'resolves'])(
@@ -275,7 +278,7 @@ it.each(['rejects', 'resolves'])(
     await owner.create('t/a');
     const { step, row, emitted = '[]' } = owner.committed.at(-1) ?? {};
     const item = JSON.parse(
-      formatHistoryItem(1, { cause: step?.cause ?? '{}', view: row?.view ?? '{}', emitted }),
+      formatHistoryItem(1, { cause: step?.cause ?? '{}', view: toRichJson(row?.view ?? '{}'), emitted }),
     );
     const shown = { status: 503, data: { retry: true } };
     expect(item).toMatchObject(

@@ -25,6 +25,7 @@ const FILES = [
   'server/regressions/restore-bills-under-new-keys',
   'server/regressions/deleted-actor-stays-in-its-keys',
   'server/regressions/each-turn-writes-the-whole-conversation',
+  'server/regressions/one-entry-writes-the-whole-map',
 ];
 
 describe.runIf(hasPostgres).each(FILES)('%s', async (file) => {

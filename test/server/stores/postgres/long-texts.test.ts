@@ -22,7 +22,11 @@ function store(texts: readonly string[], reloads: (position: number) => boolean 
   return texts.map((after, index) => {
     const before = texts[index - 1] ?? '';
     if (stored && reloads(index)) stored = loadLongText([stored.base, base.length, stored.column]);
-    const written = writeLongText(stored, { before, after, delta: diffTexts(before, after) }, index);
+    const written = writeLongText(
+      stored,
+      { field: 'view', before, after, delta: diffTexts(before, after) },
+      index,
+    );
     stored = written?.text;
     if (written === undefined) return after.length;
     const { text, appended } = written;
@@ -69,8 +73,8 @@ it.each([40, 1000])(
 
 it('a delta from another text starts a new base', () => {
   const [before, other] = [createLine(9000), createLine(9000)];
-  const stored = writeLongText(undefined, { before: '', after: before, delta: null }, 1)?.text;
-  const change = { before, after: `${other}!`, delta: diffTexts(other, `${other}!`) };
+  const stored = writeLongText(undefined, { field: 'view', before: '', after: before, delta: null }, 1)?.text;
+  const change = { field: 'view', before, after: `${other}!`, delta: diffTexts(other, `${other}!`) } as const;
   expect(writeLongText(stored, change, 2)).toMatchObject({ text: { base: 2 }, appended: change.after });
 });
 
@@ -153,6 +157,26 @@ describe.skipIf(!hasPostgres)('long texts on PostgreSQL', () => {
     }
     const steps = records.filter(({ step }) => step).sort((a, b) => a.number - b.number);
     expect(steps.map(({ step }) => JSON.parse(step[1]))).toMatchObject(kept);
+  });
+
+  it('show plain JSON in the SQL views, as do short texts', async () => {
+    const line = {
+      at: new Date(0),
+      ids: new Map([['~', new Set([1n])]]),
+      error: new Error('é\t'),
+      unset: undefined,
+    };
+    const create = (length: number) => range(length).map(() => structuredClone(line));
+    const { ask, sql } = await warmWorker({
+      short: createMachine({ context: { lines: [{ ...line, error: null }] } }),
+      long: createMachine({ context: { lines: create(50) } }),
+    });
+    const contexts = [];
+    for (const type of ['long', 'short'])
+      contexts.push({ context: (await ask('PUT', `/actors/${type}/a`, {})).body.context });
+    expect(contexts[1]?.context.lines).toEqual([{ at: line.at.toJSON(), ids: [['~', ['1']]], error: null }]);
+    for (const view of ['actors', 'history'])
+      expect(await sql(`select context from $schema.${view} order by type`)).toEqual(contexts);
   });
 
   it('are deleted once neither the actor nor a step needs them', async () => {

@@ -260,10 +260,8 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     for (const position of values.keys()) await send(position);
     await sweep(storeSchema);
     const kept = values.slice(-22).map((value) => ({ context: { value } }));
-    const [{ whole, steps }] = await sql(
-      'select count(*) - count(base) as whole, count(*) as steps from $schema.steps',
-    );
-    expect([Number(whole) <= 7, Number(steps) <= 33]).toEqual([true, true]);
+    const [{ bases }] = await sql('select count(distinct base)::int as bases from $schema.long_texts');
+    expect(bases).toBeLessThanOrEqual(7);
     const { items } = (await ask('GET', '/actors/long/a/history')).body;
     expect(items).toMatchObject(kept);
     expect(await sql('select context from $schema.history order by index')).toEqual(kept);
@@ -280,7 +278,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
       },
     );
     expect(saved.slice(-22)).toMatchObject(kept);
-    await sql("update $schema.steps set view = replace(view, 'active', 'paused') where base is null");
+    await sql("update $schema.long_texts set part = replace(part, 'active', 'paused')");
     await expect(sql('select context from $schema.history')).rejects.toThrow('wrong checksum');
     expect(await ask('GET', '/actors/long/a/history')).toMatchObject({
       status: 503,

@@ -135,13 +135,11 @@ create table steps (
   cause text not null,
   view text not null,
   emitted text not null,
-  -- If base is set, view holds only a delta from the step with that index, and length is the full view's length.
-  base bigint,
+  -- If long_base is set, view holds only a delta from that base in long_texts, and length is the full view's length.
+  long_base bigint,
   length int,
   -- Whether the actor has the same state value and status as before this step.
   keeps_state boolean not null default false,
-  -- Takes the place of base if the view is long, and names a base in long_texts.
-  long_base bigint,
   primary key (name, index)
 );
 
@@ -428,11 +426,10 @@ begin
   end if;
   if new_steps is not null then
     fields := string_to_array(new_steps, E'\x01,');
-    insert into steps (name, index, number, before, cause, view, base, long_base, length, emitted, keeps_state)
+    insert into steps (name, index, number, before, cause, view, long_base, length, emitted, keeps_state)
     select fields[at + 0], fields[at + 1]::bigint, fields[at + 2]::bigint, fields[at + 3]::bigint, fields[at + 4],
-      fields[at + 5], nullif(fields[at + 6], '')::bigint, nullif(fields[at + 7], '')::bigint,
-      nullif(fields[at + 8], '')::int, fields[at + 9], fields[at + 10]::boolean
-    from generate_series(1, cardinality(fields), 11) at;
+      fields[at + 5], nullif(fields[at + 6], '')::bigint, nullif(fields[at + 7], '')::int, fields[at + 8], fields[at + 9]::boolean
+    from generate_series(1, cardinality(fields), 10) at;
   end if;
   if old_steps is not null then
     fields := string_to_array(old_steps, E'\x01,');
@@ -553,8 +550,8 @@ end $$;
 
 -- Returns the view of a step, or null if the step is trimmed or corrupt.
 create function intact_view(actor text, step_index bigint) returns text language plpgsql stable $settings as $$ begin
-  return (select case when s.long_base is not null then long_text(s.name, 'view', s.long_base, s.view) when s.base is null then s.view else $schema.apply_delta(
-  (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end from steps s where s.name = actor and s.index = step_index);
+  return (select case when s.long_base is null then s.view else long_text(s.name, 'view', s.long_base, s.view) end
+    from steps s where s.name = actor and s.index = step_index);
 exception when data_corrupted then return null;
 end $$;
 
@@ -701,7 +698,6 @@ create function sweep(floor_keys text[], floor_series text[], floors bigint[], s
 returns boolean language plpgsql $settings as $$
 declare
   old garbage;
-  oldest_base bigint;
   swept int := 0;
   erased int := 0;
   changed int;
@@ -734,9 +730,7 @@ begin
       erased := erased + changed;
       if exists(select from requests where actor = old.name and index <= old.index) then insert into garbage select old.*; end if;
     elsif old.kind = 'steps' then
-      -- Keep any step that a remaining step's delta is based on, and all later steps, so that streams see no gap.
-      select min(base) into oldest_base from steps where name = old.name and index <= old.index and number >= old.first_step;
-      delete from steps where name = old.name and index <= least(old.index, oldest_base - 1) and number between 0 and old.first_step - 1;
+      delete from steps where name = old.name and index <= old.index and number between 0 and old.first_step - 1;
       perform delete_bases(old.name, old.index);
     elsif old.kind = 'bases' then
       perform delete_bases(old.name, old.index);
@@ -852,9 +846,8 @@ begin
     select w.place, s.index, greatest(s.before, (select floor from store where is_one)),
       case
         when w.is_brief and s.keeps_state then ''
-        when s.long_base is not null then long_text(s.name, 'view', s.long_base, s.view)
-        when s.base is null then s.view
-        else $schema.apply_delta((select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view)
+        when s.long_base is null then s.view
+        else long_text(s.name, 'view', s.long_base, s.view)
       end, s.emitted
     from unnest(names, cursors, only_states) with ordinality w (name, cursor, is_brief, place) cross join lateral (
       select s.*, sum(octet_length(s.emitted) +
@@ -879,6 +872,11 @@ exception when data_exception or program_limit_exceeded then
   end;
 end $$;
 
+-- Converts the view of an actor to the JSON that clients see. The parts between two tabs are marks; see tagged-json.ts.
+create function as_snapshot(view text) returns jsonb language plpgsql immutable strict as $$ begin
+  return $schema.as_jsonb(case when strpos(view, E'\t') = 0 then view else regexp_replace(view, E'\t[^\t]*\t', '', 'g') end);
+end $$;
+
 -- The views read long_texts themselves. Within a function, that would need a privilege of their readers.
 create view actors as
   select replace(replace(split_part(name, '/', 1), '%2F', '/'), '%25', '%') as type,
@@ -890,7 +888,7 @@ create view actors as
     to_timestamp(nullif(since_ms, 0) / 1000.0) as since,
     to_timestamp(case when due_ms < 9e15 then due_ms / 1000 when due_ms is not null then 'infinity' end) as next_timer,
     index
-  from actor_rows a, as_jsonb(case when a.view_base is null then a.view else $schema.apply_delta(
+  from actor_rows a, as_snapshot(case when a.view_base is null then a.view else $schema.apply_delta(
     (select string_agg(t.part, '' order by t.stop) from long_texts t where t.name = a.name and t.field = 'view' and t.base = a.view_base),
     a.view) end) snapshot;
 
@@ -900,10 +898,9 @@ create view history as
     s.index, to_timestamp((step ->> 'time')::numeric / 1000) as time, step ->> 'cause' as cause, step -> 'event' as event,
     snapshot -> 'value' as state, snapshot ->> 'status' as status, snapshot -> 'context' as context,
     coalesce(step -> 'earlierEvents', '[]') as earlier_events
-  from steps s join actor_rows a using (name), as_jsonb(case when s.long_base is not null then $schema.apply_delta(
+  from steps s join actor_rows a using (name), as_snapshot(case when s.long_base is null then s.view else $schema.apply_delta(
     (select string_agg(t.part, '' order by t.stop) from long_texts t where t.name = s.name and t.field = 'view' and t.base = s.long_base),
-    s.view) when s.base is null then s.view else $schema.apply_delta(
-  (select b.view from $schema.steps b where b.name = s.name and b.index = s.base), s.view) end) snapshot, as_jsonb(s.cause) step
+    s.view) end) snapshot, as_jsonb(s.cause) step
   where s.index >= a.born and s.number >= a.first_step;
 
 create view waiting_events as

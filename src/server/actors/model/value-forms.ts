@@ -1,0 +1,184 @@
+import { binaryKindOf, encodeBytes, isBinary } from '../../../client/wire/bytes.ts';
+import { kindOf } from '../../../client/wire/rich-json.ts';
+import { formatDate, PLAIN, TAG } from './tagged-json.ts';
+
+/** This file describes the outermost level of a value: as it is stored (`Form`), and as clients see it (`Display`). */
+
+export type Fields = { [name: string]: unknown };
+
+export type FieldsForm = {
+  readonly type: 'fields';
+  /** The name of its registered class, `PLAIN`, or null if it has no prototype. */
+  readonly owner: string | typeof PLAIN | null;
+  readonly fields: object;
+  readonly names: readonly string[];
+  /** The names that are not enumerable. */
+  readonly hidden?: readonly string[];
+};
+
+export type Form =
+  | FieldsForm
+  /** A string with a tag. `kind` is its name in `$types`. */
+  | { readonly type: 'text'; readonly kind: string; readonly text: string }
+  | { readonly type: 'list'; readonly kind: 'Set' | undefined; readonly items: readonly unknown[] }
+  | { readonly type: 'map'; readonly map: ReadonlyMap<unknown, unknown> }
+  | { readonly type: 'invalid date' }
+  | { readonly type: 'ref'; readonly address: readonly string[] }
+  /** An array that begins with `head` and ends with the data. */
+  | { readonly type: 'wrapper'; readonly head: readonly (string | number)[]; readonly data: unknown }
+  | { readonly type: 'refused'; readonly reason: string };
+
+/** This key only tells `console.log` how to print an object, so it is not stored. Prisma adds it to extended rows. */
+const INSPECT = Symbol.for('nodejs.util.inspect.custom');
+
+/** The built-in classes whose subclasses and added fields would be lost. */
+export const CONTAINERS = [Array, Map, Set, Date, RegExp, URL] as const;
+
+export function refuse(reason: string): Form {
+  return { type: 'refused', reason };
+}
+
+/** Returns the form of an object that belongs to no registered class. It may come from another realm. */
+export function builtInFormOf(value: object): Form {
+  if (isBinary(value)) return { type: 'text', kind: binaryKindOf(value), text: encodeBytes(value) };
+  const prototype = Object.getPrototypeOf(value);
+  if (Array.isArray(value)) return Array.isArray(prototype) ? arrayFormOf(value) : refuse(explain(value));
+  if (prototype === Object.prototype || prototype === null) return objectFormOf(value, prototype && PLAIN);
+  const base = Object.getPrototypeOf(prototype);
+  const name =
+    prototype === Date.prototype
+      ? 'Date'
+      : Object.prototype.toString.call(value).slice('[object '.length, -1);
+  if (base === null && name === 'Object') return objectFormOf(value, PLAIN);
+  const isSubclass = base === null || Object.getPrototypeOf(base) !== null;
+  const form = isSubclass ? undefined : BUILT_INS.get(name)?.(value as never);
+  if (form === undefined) return refuse(explain(value));
+  return (name !== 'String' && refuseField(name, Object.keys(value)[0])) || form;
+}
+
+const boxedFormOf = (value: object): Form => ({ type: 'wrapper', head: [TAG.boxed], data: value.valueOf() });
+
+const BUILT_INS = new Map<string, (value: never) => Form>([
+  [
+    'Date',
+    (date: Date) =>
+      Number.isNaN(date.getTime())
+        ? { type: 'invalid date' }
+        : { type: 'text', kind: 'Date', text: formatDate(date) },
+  ],
+  ['Map', (map: Map<unknown, unknown>) => ({ type: 'map', map })],
+  ['Set', (set: Set<unknown>) => ({ type: 'list', kind: 'Set', items: [...set] })],
+  ['RegExp', (pattern: RegExp) => ({ type: 'text', kind: 'RegExp', text: String(pattern) })],
+  ['URL', (url: URL) => ({ type: 'text', kind: 'URL', text: url.href })],
+  ['URLSearchParams', (query: object) => ({ type: 'wrapper', head: [TAG.query], data: String(query) })],
+  ...['Number', 'String', 'Boolean', 'BigInt'].map((name) => [name, boxedFormOf] as const),
+]);
+
+function objectFormOf(value: object, owner: FieldsForm['owner']): Form {
+  if (hasSymbolData(value)) return refuse('it has a symbol as a key; use a string');
+  return { type: 'fields', owner, fields: value, names: Object.keys(value) };
+}
+
+function arrayFormOf(array: readonly unknown[]): Form {
+  if (isDense(array)) return { type: 'list', kind: undefined, items: array };
+  const added = Object.keys(array).find((name) => !/^\d+$/.test(name) || Number(name) >= array.length);
+  return (
+    refuseField('Array', added) ?? { type: 'wrapper', head: [TAG.sparse, array.length], data: { ...array } }
+  );
+}
+
+/** Reports whether an array has neither holes nor named fields. */
+export function isDense(array: readonly unknown[]): boolean {
+  if (Object.values(array).length !== array.length) return false;
+  // Named fields can make up for holes, and come last.
+  return !array.includes(undefined) || Object.keys(array).at(-1) === String(array.length - 1);
+}
+
+function refuseField(container: string, name: string | undefined): Form | undefined {
+  return name === undefined ? name : refuse(`this ${container} has the field "${name}"; keep that beside it`);
+}
+
+export function hasSymbolData(value: object): boolean {
+  return Object.getOwnPropertySymbols(value).some((key) => key !== INSPECT);
+}
+
+function explain(value: object): string {
+  if (typeof (value as Fields).then === 'function') return 'it is a promise; invoke it, and keep its output';
+  if ('sessionId' in value && 'send' in value) return 'it is an actor that this one has not spawned';
+  const { name = 'a class' } = value.constructor ?? {};
+  return `it is an instance of ${name}; add the class to meta.classes, or keep its data in plain fields`;
+}
+
+export function isJsonPrimitive(value: unknown): boolean {
+  if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0);
+  return typeof value === 'string' || typeof value === 'boolean' || value === null;
+}
+
+/** The outermost level of a value as `plainText` writes it. */
+export type Display = {
+  /** Its name in `$types`. */
+  readonly kind: string | undefined;
+  /** A JSON primitive, an array or an object. Undefined if JSON omits the value. */
+  readonly json: unknown;
+  /** The value, and the result of its `toJSON`. Within either of them, it is shown as null. */
+  readonly source: unknown;
+  readonly converted: unknown;
+};
+
+export function displayOf(value: unknown): Display {
+  const toJSON = isBinary(value) || typeof value === 'function' ? undefined : (value as Fields)?.toJSON;
+  const converted = typeof toJSON === 'function' ? toJSON.call(value, '') : value;
+  return { kind: kindOf(value, true), json: shallowJsonOf(converted), source: value, converted };
+}
+
+function shallowJsonOf(value: unknown): unknown {
+  if (typeof value === 'function' || typeof value === 'symbol') return undefined;
+  if (typeof value === 'number') return Number.isFinite(value) ? value + 0 : null;
+  if (typeof value === 'bigint' || value instanceof RegExp) return String(value);
+  if (isBinary(value)) return encodeBytes(value);
+  if (value instanceof Map || value instanceof Set) return [...value];
+  if ([Number, String, Boolean, BigInt].some((box) => value instanceof box))
+    return shallowJsonOf((value as object).valueOf());
+  if (!(value instanceof Error)) return value;
+  const { name, message } = value;
+  return { ...value, name, message, ...('cause' in value && { cause: value.cause }) };
+}
+
+/** One field of an object in a view. It is `stored`, `shown`, or `both`. */
+export type Member = {
+  readonly name: string;
+  readonly role: 'stored' | 'shown' | 'both';
+  readonly value: unknown;
+  /** What is shown in its place, unless that is the value itself. */
+  readonly display?: Display | undefined;
+};
+
+/** Merges the stored fields of an object with those that it shows, keeping both orders. Most are written only once. */
+export function mergeMembers(stored: FieldsForm, shown: Fields): readonly Member[] {
+  const names = Object.keys(shown);
+  const positions = new Map(names.map((name, position) => [name, position]));
+  const members: Member[] = [];
+  let next = 0;
+  const addShown = (end: number) => {
+    for (; next < end; next += 1) {
+      const name = names[next] as string;
+      const display = displayOf(shown[name]);
+      if (display.json !== undefined || display.kind === 'undefined')
+        members.push({ name, role: 'shown', value: undefined, display });
+    }
+  };
+  for (const name of stored.names) {
+    const value = (stored.fields as Fields)[name];
+    const position = positions.get(name) ?? -1;
+    const display = position < next || Object.is(value, shown[name]) ? undefined : displayOf(shown[name]);
+    if (position < next || (display !== undefined && (display.json === undefined || value === undefined))) {
+      members.push({ name, role: 'stored', value });
+      continue;
+    }
+    addShown(position);
+    members.push({ name, role: 'both', value, display });
+    next += 1;
+  }
+  addShown(names.length);
+  return members;
+}

@@ -1,0 +1,178 @@
+import { define, isObject } from '../../../util/containers.ts';
+import {
+  HEADER_FIELD,
+  type Header,
+  HIDDEN_FIELD,
+  isTagged,
+  PLAIN,
+  parseDate,
+  parseTagged,
+  SAME_CLASS,
+  TAG,
+} from './tagged-json.ts';
+import type { StoredTemporal } from './temporal.ts';
+import type { Fields } from './value-forms.ts';
+
+/** This file reads tagged JSON (see `tagged-json.ts`). The text of an import is not trusted. */
+
+/** Builds the values that depend on registered classes and on actors. */
+export type Revivers = {
+  /** Returns an instance of a class, without its fields. */
+  create(className: string): object;
+  /** Calls the `decode` of a class. */
+  decode(className: string, data: unknown): unknown;
+  temporal(stored: StoredTemporal): unknown;
+  bytes(kind: string, base64: string): unknown;
+  refOf(address: readonly string[]): unknown;
+};
+
+const MAX_ARRAY_INDEX = 2 ** 32 - 2;
+
+export class ValueReader {
+  readonly #revivers: Revivers;
+  readonly #labels: WeakMap<object, number> | undefined;
+  readonly #labeled = new Map<unknown, unknown>();
+  #latestClass = '';
+
+  /** @param labels gets the label of each object that has one */
+  constructor(revivers: Revivers, labels?: WeakMap<object, number>) {
+    this.#revivers = revivers;
+    this.#labels = labels;
+  }
+
+  /**
+   * Reads the next text of a `ValueWriter`.
+   * @throws Error if it is invalid, or has an instance that the revivers cannot build
+   */
+  read(text: string): unknown {
+    return this.#read(parseTagged(text));
+  }
+
+  /** Converts parsed JSON, in place where possible. A container gets its label before its parts, which may refer to it. */
+  #read(tagged: unknown, label?: number): unknown {
+    if (!isObject(tagged)) return isTagged(tagged) ? this.#label(this.#readText(tagged), label) : tagged;
+    if (Array.isArray(tagged)) {
+      // No tagged string in a list is as short as a tag.
+      if (isTagged(tagged[0]) && tagged[0].length === 2) return this.#readTaggedArray(tagged, label);
+      this.#label(tagged, label);
+      for (let at = 0; at < tagged.length; at += 1)
+        if (mayChange(tagged[at])) tagged[at] = this.#read(tagged[at]);
+      return tagged;
+    }
+    const fields = tagged as Fields;
+    if (Object.hasOwn(fields, HEADER_FIELD)) return this.#readInstance(fields, label);
+    this.#label(fields, label);
+    for (const name of Object.keys(fields))
+      if (mayChange(fields[name])) fields[name] = this.#read(fields[name]);
+    return fields;
+  }
+
+  #readText(tagged: string): unknown {
+    const text = tagged.slice(2);
+    switch (tagged.slice(0, 2)) {
+      case TAG.escape:
+        return text;
+      case TAG.Date:
+        return parseDate(text);
+      case TAG.unset:
+        return undefined;
+      case TAG.BigInt:
+        return BigInt(text);
+      case TAG.URL:
+        return new URL(text);
+      case TAG.RegExp:
+        return new RegExp(text.slice(1, text.lastIndexOf('/')), text.slice(text.lastIndexOf('/') + 1));
+      case TAG.bytes:
+        return this.#revivers.bytes(text.slice(0, text.indexOf(':')), text.slice(text.indexOf(':') + 1));
+      default:
+        throw new Error(`its data has the unknown tag ${tagged.slice(0, 2)}`);
+    }
+  }
+
+  #readTaggedArray(tagged: readonly unknown[], label: number | undefined): unknown {
+    const [tag, first, second, third] = tagged;
+    switch (tag) {
+      case TAG.Map: {
+        const map = this.#label(new Map(), label);
+        for (const [key, value] of tagged.slice(1) as [unknown, unknown][])
+          map.set(this.#read(key), this.#read(value));
+        return map;
+      }
+      case TAG.Set: {
+        const set = this.#label(new Set(), label);
+        for (const item of tagged.slice(1)) set.add(this.#read(item));
+        return set;
+      }
+      case TAG.label:
+        return this.#read(second, Number(first));
+      case TAG.repeat:
+        if (this.#labeled.has(first)) return this.#labeled.get(first);
+        throw new Error('the data from the `encode` of a class contains the instance itself; leave that out');
+      case TAG.pair:
+        return this.#read(first, label);
+      case TAG.kind:
+        return this.#read(second, label);
+      case TAG.ref:
+        return this.#revivers.refOf(first as string[]);
+      case TAG.sparse:
+        return this.#readSparse(first as number, second, label);
+      case TAG.constant:
+        if (first === 'Date') return this.#label(new Date(Number.NaN), label);
+        return first === 'undefined' ? undefined : Number(first);
+      case TAG.encoded:
+        return this.#label(this.#revivers.decode(String(first), this.#read(second)), label);
+      case TAG.temporal:
+        return this.#label(this.#revivers.temporal([first, second, this.#read(third)] as never), label);
+      case TAG.boxed:
+        return this.#label(Object(this.#read(first)), label);
+      case TAG.query:
+        return this.#label(new URLSearchParams(String(this.#read(first))), label);
+      default:
+        throw new Error(`its data has the unknown tag ${tag}`);
+    }
+  }
+
+  #readSparse(length: number, items: unknown, label: number | undefined): unknown[] {
+    const array = this.#label<unknown[]>([], label);
+    // After this assignment, V8 allocates no memory for the holes.
+    array[MAX_ARRAY_INDEX] = undefined;
+    array.length = 0;
+    for (const [position, item] of Object.entries(this.#read(items) as Fields))
+      array[Number(position)] = item;
+    array.length = length;
+    return array;
+  }
+
+  #readInstance(fields: Fields, label: number | undefined): object {
+    const header = fields[HEADER_FIELD] as Header;
+    if (typeof header === 'string') this.#latestClass = header;
+    const isInstance = typeof header === 'string' || header === SAME_CLASS;
+    const empty = isInstance
+      ? this.#revivers.create(this.#latestClass)
+      : header === PLAIN
+        ? {}
+        : Object.create(null);
+    const object: Fields = this.#label(empty, label);
+    const hidden = fields[HIDDEN_FIELD] === undefined ? undefined : new Set(fields[HIDDEN_FIELD] as string[]);
+    for (const stored of Object.keys(fields)) {
+      if (stored === HEADER_FIELD || stored === HIDDEN_FIELD || stored.startsWith(TAG.shownField)) continue;
+      const name = isTagged(stored) ? stored.slice(2) : stored;
+      const value = this.#read(fields[stored]);
+      // An assignment is faster, but would call a setter of the class.
+      if (hidden === undefined && !(name in object)) object[name] = value;
+      else define(object, name, value, !hidden?.has(name));
+    }
+    return object;
+  }
+
+  #label<T>(value: T, label: number | undefined): T {
+    if (label === undefined) return value;
+    this.#labeled.set(label, value);
+    if (isObject(value)) this.#labels?.set(value, label);
+    return value;
+  }
+}
+
+function mayChange(tagged: unknown): boolean {
+  return typeof tagged === 'object' || isTagged(tagged);
+}

@@ -1,0 +1,17 @@
+import { onTestFinished, vi } from 'vitest';
+import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
+import { Writes } from '../../../src/server/stores/postgres/rows.ts';
+import { onPostgres } from '../own-nodes.ts';
+
+/** Returns a function that counts the characters which the store has got since its last call. */
+export function countWrites(): () => number {
+  const lists = vi.spyOn(Writes.prototype, 'lists');
+  const apply = vi.spyOn(ActorTables.prototype, 'apply');
+  onTestFinished(() => void vi.restoreAllMocks());
+  return () => {
+    const written = onPostgres() ? lists.mock.results : apply.mock.calls;
+    const { length } = JSON.stringify(written);
+    vi.clearAllMocks();
+    return length;
+  };
+}
