@@ -35,6 +35,9 @@ export function listComputedValues(): string[] {
     /a/g,
     new Uint8Array([1]),
     new URL('a:b'),
+    new Map([['~', { unset: undefined, '~': -0 }]]),
+    new Array(2).fill(Object.create(null)),
+    Object.assign(new Error('no'), { stack: 'here' }),
   ];
   const items = createActorItems();
   const values = {
