@@ -9,6 +9,8 @@ export const BATCH = 1000;
 const EDGES_PER_MOVE = 2000;
 /** A step of a real actor may take long, so the limits are also checked after so much time. */
 const POLL_INTERVAL_MS = 10;
+/** Measuring the memory takes as long as a few new steps, so at least so much work lies between two measurements. */
+const MEMORY_INTERVAL = 32 * COSTS.newStep;
 
 type BudgetOptions = { readonly maxStates: number; readonly batch: number; readonly edgesPerMove: number };
 
@@ -21,6 +23,7 @@ export class Budget {
   isEnforced = false;
   readonly #isOver: () => boolean;
   #polledAt = 0;
+  #measuredAt = 0;
   #polledMs = monotonicMs();
 
   /** @param isOver called now and then */
@@ -36,8 +39,10 @@ export class Budget {
     const isLate = work === COSTS.newStep && monotonicMs() - this.#polledMs > POLL_INTERVAL_MS;
     if (!this.isEnforced || (this.spent < this.#polledAt + COSTS.poll && !isLate)) return;
     this.#polledAt = this.spent;
-    if (monotonicMs() - this.#polledMs > POLL_INTERVAL_MS) {
-      this.#polledMs = monotonicMs();
+    const isDue = monotonicMs() - this.#polledMs > POLL_INTERVAL_MS;
+    if (isDue) this.#polledMs = monotonicMs();
+    if (isDue && this.spent >= this.#measuredAt + MEMORY_INTERVAL) {
+      this.#measuredAt = this.spent;
       if (isMemoryNearlyFull()) throw new CutOff('memory is nearly full');
     }
     if (this.#isOver()) throw new CutOff('it has reached the time limit');

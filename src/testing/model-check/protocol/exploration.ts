@@ -89,7 +89,10 @@ export class Exploration {
       steps: work,
       depth,
       open: states.length - expanded,
-      bytes: residentBytes(),
+      // Most polls show nothing, and this takes a system call.
+      get bytes() {
+        return residentBytes();
+      },
     };
   }
 
