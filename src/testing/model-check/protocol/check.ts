@@ -65,7 +65,7 @@ export type Conclusion =
 /** The bound on equal messages in a queue starts low, and doubles while a run reaches it. */
 const COPIES = { first: 3, most: 48 };
 /** The work for a search that only decides on a hint, and its share of the work that has found the counterexample. */
-const SECOND_OPINION = { leastWork: 30_000, share: 0.1 };
+const SECOND_OPINION = { leastWork: 10_000, share: 0.05 };
 
 /** One check of a protocol. It begins with a small model, and starts again whenever a verdict needs a larger one. */
 export class ProtocolCheck {

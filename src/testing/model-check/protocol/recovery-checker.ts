@@ -33,7 +33,7 @@ import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
  */
 
 /** The share of all work, and the further work when the search has ended. */
-const ALLOWANCE = { share: 0.05, atEnd: 30_000 };
+const ALLOWANCE = { share: 0.05, atEnd: 18_000 };
 const RANDOM_RUNS = { count: 100, steps: 200 };
 const CLIENT_TIMEOUT_MS = 1000;
 /** A run without faults needs a goal, but only the replies to the probes count. */

@@ -362,7 +362,7 @@ function formatCounterexample(check: ProtocolCheck, found: Counterexample): stri
 function describeDuplicate(check: ProtocolCheck, duplicate: Message): string {
   const message = describeMessage(duplicate);
   if (!check.holdsWithoutDuplicates())
-    return `This run delivers ${message} again, but the protocol may also fail without duplicates.`;
+    return `This run has a duplicate of ${message}, but the protocol may also fail without duplicates.`;
   return `This run needs a duplicate of ${message}. Maelstrom's network makes none; to assume that, set network: { duplicating: false }.`;
 }
 
