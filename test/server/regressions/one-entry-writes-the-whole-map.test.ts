@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createActor, createMachine } from 'xstate';
 import { plainText } from '../../../src/client/wire/rich-json.ts';
+import { hash } from '../../../src/util/hash.ts';
 import { MORE } from '../../support/more.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';
@@ -23,14 +24,19 @@ class Player {
 }
 
 const createAll = <T>(create: (position: number) => T) => Array.from({ length: 1500 }, (_, at) => create(at));
-const createMessage = (at: number) => ({ text: randomUUID().repeat(2), at: new Date(1.7e12 + at) });
+/** Only some have been read, so that the paths of the dates change when the list is trimmed. */
+const createMessage = (at: number) => ({
+  text: randomUUID().repeat(2),
+  at: new Date(1.7e12 + at),
+  ...(hash(0, String(at)) % 2 === 0 && { readAt: new Date(at) }),
+});
 
 /** For each kind: its first value, and a step that changes one item. */
 const KINDS: { readonly [kind: string]: readonly [() => unknown, (all: Any, at: number) => unknown] } = {
   map: [() => new Map(createAll((at) => [at, { ...new Player() }])), (all, at) => (all.get(at).score += at)],
   set: [
-    () => new Set(createAll(() => randomUUID())),
-    (all, at) => all.add(randomUUID()).delete([...all][at]),
+    () => new Set(createAll(() => ({ ...new Player() }))),
+    (all, at) => all.add({ ...new Player() }).delete([...all][at]),
   ],
   instances: [() => createAll(() => new Player()), (all, at) => (all[at].score += at)],
   messages: [() => createAll(createMessage), (all, at) => all.push(createMessage(at)) && all.shift()],

@@ -82,7 +82,7 @@ it('a new shared object changes the labels of no others', () => {
   const refs = createRefs();
   const context = decodeView(codec, before, {}, refs).context as { orders: object[]; open: Set<object> };
   context.orders.unshift(createOrder(-1));
-  context.open.add(context.orders[0] as object);
+  context.open = new Set(context.orders);
   expect(measureDelta(diffTexts(before, viewOf(context, refs)) ?? [0, [before]])).toBeLessThan(300);
 });
 
