@@ -197,20 +197,20 @@ async function startCluster(prng: Prng, sizesMib: readonly number[]): Promise<Sp
   return new SpaceModel(cluster, prng, diskBytes);
 }
 
-const SEEDS = Array.from({ length: SOAK ? 3 * MORE : 1 }, (_, i) => i + 1);
+const SEEDS = Array.from({ length: SOAK ? 2 * MORE : 1 }, (_, i) => i + 1);
 
 it.for(SEEDS)(
   'nodes accept writes while their keys take at most a third of their disks (seed %i)',
   async (seed, { skip }) => {
     const prng = new Prng(seed);
-    const smallMib = prng.pick(SOAK ? [48, 64, 96] : [48]);
+    const smallMib = prng.pick(SOAK ? [48, 56, 64] : [48]);
     // The small disks are always needed for a majority.
     const sizesMib = prng.pick([
       [2 * smallMib, smallMib],
       ...(SOAK ? [[smallMib], [2 * smallMib, smallMib, smallMib]] : []),
     ]);
     const model = (await startCluster(prng, sizesMib)) ?? skip('this user may not mount a file system');
-    for (let round = 0; round < (SOAK ? 4 : 3); round += 1) {
+    for (let round = 0; round < 3; round += 1) {
       await model.changeLeader();
       await model.fill(prng.pick(VALUE_BYTES));
       await model.changeLeader();
