@@ -29,7 +29,7 @@ after every step, and the history is checked at the end. Measured in turns:
 const BUNDLE = fileURLToPath(new URL('../dist/actorum.js', import.meta.url));
 /** The cluster, its load and its faults, as options of `actorum sim`. */
 const CLUSTER = [
-  ...['--workload', 'lin-kv', '--node-count', '5', '--rate', '20', '--concurrency', '5', '--key-count', '5'],
+  ...['--workload', 'lin-kv', '--nodes', '5', '--rate', '20', '--concurrency', '5', '--key-count', '5'],
   ...['--value-bytes', '0', '--min-delay-ms', '1', '--max-delay-ms', '30', '--sync-ms', '2', '--nemesis'],
   'kill@0.1,pause@0.1,partition@0.1,partition:one-way@0.1,loss:0.02,duplicate:0.02,transfer@0.1',
 ];

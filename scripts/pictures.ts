@@ -116,7 +116,7 @@ async function shootLiveView(): Promise<void> {
   const [trace, html] = [join(folder, 'run.jsonl'), join(folder, 'run.html')];
   let atMs: number | null = null;
   for (let seed = 1; atMs === null && seed <= MAX_SEEDS; seed += 1) {
-    actorum(`sim --seed ${seed} --node-count 5 --max-delay-ms 50 --nemesis kill@0.5 --trace ${trace}`);
+    actorum(`sim --seed ${seed} --nodes 5 --max-delay-ms 50 --nemesis kill@0.5 --trace ${trace}`);
     atMs = electionBesideACrash(trace);
   }
   if (atMs === null) throw new Error(`no election while one node was down in ${MAX_SEEDS} seeds`);

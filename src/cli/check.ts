@@ -49,12 +49,11 @@ The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write
   .argument('[subject...]');
 // The bounds of a user's protocol come first.
 for (const [limit, { help }] of OWN_LIMITS) BOUNDED.option(`--${limit} <n>`, `for a protocol: ${help}`);
-const CHECK = BOUNDED.addOption(new Option('--node-count <n>', 'alias for --nodes').conflicts('nodes'))
-  .option(
-    '--consistency-models <list>',
-    'for a protocol with transactions: as in "actorum test"',
-    choices('--consistency-models', CONSISTENCY_MODELS),
-  )
+const CHECK = BOUNDED.option(
+  '--consistency-models <list>',
+  'for a protocol with transactions: as in "actorum test"',
+  choices('--consistency-models', CONSISTENCY_MODELS),
+)
   .option('--max-states <n>', 'stop after exploring this many states', integer(0, Number.MAX_SAFE_INTEGER))
   .option('--seconds <n>', 'stop after this many seconds', integer(0, Number.MAX_SAFE_INTEGER))
   .addOption(inspectOption("show a protocol's counterexample"))
@@ -136,7 +135,6 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
       .filter((option) => LIMITS.includes(option.name()) && option.attributeName() in given)
       .map((option) => [option.name(), String(Reflect.get(given, option.attributeName()))]),
   );
-  if (given.nodeCount !== undefined) bounds.set('nodes', given.nodeCount);
   const loaded = isPath(name) ? await loadUnderTest(name) : null;
   const watched = readObservers(given);
   if (isProtocol(loaded?.default)) return checkProtocol(name, loaded.default, bounds, { ...given, watched });

@@ -15,7 +15,7 @@ const LATENCY = 'write --latency MS, and for a range also --latency-dist uniform
 
 export const ONLY_IN_TEST: Advice = {
   '--bin': 'the simulator runs charts, not programs: write --protocol FILE',
-  ...each('-n --node --nodes-file', 'write --node-count N; simulated nodes are named n1, n2, …'),
+  ...each('-n --node --nodes-file', 'write --nodes N for n1, n2, …, or --node-count N for n0, n1, …'),
   '--nemesis-interval': 'write a rate per second after each fault, such as --nemesis partition@0.1',
   '--clock-offset-ms': 'write --nemesis clock-skew:MS',
   ...each('--log-net-send --log-net-recv', 'write --trace FILE or --inspect to see every message'),

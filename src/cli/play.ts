@@ -17,7 +17,7 @@ const PLAY = command(
   .option('--story <name>', 'begin with a guided story')
   .option(
     '--seed <n>',
-    'replay this run of "actorum sim". Its options, such as --node-count and --nemesis, work here, too',
+    'replay this run of "actorum sim". Its options, such as --nodes and --nemesis, work here, too',
     seed,
   )
   .option('--port <n>', 'serve the page on this port of 127.0.0.1 (default: any free port)', port)

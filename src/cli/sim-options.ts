@@ -25,7 +25,7 @@ import { inspectOption, inspectUrlOption, readObservers, traceOption } from './o
 import { ONLY_IN_TEST, refuseOptionsOf } from './other-command.ts';
 
 const DRAWN = 'Chosen from the seed unless specified:';
-const COMMON = ['node-count', 'time-limit', 'rate', 'concurrency', 'key-count'];
+const COMMON = ['nodes', 'time-limit', 'rate', 'concurrency', 'key-count'];
 const DELAYS = ['min-delay-ms', 'max-delay-ms', 'client-delay-ms', 'sync-ms'];
 
 /** The options that determine a run, except the seed. Links have them, too, so `readFixed` reads their texts. */
@@ -40,7 +40,7 @@ export function runOptions(): Option[] {
     ...Object.entries(NUMBERS).map(([name, { help }]) =>
       option(`--${name} <n>`, help, COMMON.includes(name) ? DRAWN : DELAYS.includes(name) ? RARE : INTERNAL),
     ),
-    option('--nodes <n>', 'alias for --node-count'),
+    option('--node-count <n>', 'like --nodes, but named n0, n1, …, as in "actorum test"', DRAWN),
     option('--mode <mode>', 'lww or vv (lww-kv)'),
     option(
       '--nemesis <list>',
@@ -143,7 +143,7 @@ Examples:
   npx actorum sim --protocol examples/protocols/naive/g-counter.ts --seed 1 --inspect
   npx actorum sim -w broadcast --node-count 25 --latency 100 --nemesis partition
   npx actorum sim --actors examples/order/order.ts --test-count 1000
-  npx actorum sim --test-count 100 --node-count 5 --nemesis kill:leader@0.5,loss:0.2
+  npx actorum sim --test-count 100 --nodes 5 --nemesis kill:leader@0.5,loss:0.2
 
 Exit status: 0 all properties hold, 1 a property is violated, 2 unknown or invalid usage.`,
   );

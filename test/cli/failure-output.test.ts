@@ -93,7 +93,7 @@ describe('a failed simulation', () => {
   });
 
   it('names the request that the chart ignores', async () => {
-    const text = await simulate('withoutRead()', '--node-count 1');
+    const text = await simulate('withoutRead()', '--nodes 1');
     expect(text).toMatch(/n1 {2}read from c\d {2}IGNORED/);
     expect(text).toMatch(/\nFAILED: .* The chart ignores "read":.*\n$/);
   });

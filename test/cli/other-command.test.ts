@@ -18,7 +18,7 @@ it('has advice for exactly those options that only one of sim and test has', asy
 
 it.each([
   [sim, '--nemesis-interval=3', '--nemesis partition@0.1'],
-  [sim, '--nodes a,b', 'write --node-count 2'],
+  [sim, '--nodes a,b', 'write --nodes 2'],
   [sim, '--latency-dist uniform', 'add --latency MS'],
   [sim, '--latency 5 --latency-dist exponential', 'uniform'],
   [test, '--max-delay-ms 5', 'write --latency MS'],

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { simCommand } from '../../src/cli/sim.ts';
+import { drawOptions, simulatedNodes, spareNodes } from '../../src/testing/simulator/options.ts';
 import { UsageError } from '../../src/util/usage.ts';
 import { SOAK } from '../support/more.ts';
 
@@ -55,7 +56,7 @@ describe('actorum sim', () => {
       '7',
       '--time-limit',
       '1',
-      '--node-count',
+      '--nodes',
       '3',
       '--nemesis',
       'none',
@@ -70,22 +71,36 @@ describe('actorum sim', () => {
     expect(JSON.parse((await run(...again, '--json')).printed).traceHash).toBe(first.traceHash);
   });
 
-  it("uses Maelstrom's option names, and accepts --nodes N as an alias", async () => {
+  it("uses Maelstrom's option names", async () => {
     const load = '-w lin-kv --seed 7 --time-limit 1 --rate 30 --key-count 2 --concurrency 2n --json'.split(
       ' ',
     );
     const first = JSON.parse((await run(...load, '--node-count', '4')).printed);
     expect(first.options).toMatchObject({ nodes: 4, seconds: 1, opsPerSecond: 30, keys: 2, concurrency: 8 });
-    expect(JSON.parse((await run(...load, '--nodes', '4')).printed)).toEqual(first);
     for (const old of ['--seconds', '--ops', '--keys', '--runs'])
       await expect(run(old, '2')).rejects.toThrow(`there is no option ${old}`);
+  });
+
+  // Seed 7 draws the same number of nodes, so a replay that omitted the option would differ only in the names.
+  it.each([
+    ['--nodes', 'n1,n2,n3,n4'],
+    ['--node-count', 'n0,n1,n2,n3'],
+  ])('names the nodes and spares of %s as %s, in a replay, too', async (option, names) => {
+    const line = `--seed 7 ${option} ${drawOptions(7).nodes} --time-limit 1 --nemesis membership@1 --json`;
+    const first = JSON.parse((await run(...line.split(' '))).printed);
+    const all = [...simulatedNodes(first.options), ...spareNodes(first.options)];
+    expect(all.slice(0, 4).join()).toBe(names);
+    expect(new Set(all).size).toBe(all.length);
+    expect(first.failure).toBeNull();
+    const again = (first.replay as string).split(' ').slice(3, -1);
+    expect(JSON.parse((await run(...again, '--json')).printed)).toEqual(first);
   });
 
   it('uses the given options, and chooses the others at random', async () => {
     const { printed } = await run(
       '--seed',
       '7',
-      '--node-count',
+      '--nodes',
       '4',
       '--nemesis',
       'loss:0.5',
@@ -108,7 +123,7 @@ describe('actorum sim', () => {
       '60',
       '--time-limit',
       SOAK ? '4' : '2',
-      '--node-count',
+      '--nodes',
       '3',
       '--nemesis',
       'none',
@@ -152,7 +167,7 @@ describe('actorum sim', () => {
     [['--ryw-wait-ms', '900'], /--ryw-wait-ms is "900"/],
     [['--crash-at', 'n2:0:all'], /--crash-at is "n2:0:all"/],
     [
-      ['--node-count', '3', '--nemesis', 'none', '--crash-at', 'n9:1:all'],
+      ['--nodes', '3', '--nemesis', 'none', '--crash-at', 'n9:1:all'],
       /--crash-at names the node "n9", and this run has n1, n2, n3/,
     ],
     [['--checkpoint-entries', '0'], /--checkpoint-entries is "0"/],

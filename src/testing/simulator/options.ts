@@ -32,6 +32,8 @@ export type SimulationOptions = {
   /** Options of that protocol's workload. */
   readonly settings?: Settings;
   readonly nodes: number;
+  /** Whether the first node is n0, as with Maelstrom's `--node-count`. Otherwise it is n1. */
+  readonly countsFromZero?: boolean;
   /** Virtual seconds under faults; recovery and the final reads follow. */
   readonly seconds: number;
   /** Client operations per second, over all clients. */
@@ -113,9 +115,9 @@ type NumberOption = {
 
 export const MAX_CLIENTS = 1000;
 
-/** The options that are numbers, by their names on the command line. The first five are Maelstrom's. */
+/** The options that are numbers, by their names on the command line. */
 export const NUMBERS: { readonly [name: string]: NumberOption } = {
-  'node-count': { field: 'nodes', min: 1, max: 25, whole: true, help: 'initial number of nodes, 1 to 25' },
+  nodes: { field: 'nodes', min: 1, max: 25, whole: true, help: 'initial number of nodes, named n1, n2, …' },
   'time-limit': { field: 'seconds', min: 0.1, max: 100_000, help: 'virtual seconds under faults' },
   rate: { field: 'opsPerSecond', min: 0, max: 10_000, help: 'client operations per second' },
   concurrency: {
@@ -191,14 +193,15 @@ export const WITH_LARGE_VALUES: readonly Workload[] = ['lin-kv', 'ryw-kv'];
 const SPARES = 3;
 
 /** The names of the initial nodes. */
-export function simulatedNodes({ nodes }: SimulationOptions): string[] {
-  return Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
+export function simulatedNodes({ nodes, countsFromZero }: SimulationOptions): string[] {
+  return Array.from({ length: nodes }, (_, index) => `n${countsFromZero ? index : index + 1}`);
 }
 
 /** The names of the spare nodes, which do not run until they join. */
-export function spareNodes({ nodes, nemesis }: SimulationOptions): string[] {
+export function spareNodes(options: SimulationOptions): string[] {
+  const { nodes, nemesis } = options;
   if (!someFault(nemesis, ({ needsSpares }) => needsSpares)) return [];
-  return Array.from({ length: SPARES }, (_, i) => `n${nodes + i + 1}`);
+  return simulatedNodes({ ...options, nodes: nodes + SPARES }).slice(nodes);
 }
 
 /** The faults that make sense for a workload. */
@@ -357,6 +360,7 @@ export function givenOf(options: SimulationOptions): (readonly [name: string, te
     ...Object.fromEntries(
       Object.entries(NUMBERS).map(([name, { field }]) => [name, unless(options[field], drawn[field])]),
     ),
+    ...(options.countsFromZero && { nodes: null, 'node-count': options.nodes }),
     nemesis: unless(formatNemesis(options.nemesis), formatNemesis(drawn.nemesis)),
     'fault-times': timedFaults && formatTimedFaults(timedFaults),
     'crash-at': crashAt && formatCrash(crashAt),

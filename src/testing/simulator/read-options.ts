@@ -24,10 +24,10 @@ import { BUG_NAMES } from './planted-bugs.ts';
 
 /** Reads the options of a run from texts. The command line and links have the same ones. */
 
-/** `nodes` is the same as `node-count`. */
-const NODES = Object.entries(NUMBERS)
-  .filter(([name]) => name === 'node-count')
-  .map(([, option]) => ['nodes', option] as const);
+/** `node-count` has the range of `nodes`, and overrides it, as in Maelstrom. */
+const NODE_COUNT = Object.entries(NUMBERS)
+  .filter(([name]) => name === 'nodes')
+  .map(([, option]) => ['node-count', option] as const);
 
 /** The names of all options that determine a run. */
 export const RUN_OPTIONS: readonly string[] = [
@@ -35,7 +35,7 @@ export const RUN_OPTIONS: readonly string[] = [
   'workload',
   'mode',
   ...Object.keys(NUMBERS),
-  'nodes',
+  'node-count',
   'nemesis',
   'fault-times',
   'crash-rate',
@@ -66,17 +66,18 @@ export function readFixed(given: Given): Fixed {
   const nodes = textOf('nodes') ?? '';
   if (/^[a-z]/i.test(nodes)) {
     throw new UsageError(
-      `--nodes is "${nodes}", but simulated nodes are always named n1, n2, …`,
-      `write --node-count ${nodes.split(',').length}`,
+      `--nodes is "${nodes}", but the simulator takes a number, and names the nodes n1, n2, …`,
+      `write --nodes ${nodes.split(',').length}`,
     );
   }
-  for (const [name, { field, only, ...range }] of [...Object.entries(NUMBERS), ...NODES]) {
+  for (const [name, { field, only, ...range }] of [...Object.entries(NUMBERS), ...NODE_COUNT]) {
     const text = textOf(name);
     if (text === undefined) continue;
     if (only !== undefined) refuseOthers(name, only, fixed.workload);
     if (field !== 'concurrency') fixed[field] = numberOption(`--${name}`, text, range);
     else fixed[text.endsWith('n') ? 'clientsPerNode' : field] = concurrencyOption(text, 1, range.max);
   }
+  if (textOf('node-count') !== undefined) fixed.countsFromZero = true;
   const mode = textOf('mode');
   if (mode !== undefined) {
     // The workload of a protocol is known only after its file is loaded.
@@ -158,7 +159,7 @@ export function checkNames(options: SimulationOptions): void {
     if (node === undefined) continue;
     throw new UsageError(
       `${option} names the node "${node}", and this run has ${names.join(', ')}`,
-      'name one of these, or set --node-count',
+      'name one of these, or set --nodes',
     );
   }
   for (const { fault, parameter } of timedFaults) {

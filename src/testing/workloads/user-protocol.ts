@@ -124,7 +124,9 @@ export function checkReceivers(protocol: ProtocolDefinition, nodes: readonly str
   if (stray === undefined) return;
   throw new UsageError(
     `"requests" names the node "${stray[0]}", and this run has ${nodes.join(', ')}`,
-    'name one of these, or change --nodes',
+    nodes[0] === 'n0'
+      ? '--node-count counts from n0, as in Maelstrom; name one of these, or use --nodes'
+      : 'name one of these, or change --nodes',
   );
 }
 

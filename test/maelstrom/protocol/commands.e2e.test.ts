@@ -258,20 +258,37 @@ describe('all commands', () => {
       });
   });
 
-  it('give a chart the same names for --node-count', async () => {
+  it('count from n0 with --node-count, as Maelstrom does', async () => {
     const file = save(
       'names.mjs',
       `import { always, protocol } from 'actorum/protocol';
       import { createMachine } from 'xstate';
       export default protocol({
         node: createMachine({}),
-        properties: [always('the names', (nodes) => Object.keys(nodes).join() === 'n1,n2')],
+        properties: [always('the names', (nodes) => Object.keys(nodes).join() === 'n0,n1')],
       });`,
     );
-    expect(await check(`${file} --node-count 2`)).toMatchObject({ status: 0 });
     for (const run of [sim, test])
       expect(await run(`${file} --node-count 2 --time-limit 0.1 --nemesis none`)).toMatchObject({
         status: 0,
+      });
+  });
+
+  it('refuse a request for a node that --node-count does not create', async () => {
+    const file = save(
+      'stray.mjs',
+      `import { always, protocol } from 'actorum/protocol';
+      import { createMachine } from 'xstate';
+      export default protocol({
+        node: createMachine({}),
+        requests: [['n2', { type: 'read' }]],
+        properties: [always('anything', () => true)],
+      });`,
+    );
+    for (const run of [sim, test])
+      expect(await run(`${file} --node-count 2`)).toMatchObject({
+        status: 2,
+        stderr: expect.stringContaining('"n2", and this run has n0, n1; --node-count counts from n0'),
       });
   });
 });

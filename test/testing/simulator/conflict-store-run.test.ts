@@ -119,7 +119,7 @@ describe('actorum sim --workload lww-kv', () => {
   }
 
   it('reports the writes that the mode lost, and prints a command that replays the run', async () => {
-    const args = ['--mode', 'lww', '--seed', '5', '--time-limit', '2', '--node-count', '3'];
+    const args = ['--mode', 'lww', '--seed', '5', '--time-limit', '2', '--nodes', '3'];
     const { code, printed } = await run(...args);
     expect(code).toBe(0);
     expect(printed).toMatch(/^seed 5: lww-kv in mode lww, 3 nodes, .*, faults /m);

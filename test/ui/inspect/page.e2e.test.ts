@@ -62,16 +62,7 @@ function luminance(colour: Colour): number {
 const executable = findBrowser();
 
 /** A run of `actorum sim` with three nodes and a fault now and then. */
-const SIMULATED = [
-  '--workload',
-  'lin-kv',
-  '--seed',
-  '3',
-  '--node-count',
-  '3',
-  '--nemesis',
-  'kill@0.5,pause@0.5',
-];
+const SIMULATED = ['--workload', 'lin-kv', '--seed', '3', '--nodes', '3', '--nemesis', 'kill@0.5,pause@0.5'];
 
 describe.skipIf(executable === null)('the page, in a browser', () => {
   let browser: Browser;
@@ -373,9 +364,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
       await page.addInitScript(`new MutationObserver(() => {
       window.deniedChart ||= document.querySelector('.drawing .empty')?.textContent.includes('no chart');
     }).observe(document, { subtree: true, childList: true, characterData: true })`);
-      await page.goto(
-        recorded(['--actors', order, '--seed', '3', '--node-count', '3', '--nemesis', 'none']).url,
-      );
+      await page.goto(recorded(['--actors', order, '--seed', '3', '--nodes', '3', '--nemesis', 'none']).url);
       await page.waitForSelector('.stage .drawing [data-state^="order actor."].active', { timeout: 60_000 });
       expect(await page.evaluate('window.deniedChart')).toBeFalsy();
       await page.keyboard.press('End');

@@ -108,8 +108,7 @@ const announced = (messages: readonly Message[] = []) =>
 
 it('announces the children of a protocol with their parent and their own charts', async () => {
   const { url, connections } = await listen(0);
-  const options =
-    '--protocol test/ui/inspect/counter.mjs --seed 1 --time-limit 1 --node-count 1 --nemesis none';
+  const options = '--protocol test/ui/inspect/counter.mjs --seed 1 --time-limit 1 --nodes 1 --nemesis none';
   await runCommand(simCommand, [...options.split(' '), '--inspect-url', url]);
   await expect
     .poll(() => Object.values(replay(connections.flat())), PATIENT)
@@ -255,7 +254,7 @@ describe('the sender', () => {
 describe('a cluster with --inspect-url', () => {
   it('is sent by sim, with the senders of messages and with crashes', async () => {
     const { url, connections } = await listen(0);
-    const run = '--seed 1 -w lin-kv --node-count 3 --time-limit 2 --rate 5 --nemesis kill@2'.split(' ');
+    const run = '--seed 1 -w lin-kv --nodes 3 --time-limit 2 --rate 5 --nemesis kill@2'.split(' ');
     const watched = await runCommand(simCommand, [...run, '--json', '--inspect-url', url]);
     expect([watched.status, watched.stderr]).toEqual([0, '']);
     const messages = connections.flat();
@@ -271,7 +270,7 @@ describe('a cluster with --inspect-url', () => {
     const { url, connections } = await listen(0);
     const store = mkdtempSync(join(tmpdir(), 'actorum-stately-'));
     onTestFinished(() => rmSync(store, { recursive: true }));
-    const run = '-w lww-kv --mode vv --node-count 2 --time-limit 1 --rate 20 --json'.split(' ');
+    const run = '-w lww-kv --mode vv --nodes 2 --time-limit 1 --rate 20 --json'.split(' ');
     const args = [...run, '--store', store, '--inspect-url', url];
     expect((await runCommand(testCommand, args)).status).toBe(0);
     const actors = Object.keys(replay(connections.flat()));

@@ -67,9 +67,7 @@ it('checks a session at any time, and can resume it afterwards', () => {
 });
 
 it('a URL with the heaviest settings opens after a few events, and the simulation continues frame by frame', () => {
-  const game = new Game(
-    readLink('seed=1&node-count=25&rate=10000&value-bytes=1000000&time-limit=100000&run=1'),
-  );
+  const game = new Game(readLink('seed=1&nodes=25&rate=10000&value-bytes=1000000&time-limit=100000&run=1'));
   const openedMs = game.session.nowMs;
   expect(openedMs).toBeLessThan(300);
   for (let frame = 0; frame < 100; frame += 1) game.tick(16);

@@ -15,7 +15,7 @@ export const PLANTED = [
   },
   {
     bug: 'forgotten-vote',
-    link: 'seed=456&workload=lin-kv&node-count=3&time-limit=1&rate=1&nemesis=kill@2,loss:0.2,reorder:0.5',
+    link: 'seed=456&workload=lin-kv&nodes=3&time-limit=1&rate=1&nemesis=kill@2,loss:0.2,reorder:0.5',
     property: 'Election Safety',
     // n3 has voted for n2 before its restart.
     step: /^862 n3 votes for n1/,

@@ -18,7 +18,7 @@ export const clocks: Story = {
   id: 'clocks',
   name: 'Fast clock',
   title: 'Two writes and a fast clock',
-  options: 'seed=1&workload=lww-kv&mode=lww&node-count=3',
+  options: 'seed=1&workload=lww-kv&mode=lww&nodes=3',
   opens: waited(50),
   scenes: [
     {

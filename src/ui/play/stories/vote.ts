@@ -8,7 +8,7 @@ export const vote: Story = {
   id: 'vote',
   name: 'Lost vote',
   title: 'A vote that was not on disk',
-  options: 'seed=16&node-count=3',
+  options: 'seed=16&nodes=3',
   scenes: [
     {
       text: 'n1 and n3 cannot hear each other, and both want to lead term 1. The vote of n2 will decide. A slow disk delays the request of n3.',

@@ -47,7 +47,7 @@ it('the output of a guard does not mix with the result of --json', () => {
 });
 
 it('sim finds the bug, and shows the events that led there', async () => {
-  const args = '--actors seats.ts --seed 7 --node-count 1 --time-limit 5 --nemesis none'.split(' ');
+  const args = '--actors seats.ts --seed 7 --nodes 1 --time-limit 5 --nemesis none'.split(' ');
   expect(await runCommand(simCommand, args, cwd)).toMatchObject({
     status: 1,
     stdout: expect.stringMatching(/events that led there:.*"no seat is booked twice" does not hold/s),
@@ -74,7 +74,7 @@ it.runIf(SOAK)('sim finds the same bug in its worker processes, and prints a com
 });
 
 it('a trace has the chart of the machine, and the steps of its actors', async () => {
-  const options = '--seed 1 --node-count 1 --time-limit 2 --nemesis none --trace run.jsonl'.split(' ');
+  const options = '--seed 1 --nodes 1 --time-limit 2 --nemesis none --trace run.jsonl'.split(' ');
   await runCommand(simCommand, ['--actors', ORDER, ...options], cwd);
   const trace = readFileSync(join(cwd, 'run.jsonl'), 'utf8');
   expect(trace).toMatch(/"kind":"chart".*"chart":"order actor".*refunding/);

@@ -52,7 +52,7 @@ const BUGS = soakOnly(
 it.each(BUGS)(
   '$fault passes, and finds a node that keeps or misleads its clients',
   ({ fault, rule, plant }) => {
-    const given = { nemesis: `${fault}@2`, 'node-count': '3', 'time-limit': '20', rate: '0' };
+    const given = { nemesis: `${fault}@2`, nodes: '3', 'time-limit': '20', rate: '0' };
     const optionsOf = (seed: number) => readOptions(seed, given);
     const planted = plant();
     const seeds = Array.from({ length: 40 }, (_, i) => i + 1);
