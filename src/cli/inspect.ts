@@ -27,7 +27,7 @@ Given the HTTP addresses of running nodes, it shows the cluster live, which adds
     'after',
     `
 Examples:
-  npx actorum sim --seed 250 --trace run.jsonl && npx actorum inspect run.jsonl
+  npx actorum sim --seed 7 --trace run.jsonl && npx actorum inspect run.jsonl
   npx actorum inspect run.jsonl --out run.html
   npx actorum inspect http://127.0.0.1:7070 http://127.0.0.1:7072`,
   );
