@@ -81,7 +81,7 @@ describe('actorum sim', () => {
       await expect(run(old, '2')).rejects.toThrow(`there is no option ${old}`);
   });
 
-  // Seed 7 draws the same number of nodes, so a replay that omitted the option would differ only in the names.
+  // The count is the one that the seed draws. A replay command omits such a value, but must keep the names.
   it.each([
     ['--nodes', 'n1,n2,n3,n4'],
     ['--node-count', 'n0,n1,n2,n3'],
