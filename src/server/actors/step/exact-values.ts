@@ -35,8 +35,8 @@ export const EXACT_VALUES = v.object({
   ),
   /** The fields whose value is `undefined`, each with its position among the keys of its object. */
   unset: v.array(v.tuple([v.number(), v.array(v.string())])),
-  /** The encoded list of the values at those places. */
-  text: v.string(),
+  /** The list of the values at those places. An export has no format number, so another encoding needs another name. */
+  tagged: v.string(),
 });
 type ExactValues = v.InferOutput<typeof EXACT_VALUES>;
 type Fields = { [name: string]: unknown };
@@ -45,7 +45,7 @@ type Path = readonly string[];
 /** Lists the values within `root` that JSON changes, or that only look like refs. Returns undefined if there are none. */
 export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactValues | undefined {
   const repeated = codec.findRepeated(root, refs);
-  const found = { places: [], bytes: [], unset: [] } as Required<Omit<ExactValues, 'text'>>;
+  const found = { places: [], bytes: [], unset: [] } as Required<Omit<ExactValues, 'tagged'>>;
   const values: unknown[] = [];
   const visit = (value: unknown, path: string[]): void => {
     if (isJsonPrimitive(value) || (isObject(value) && refs.addressOf(value) !== undefined)) return;
@@ -64,7 +64,7 @@ export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactVa
   };
   visit(root, []);
   if (Object.values(found).every((list) => list?.length === 0)) return undefined;
-  return { ...found, text: codec.encode(values, String, refs, Number.POSITIVE_INFINITY) };
+  return { ...found, tagged: codec.encode(values, String, refs, Number.POSITIVE_INFINITY) };
 }
 
 /** Reports whether JSON keeps an object, apart from its values. An import would take one with XState's marker for a ref. */
@@ -83,10 +83,10 @@ function isJsonContainer(value: object): boolean {
 export function applyExactValues(
   codec: Codec,
   root: object,
-  { places, bytes = [], unset, text }: ExactValues,
+  { places, bytes = [], unset, tagged }: ExactValues,
   refs: Refs,
 ): readonly unknown[] {
-  const values = codec.decode(text, refs) as readonly unknown[];
+  const values = codec.decode(tagged, refs) as readonly unknown[];
   const missing = unset.filter(([, path]) => {
     const holder = readPath(root, path.slice(0, -1));
     // The client's copy has such a field already, but as the last one.
