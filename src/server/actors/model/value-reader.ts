@@ -28,10 +28,18 @@ export type Revivers = {
 
 const MAX_ARRAY_INDEX = 2 ** 32 - 2;
 
+/** A call of the `decode` of a class. */
+export type Decoding = { readonly className: string; readonly data: unknown; readonly instance: unknown };
+
 export class ValueReader {
+  /** The calls whose data led back to an object around the instance, and so was not complete yet. */
+  readonly earlyDecodings: Decoding[] = [];
   readonly #revivers: Revivers;
   readonly #labels: WeakMap<object, number> | undefined;
   readonly #labeled = new Map<unknown, unknown>();
+  /** The labels of the objects that are being read, and how often one of those has occurred within itself. */
+  readonly #unfinished = new Set<unknown>();
+  #cycles = 0;
   #latestClass = '';
 
   /** @param labels gets the label of each object that has one */
@@ -103,9 +111,14 @@ export class ValueReader {
         for (const item of tagged.slice(1)) set.add(this.#read(item));
         return set;
       }
-      case TAG.label:
-        return this.#read(second, Number(first));
+      case TAG.label: {
+        this.#unfinished.add(first);
+        const object = this.#read(second, Number(first));
+        this.#unfinished.delete(first);
+        return object;
+      }
       case TAG.repeat:
+        if (this.#unfinished.has(first)) this.#cycles += 1;
         if (this.#labeled.has(first)) return this.#labeled.get(first);
         throw new Error('the data from the `encode` of a class contains the instance itself; leave that out');
       case TAG.pair:
@@ -120,7 +133,7 @@ export class ValueReader {
         if (first === 'Date') return this.#label(new Date(Number.NaN), label);
         return first === 'undefined' ? undefined : Number(first);
       case TAG.encoded:
-        return this.#label(this.#revivers.decode(String(first), this.#read(second)), label);
+        return this.#label(this.#readEncoded(String(first), second), label);
       case TAG.temporal:
         return this.#label(this.#revivers.temporal([first, second, this.#read(third)] as never), label);
       case TAG.boxed:
@@ -130,6 +143,14 @@ export class ValueReader {
       default:
         throw new Error(`its data has the unknown tag ${tag}`);
     }
+  }
+
+  #readEncoded(className: string, tagged: unknown): unknown {
+    const cycles = this.#cycles;
+    const data = this.#read(tagged);
+    const instance = this.#revivers.decode(className, data);
+    if (this.#cycles > cycles) this.earlyDecodings.push({ className, data, instance });
+    return instance;
   }
 
   #readSparse(length: number, items: unknown, label: number | undefined): unknown[] {

@@ -22,7 +22,7 @@ import {
   refuse,
 } from './value-forms.ts';
 import { TooLong, Unstorable, ValueGraph } from './value-graph.ts';
-import { type Revivers, ValueReader } from './value-reader.ts';
+import { type Decoding, type Revivers, ValueReader } from './value-reader.ts';
 import { ValueWriter, type WriterOptions } from './value-writer.ts';
 
 /** This file serializes application values: as JSON where that is exact, and otherwise as tagged JSON. */
@@ -177,6 +177,7 @@ export class Codec {
     let copies: readonly unknown[];
     try {
       copies = texts.map((text) => reader.read(text));
+      for (const decoding of reader.earlyDecodings) this.#checkDecoding(decoding);
     } catch (error) {
       throw new Unstorable(`${pathOf('') || 'its state'} could not be read again: ${describeError(error)}`);
     }
@@ -308,6 +309,15 @@ export class Codec {
     throw new Error(`it holds an encoded ${name}, but meta.classes no longer has a decode for that class`);
   }
 
+  /** Within a cycle, a `decode` may keep its data, which is completed later. A copy of that data stays incomplete. */
+  #checkDecoding({ className, data, instance }: Decoding): void {
+    const given = this.#findClass(className) as CustomClass;
+    if (!isSameData(given.encode(instance as never), data))
+      throw new Error(
+        `the data of a ${className} leads back to that instance, so its \`decode\` copies it before it is complete; link such objects by id`,
+      );
+  }
+
   #findClass(name: string): Class | CustomClass {
     const given = this.#byName.get(name);
     if (given === undefined) throw new Error(`it holds an instance of ${name}, which meta.classes lacks`);
@@ -368,6 +378,23 @@ class KnownRefs implements Refs {
   refOf(address: readonly string[]): unknown {
     return this.#byAddress?.get(JSON.stringify(address));
   }
+}
+
+/** Compares two values by their classes and their visible parts. It does not enter an object that both have. */
+function isSameData(one: unknown, other: unknown, seen = new Set<object>()): boolean {
+  if (Object.is(one, other)) return true;
+  if (!isObject(one) || !isObject(other)) return false;
+  if (Object.getPrototypeOf(one) !== Object.getPrototypeOf(other)) return false;
+  if (seen.has(one) || isBinary(one)) return true;
+  seen.add(one);
+  const [parts, otherParts] = [listParts(one), listParts(other)];
+  return (
+    parts.length === otherParts.length && parts.every((part, at) => isSameData(part, otherParts[at], seen))
+  );
+}
+
+function listParts(object: object): readonly unknown[] {
+  return object instanceof Map || object instanceof Set ? [...object] : Object.entries(object).flat();
 }
 
 function withHidden(form: FieldsForm, hidden: readonly string[]): FieldsForm {

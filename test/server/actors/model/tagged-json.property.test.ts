@@ -125,6 +125,35 @@ it('refuses an instance whose `encode` returns the instance itself, which no `de
   expect(() => own.encode(new Tree(), String)).toThrow('contains the instance itself');
 });
 
+it.each<[string, (items: unknown[]) => Iterable<unknown>]>([
+  ['an array', (items) => items],
+  ['a set', (items) => new Set(items)],
+])('refuses an instance whose `decode` would copy %s that is still being read', (_, collect) => {
+  class Team {
+    members: Iterable<unknown> = [];
+  }
+  const createTeam = (members: Iterable<unknown>) => Object.assign(new Team(), { members });
+  const copy = (decode: (members: Iterable<unknown>) => Team) => {
+    const own = new Codec();
+    own.register('Team', { class: Team, encode: ({ members }: Team) => members, decode });
+    const team = new Team();
+    team.members = collect([{ team }, new Date(1)]);
+    return [own.decode(own.encode(team.members, String)), team.members].map(describeGraph);
+  };
+  expect(() => copy((members) => createTeam(collect([...members])))).toThrow('before it is complete');
+  const [kept, original] = copy(createTeam);
+  expect(kept).toBe(original);
+});
+
+it('keeps an encoded instance whose items refer to the object that holds it', () => {
+  const Registry = (CLASSES.Registry as { class: unknown }).class as MapConstructor;
+  const context = { all: new Registry(), at: new Date(1) };
+  context.all.set('a', { context });
+  expect(describeGraph(decodeView(codec, viewOf(context), {}, createRefs()).context)).toBe(
+    describeGraph(context),
+  );
+});
+
 it('keeps the built-in values of another realm', () => {
   const source = '({ at: new Date(1), all: new Map([[1, new Set([[/a/]])]]) })';
   const { context } = decodeView(codec, viewOf(runInNewContext(source)), {}, createRefs());
