@@ -1,4 +1,4 @@
-import { protocol, reply, rpc, send } from 'actorum/protocol';
+import { always, protocol, reply, rpc, send } from 'actorum/protocol';
 import { assign, createMachine } from 'xstate';
 
 /** Makes ids with a read and a write of one key, which are not atomic. */
@@ -52,3 +52,11 @@ export function failingAfterRestart() {
   });
   return protocol({ node, workload: 'echo', durable: ['starts'] });
 }
+
+/** Violates its property when the only request arrives, and never replies. */
+export const unanswered = () =>
+  protocol({
+    node: createMachine({ initial: 'idle', states: { idle: { on: { go: 'busy' } }, busy: {} } }),
+    requests: [['n1', { type: 'go' }]],
+    properties: [always('n1 is idle', ({ n1 }) => n1.matches('idle'))],
+  });

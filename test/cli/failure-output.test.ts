@@ -67,6 +67,12 @@ describe('a failed simulation', () => {
     expect(seen).not.toBe(latest);
   });
 
+  it('counts a request that was still open', async () => {
+    expect(await simulate('unanswered()')).toContain(
+      '0 of 1 operation was served, 0 failed without effect, 1 may have been applied',
+    );
+  });
+
   it('shows the fields of steps, and calls a client by one name', async () => {
     const text = await simulate("counter('lin-kv')", '--concurrency 6 --rate 1000 --time-limit 0.1');
     expect(text).toMatch(

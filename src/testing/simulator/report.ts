@@ -46,7 +46,7 @@ function describeResult({ options, stats, verdict, figures, traceHash }: RunResu
     ['faults', faults.map(([name, count]) => `${name} ${count}`).join(', ') || 'none'],
     [
       'clients',
-      `${formatNumber(served)} of ${counted(ok + fail + info, 'operation')} were served, ${formatNumber(ok + fail - served)} failed without effect, ${formatNumber(info)} may have been applied`,
+      `${formatNumber(served)} of ${counted(ok + fail + info, 'operation was', 'operations were')} served, ${formatNumber(ok + fail - served)} failed without effect, ${formatNumber(info)} may have been applied`,
     ],
     ...verdict.figures,
     ...figures,

@@ -258,7 +258,8 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
         events: this.#events,
         ok: count('ok'),
         fail: count('fail'),
-        info: count('info'),
+        /** Includes the operations that were still open when a failure ended the run. */
+        info: count('invoke') - count('ok') - count('fail'),
         /** Operations that took effect or that the register refused, of `ok + fail + info`. */
         served: requests.filter(isServed).length,
         messages: Object.fromEntries([...this.network.sent.totals].sort(([a], [b]) => (a < b ? -1 : 1))),
