@@ -273,6 +273,28 @@ it('a purge gathers the last values of many blocks, each of which would take a p
   expect([...replica.state.items.scan('values/')]).toEqual([]);
 });
 
+it('a value that moves in each purge leaves its new place only in its first block', () => {
+  const replica = new Replica();
+  // The second value begins like the first one does once it has moved.
+  const values = [{ text: 'é'.repeat(600) }, '0'.repeat(600), 'x'.repeat(600)];
+  for (const [i, value] of values.entries()) {
+    replica.apply({ type: 'write', key: `cold/${i}`, value });
+    for (let round = 0; round < 6; round += 1) {
+      for (let j = 0; j < 40; j += 1) replica.apply({ type: 'write', key: 'hot', value: 'x'.repeat(600) });
+      replica.apply({ type: 'delete', key: 'hot' });
+      replica.apply({ type: 'compact', revision: 'all' });
+      replica.apply({ type: 'purge', from: 0 });
+      if (round % 2 === 0) replica.checkpoint({ restarts: true });
+      replica.state.keys.validate();
+      expect([...replica.state.items.scan('values/')].length).toBeLessThanOrEqual(i + 2);
+    }
+  }
+  expect(values.map((_, i) => replica.state.readLocal(`cold/${i}`).value)).toEqual(values);
+  replica.apply(transactionOf({ type: 'delete', range: ALL, returnsPrevious: false }));
+  replica.apply({ type: 'compact', revision: 'all' });
+  expect([...replica.state.items.scan('values/')]).toEqual([]);
+});
+
 it('a purge stops at the space that the leader allows, and says where to continue', () => {
   const replica = new Replica();
   const content = { value: 'x'.repeat(20_000), encoding: null };

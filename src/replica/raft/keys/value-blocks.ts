@@ -14,6 +14,11 @@ import { estimateSize, type ItemReader, type StateItems, walkItems } from '../st
  */
 export const BLOCK_PREFIX = 'values/';
 type BlockItem = readonly Json[];
+/**
+ * At its new place, a value begins with its first `ValueId` in this many digits. If it moves again, its first block is
+ * updated. Otherwise each move would add a block that all reads of the value pass through.
+ */
+const FIRST_ID_DIGITS = 16;
 
 /** `values-used/N` has the `Usage` of consecutive blocks. A node reads all of them at its start. */
 const USAGE_PREFIX = 'values-used/';
@@ -80,9 +85,18 @@ export function peekValue(items: ItemReader, id: ValueId): Json | Uint8Array {
 function readStored(items: ItemReader, id: ValueId): Json | Uint8Array {
   const name = nameOfBlock(blockOf(id));
   const stored = items.getElement(name, slotOf(id));
-  if (typeof stored === 'number' && stored > id) return readStored(items, stored);
-  if (stored === undefined || stored === '' || typeof stored === 'number') throw reportMissing(items, name);
-  return stored;
+  if (stored === undefined || stored === '') throw reportMissing(items, name);
+  if (typeof stored !== 'number') return stored;
+  const moved = readMoved(items, stored);
+  return typeof moved === 'string' ? moved.slice(FIRST_ID_DIGITS) : moved.subarray(FIRST_ID_DIGITS);
+}
+
+/** Reads a value at the place to which it has moved, together with its first id. */
+function readMoved(items: ItemReader, newId: ValueId): Bytes | Uint8Array {
+  const name = nameOfBlock(blockOf(newId));
+  const moved = items.getElement(name, slotOf(newId));
+  if (moved instanceof Uint8Array || (typeof moved === 'string' && moved !== '')) return moved;
+  throw reportMissing(items, name);
 }
 
 function reportMissing(items: ItemReader, name: string): unknown {
@@ -281,28 +295,56 @@ export class ValueBlocks {
     return toValueId(block, slot);
   }
 
-  /** Moves the used values of a thin block to the open one, and leaves their new ids in their places. */
+  /** Moves the used values of a thin block to the open one, and leaves their new ids in their first blocks. */
   #moveValues(block: number, values: BlockItem): void {
-    const newIds = values.map((stored) => {
-      if (stored === '') return stored;
-      const { length } = stored as Bytes;
-      this.#makeSpace(length);
-      return this.#append(stored, length);
+    const newIds = (values as readonly Bytes[]).map((stored, slot) => {
+      if (stored === '') return '';
+      const id = toValueId(block, slot);
+      const firstId = this.#findFirstId(id, stored);
+      if (firstId === undefined) return this.#appendMoved(`${id}`.padStart(FIRST_ID_DIGITS, '0') + stored);
+      this.#setNewId(firstId, this.#appendMoved(stored));
+      return '';
     });
-    this.#items.set(nameOfBlock(block), newIds, { isCached: false });
-    this.#setUsage(block, [this.#usageOf(block)[0], 0, 0]);
     this.changedBytes += estimateSize(values);
+    const usedSlots = newIds.reduce<number>(
+      (slots, id, slot) => (id === '' ? slots : slots | (1 << slot)),
+      0,
+    );
+    if (usedSlots === 0) return this.#removeBlock(block);
+    this.#items.set(nameOfBlock(block), newIds, { isCached: false });
+    this.#setUsage(block, [usedSlots, 0, 0]);
+  }
+
+  #appendMoved(moved: Bytes): ValueId {
+    this.#makeSpace(moved.length);
+    return this.#append(moved, moved.length);
+  }
+
+  #setNewId(firstId: ValueId, newId: ValueId): void {
+    const block = blockOf(firstId);
+    const newIds = this.#readBlock(block).with(slotOf(firstId), newId);
+    this.#items.set(nameOfBlock(block), newIds, { isCached: false });
+    this.changedBytes += estimateSize(newIds);
+  }
+
+  /**
+   * Returns the id from which the value at this place has moved; undefined if it has not. A client's value may also
+   * begin with digits, but no block refers to its place.
+   */
+  #findFirstId(id: ValueId, stored: Bytes): ValueId | undefined {
+    const firstId = Number(stored.slice(0, FIRST_ID_DIGITS));
+    if (!hasMoved(this.#usageOf(blockOf(firstId)))) return undefined;
+    return this.#readBlock(blockOf(firstId))[slotOf(firstId)] === id ? firstId : undefined;
   }
 
   /** A value that has moved counts with its stored length, because only its key knows its size. */
-  #measureMoved(id: ValueId): number {
-    return (readStored(this.#items, id) as Bytes | Uint8Array).length;
+  #measureMoved(newId: ValueId): number {
+    return readMoved(this.#items, newId).length;
   }
 
   /** Returns the id to which a value has moved; undefined if it is still in its own block. */
   #findNewId(id: ValueId): ValueId | undefined {
-    const [usedSlots, usedBytes] = this.#usageOf(blockOf(id));
-    if (usedSlots === 0 || usedBytes > 0) return undefined;
+    if (!hasMoved(this.#usageOf(blockOf(id)))) return undefined;
     const name = nameOfBlock(blockOf(id));
     const newId = this.#items.getElement(name, slotOf(id));
     if (typeof newId !== 'number') throw reportMissing(this.#items, name);
@@ -383,4 +425,9 @@ function isSparse([, usedBytes, unusedBytes]: Usage): boolean {
 
 function isThin([, usedBytes]: Usage): boolean {
   return usedBytes > 0 && usedBytes < THIN_BLOCK_BYTES;
+}
+
+/** Whether a block has only the new ids of its values. */
+function hasMoved([usedSlots, usedBytes]: Usage): boolean {
+  return usedSlots !== 0 && usedBytes === 0;
 }
