@@ -184,6 +184,32 @@ it('a slow backup ends with its reason before it costs the node its writes', asy
   expect((await ask(url, 'GET', '/backup')).text).toMatch(/\n\{"sha256":"\w+"\}\n$/);
 });
 
+it('a backup goes on when its node receives a snapshot, and has space for both states', async () => {
+  const ids = ['n1', 'n2', 'n3'];
+  const cluster = await EmbeddedCluster.plan(ids);
+  cluster.settings = { trailingEntries: 0, retainedBytes: 0 };
+  await Promise.all(ids.map((id) => cluster.run(id)));
+  const writeAndCompact = async (compacted: readonly string[]) => {
+    const succeed = (id: string, method: string, path: string) =>
+      expect.poll(() => cluster.ask(id, method, path, {}), PATIENCE).toMatchObject({ status: 200 });
+    await succeed('n1', 'PUT', '/kv/a');
+    for (const id of compacted) await succeed(id, 'POST', '/compact');
+  };
+  await writeAndCompact(['n3']);
+  const node = cluster.node('n3');
+  const onAbort = vi.fn();
+  node.backupAborts.subscribe(onAbort);
+  const { items } = node.snapshot();
+  cluster.isolate('n3');
+  await writeAndCompact(['n1', 'n2']);
+  cluster.heal();
+
+  const index = cluster.checkpointIndex('n1');
+  await expect.poll(() => node.replica.state.appliedIndex, PATIENCE).toBeGreaterThanOrEqual(index);
+  items.close();
+  expect(onAbort).not.toHaveBeenCalled();
+});
+
 it('a compaction removes a deleted value from the state, although its neighbours remain', async () => {
   const cluster = await EmbeddedCluster.start(['n1']);
   for (const key of ['before', 'secret', 'after'])

@@ -278,7 +278,12 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { pinnedBytes = 0 } = this.#options.storage.disk;
     if (pinnedBytes <= KEPT_PINNED_BYTES) return;
     const disk = this.#health.ownDisk;
-    if (disk === undefined || pinnedBytes <= disk.headroomBytes) return;
+    // After a snapshot has replaced the state, the size of the old one is not known. It is at most that of all data.
+    if (
+      disk === undefined ||
+      Math.min(pinnedBytes, disk.fileBytes - disk.reusableBytes) <= disk.headroomBytes
+    )
+      return;
     this.#scrubber.end();
     if (!this.backupAborts.observed) return;
     const text =
