@@ -19,7 +19,10 @@ async function corruptWorker() {
     nodes.ask('POST', `/actors/register/${id}`, write(value), headers);
   const first = await send('bad', `${LONG}1`);
   const second = await send('bad', `${LONG}2`, KEY);
-  await nodes.sql("update $schema.steps set view = replace(view, 'long', 'gone') where base is null");
+  // The delta of a long step begins with its checksum.
+  await nodes.sql(
+    "update $schema.steps set view = overlay(view placing '00000000' from 1) where long_base is not null",
+  );
   return { ...nodes, send, firstIndex: first.body.index, second };
 }
 
