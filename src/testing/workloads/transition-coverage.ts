@@ -15,7 +15,8 @@ export function listStates(state: AnyStateNode): AnyStateNode[] {
 }
 
 /**
- * The machine of a node and those of its children, each with the words that follow the names of its states.
+ * The machine of a node and those of its children, each with the words that follow the names of its states. Children that
+ * the chart declares get numbers if their names are equal, or one would hide the untaken transitions of another.
  * @param started machines that have run. One that an action spawns is not a part of any configuration
  */
 export function listMachines(
@@ -25,8 +26,15 @@ export function listMachines(
   const owners = new Map([[node, '']]);
   // `provide` returns another machine with the same configuration.
   const ownersByConfig = new Map([[node.config, '']]);
-  const addWithChildren = (machine: AnyStateMachine, name: string) => {
-    const owner = ownersByConfig.get(machine.config) ?? ` of ${machine.id === NO_ID ? name : machine.id}`;
+  const namesakes = new Map<string, number>();
+  const nameOwner = (name: string, isDeclared: boolean) => {
+    const number = isDeclared ? (namesakes.get(name) ?? 0) + 1 : 1;
+    namesakes.set(name, number);
+    return number === 1 ? ` of ${name}` : ` of ${name} #${number}`;
+  };
+  const addWithChildren = (machine: AnyStateMachine, name: string, isDeclared: boolean) => {
+    const owner =
+      ownersByConfig.get(machine.config) ?? nameOwner(machine.id === NO_ID ? name : machine.id, isDeclared);
     ownersByConfig.set(machine.config, owner);
     owners.set(machine, owner);
     const invoked = listStates(machine.root)
@@ -34,16 +42,16 @@ export function listMachines(
       .map(({ id = 'a child', src }) => [id, src] as const);
     for (const [key, logic] of [...Object.entries(machine.implementations.actors), ...invoked])
       if ('root' in Object(logic) && !owners.has(logic as AnyStateMachine))
-        addWithChildren(logic as AnyStateMachine, key);
+        addWithChildren(logic as AnyStateMachine, key, isDeclared);
   };
-  addWithChildren(node, '');
-  for (const machine of started) if (!owners.has(machine)) addWithChildren(machine, 'a child');
+  addWithChildren(node, '', true);
+  for (const machine of started) if (!owners.has(machine)) addWithChildren(machine, 'a child', false);
   return owners;
 }
 
 /**
  * Names each transition by its state, event and guard, such as `collecting: vote [isNew]`. The copies of a machine that
- * a factory creates have the same names.
+ * an action creates have the same names.
  * @param taken as `Step` reports them
  */
 export function nameTransitions(

@@ -58,6 +58,18 @@ describe('check lists the transitions that no run takes', () => {
     ]);
   });
 
+  it('of a child whose name and states another child has, too', () => {
+    const createPhase = () => createMachine({ after: { 5: {} } });
+    const config = {
+      initial: 'first',
+      states: {
+        first: { invoke: { id: 'phase', src: createPhase() }, on: { unused: 'second' } },
+        second: { invoke: { id: 'phase', src: createPhase() } },
+      },
+    };
+    expect(listUntaken(config)).toContain('root of phase #2: after 5 ms');
+  });
+
   it('but not those of two random choices with the same outcome', () => {
     const isHeads = () => Math.floor(Math.random() * 2) === 0;
     expect(listUntaken({ on: { go: [{ guard: isHeads }, {}] } }, { network: { lossy: false } })).toEqual([]);
