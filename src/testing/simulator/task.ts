@@ -125,7 +125,10 @@ export function runTask(
 /** Any change to a run can hide a rare bug, so `blameDuplicates` tries further seeds, up to these limits. */
 const CONTROL = { runs: 20, events: 200_000 };
 
-/** Returns a note if a user's protocol has failed with duplicates, and passes with only the run's other faults. */
+/**
+ * Returns a note if a user's protocol has failed with duplicates, and passes with only the run's other faults. It suggests
+ * no assumption, because a few runs cannot show that the bug needs the network's duplicate, and not just a retry.
+ */
 function blameDuplicates({ options, failure, stats }: RunResult): string | undefined {
   if (options.protocol === undefined || failure === null || stats.duplicated === 0) return undefined;
   const isKept = ({ fault }: { readonly fault: string }) => fault !== 'duplicate';
@@ -142,7 +145,7 @@ function blameDuplicates({ options, failure, stats }: RunResult): string | undef
     if (control.failure !== null) return undefined;
     events += control.stats.events;
   }
-  return `The failure probably needs a duplicate: ${counted(runs, 'run')} with only the other faults passed. Maelstrom's network makes no duplicates; to assume that, write network: { duplicating: false }.`;
+  return `The failure probably needs a duplicate: ${counted(runs, 'run')} with only the other faults passed. A sender that repeats a message has the same effect; "actorum check" searches for a run without duplicates.`;
 }
 
 /** A sink that puts the messages of a trace into a log, and passes all records on. */

@@ -110,6 +110,12 @@ it('sim does not attribute a failure to duplicate messages if it occurs without 
   expect(result).toMatchObject({ status: 1, stdout: expect.not.stringContaining('needs a duplicate') });
 });
 
+it('sim does not suggest a network without duplicates, which could hide a retry with the same effect', async () => {
+  const { stdout } = await sim("numbers('once')", '--nemesis duplicate:0.5');
+  expect(stdout).toContain('needs a duplicate');
+  expect(stdout).not.toContain('duplicating: false');
+});
+
 const LOAD = '--nodes n1,n2,n3 --time-limit 3 --rate 100 --recovery-timeout 5';
 const BRIEF = '--nodes n1 --time-limit 0.5 --settle-time 0.2';
 const FAULTY = '--nodes n1,n2,n3 --time-limit 1.5 --settle-time 5 --nemesis partition';
