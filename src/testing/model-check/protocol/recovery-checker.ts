@@ -34,6 +34,8 @@ import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
 
 /** The share of all work, and the further work when the search has ended. */
 const ALLOWANCE = { share: 0.05, atEnd: 18_000 };
+/** A sample misses a cluster that hangs only with certain data, so a search that has stored every state gets at least this. */
+const FOR_ALL_STATES = { share: 0.4, most: 100_000 };
 const RANDOM_RUNS = { count: 100, steps: 200 };
 const CLIENT_TIMEOUT_MS = 1000;
 /** A run without faults needs a goal, but only the replies to the probes count. */
@@ -85,7 +87,10 @@ export class RecoveryChecker {
    */
   findMiss(search: ProtocolSearch, isLast: boolean): Path | null {
     const { spent } = this.#budget;
-    const allowance = ALLOWANCE.share * spent + (isLast ? ALLOWANCE.atEnd : 0);
+    const allowance = Math.max(
+      ALLOWANCE.share * spent + (isLast ? ALLOWANCE.atEnd : 0),
+      isLast && search.isComplete ? Math.min(FOR_ALL_STATES.share * spent, FOR_ALL_STATES.most) : 0,
+    );
     const limit = spent + allowance - this.#spent;
     let path = isLast && !search.isComplete ? this.#walk((spent + limit) / 2) : null;
     path ??= this.#scan(search, this.#shapes, limit);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type AnyEventObject, enqueueActions } from 'xstate';
+import { type AnyEventObject, assign, enqueueActions } from 'xstate';
 import { type ProtocolDefinition, reply, send } from '../../../../src/maelstrom/protocol/index.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
 import { CALM, drawProtocolOptions } from '../../../../src/testing/simulator/options.ts';
@@ -87,6 +87,42 @@ describe('a store that hands over its data', () => {
       sampled: ['one schedule from each state for recovery'],
     });
   });
+});
+
+it('finds a store that hangs only with certain data, among 15,000 states', () => {
+  type Shard = { type: 'shard'; data: Context['data']; version: number };
+  type Member = Context & { next: string; owns: boolean; version: number; sent: Shard | null };
+  type Step = { context: Member; event: AnyEventObject };
+  const serveIfOwner = [{ guard: ({ context }: Step) => context.owns, ...serve }, refuse];
+  const isRejected = ({ version, data }: AnyEventObject) => version === 2 && data[0] === 1 && !(1 in data);
+  const shard = {
+    guard: ({ context, event }: Step) => event.version > context.version && !isRejected(event),
+    actions: assign(({ event: { data, version } }) => ({ owns: true, data, version })),
+  };
+  const handOver = enqueueActions(({ context, enqueue }) => {
+    const { owns, data, version, next, sent: earlier } = context as Member;
+    const isDue = owns && version < 5;
+    const sent = isDue ? { type: 'shard', data, version: version + 1 } : earlier;
+    if (isDue) enqueue.assign({ owns: false, sent });
+    if (sent !== null) enqueue(send(next, sent));
+  });
+  const config = {
+    context: ({ input: { id, nodes } }: { input: { id: string; nodes: string[] } }) => {
+      const next = nodes[(nodes.indexOf(id) + 1) % nodes.length];
+      return { id, next, owns: id === 'n1', data: {}, version: 1, sent: null };
+    },
+    on: { read: serveIfOwner, write: serveIfOwner, shard },
+    initial: 'running',
+    states: { running: { after: { 1000: { target: 'running', reenter: true, actions: handOver } } } },
+  };
+  const requests = [
+    ['n1', WRITE],
+    ['n2', { ...WRITE, key: 1, value: 2 }],
+    ['n3', { ...WRITE, value: 3 }],
+    ['n1', { ...WRITE, key: 1, value: 4 }],
+    ['n2', READ],
+  ] as const;
+  expect(check(define(config, { workload: 'lin-kv', requests }), { nodes: 3 }).property).toBe(RECOVERY_RULE);
 });
 
 describe('check and sim agree', () => {
