@@ -28,7 +28,7 @@ const FIRST = [
     /\/(full-disk|backlog-limits|large-deletion-[\w-]+|small-objects-[\w-]+|lagging-[\w-]+)\.test\.ts$/,
   ),
   /\/guarantees\/(server|maelstrom)\.test\.ts$|\.pipes\.test\.ts$/,
-  /\/(conformance|store|trouble|repairs|models|actor-run)\.test\.ts$/,
+  /\/(conformance|store|trouble|repairs|models|actor-run|disk-space\.model)\.test\.ts$/,
   // These keep the cores busy while the others wait.
   /\/(installed-package|client-package|nodes|actors|durable|large-actors|sandbox|charts|test|page|imports)(\.e2e)?\.test\.ts$/,
   /\/(readme|first-node-starts-a-second-cluster|conflict-store|hostile-actors|ready-before-catching-up)(\.e2e)?\.test\.ts$/,
