@@ -71,8 +71,8 @@ it('the client never repeats a token file in place of its token', async () => {
   expect(inspect(error)).not.toContain(SECRET);
 });
 
-it.each(['sslkey', 'sslcert', 'sslrootcert'])('a worker never repeats a secret in %s', (name) => {
+it.each(['sslkey', 'sslcert', 'sslrootcert', 'sslcrl'])('a worker never repeats a secret in %s', (name) => {
   expectDiscreet('store', (value) =>
-    parseUrl(`postgres://host/shop?${name}=${encodeURIComponent(value)}`, 'store'),
+    parseUrl(`postgres://host/shop?sslmode=require&${name}=${encodeURIComponent(value)}`, 'store'),
   );
 });

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type { ConnectionOptions } from 'node:tls';
 import type { Client } from 'pg';
+import { formatFileOption } from '../../../host/secret-files.ts';
 import { oneOf, UsageError } from '../../../util/usage.ts';
 
 /**
@@ -105,7 +106,7 @@ function readRevocationLists(file: string, option: string): string[] {
     problem = `cannot be read (${(error as NodeJS.ErrnoException).code})`;
   }
   throw new UsageError(
-    `${option}: sslcrl is ${JSON.stringify(file)}, which ${problem}`,
+    `${option}: ${formatFileOption('sslcrl', file)} ${problem}`,
     'name a file of revocation lists in PEM format',
   );
 }

@@ -42,7 +42,7 @@ it.each([
   ['require_auth=md5,!none', /require_auth is "md5,!none"; it takes/],
   ['ssl_min_protocol_version=1.3', /ssl_min_protocol_version is "1.3"; it takes/],
   ['sslcrl=crl.pem&sslmode=require', /sslcrl needs .*verify-full/],
-  ['sslcrl=/dev/null&sslmode=verify-full', /sslcrl is "\/dev\/null", which has no/],
+  ['sslcrl=/dev/null&sslmode=verify-full', /sslcrl \/dev\/null has no/],
   ['sslcrldir=crls', /does not support sslcrldir; .*sslcrl=FILE/],
   ['requirepeer=postgres', /does not support requirepeer; remove/],
   ['requiressl=1', /does not support requiressl; .*sslmode=require/],
