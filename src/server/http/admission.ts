@@ -30,7 +30,7 @@ export function addAdmission(app: FastifyInstance, responses: OpenResponses): vo
       if (raw.socket.destroyed) reply.hijack();
       done();
     };
-    if (responses.isAnonymous(raw)) turns.run(proceed);
+    if (responses.isAnonymous(raw)) turns.run(proceed, reply.raw);
     else proceed();
   });
   app.addHook('onSend', ({ raw }, reply, payload, done) => {
@@ -89,7 +89,8 @@ function countBody(responses: OpenResponses, turns: Turns, countedBytes: number)
     let bytes = 0;
     const count = (chunk: Buffer) => {
       bytes += chunk.length;
-      if (bytes > countedBytes) return stop();
+      // A response that came early may have closed already, and nothing would release further bytes.
+      if (bytes > countedBytes || reply.sent) return stop();
       if (bytes < length && responses.isAnonymous(raw)) turns.pace(payload, chunk.length + CHUNK_BYTES);
       responses.addToBody(reply.raw, chunk.length + CHUNK_BYTES, refuse);
     };

@@ -1,7 +1,11 @@
+import type { EventEmitter } from 'node:events';
 import type { Readable } from 'node:stream';
-import { afterThisTurn, monotonicMs } from '../../host/clock.ts';
+import { afterThisTurn, monotonicMs, NamedTimers } from '../../host/clock.ts';
 
 const TURN_MS = 1;
+/** A task cannot be interrupted. After one that takes longer than this, the others wait as long, up to `MAX_WAIT_MS`. */
+const LONG_TASK_MS = 20;
+const MAX_WAIT_MS = 1000;
 const TURN_BYTES = 256 * 1024;
 /** So many paused bodies go on in each turn. Each then reads up to 64 KiB. */
 const RESUMED_BODIES = 4;
@@ -13,9 +17,12 @@ const ACCEPTS_PER_TURN = 64;
  * end of a turn, and Node.js accepts only one connection in each. On an idle node, the next turn begins at once.
  */
 export class Turns {
-  readonly #tasks: (() => void)[] = [];
+  readonly #tasks = new Set<() => void>();
   readonly #paused = new Set<Readable>();
-  #turn: { readonly startMs: number; bytes: number } | null = null;
+  readonly #timers = new NamedTimers();
+  #turn: { endMs: number; bytes: number } | null = null;
+  /** How long the next turn is delayed. */
+  #waitMs = 0;
   /** The connections accepted since the waiting work last went on: in all, and before the current turn. */
   #accepted = { now: 0, before: 0 };
 
@@ -24,10 +31,35 @@ export class Turns {
     if (this.#isWaiting) this.#accepted.now += 1;
   }
 
-  /** Runs a task now, or in a later turn if this one has had tasks for `TURN_MS`. */
-  run(task: () => void): void {
-    if (this.#tasks.length === 0 && this.#hasTime()) task();
-    else this.#tasks.push(task);
+  /**
+   * Runs a task now, or in a later turn if this one has had tasks for `TURN_MS`.
+   * @param response if it closes first, the task is dropped. The budget no longer counts the memory of such a task
+   */
+  run(task: () => void, response?: EventEmitter): void {
+    if (this.#tasks.size === 0 && this.#hasTime()) {
+      this.#perform(task);
+      return;
+    }
+    const drop = () => this.#tasks.delete(queued);
+    const queued = () => {
+      response?.off('close', drop);
+      task();
+    };
+    this.#tasks.add(queued);
+    response?.once('close', drop);
+  }
+
+  /** Waits for a turn, and leaves the rest of it to the caller. Resolves to false if the response closes first. */
+  claim(response: EventEmitter): Promise<boolean> {
+    return new Promise((resolve) => {
+      const giveUp = () => resolve(false);
+      response.once('close', giveUp);
+      this.run(() => {
+        response.off('close', giveUp);
+        this.#begin().endMs = Number.NEGATIVE_INFINITY;
+        resolve(true);
+      }, response);
+    });
   }
 
   /** Counts a chunk of a body. Beyond `TURN_BYTES`, the body waits for a later turn. */
@@ -38,20 +70,32 @@ export class Turns {
   }
 
   get #isWaiting(): boolean {
-    return this.#tasks.length > 0 || this.#paused.size > 0;
+    return this.#tasks.size > 0 || this.#paused.size > 0;
   }
 
   #hasTime(): boolean {
-    return monotonicMs() - this.#begin().startMs < TURN_MS;
+    return monotonicMs() < this.#begin().endMs;
+  }
+
+  #perform(task: () => void): void {
+    const startMs = monotonicMs();
+    task();
+    const tookMs = monotonicMs() - startMs;
+    if (tookMs > LONG_TASK_MS) this.#waitMs = Math.min(tookMs, MAX_WAIT_MS);
   }
 
   #begin() {
     if (this.#turn === null) afterThisTurn(() => this.#end());
-    this.#turn ??= { startMs: monotonicMs(), bytes: 0 };
+    this.#turn ??= { endMs: monotonicMs() + TURN_MS, bytes: 0 };
     return this.#turn;
   }
 
   #end(): void {
+    if (this.#waitMs > 0) {
+      this.#timers.set('wait', this.#waitMs, () => this.#end());
+      this.#waitMs = 0;
+      return;
+    }
     const { now, before } = this.#accepted;
     if (now > before && now < ACCEPTS_PER_TURN) {
       this.#accepted.before = now;
@@ -66,6 +110,10 @@ export class Turns {
       if (!body.resume().destroyed && ++resumed === RESUMED_BODIES) break;
     }
     if (this.#paused.size > 0) this.#begin();
-    while (this.#tasks.length > 0 && this.#hasTime()) this.#tasks.shift()?.();
+    for (const task of this.#tasks) {
+      if (!this.#hasTime()) break;
+      this.#tasks.delete(task);
+      this.#perform(task);
+    }
   }
 }

@@ -1,8 +1,10 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
+import { ByteBudget } from '../../../src/server/http/byte-budget.ts';
+import { LIMITS } from '../../../src/server/http/limits.ts';
 import type { Authorize } from '../../../src/server/index.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { isInstalled } from '../../support/programs.ts';
@@ -172,6 +174,25 @@ it.each([
   expect(await socket.status).toBe(status);
   socket.write(Buffer.alloc(20 * MB));
   await expect.poll(() => socket.closed, PATIENCE).toBe(true);
+});
+
+it.each([
+  ['aborted', head('PUT /kv/a', MB), 0],
+  ['too large', head('PUT /kv/a', 5 * MB), 413],
+  ['of a malformed type', head('PUT /kv/a', MB, 'Content-Type: ?\r\n'), 415],
+])('a body that is %s leaves nothing in the budget', async (_, start, status) => {
+  const budget = new ByteBudget(LIMITS);
+  const held = new Set<object>();
+  const hold = vi.spyOn(budget, 'hold').mockImplementation((holder) => void held.add(holder));
+  vi.spyOn(budget, 'release').mockImplementation((holder) => void held.delete(holder));
+  const server = await startServer({ budget });
+  onTestFinished(() => server.close());
+  const socket = send(server.url, start + 'x'.repeat(MB / 4));
+  if (status !== 0) await socket.status;
+  socket.end('x'.repeat(MB / 4));
+  await expect.poll(() => socket.closed, PATIENCE).toBe(true);
+  expect(hold).toHaveBeenCalled();
+  await expect.poll(() => held.size, PATIENCE).toBe(0);
 });
 
 it.skipIf(!isInstalled('openssl'))('a TLS handshake has a deadline', async () => {

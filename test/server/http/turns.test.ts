@@ -1,12 +1,13 @@
+import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
 import { Turns } from '../../../src/server/http/turns.ts';
 
 /** Starts tasks that each use up a turn, on a clock that only they advance. Returns those that have run. */
-function startTasks(turns: Turns, count: number): number[] {
+function startTasks(turns: Turns, count: number, taskMs = 10): number[] {
   const done: number[] = [];
-  const clock = vi.spyOn(performance, 'now').mockImplementation(() => 10 * done.length);
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => taskMs * done.length);
   onTestFinished(() => clock.mockRestore());
   for (let task = 0; task < count; task += 1) turns.run(() => done.push(task));
   return done;
@@ -19,6 +20,28 @@ it('runs long tasks in their order, one in each turn', async () => {
   expect(done).toEqual([0, 1]);
   await yieldToEventLoop();
   expect(done).toEqual([0, 1, 2]);
+});
+
+it('leaves the thread to others for as long as a very long task has had it', async () => {
+  const turns = new Turns();
+  const done = startTasks(turns, 2, 100);
+  for (let turn = 0; turn < 5; turn += 1) await yieldToEventLoop();
+  expect(done).toEqual([0]);
+  vi.mocked(performance.now).mockReturnValue(200);
+  await expect.poll(() => done, { timeout: 60_000 }).toEqual([0, 1]);
+});
+
+it('drops a waiting task whose client has gone', async () => {
+  const turns = new Turns();
+  const done = startTasks(turns, 1);
+  const response = new EventEmitter();
+  turns.run(() => done.push(1), response);
+  turns.run(() => done.push(2), new EventEmitter());
+  const claimed = turns.claim(response);
+  response.emit('close');
+  expect(await claimed).toBe(false);
+  await yieldToEventLoop();
+  expect(done).toEqual([0, 2]);
 });
 
 it('lets new connections go first, but not for ever', async () => {
