@@ -5,7 +5,8 @@ import { isCrossSiteLoad } from '../http/access.ts';
 import type { ByteBudget } from '../http/byte-budget.ts';
 import type { IdleConnections } from '../http/idle-connections.ts';
 import type { Limits } from '../http/limits.ts';
-import { OpenResponses } from '../http/open-responses.ts';
+import { OpenResponses, READ_BYTES } from '../http/open-responses.ts';
+import { Turns } from '../http/turns.ts';
 import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
 import { convertToJson } from './json.ts';
@@ -40,8 +41,9 @@ export function createGateway(calls: Calls, bounds: Bounds): Server {
     keepAliveTimeout: 0,
     connectionsCheckingInterval: 1000,
   };
+  const turns = new Turns();
   const server = createServer(options, (request, response) => {
-    route(calls, bounds, request, response).catch((error) =>
+    route(calls, bounds, turns, request, response).catch((error) =>
       error instanceof RpcError ? sendError(response, error) : response.destroy(),
     );
   });
@@ -55,6 +57,7 @@ export function createGateway(calls: Calls, bounds: Bounds): Server {
 async function route(
   calls: Calls,
   { limits, budget }: Bounds,
+  turns: Turns,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -79,7 +82,7 @@ async function route(
     isClosed: () => request.socket.destroyed,
     onClose: (listener) => response.once('close', listener),
   };
-  const texts = splitObjects(request, 2 * calls.requestBytes, budget);
+  const texts = splitObjects(request, 2 * calls.requestBytes, budget, () => turns.claim(response));
   if (method.kind === 'unary') {
     request.setTimeout(limits.requestMs);
     const { value: text = '{}' } = await texts.next();
@@ -143,6 +146,7 @@ async function* splitObjects(
   request: IncomingMessage,
   maxLength: number,
   budget: ByteBudget,
+  claimTurn: () => Promise<boolean>,
 ): AsyncGenerator<string, undefined> {
   let pending = '';
   let depth = 0;
@@ -151,6 +155,9 @@ async function* splitObjects(
     for await (const chunk of request
       .setEncoding('utf8')
       .iterator({ destroyOnReturn: false }) as AsyncIterable<string>) {
+      // Parsing many large requests in one turn would delay the node's heartbeats.
+      if (pending.length >= READ_BYTES && !(await claimTurn()))
+        throw new RpcError(status.CANCELLED, 'the connection has closed');
       let start = 0;
       for (let i = 0; i < chunk.length; i += 1) {
         const character = chunk[i];
@@ -165,9 +172,11 @@ async function* splitObjects(
           start = i + 1;
         }
       }
-      pending += chunk.slice(start);
+      // White space after a request would count as the start of the next one, and so as a stalled client.
+      const rest = pending === '' ? chunk.slice(start).trimStart() : chunk.slice(start);
+      pending += rest;
       if (pending.length > maxLength) throw etcdError('requestTooLarge');
-      if (start < chunk.length) budget.hold(request, chunk.length - start, () => request.socket.destroy());
+      if (rest !== '') budget.hold(request, rest.length, () => request.socket.destroy());
     }
     if (pending.trim() !== '') yield pending;
   } finally {

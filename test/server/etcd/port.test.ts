@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
+import { request } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { get } from 'node:https';
 import { connect } from 'node:net';
@@ -8,7 +9,8 @@ import { duplexPair } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import { fromBinary, fromJson, toBinary } from '@bufbuild/protobuf';
 import { credentials } from '@grpc/grpc-js';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { yieldToEventLoop } from '../../../src/host/clock.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';
 import { openEtcd } from '../../../src/server/etcd/index.ts';
@@ -255,6 +257,39 @@ describe('limits', () => {
       .toBeLessThanOrEqual(2);
     expect(await client.call('kv/put', { key })).toHaveProperty('header');
     for (const one of [...calls, session]) one.destroy();
+  });
+
+  it('parse large requests of the gateway in separate turns of the event loop', async () => {
+    const { url } = await start();
+    const body = JSON.stringify({ key, unknown: 'x'.repeat(200_000) });
+    const sockets = Array.from({ length: 8 }, () => connect(Number(new URL(url).port), '127.0.0.1'));
+    const head = `POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n`;
+    for (const socket of sockets) socket.write(head + body.slice(0, -1));
+    for (let turn = 0; turn < 200; turn += 1) await yieldToEventLoop();
+    const parse = vi.spyOn(JSON, 'parse');
+    onTestFinished(() => parse.mockRestore());
+    const countParsed = () => parse.mock.calls.filter(([text]) => text === body).length;
+    for (const socket of sockets) socket.resume().write('}');
+    for (let parsed = 0; parsed < sockets.length; parsed = countParsed()) {
+      await yieldToEventLoop();
+      expect(countParsed() - parsed).toBeLessThanOrEqual(2);
+    }
+    for (const socket of sockets) socket.on('error', () => {}).destroy();
+  });
+
+  it('do not take the line break after a request of the gateway for an unfinished request', async () => {
+    const { client, node, url } = await start({ inFlightBytes: 1_200_000, stalledMs: 0 });
+    const lines = request(`${url}/v3/watch`, { method: 'POST' }).on('error', () => {});
+    lines.write(`${JSON.stringify({ create_request: { key: btoa('b') } })}\n`);
+    const [response] = await once(lines, 'response');
+    let received = '';
+    response.on('data', (chunk: Buffer) => (received += chunk));
+    await watch(client, { key });
+    node.write('a', 'x'.repeat(1_000_000));
+    node.write('b', 1);
+    await expect.poll(() => received.includes('events') || response.destroyed, PATIENCE).toBe(true);
+    expect(received).toContain('events');
+    lines.destroy();
   });
 
   it.each(['', 'P', 'PRI * HTTP/2.0', 'POST /'])('close a connection that only sends %j', async (text) => {
