@@ -18,7 +18,7 @@ ignoreStalls();
 
 const PATIENCE = { timeout: 60_000 };
 const MB = 1_000_000;
-const order = createMachine({ id: 'order' });
+const order = createMachine({ id: 'order', initial: 'open', states: { open: {}, paid: {} } });
 const deny: Authorize = () => ({ deny: 'sign in first', status: 401 });
 /** No deadline closes a connection in these tests. */
 const NO_DEADLINES = { headersMs: 300_000, requestMs: 300_000 };
@@ -151,6 +151,20 @@ it('the users of a hook leave the anonymous share when it allows their request',
     streams.push(stream);
   }
   expect(countOpen(streams)).toBe(30);
+});
+
+it('the long polls that a hook has allowed do not count as waiting for it', async () => {
+  const authorize = vi.fn(() => true);
+  const node = await start({ authorize, limits: { inFlightBytes: 200_000 } });
+  await node.ask('ours', 'PUT /actors/order/a', {});
+  const statuses: number[] = [];
+  for (let polls = 1; polls <= 20; polls += 1) {
+    const calls = authorize.mock.calls.length;
+    const { status } = send(node.url, head('GET /actors/order/a?state=paid&wait=1m'));
+    void status.then((one) => statuses.push(one));
+    await expect.poll(() => authorize.mock.calls.length > calls || statuses.length > 0, PATIENCE).toBe(true);
+    expect(statuses).toEqual([]);
+  }
 });
 
 it('a node stops parsing a long pipeline without a token', async () => {
