@@ -1,5 +1,6 @@
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { eventText, guardText } from '../../runtime/introspection/labels.ts';
+import { hash } from '../../util/hash.ts';
 
 /** Names the states and transitions of a user's chart and of its children, for reports on what no run has tested. */
 
@@ -17,7 +18,8 @@ export function listStates(state: AnyStateNode): AnyStateNode[] {
 /**
  * The machine of a node and those of its children, each with the words that follow the names of its states. Children that
  * the chart declares get numbers if their names are equal, or one would hide the untaken transitions of another.
- * @param started machines that have run. One that an action spawns is not a part of any configuration
+ * Other children start in another order in each run, so those without an id get a hash of their definition.
+ * @param started machines that have run. One that a function spawns is not a part of any configuration
  */
 export function listMachines(
   node: AnyStateMachine,
@@ -27,26 +29,55 @@ export function listMachines(
   // `provide` returns another machine with the same configuration.
   const ownersByConfig = new Map([[node.config, '']]);
   const namesakes = new Map<string, number>();
-  const nameOwner = (name: string, isDeclared: boolean) => {
-    const number = isDeclared ? (namesakes.get(name) ?? 0) + 1 : 1;
+  const nameOwner = (machine: AnyStateMachine, key: string, isDeclared: boolean) => {
+    const name = machine.id === NO_ID ? key : machine.id;
+    if (!isDeclared) return machine.id === NO_ID ? ` of ${name} #${hashDefinition(machine)}` : ` of ${name}`;
+    const number = (namesakes.get(name) ?? 0) + 1;
     namesakes.set(name, number);
     return number === 1 ? ` of ${name}` : ` of ${name} #${number}`;
   };
   const addWithChildren = (machine: AnyStateMachine, name: string, isDeclared: boolean) => {
-    const owner =
-      ownersByConfig.get(machine.config) ?? nameOwner(machine.id === NO_ID ? name : machine.id, isDeclared);
+    const owner = ownersByConfig.get(machine.config) ?? nameOwner(machine, name, isDeclared);
     ownersByConfig.set(machine.config, owner);
     owners.set(machine, owner);
-    const invoked = listStates(machine.root)
-      .flatMap(({ config }) => config.invoke ?? [])
-      .map(({ id = 'a child', src }) => [id, src] as const);
-    for (const [key, logic] of [...Object.entries(machine.implementations.actors), ...invoked])
+    // A `spawnChild` action has an `id` and a `src`, as an invocation has.
+    const inline = listStates(machine.root)
+      .flatMap((state) => [state.config.invoke ?? [], listActions(state)].flat())
+      .map((part) => Object(part) as { id?: unknown; src?: unknown })
+      .map(({ id, src }) => [typeof id === 'string' ? id : 'a child', src] as const);
+    for (const [key, logic] of [...Object.entries(machine.implementations.actors), ...inline])
       if ('root' in Object(logic) && !owners.has(logic as AnyStateMachine))
         addWithChildren(logic as AnyStateMachine, key, isDeclared);
   };
   addWithChildren(node, '', true);
   for (const machine of started) if (!owners.has(machine)) addWithChildren(machine, 'a child', false);
   return owners;
+}
+
+function listBranches(state: AnyStateNode): AnyTransitionDefinition[] {
+  return [...state.transitions.values(), state.always ?? []].flat();
+}
+
+function listActions(state: AnyStateNode): unknown[] {
+  return [...state.entry, ...state.exit, ...listBranches(state).flatMap(({ actions }) => actions)];
+}
+
+/** Hashes the states, transitions and code of a machine, but no data, in which the copies from one factory differ. */
+function hashDefinition({ root }: AnyStateMachine): string {
+  const isCode = (part: unknown) => typeof part === 'function';
+  // A built-in action, such as `enqueueActions`, has the user's function in a property.
+  const describeCode = (part: unknown) =>
+    isCode(part) ? [part, ...Object.values(part).filter(isCode)].join() : (Object(part).type ?? part);
+  const definition = listStates(root).map((state) => [
+    state.path,
+    listActions(state).map(describeCode),
+    listBranches(state).map(({ eventType, guard, target }) => [
+      eventType,
+      describeCode(guard),
+      target?.map(({ path }) => path),
+    ]),
+  ]);
+  return (hash(0, JSON.stringify(definition)) >>> 8).toString(16).padStart(6, '0');
 }
 
 /**

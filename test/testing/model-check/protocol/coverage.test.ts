@@ -70,6 +70,23 @@ describe('check lists the transitions that no run takes', () => {
     expect(listUntaken(config)).toContain('root of phase #2: after 5 ms');
   });
 
+  it('of a child without an id, if `spawnChild` starts another one with the same states', () => {
+    const createChild = (goes: boolean) => createMachine({ after: { 5: { guard: () => goes } } });
+    const entry = [spawnChild(createChild(true), { id: 'x' }), spawnChild(createChild(false), { id: 'y' })];
+    expect(listUntaken({ entry, on: { go: {} } })).toEqual([expect.stringMatching(/^root of y: after 5 ms/)]);
+  });
+
+  it('of children without an id that a function spawns, but once for the copies from a factory', () => {
+    const createStopping = () => createMachine({ entry: raise({ type: 'stop' }), on: { stop: {} } });
+    const createIdle = (number: number) => createMachine({ context: { number }, on: { stop: {} } });
+    const entry = assign(({ spawn }) => ({
+      children: [spawn(createStopping()), spawn(createIdle(1)), spawn(createIdle(2))],
+    }));
+    expect(listUntaken({ entry, on: { go: {} } })).toEqual([
+      expect.stringMatching(/^root of a child #[0-9a-f]{6}: stop$/),
+    ]);
+  });
+
   it('but not those of two random choices with the same outcome', () => {
     const isHeads = () => Math.floor(Math.random() * 2) === 0;
     expect(listUntaken({ on: { go: [{ guard: isHeads }, {}] } }, { network: { lossy: false } })).toEqual([]);
