@@ -48,6 +48,8 @@ type Goal = {
 const MAX_HISTORY = 2000;
 /** Timers without a bound probably reach every bound on copies, so such a search is repeated only while it is small. */
 const MAX_REPEATED_STATES = 10_000;
+/** The explicit search goes on after the symbolic one if the cluster has at most so many states, and for so much work. */
+const FOR_RECOVERY = { states: 50_000, work: 200_000 };
 
 /**
  * Checks all properties in one model. Its tables hold the ids that this model gives to local states and histories, so
@@ -167,13 +169,30 @@ export class Exploration {
         nextTurn = 2 * search.work + BATCH;
         const reachable = symbolic?.advance(edgesPerMove * (search.work + BATCH));
         if (reachable)
-          return this.#checkReachable(reachable) ?? this.#checkRecovery(this.#search as ProtocolSearch, true);
+          return (
+            this.#checkReachable(reachable) ?? this.#checkRecovery(this.#finishForRecovery(search), true)
+          );
         if (symbolic?.hasFailed) symbolic = null;
       }
       const found = this.#exploreBatch(search) ?? (isTurn ? this.#checkRecovery(search, false) : null);
       if (found !== null) return found;
     }
     return this.#checkRecovery(search, true);
+  }
+
+  /**
+   * Recovery starts from the states of an explicit search. So if the symbolic one has found few states, this lets the
+   * explicit one go on to its end, without checking safety again.
+   * @returns the search from whose states recovery should start
+   */
+  #finishForRecovery(search: ProtocolSearch): ProtocolSearch {
+    const isSmall = (this.#reachableCount as number) <= FOR_RECOVERY.states;
+    const end = search.work + (this.recoveryChecker !== null && isSmall ? FOR_RECOVERY.work : 0);
+    while (!search.isComplete && search.work < end) {
+      this.#budget.spend(COSTS.move);
+      search.advance();
+    }
+    return search.states.length > 0 ? search : (this.#search as ProtocolSearch);
   }
 
   /** @param isLast whether the search will add no further states */

@@ -28,8 +28,8 @@ import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
  *
  * A run from each state would cost many times as much as the search, so this gets a share of the work. That covers all
  * states of a small search. In a large one, states of a new shape come first, and late ones before early ones, because a
- * cluster that hangs usually also hangs in the states that follow. If the symbolic search has ended the explicit one
- * early, random runs supply the late states.
+ * cluster that hangs usually also hangs in the states that follow. If the symbolic search has found too many states for
+ * the explicit one, random runs supply the late states.
  */
 
 /** The share of all work, and the further work when the search has ended. */

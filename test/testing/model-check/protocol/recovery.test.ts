@@ -78,6 +78,14 @@ describe('a store that hands over its data', () => {
     );
   });
 
+  it('gets a run from each state of a small search that the symbolic one ends', () => {
+    const definition = defineHandover({}, { network: { duplicating: false, lossy: false } });
+    expect(check(definition, { nodes: 2, batch: 1, edgesPerMove: Number.POSITIVE_INFINITY })).toMatchObject({
+      verdict: 'holds',
+      sampled: ['one schedule from each state for recovery'],
+    });
+  });
+
   it.each([
     ['repeats the message', { after: { 500: { target: 'handingOver', reenter: true } } }, {}],
     ['has a network that loses nothing', {}, { network: { lossy: false } }],
@@ -89,19 +97,23 @@ describe('a store that hands over its data', () => {
   });
 });
 
-it('finds a store that hangs only with certain data, among 15,000 states', () => {
+/** Three nodes pass their data round until it has the last version. A receiver may reject it for good. */
+function defineRing(
+  lastVersion: number,
+  isRejected: (shard: AnyEventObject) => boolean,
+  options: Options = {},
+): ProtocolDefinition {
   type Shard = { type: 'shard'; data: Context['data']; version: number };
   type Member = Context & { next: string; owns: boolean; version: number; sent: Shard | null };
   type Step = { context: Member; event: AnyEventObject };
   const serveIfOwner = [{ guard: ({ context }: Step) => context.owns, ...serve }, refuse];
-  const isRejected = ({ version, data }: AnyEventObject) => version === 2 && data[0] === 1 && !(1 in data);
   const shard = {
     guard: ({ context, event }: Step) => event.version > context.version && !isRejected(event),
     actions: assign(({ event: { data, version } }) => ({ owns: true, data, version })),
   };
   const handOver = enqueueActions(({ context, enqueue }) => {
     const { owns, data, version, next, sent: earlier } = context as Member;
-    const isDue = owns && version < 5;
+    const isDue = owns && version < lastVersion;
     const sent = isDue ? { type: 'shard', data, version: version + 1 } : earlier;
     if (isDue) enqueue.assign({ owns: false, sent });
     if (sent !== null) enqueue(send(next, sent));
@@ -122,7 +134,21 @@ it('finds a store that hangs only with certain data, among 15,000 states', () =>
     ['n1', { ...WRITE, key: 1, value: 4 }],
     ['n2', READ],
   ] as const;
-  expect(check(define(config, { workload: 'lin-kv', requests }), { nodes: 3 }).property).toBe(RECOVERY_RULE);
+  return define(config, { workload: 'lin-kv', requests, ...options });
+}
+
+describe('a store that hangs only with certain data', () => {
+  it('fails among 15,000 states', () => {
+    const ring = defineRing(5, ({ version, data }) => version === 2 && data[0] === 1 && !(1 in data));
+    expect(check(ring).property).toBe(RECOVERY_RULE);
+  });
+
+  it('fails among 29,000 states that the symbolic search finds first', () => {
+    const ring = defineRing(4, ({ version, data }) => version === 3 && data[0] === 1 && data[1] === 2, {
+      network: { duplicating: false },
+    });
+    expect(check(ring, { timeouts: 1 }).property).toBe(RECOVERY_RULE);
+  });
 });
 
 describe('check and sim agree', () => {
