@@ -57,10 +57,10 @@ it.each([
   expect(pages.reduce((sum, page) => sum + page.length, 0)).toBeLessThan(deletionLimit / 4);
 });
 
-it('the deletion of neighbouring keys needs less than 5 kB for each', () => {
+it('the deletion of neighbouring keys needs nothing for their pages', () => {
   const { apply } = createStore();
   const op = transactionOf({ type: 'delete', range: rangeOfPrefix('users/'), returnsPrevious: false });
-  expect(apply({ ...op, deletionLimit: 8 * USER_COUNT * 4800 }).type).toBe('txn_ok');
+  expect(apply({ ...op, deletionLimit: 8 * USER_COUNT * 4200 }).type).toBe('txn_ok');
 });
 
 it('nested transactions cannot put keys into any number of pages', () => {

@@ -97,11 +97,15 @@ export class DeletedBytes {
     const availableBytes = deletionLimit - this.#totalBytes;
     let removalBytes = 0;
     let changedPagesBytes = 0;
+    /** The space for the latest page, as far as the estimates for its further keys do not cover it. */
+    let uncoveredBytes = 0;
     return (key) => {
       // The last key needs only its disk space, so that a full disk allows the deletion of any single key.
-      const fitsDisk = removalBytes + estimateDiskSpace(key) <= availableBytes;
+      const fitsDisk = removalBytes + uncoveredBytes + estimateDiskSpace(key) <= availableBytes;
       const pageBytes = measurePage(key);
-      removalBytes += estimateRemoval(key) + estimateLargePage(pageBytes);
+      removalBytes += estimateRemoval(key) + (pageBytes > 0 ? uncoveredBytes : 0);
+      uncoveredBytes =
+        pageBytes > 0 ? estimateLargePage(pageBytes) : Math.max(0, uncoveredBytes - PAGE_BYTES);
       changedPagesBytes += pageBytes;
       const memoryBytes = (changedPagesBytes - NEGLIGIBLE_PAGES_BYTES) / PAGES_SHARE;
       const fits = fitsDisk && memoryBytes <= availableBytes;
