@@ -17,6 +17,8 @@ const PATIENCE = { timeout: 120_000, interval: 50 };
 const VALUE_BYTES = [100, 450, 2100, 6000, 15_000, 40_000, 100_000];
 /** Neighbouring values belong to different tenants, so the deletion of a tenant leaves holes everywhere. */
 const TENANTS = 8;
+/** Small values alone take minutes to fill a disk, so they have a test of their own. */
+const KEYS_PER_SIZE = 15_000;
 /** The limits of one transaction. */
 const BATCH = { keys: 128, bytes: 400_000 };
 
@@ -39,9 +41,11 @@ class SpaceModel {
 
   /**
    * Writes new keys until the cluster is full, and they take more than a third of a disk.
+   * @param chooseValueBytes is called again after each `KEYS_PER_SIZE` keys
    * @param writesPerKey each new key is followed by overwrites of other keys, up to this many writes in all
    */
-  async fill(valueBytes: number, writesPerKey = 1): Promise<void> {
+  async fill(chooseValueBytes: () => number, writesPerKey = 1): Promise<void> {
+    let valueBytes = chooseValueBytes();
     // Keys arrive in the order of their names, or at random.
     const order = this.#prng.pick(['ascending', 'random']);
     this.#phases.push(`fill with ${valueBytes} bytes, ${order}`);
@@ -50,6 +54,7 @@ class SpaceModel {
       writeCount += 1;
       if (writeCount % writesPerKey !== 0) return [`hot/${writeCount % BATCH.keys}`, valueBytes];
       this.#keyCount += 1;
+      if (writeCount % (KEYS_PER_SIZE * writesPerKey) === 0) valueBytes = chooseValueBytes();
       const name = order === 'random' ? `${this.#prng.below(1e6)}-${this.#keyCount}` : 1e7 + this.#keyCount;
       return [`${this.#keyCount % TENANTS}/${this.#prng.below(10)}/${name}`, valueBytes];
     };
@@ -212,7 +217,7 @@ it.for(SEEDS)(
     const model = (await startCluster(prng, sizesMib)) ?? skip('this user may not mount a file system');
     for (let round = 0; round < 3; round += 1) {
       await model.changeLeader();
-      await model.fill(prng.pick(VALUE_BYTES));
+      await model.fill(() => prng.pick(VALUE_BYTES));
       await model.changeLeader();
       await model.deleteDownTo(prng.pick([0.15, 0.3, 0.32]));
       await model.expectSpace();
@@ -223,9 +228,12 @@ it.for(SEEDS)(
   },
 );
 
-it.runIf(SOAK)('a node has as much space if only one value of each block remains', async ({ skip }) => {
+it.runIf(SOAK).for([
+  { what: 'the smallest values', valueBytes: 100, writesPerKey: 1 },
+  { what: 'values that are the last of their blocks', valueBytes: 2100, writesPerKey: 30 },
+])('a third of a disk can be filled with $what', async ({ valueBytes, writesPerKey }, { skip }) => {
   const model = (await startCluster(new Prng(1), [48])) ?? skip('this user may not mount a file system');
-  await model.fill(2100, 30);
+  await model.fill(() => valueBytes, writesPerKey);
   model.expectFilesLevelledOff();
   await model.expectSameKeys();
 });
