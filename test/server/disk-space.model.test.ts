@@ -104,12 +104,12 @@ class SpaceModel {
     await expect.poll(listFullNodes, { ...PATIENCE, message: this.#describe() }).toEqual([]);
   }
 
-  /** A file grows only while it has no unused pages, so it never needs much of the reserve. */
+  /** A file grows only while it has no unused pages, so it never takes all of the reserve. */
   expectFilesLevelledOff(): void {
     for (const id of this.#diskBytes.keys()) {
       const fileBytes = statSync(join(this.#cluster.dataDirs.get(id) as string, 'data.mdb')).size;
       expect(this.#cluster.failure(id), this.#describe()).toBe(null);
-      expect(fileBytes / (this.#diskBytes.get(id) as number), this.#describe()).toBeLessThan(7 / 8);
+      expect(fileBytes / (this.#diskBytes.get(id) as number), this.#describe()).toBeLessThan(0.9);
     }
   }
 

@@ -23,14 +23,13 @@ const MAX_FRAGMENTS_PER_TRANSACTION = 4096;
 type Bytes = Uint8Array;
 type Database = RootDatabase<Buffer, Buffer>;
 
-/**
- * A defragmented copy has no list of unused pages, and lmdb-js 3.5 creates that list reliably only in a small
- * commit. Together, these two change no record.
- */
-const FIRST_BATCHES: readonly (readonly Put<Bytes>[])[] = [
-  [['\0compacted', new Uint8Array(1)]],
-  [['\0compacted', null]],
+/** A small transaction that leaves all records as they are. */
+const EMPTY_TRANSACTION: readonly Put<Bytes>[] = [
+  ['\0compacted', new Uint8Array(1)],
+  ['\0compacted', null],
 ];
+/** After a transaction that has removed this many fragments, their pages are worth an empty one. */
+const MANY_REMOVALS = 512;
 
 /**
  * A storage engine on LMDB, which stores a copy-on-write tree of pages in one file. A commit calls back after both of
@@ -154,14 +153,24 @@ export class LmdbEngine implements Engine<Bytes> {
     const lastChanges = new Map(batch);
     for (const [key, value] of batch) {
       if (lastChanges.get(key) !== value) continue;
-      if (fragments.length >= MAX_FRAGMENTS_PER_TRANSACTION) await this.#commitWithRetry(fragments.splice(0));
+      if (fragments.length >= MAX_FRAGMENTS_PER_TRANSACTION) await this.#commitFragments(fragments.splice(0));
       if (value === null)
         for (const storedKey of this.#reader.listFragmentKeys(key)) fragments.push([storedKey, null]);
       else
         for (const [number, fragment] of splitValue(value, this.#reader.fragmentBytes).entries())
           fragments.push([fragmentKey(key, number), fragment]);
     }
+    await this.#commitFragments(fragments);
+  }
+
+  /**
+   * The pages that a transaction has freed count as free space, but LMDB reuses them only from the next but one. A large
+   * transaction in between would grow the file into the disk's reserve, so an empty one takes its place.
+   */
+  async #commitFragments(fragments: readonly Put<Bytes>[]): Promise<void> {
     await this.#commitWithRetry(fragments);
+    const removalCount = fragments.reduce((count, [, value]) => count + Number(value === null), 0);
+    if (removalCount >= MANY_REMOVALS) await this.#commitWithRetry(EMPTY_TRANSACTION);
   }
 
   /**
@@ -232,8 +241,9 @@ export class LmdbEngine implements Engine<Bytes> {
     // The copy is opened before it is renamed, because reads cannot wait. It keeps the lock file of its folder.
     const copy = await LmdbEngine.open(folder);
     try {
-      for (const batch of FIRST_BATCHES) {
-        const failure = await new Promise<DiskFailure | null>((done) => copy.commit(batch, done));
+      // A copy has no list of unused pages, and lmdb-js 3.5 creates that list reliably only in a small transaction.
+      for (const put of EMPTY_TRANSACTION) {
+        const failure = await new Promise<DiskFailure | null>((done) => copy.commit([put], done));
         if (failure !== null) throw new Error(failure.text);
       }
       await rename(copy.#path, this.#path);

@@ -109,14 +109,20 @@ it('the LMDB engine matches a reference map while its tree grows and shrinks (se
         Buffer.alloc(prng.pick([1, 30, 501, 9000, FRAGMENT_BYTES, 2 * FRAGMENT_BYTES]), `${left},`),
       ]);
     model.commit(batch, () => {});
-    const oldRoots = readFileSync(file).subarray(0, 2 * PAGE_BYTES);
+    let oldRoots: Buffer | null = null;
+    // A crash may leave the pages of a transaction without its root. A commit can have several.
+    const checkTransaction = () => {
+      checkLmdbFile(file);
+      copyFileSync(file, crashed);
+      if (oldRoots !== null) writeFileSync(crashed, oldRoots, { flag: 'r+' });
+      checkLmdbFile(crashed);
+      new LmdbReader(crashed).close();
+      oldRoots = readFileSync(file).subarray(0, 2 * PAGE_BYTES);
+    };
+    engine.beforeCommit = checkTransaction;
     expect(await new Promise((done) => engine.commit(batch, done))).toBeNull();
-    checkLmdbFile(file);
-    // A crash may leave the pages of a commit without its root.
-    copyFileSync(file, crashed);
-    writeFileSync(crashed, oldRoots, { flag: 'r+' });
-    checkLmdbFile(crashed);
-    new LmdbReader(crashed).close();
+    checkTransaction();
+    engine.beforeCommit = () => {};
     if (prng.chance(0.05)) await engine.shrink();
     if (prng.chance(0.1)) engine = await engine.close().then(() => LmdbEngine.open(directory));
     const [from, to] = [drawKey(), drawKey()].sort() as [string, string];
@@ -143,10 +149,8 @@ it('large values fill the holes that smaller ones have left', async () => {
   const keys = Array.from({ length: 400 }, (_, i) => `small${1000 + i}`);
   await commit(keys.map((key) => [key, Buffer.alloc(20_000)]));
   await commit(keys.filter((_, i) => i % 2 === 0).map((key) => [key, null]));
-  // LMDB keeps the pages of the previous commit.
-  for (const value of ['1', '2']) await commit([['other', Buffer.from(value)]]);
   const fileBytes = statSync(join(directory, 'data.mdb')).size;
-  for (let i = 0; i < 30; i += 1) await commit([[`large${i}`, Buffer.alloc(100_000)]]);
+  await commit(Array.from({ length: 30 }, (_, i) => [`large${i}`, Buffer.alloc(100_000)]));
   expect(statSync(join(directory, 'data.mdb')).size - fileBytes).toBeLessThan(100_000);
   await engine.close();
 });
