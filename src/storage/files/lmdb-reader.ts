@@ -7,7 +7,8 @@ import { fragmentKey } from './lmdb-fragments.ts';
 import { HEADER_BYTES, type OverflowReference, type Page } from './lmdb-page.ts';
 
 const CACHED_PAGES = 4096;
-const CACHED_LOCATIONS = 65_536;
+/** Enough for 512 MB of values. */
+const CACHED_LOCATIONS = 131_072;
 const SLICE_BUFFER_BYTES = 64 * 1024;
 const EMPTY_TREE: Tree = { root: 0, height: 0, count: 0, pages: 0 };
 
@@ -22,8 +23,8 @@ type Location = Buffer | OverflowReference;
 export class LmdbReader {
   readonly #file: LmdbFile;
   readonly #pageCache = new LRUCache<number, Page>({ max: CACHED_PAGES });
-  /** The pages that `slice` has read from, by the key of their record and the number of their fragment. */
-  readonly #locations = new Map<Key, OverflowReference[]>();
+  /** Where the fragments are of each record that `slice` has read from. */
+  readonly #locations = new Map<Key, readonly Location[]>();
   #locationCount = 0;
   readonly #sliceBuffer = Buffer.allocUnsafeSlow(SLICE_BUFFER_BYTES);
   /** The CRC-32 of each page that has been verified, which includes all branches. LMDB never changes a page in use. */
@@ -71,19 +72,19 @@ export class LmdbReader {
 
   slice(key: Key, start: number, end: number): Buffer | null {
     const { fragmentBytes } = this;
+    const locations = this.#locateCached(key);
     const result = end - start <= SLICE_BUFFER_BYTES ? this.#sliceBuffer : Buffer.allocUnsafe(end - start);
     let length = 0;
     for (let fragment = Math.floor(start / fragmentBytes); start + length < end; fragment += 1) {
-      const location = this.#locateCached(key, fragment);
-      if (location === null) return null;
-      const isInLeaf = location instanceof Uint8Array;
-      const storedBytes = isInLeaf ? location.length : location.bytes;
+      const location = locations[fragment];
+      if (location === undefined) return null;
+      const storedBytes = sizeOf(location);
       const offset = start + length - fragment * fragmentBytes;
       const target = result.subarray(
         length,
         Math.min(end - start, length + Math.max(0, storedBytes - offset)),
       );
-      if (isInLeaf) target.set(location.subarray(offset, offset + target.length));
+      if (location instanceof Uint8Array) target.set(location.subarray(offset, offset + target.length));
       else this.#file.readPart(location, offset, target);
       length += target.length;
       if (storedBytes < fragmentBytes) break;
@@ -94,7 +95,7 @@ export class LmdbReader {
   /** Returns the keys of all fragments of a record, including those that remain from a longer value with this key. */
   listFragmentKeys(key: Key): Key[] {
     const keys = [key];
-    for (let next = fragmentKey(key, 1); this.#locate(next) !== null; next = fragmentKey(key, keys.length))
+    for (let next = fragmentKey(key, 1); this.#findNode(next) !== null; next = fragmentKey(key, keys.length))
       keys.push(next);
     return keys;
   }
@@ -141,29 +142,39 @@ export class LmdbReader {
 
   /** A missing fragment ends the value early, which the record's checksum reveals. */
   #readRecord(key: Key, first: Location): StoredRecord {
-    let fragment = this.#file.readValue(first);
-    if (fragment.length < this.fragmentBytes) return [key, fragment];
-    const fragments = [fragment];
-    while (fragment.length === this.fragmentBytes) {
-      const location = this.#locate(fragmentKey(key, fragments.length));
-      if (location === null) break;
-      fragment = this.#file.readValue(location);
-      fragments.push(fragment);
-    }
-    return [key, Buffer.concat(fragments)];
+    if (sizeOf(first) < this.fragmentBytes) return [key, this.#file.readValue(first)];
+    return [key, Buffer.concat(this.#locateFragments(key).map((location) => this.#file.readValue(location)))];
   }
 
-  #locateCached(key: Key, fragment: number): Location | null {
-    const cached = this.#locations.get(key)?.[fragment];
+  #locateCached(key: Key): readonly Location[] {
+    const cached = this.#locations.get(key);
     if (cached !== undefined) return cached;
-    const location = this.#locate(fragmentKey(key, fragment));
-    if (location === null || location instanceof Uint8Array) return location;
-    if (this.#locationCount === CACHED_LOCATIONS) this.#clearLocations();
-    const locations = this.#locations.get(key) ?? [];
-    locations[fragment] = location;
+    if (this.#locationCount >= CACHED_LOCATIONS) this.#clearLocations();
+    const locations = this.#locateFragments(key);
     this.#locations.set(key, locations);
-    this.#locationCount += 1;
-    return location;
+    this.#locationCount += 1 + locations.length;
+    return locations;
+  }
+
+  /** The fragments of a record are usually neighbours, so one search finds all of them that are in the same leaf. */
+  #locateFragments(key: Key): Location[] {
+    const locations: Location[] = [];
+    for (
+      let node = this.#findNode(key);
+      node !== null;
+      node = this.#findNode(fragmentKey(key, locations.length))
+    ) {
+      const { leaf, index } = node;
+      let last = index;
+      while (last + 1 < leaf.nodeCount && leaf.isFragmentAt(last + 1)) last += 1;
+      if (leaf.keyAt(last) !== fragmentKey(key, locations.length + last - index)) last = index;
+      for (let i = index; i <= last; i += 1) {
+        const location = leaf.valueAt(i);
+        locations.push(location);
+        if (sizeOf(location) < this.fragmentBytes) return locations;
+      }
+    }
+    return locations;
   }
 
   #clearLocations(): void {
@@ -171,11 +182,11 @@ export class LmdbReader {
     this.#locationCount = 0;
   }
 
-  #locate(key: Key): Location | null {
+  #findNode(key: Key): { readonly leaf: Page; readonly index: number } | null {
     const upperBound = `${key}\0`;
     const leaf = this.#findLeaf(upperBound)?.leaf;
     const index = (leaf?.countKeysBelow(upperBound) ?? 0) - 1;
-    return leaf === undefined || index < 0 || leaf.keyAt(index) !== key ? null : leaf.valueAt(index);
+    return leaf === undefined || index < 0 || leaf.keyAt(index) !== key ? null : { leaf, index };
   }
 
   /** Finds the leaf for the keys just below `upperBound`; null in an empty database. */
@@ -238,6 +249,10 @@ export class LmdbReader {
         );
     }
   }
+}
+
+function sizeOf(location: Location): number {
+  return location instanceof Uint8Array ? location.length : location.bytes;
 }
 
 /** A key in a branch. */
