@@ -48,6 +48,8 @@ export class LmdbEngine implements Engine<Bytes> {
    * resumed.
    */
   #latestShrink: Promise<unknown> = Promise.resolve();
+  /** An estimate of the space that the latest transaction needed. */
+  #neededBytes = 0;
   defragmentation: AbortController | null = null;
   /** Called and awaited before each commit, with an estimate of the space that it needs. */
   beforeCommit: (bytes: number) => unknown = () => {};
@@ -116,7 +118,9 @@ export class LmdbEngine implements Engine<Bytes> {
         if (error instanceof StorageError) return done({ kind: 'corrupt', text: error.message });
         // lmdb-js passes the reason in a second promise, which is always rejected.
         (error.commitError ?? Promise.reject(error)).catch((reason: NativeError) => {
-          const { kind, text } = toDiskFailure(isShortWrite(reason, this.#path) ? NO_SPACE_ERROR : reason);
+          const { kind, text } = toDiskFailure(
+            isShortWrite(reason, this.#path, this.#neededBytes) ? NO_SPACE_ERROR : reason,
+          );
           done({ kind, text: `a commit to ${this.#path} failed: ${text}` });
         });
       },
@@ -190,9 +194,11 @@ export class LmdbEngine implements Engine<Bytes> {
   async #commitTransaction(fragments: readonly Put<Bytes>[]): Promise<void> {
     const db = this.#db;
     // In the worst case, each fragment changes a page of its own.
-    await this.beforeCommit(
-      fragments.reduce((sum, [, value]) => sum + PAGE_BYTES + (value?.length ?? 0), 16 * PAGE_BYTES),
+    this.#neededBytes = fragments.reduce(
+      (sum, [, value]) => sum + PAGE_BYTES + (value?.length ?? 0),
+      16 * PAGE_BYTES,
     );
+    await this.beforeCommit(this.#neededBytes);
     await db.batch(() => {
       for (const [key, value] of fragments) {
         if (value === null) db.remove(encodeKey(key));
@@ -291,13 +297,13 @@ const NO_SPACE_ERROR: NativeError = Object.assign(new Error('No space left on de
 
 /**
  * Whether a write failed because the device was full. LMDB reports an input/output error if only a part of the data
- * was written.
+ * was written. The journal may have released a little space since.
  */
-function isShortWrite({ code }: NativeError, file: string): boolean {
+function isShortWrite({ code }: NativeError, file: string, neededBytes: number): boolean {
   if (code !== 5) return false;
   try {
     const { bavail, bsize } = statfsSync(file);
-    return bavail * bsize < PAGE_BYTES;
+    return bavail * bsize < neededBytes;
   } catch {
     return false;
   }
