@@ -91,7 +91,8 @@ function countBody(responses: OpenResponses, turns: Turns, countedBytes: number)
       bytes += chunk.length;
       // A response that came early may have closed already, and nothing would release further bytes.
       if (bytes > countedBytes || reply.sent) return stop();
-      if (bytes < length && responses.isAnonymous(raw)) turns.pace(payload, chunk.length + CHUNK_BYTES);
+      if (bytes < length && responses.isAnonymous(raw))
+        turns.pace(payload, chunk.length + CHUNK_BYTES, raw.socket);
       responses.addToBody(reply.raw, chunk.length + CHUNK_BYTES, refuse);
     };
     const stop = () => {
@@ -119,7 +120,7 @@ function discardBody(request: IncomingMessage, responses: OpenResponses, turns: 
   request.on('data', (chunk: Buffer) => {
     bytes += chunk.length + CHUNK_BYTES;
     if (bytes > DISCARDED_BYTES) request.socket.destroy();
-    else turns.pace(request, chunk.length + CHUNK_BYTES);
+    else turns.pace(request, chunk.length + CHUNK_BYTES, request.socket);
   });
 }
 

@@ -18,7 +18,8 @@ const ACCEPTS_PER_TURN = 64;
  */
 export class Turns {
   readonly #tasks = new Set<() => void>();
-  readonly #paused = new Set<Readable>();
+  /** The functions that resume each paused body. */
+  readonly #paused = new Map<Readable, () => void>();
   readonly #timers = new NamedTimers();
   #turn: { endMs: number; bytes: number } | null = null;
   /** How long the next turn is delayed. */
@@ -62,11 +63,22 @@ export class Turns {
     });
   }
 
-  /** Counts a chunk of a body. Beyond `TURN_BYTES`, the body waits for a later turn. */
-  pace(body: Readable, bytes: number): void {
+  /**
+   * Counts a chunk of a body. Beyond `TURN_BYTES`, the body waits for a later turn.
+   * @param connection if it closes first, the body is dropped. The budget no longer counts the buffers of such a body
+   */
+  pace(body: Readable, bytes: number, connection: EventEmitter = body): void {
     const turn = this.#begin();
     turn.bytes += bytes;
-    if (turn.bytes > TURN_BYTES) this.#paused.add(body.pause());
+    if (turn.bytes <= TURN_BYTES) return;
+    body.pause();
+    if (this.#paused.has(body)) return;
+    const drop = () => this.#paused.delete(body);
+    connection.once('close', drop);
+    this.#paused.set(body, () => {
+      connection.off('close', drop);
+      body.resume();
+    });
   }
 
   get #isWaiting(): boolean {
@@ -105,9 +117,10 @@ export class Turns {
     this.#accepted = { now: 0, before: 0 };
     this.#turn = null;
     let resumed = 0;
-    for (const body of this.#paused) {
+    for (const [body, resume] of this.#paused) {
       this.#paused.delete(body);
-      if (!body.resume().destroyed && ++resumed === RESUMED_BODIES) break;
+      resume();
+      if (!body.destroyed && ++resumed === RESUMED_BODIES) break;
     }
     if (this.#paused.size > 0) this.#begin();
     for (const task of this.#tasks) {

@@ -63,3 +63,14 @@ it('pauses the bodies that exceed a turn, and resumes a few in each later one', 
     await yieldToEventLoop();
   }
 });
+
+it('drops a paused body whose connection has closed', async () => {
+  const turns = new Turns();
+  const [lost, kept] = [new PassThrough().resume(), new PassThrough().resume()];
+  const [closed, open] = [new EventEmitter(), new EventEmitter()];
+  turns.pace(lost, 1024 * 1024, closed);
+  turns.pace(kept, 1024 * 1024, open);
+  closed.emit('close');
+  await yieldToEventLoop();
+  expect([lost.isPaused(), kept.isPaused(), open.listenerCount('close')]).toEqual([true, false, 0]);
+});
