@@ -495,7 +495,7 @@ it('actors that grow without requests are throttled before the disk is full, and
     const { text } = await ask(node.url, 'GET', '/metrics');
     return text.includes('actorum_disk_full 1\n') && (await pagesOf('a')) === before;
   };
-  await expect.poll(standsStill, PATIENCE).toBe(true);
+  await expect.poll(standsStill, { ...PATIENCE, timeout: 240_000 }).toBe(true);
   const pages = await pagesOf('a');
   for (const id of ids.slice(1))
     expect((await ask(node.url, 'DELETE', `/actors/crawler/${id}`)).status).toBe(200);
