@@ -80,7 +80,7 @@ function countRequests(
   return ignore;
 }
 
-/** One call. It is an iterator of its requests, of which it reads each only on demand. */
+/** A gRPC call, as an iterator of request messages. The server reads the next message only on demand. */
 class GrpcCall implements Caller, Output, AsyncIterableIterator<Buffer> {
   requiresLeader = false;
   readonly #call: ServerInterceptingCallInterface;

@@ -17,7 +17,7 @@ import { Prng } from '../../../../src/util/prng.ts';
 const IDS = ['n1', 'n2', 'n3'];
 const TYPES = new ActorTypes([]);
 const SETTINGS = { batchDelayMs: 1000, heartbeatMs: 1000, electionTimeoutMs: 5000 };
-/** The time for a few messages and disk syncs, of which each takes a millisecond. */
+/** Enough virtual time for a few messages and disk syncs. In this test, each takes one millisecond. */
 const PROMPT_MS = 10;
 
 afterEach(() => {
