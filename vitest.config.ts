@@ -17,7 +17,8 @@ function projectOf(file: string): 'core' | 'isolated' | 'server' | 'e2e' {
   // These tests replace modules, so each needs a process of its own.
   if (/\/(two-processes-lock-one-directory|catalogue\.soak)\.test\.ts$/.test(file)) return 'isolated';
   // The parts of the server that mostly compute.
-  if (/^(test\/server\/(actors|testing)|examples)\//.test(file)) return 'server';
+  if (/^(test\/server\/(actors|testing|wire|stores\/raft\/(keys|state))|examples)\//.test(file))
+    return 'server';
   if (/^test\/(server|client|end-to-end)\/|\.e2e\.test\.ts$/.test(file)) return 'e2e';
   return 'core';
 }

@@ -78,7 +78,7 @@ const modules = {
   executor: 'src/server/executor/main.ts',
   'liveness-thread': 'src/server/transport/liveness-thread.ts',
   'run-typescript': 'src/testing/processes/run-typescript.ts',
-  'sim-worker': 'src/cli/sim-worker.ts',
+  'sim-worker': 'src/main/sim-worker.ts',
   watchdog: 'src/server/actors/executor/watchdog.ts',
 };
 for (const { types, default: file } of Object.values(exports)) {

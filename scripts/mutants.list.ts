@@ -197,63 +197,63 @@ export const MUTANTS: readonly Mutant[] = [
   // Pages and blocks are the same on all nodes, and keep every key and value.
   {
     name: 'keys: the pages of a new group also left in the previous one',
-    file: 'src/replica/raft/keys/pages.ts',
+    file: 'src/replica/raft/registers/pages.ts',
     search: 'changedGroups.add(this.#groupStarts.nextLowerKey(start) as Bytes)',
     replace: 'void start',
-    test: 'test/replica/raft/key-layout.test.ts',
+    test: 'test/replica/raft/registers/key-layout.test.ts',
     title: 'each page is in one group of the index',
   },
   {
     name: 'keys: sparse blocks forgotten in a restart',
-    file: 'src/replica/raft/keys/value-blocks.ts',
+    file: 'src/replica/raft/registers/value-blocks.ts',
     search: 'if (isSparse(usage)) this.#sparseBlocks.push(block);',
     replace: '',
-    test: 'test/replica/raft/key-layout.test.ts',
+    test: 'test/replica/raft/registers/key-layout.test.ts',
     title: 'keeps every key and value',
   },
   {
     name: 'keys: sparse blocks never purged',
-    file: 'src/replica/raft/keys/value-blocks.ts',
+    file: 'src/replica/raft/registers/value-blocks.ts',
     search: 'const PURGE_FACTOR = 2;',
     replace: 'const PURGE_FACTOR = 0;',
-    test: 'test/replica/raft/key-layout.test.ts',
+    test: 'test/replica/raft/registers/key-layout.test.ts',
     title: 'take at most about twice',
   },
   {
     name: 'keys: the number of a removed block used again',
-    file: 'src/replica/raft/keys/value-blocks.ts',
+    file: 'src/replica/raft/registers/value-blocks.ts',
     search: 'if (block === this.#openBlock) this.#openNextBlock();',
     replace: '',
-    test: 'test/replica/raft/key-layout.test.ts',
+    test: 'test/replica/raft/registers/key-layout.test.ts',
     title: 'return their own values',
   },
   {
     name: 'keys: a replaced value never released',
-    file: 'src/replica/raft/keys/history.ts',
+    file: 'src/server/stores/raft/keys/history.ts',
     search: 'if (valueId !== undefined) block.replacedValues.push(valueId, valueSizeOf(replaced));',
     replace: '',
-    test: 'test/replica/raft/key-layout.test.ts',
+    test: 'test/replica/raft/registers/key-layout.test.ts',
     title: 'return their own values',
   },
   {
     name: 'keys: the first page merged in the wrong order',
-    file: 'src/replica/raft/keys/pages.ts',
+    file: 'src/replica/raft/registers/pages.ts',
     search: 'lower === entry ? page + otherPage : otherPage + page',
     replace: 'otherPage + page',
-    test: 'test/replica/raft/key-layout.test.ts',
+    test: 'test/replica/raft/registers/key-layout.test.ts',
     title: 'pages stay a third full',
   },
   {
     name: 'keys: no merge after a shorter value',
-    file: 'src/replica/raft/keys/pages.ts',
+    file: 'src/replica/raft/registers/pages.ts',
     search: 'page.length < reader.page.length',
     replace: 'false',
-    test: 'test/replica/raft/key-layout.test.ts',
+    test: 'test/replica/raft/registers/key-layout.test.ts',
     title: 'pages stay a third full',
   },
   {
     name: 'keys: the pages of a deletion left out of its budget',
-    file: 'src/replica/raft/keys/deleted-bytes.ts',
+    file: 'src/server/stores/raft/keys/deleted-bytes.ts',
     search: 'fitsDisk && memoryBytes <= availableBytes',
     replace: 'fitsDisk',
     test: 'test/server/regressions/scattered-keys-exhaust-the-heap.test.ts',
@@ -340,7 +340,7 @@ export const MUTANTS: readonly Mutant[] = [
   // A restore is all or nothing.
   {
     name: 'an aborted restore leaves its later items',
-    file: 'src/replica/raft/backup.ts',
+    file: 'src/server/stores/raft/state/backup.ts',
     search: 'if (page.length === MAX_ITEMS_PER_ABORT) return page.at(-1)?.[0] ?? null;',
     replace: '',
     test: 'test/server/stores/raft/backup.test.ts',
@@ -349,7 +349,7 @@ export const MUTANTS: readonly Mutant[] = [
   // No index is issued twice.
   {
     name: 'indexes of the old cluster are used again after a restore',
-    file: 'src/replica/raft/backup.ts',
+    file: 'src/server/stores/raft/state/backup.ts',
     search: 'offset: floor - logIndex',
     replace: 'offset: 0',
     test: 'test/server/cli/backup.test.ts',
@@ -485,7 +485,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'the date of a fast leader delays the events behind it',
-    file: 'src/replica/raft/outbox-tables.ts',
+    file: 'src/server/stores/raft/state/outbox-tables.ts',
     search: 'if (sentMs >= latestMs) return',
     replace: 'if (latestMs >= 0) return',
     test: 'test/server/regressions/fast-clock-lets-a-timer-overtake.test.ts',
@@ -722,7 +722,7 @@ export const MUTANTS: readonly Mutant[] = [
   // A lease deletes only its own keys.
   {
     name: 'lease 1 lists the keys of lease 12',
-    file: 'src/replica/raft/keys/leases.ts',
+    file: 'src/server/stores/raft/keys/leases.ts',
     // biome-ignore lint/suspicious/noTemplateCurlyInString: this is source code
     search: '`${LEASED_KEY_PREFIX}${id}/`',
     replace: 'LEASED_KEY_PREFIX + id',
@@ -757,7 +757,7 @@ export const MUTANTS: readonly Mutant[] = [
   // A transaction takes the branch that its comparisons choose.
   {
     name: 'a missing key has a value to compare',
-    file: 'src/replica/raft/keys/transaction.ts',
+    file: 'src/server/stores/raft/keys/transaction.ts',
     search: '!needsValues && ',
     replace: '',
     test: 'test/server/guarantees/all-interfaces.test.ts',
@@ -766,7 +766,7 @@ export const MUTANTS: readonly Mutant[] = [
   // A read sees the earlier writes of its transaction.
   {
     name: 'a count omits the writes of its transaction',
-    file: 'src/replica/raft/keys/transaction.ts',
+    file: 'src/server/stores/raft/keys/transaction.ts',
     search: 'if (revision !== undefined) return count;',
     replace: 'if (revision === undefined) return count;',
     test: 'test/server/routes/transactions.test.ts',
@@ -793,7 +793,7 @@ export const MUTANTS: readonly Mutant[] = [
   // A lease that is not renewed ends.
   {
     name: 'a leader forgets a lease that it has renewed in memory',
-    file: 'src/replica/raft/keys/due-leases.ts',
+    file: 'src/server/stores/raft/keys/due-leases.ts',
     search: '      else this.#queue.add(dueMs, lease);\n',
     replace: '',
     test: 'test/server/stores/raft/lease-timer.test.ts',
@@ -802,7 +802,7 @@ export const MUTANTS: readonly Mutant[] = [
   // A lease never ends early.
   {
     name: 'a term does not record the latest time that it has logged',
-    file: 'src/replica/raft/keys/lease-items.ts',
+    file: 'src/server/stores/raft/keys/lease-items.ts',
     search: '  if (leaseCount > 0) storeTerm(items, term, leaseCount, nowMs);\n',
     replace: '',
     test: 'test/server/stores/raft/lease-timer.test.ts',

@@ -14,7 +14,10 @@ export type WorkerPool = {
 };
 
 /** The module that the processes run: the source if this file is one, or else the built one. */
-const WORKER = new URL(`./sim-worker.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url);
+const WORKER = new URL(
+  import.meta.url.endsWith('.ts') ? '../main/sim-worker.ts' : './sim-worker.js',
+  import.meta.url,
+);
 
 /**
  * Starts child processes as tasks need them, with the Node flags of this process. They are processes and not threads, so

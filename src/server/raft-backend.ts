@@ -1,4 +1,3 @@
-import { backupPages } from '../replica/raft/backup.ts';
 import { ClusterFormat } from '../wire/format.ts';
 import { type ActorService, takePage } from './actors/actor-service.ts';
 import { BackupAbortedError, type BackupStore } from './actors/backup-store.ts';
@@ -18,6 +17,7 @@ import { awaitReadable, awaitStreamStart, CATCH_UP_MS, readInSlices } from './ro
 import { addTraceRoute } from './routes/trace-route.ts';
 import { addTransactionRoute } from './routes/transaction-routes.ts';
 import type { ServedNode } from './stores/raft/served-node.ts';
+import { backupPages } from './stores/raft/state/backup.ts';
 import { changesGone, unavailable } from './util/http-error.ts';
 
 /** Adapts a node of the Raft store to the HTTP server. */

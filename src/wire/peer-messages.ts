@@ -2,11 +2,16 @@ import { isRequestType, REQUESTS } from '../../machines/durable/requests.ts';
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
 import { hasLog, SCRUB, SCRUB_OK } from '../../machines/operations.ts';
 import type { PeerMessage } from '../../machines/raft/events.ts';
-import { isTextDelta } from './delta.ts';
+import { isTextDelta } from '../server/wire/delta.ts';
+import {
+  isEncodedRow,
+  isOutboxMessage,
+  isRestoreOperation,
+  isStateItem,
+} from '../server/wire/state-items.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
 import { isKeyOperation, isLeaseId } from './key-shapes.ts';
 import type { Protocol } from './messages.ts';
-import { isEncodedRow, isOutboxMessage, isRestoreOperation, isStateItem } from './state-items.ts';
 import { type Fields, isCount, isFields, isListOf, isStorable } from './values.ts';
 
 /**

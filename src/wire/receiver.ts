@@ -12,8 +12,8 @@ import {
   type JsonEvent,
   type Workload,
 } from '../../machines/operations.ts';
+import { actorProtocol } from '../server/wire/actor-messages.ts';
 import { quoted } from '../util/format.ts';
-import { actorProtocol } from './actor-messages.ts';
 import {
   type Decoded,
   decode,

@@ -45,7 +45,6 @@ describe('the import rules', () => {
     ['src/ui/inspect/client.ts', "import type { A } from '../../client/a.ts';", 'layers'],
     ['src/cli/lab.ts', "export const load = () => import('../server/cli/a.ts');", 'layers'],
     ['src/cli/check.ts', "import '../server/cli/a.ts';", 'server-on-demand'],
-    ['src/testing/index.ts', "export * from '../server/a.ts';", 'one-testing-entry'],
     ['src/server/tools.ts', "import '../ui/play/a.ts';", 'server-without-tools'],
     ['src/server/actors/step/up.ts', "import '../owner/a.ts';", 'actors-layers'],
     ['src/server/http/up.ts', "import '../routes/a.ts';", 'server-layers'],

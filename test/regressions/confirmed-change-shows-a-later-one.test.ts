@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ReplicatedState } from '../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../src/replica/raft/replicated-state.ts';
 import { changeRequest, formatMembership } from '../support/memberships.ts';
 import { accepted } from '../support/messages.ts';
 import { effectsOf, servingLeader } from '../support/raft-chart.ts';

@@ -1,12 +1,12 @@
 import { NEVER, Subject } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
 import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
-import { HISTORY_BYTES } from '../../src/replica/raft/keys/history.ts';
-import { KeyStore } from '../../src/replica/raft/keys/key-store.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import type { StoreResponse } from '../../src/server/actors/actor-service.ts';
 import { ActorTypes } from '../../src/server/actors/model/actor-types.ts';
 import { ProgressRelay } from '../../src/server/stores/progress-relay.ts';
+import { HISTORY_BYTES } from '../../src/server/stores/raft/keys/history.ts';
+import { KeyStore } from '../../src/server/stores/raft/keys/key-store.ts';
 import type { NodeStatus, ServedNode } from '../../src/server/stores/raft/served-node.ts';
 import type { PeerState } from '../../src/server/transport/peer-transport.ts';
 import type { Tracer } from '../../src/trace/tracer.ts';

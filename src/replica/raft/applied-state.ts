@@ -7,8 +7,8 @@ import type { Result } from '../../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
 import { BLOCKED } from './apply-queue.ts';
+import type { ReplicatedState } from './replicated-state.ts';
 import { estimateSize, isCorruption } from './state-items.ts';
-import type { ReplicatedState } from './state-machine.ts';
 
 /** When a checkpoint is loaded, this much of it is verified up front. The rest is verified in the background. */
 const EAGER_VERIFICATION = { chunks: 32, chunkBytes: 128 * 1024 } as const;

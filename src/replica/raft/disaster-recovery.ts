@@ -1,10 +1,10 @@
 import { listSteps } from '../../../machines/keys/transactions.ts';
 import type { RecoveryOperation } from '../../../machines/operations.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
-import { type RestorableState, skipRevisions } from './backup.ts';
-import { STRING_KEY_PREFIX } from './keys/key-items.ts';
-import { nameOfKey } from './keys/key-registers.ts';
-import type { KeyStore } from './keys/key-store.ts';
+import type { KeyStore } from '../../server/stores/raft/keys/key-store.ts';
+import { type RestorableState, skipRevisions } from '../../server/stores/raft/state/backup.ts';
+import { STRING_KEY_PREFIX } from './registers/key-items.ts';
+import { nameOfKey } from './registers/key-registers.ts';
 import type { StateItems } from './state-items.ts';
 
 /** The last revision that the lost cluster is known to share, and how far the latest recovery has moved later ones. */

@@ -31,10 +31,10 @@ import { checkIncarnation, createRaftInput, firstIncarnation, hasEarlierIncarnat
 import { RaftCore, type RaftTask } from './raft-core.ts';
 import { ReadGate } from './read-gate.ts';
 import { Readers, type ReadRequest } from './readers.ts';
+import { ReplicatedState } from './replicated-state.ts';
 import { Requests, type RequestsHost } from './requests.ts';
 import { Sessions } from './sessions.ts';
 import { unlessCorrupt } from './state-items.ts';
-import { ReplicatedState } from './state-machine.ts';
 
 /** The maximum number of client sessions per node (about 100 bytes each). The least recently used is evicted. */
 const MAX_SESSIONS = 100_000;

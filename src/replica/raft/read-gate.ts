@@ -2,7 +2,7 @@ import type { RaftContext } from '../../../machines/raft/context.ts';
 import { termAt } from '../../../machines/raft/log.ts';
 import { isMember } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
-import type { ReplicatedState } from './state-machine.ts';
+import type { ReplicatedState } from './replicated-state.ts';
 
 /** Why a node may not serve reads from its own state. */
 export type ReadObstacle =

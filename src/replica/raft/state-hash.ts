@@ -1,11 +1,11 @@
+import { LEASE_INDEXES, LEASE_PREFIX } from '../../server/stores/raft/keys/lease-items.ts';
+import { ACTOR_PREFIXES } from '../../server/stores/raft/state/actor-tables.ts';
 import { crc32, fmix32 } from '../../util/hash.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { pack } from '../../wire/packing.ts';
-import { ACTOR_PREFIXES } from './actor-tables.ts';
-import { JSON_KEY_PREFIX } from './keys/key-items.ts';
-import { LEASE_INDEXES, LEASE_PREFIX } from './keys/lease-items.ts';
-import { PAGE_PREFIX } from './keys/pages.ts';
-import { BLOCK_PREFIX } from './keys/value-blocks.ts';
+import { JSON_KEY_PREFIX } from './registers/key-items.ts';
+import { PAGE_PREFIX } from './registers/pages.ts';
+import { BLOCK_PREFIX } from './registers/value-blocks.ts';
 import type { FrozenItems } from './state-items.ts';
 
 /**

@@ -9,8 +9,8 @@ import type {
   ListItem,
   Summary,
 } from '../../client/wire/actor-lists.ts';
-import type { FieldCondition } from '../../wire/index-entries.ts';
-import type { HistoryEntry } from '../../wire/stored-actors.ts';
+import type { FieldCondition } from '../wire/index-entries.ts';
+import type { HistoryEntry } from '../wire/stored-actors.ts';
 import type { Executor } from './executor/executor.ts';
 import type { ActorTypes } from './model/actor-types.ts';
 import { isActiveIn } from './model/migration.ts';

@@ -9,11 +9,11 @@ import {
 import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operations.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
 import { HEAP_BYTES } from '../../host/heap.ts';
-import type { KeyView } from '../../replica/raft/keys/key-view.ts';
 import { estimateSize } from '../../replica/raft/state-items.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
 import { awaitReadable, readInSlices, unlessRestoring } from '../routes/raft-requests.ts';
+import type { KeyView } from '../stores/raft/keys/key-view.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { etcdError, toRpcError } from './errors.ts';
 import { encodeResult } from './responses.ts';

@@ -1,14 +1,14 @@
 import { isAscii } from 'node:buffer';
 import type { StepResult } from '../../../machines/keys/transactions.ts';
 import type { Bytes, Content, KeyValue } from '../../../machines/keys/values.ts';
-import type { KeyChange } from '../../replica/raft/keys/history.ts';
-import { valueSizeOf } from '../../replica/raft/keys/key-items.ts';
-import type { KeyView } from '../../replica/raft/keys/key-view.ts';
-import type { UnreadKey } from '../../replica/raft/keys/transaction.ts';
+import { valueSizeOf } from '../../replica/raft/registers/key-items.ts';
 import { estimateSize } from '../../replica/raft/state-items.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
 import type { KeyItem } from '../../wire/key-page.ts';
 import { decodeBytes } from '../../wire/packing.ts';
+import type { KeyChange } from '../stores/raft/keys/history.ts';
+import type { KeyView } from '../stores/raft/keys/key-view.ts';
+import type { UnreadKey } from '../stores/raft/keys/transaction.ts';
 import { ReverseWriter } from './reverse-writer.ts';
 
 /**

@@ -17,10 +17,10 @@ import type { ActorSummary } from '../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../machines/json.ts';
 import { unlessCorrupt } from '../../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../../runtime/ports.ts';
-import { isSameSummary } from '../../wire/stored-actors.ts';
 import type { ChangeSink } from '../actors/actor-service.ts';
 import { ChangeHistory, type RecordedChange } from '../stores/raft/change-history.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
+import { isSameSummary } from '../wire/stored-actors.ts';
 
 type ChangeSource = Pick<ServedNode, 'actors' | 'status' | 'interruptions'>;
 

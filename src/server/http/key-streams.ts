@@ -1,8 +1,8 @@
 import { Subject, type Subscription } from 'rxjs';
 import { isSingleKey, type KeyRange, viewOf } from '../../../machines/keys/values.ts';
-import type { KeyChange } from '../../replica/raft/keys/history.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { bytesToText } from '../../wire/key-bytes.ts';
+import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { changesGone, unavailable } from '../util/http-error.ts';
 import { asEvents, type EventSink, observeContact } from './change-streams.ts';

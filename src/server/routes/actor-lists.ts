@@ -1,11 +1,11 @@
 import type { CountGroup } from '../../client/wire/actor-lists.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
-import { type FieldCondition, matchesField } from '../../wire/index-entries.ts';
-import { timeField } from '../../wire/stored-actors.ts';
 import type { ActorFilter, FoundActor, ListOptions, Page } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { type Caller, showListed } from '../http/disclosure.ts';
 import { malformed, unavailable } from '../util/http-error.ts';
+import { type FieldCondition, matchesField } from '../wire/index-entries.ts';
+import { timeField } from '../wire/stored-actors.ts';
 
 /** Lists and counts actors. The store uses one index; this file applies the other filters and the `authorize` hook. */
 

@@ -3,14 +3,14 @@ import type { FastifyRequest } from 'fastify';
 import { parseJson } from '../../../machines/json.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
 import { pause, wallMs, yieldToEventLoop } from '../../host/clock.ts';
-import { chooseUnusedIndex } from '../../replica/raft/backup.ts';
 import { type ClusterFormat, describeWriter, isSupported } from '../../wire/format.ts';
-import { isRestoreOperation } from '../../wire/state-items.ts';
 import { isCount, isFields, nestsTooDeep } from '../../wire/values.ts';
 import { BackupAbortedError, type BackupStore } from '../actors/backup-store.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { failure } from '../http/route-helpers.ts';
+import { chooseUnusedIndex } from '../stores/raft/state/backup.ts';
 import { HttpError, malformed, unavailable } from '../util/http-error.ts';
+import { isRestoreOperation } from '../wire/state-items.ts';
 import { formatAbort, formatBackup } from './backup-file.ts';
 
 /** The `/backup` and `/restore` routes, which serve the commands `actorum backup` and `actorum restore`. */

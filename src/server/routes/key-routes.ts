@@ -13,8 +13,7 @@ import {
   ERROR,
   type WriteOperation,
 } from '../../../machines/operations.ts';
-import { valueSizeOf } from '../../replica/raft/keys/key-items.ts';
-import type { KeyView } from '../../replica/raft/keys/key-view.ts';
+import { valueSizeOf } from '../../replica/raft/registers/key-items.ts';
 import { costOf } from '../../util/sliced.ts';
 import { bytesToText, textToBytes } from '../../wire/key-bytes.ts';
 import { PAGE_CHARACTERS } from '../actors/actor-service.ts';
@@ -42,6 +41,7 @@ import {
   withConditions,
 } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
+import type { KeyView } from '../stores/raft/keys/key-view.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import {
   changesGone,

@@ -3,7 +3,6 @@ import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/keys/lease.machine.ts
 import type { Bytes } from '../../../machines/keys/values.ts';
 import { ERROR, type LeaseOperation } from '../../../machines/operations.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
-import { createByteBudget } from '../../replica/raft/keys/leases.ts';
 import { bytesToText } from '../../wire/key-bytes.ts';
 import { inBrief, isCount, isFields } from '../../wire/values.ts';
 import { parseBody } from '../actors/model/bodies.ts';
@@ -13,6 +12,7 @@ import { parseKeyParameter, parseLeaseId, parseQuery } from '../http/headers.ts'
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, parsePage, refuseConditions } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
+import { createByteBudget } from '../stores/raft/keys/leases.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { HttpError, malformed } from '../util/http-error.ts';
 import { awaitReadable, commit, readInSlices } from './raft-requests.ts';

@@ -2,16 +2,16 @@ import type { FastifyRequest } from 'fastify';
 import { listSteps, type Transaction } from '../../../machines/keys/transactions.ts';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
-import { RESTORING_ERROR } from '../../replica/raft/backup.ts';
 import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
 import type { Sliced } from '../../util/sliced.ts';
-import { scopeToTarget } from '../../wire/idempotency.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
 import { describeStall } from '../stores/raft/health.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
+import { RESTORING_ERROR } from '../stores/raft/state/backup.ts';
 import { unavailable } from '../util/http-error.ts';
+import { scopeToTarget } from '../wire/idempotency.ts';
 
 /** How routes read and change the state of the Raft store. */
 

@@ -4,7 +4,7 @@ import type { Transaction } from '../../../machines/keys/transactions.ts';
 import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
-import { nameOfKey } from '../../replica/raft/keys/key-registers.ts';
+import { nameOfKey } from '../../replica/raft/registers/key-registers.ts';
 import { Digest } from './digest.ts';
 
 /** A write to the register `name`, or with the value undefined its deletion. */

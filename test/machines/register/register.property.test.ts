@@ -8,8 +8,8 @@ import {
   type ReadOperation,
 } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
-import { nameOfKey } from '../../../src/replica/raft/keys/key-registers.ts';
-import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import { nameOfKey } from '../../../src/replica/raft/registers/key-registers.ts';
+import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 

@@ -94,6 +94,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     except: {
       'src/cli/': 'it has the commands',
       'src/server/cli/': 'it has the commands of the server',
+      'src/main/sim-worker.ts': 'it silences a worker of a command',
       'src/maelstrom/protocol/node-actor.ts': "it sends the output of XState's log() to stderr",
     },
   },

@@ -7,11 +7,15 @@ import type { IForbiddenRuleType } from 'dependency-cruiser';
 const LAYERS = [
   ...['util', 'runtime', 'wire', 'host', 'storage', 'replica', 'trace', 'maelstrom'],
   ...['testing', 'lab', 'ui', 'cli'],
-  ...['client', 'server'],
+  ...['client', 'server', 'main'],
 ];
 
-/** The only files outside of src/server/ that import it. They register its commands and its test tools. */
-const REGISTRIES = ['^src/cli/(main|check|sim)\\.ts$', '^src/testing/index\\.ts$'];
+/** The only files below src/server/ that import it. They register its commands, its tables and its formats. */
+const REGISTRIES = [
+  '^src/cli/(main|check|sim)\\.ts$',
+  '^src/replica/raft/(disaster-recovery|replicated-state|state-hash|registers/pages)\\.ts$',
+  '^src/wire/(peer-messages|receiver)\\.ts$',
+];
 
 /** The folders of src/server/actors/, in the same kind of order. */
 const ACTORS = ['model', 'step', 'executor', 'owner'];
@@ -19,6 +23,7 @@ const ACTORS = ['model', 'step', 'executor', 'owner'];
 /** The folders of src/server/, in the same kind of order. */
 const SERVER = [
   'util',
+  'wire',
   'actors',
   'transport',
   'stores',
@@ -51,7 +56,7 @@ const PORTABLE = [
   '^src/(util|runtime|wire|client|storage|replica|trace|lab)/',
   '^src/testing/(histories|paths|faults|workloads|simulator|report/(draw|page))/',
   '^src/ui/(charts|play|inspect/page)/',
-  '^src/server/(util|actors|console|testing/simulator)/',
+  '^src/server/(util|wire|actors|stores/raft/(keys|state)|console|testing/simulator)/',
 ];
 
 /** Parts of those folders that run only in Node. */
@@ -92,7 +97,7 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
       from: {},
       module: {
         path: `^${parent}/`,
-        pathNot: [within(folders), '^src/testing/index\\.ts$', '^src/server/(actors/)?[^/]+$'],
+        pathNot: [within(folders), '^src/server/(actors/)?[^/]+$'],
         numberOfDependentsLessThan: 100,
       },
     },
@@ -116,12 +121,6 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     from: { path: '^src/cli/(main|check|sim)\\.ts$' },
     to: { path: '^src/(server|client)/', pathNot: '^src/server/cli/' },
   },
-  {
-    name: 'one-testing-entry',
-    comment: 'actorum/testing adds only src/server/testing/index.ts to its own folders',
-    from: { path: '^src/testing/index\\.ts$' },
-    to: { path: '^src/(lab|ui|cli|client|server)/', pathNot: '^src/server/testing/index\\.ts$' },
-  },
   ...ordered('actors-layers', 'src/server/actors', ACTORS),
   ...ordered('server-layers', 'src/server', SERVER),
   ...ordered('testing-layers', 'src/testing', TESTING),
@@ -129,7 +128,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   {
     name: 'top-files-last',
     comment: 'the files at the top of src/server/ build on these folders, not the reverse',
-    from: { path: '^src/server/(util|actors|transport|stores|http|routes|etcd)/' },
+    from: { path: '^src/server/(util|wire|actors|transport|stores|http|routes|etcd)/' },
     to: { path: '^src/server/[^/]+$' },
   },
   {
@@ -188,7 +187,8 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   {
     name: 'independent-of-raft',
-    comment: 'durable actors and the PostgreSQL store know nothing of Raft: move shared code to src/wire/',
+    comment:
+      'durable actors and the PostgreSQL store know nothing of Raft: move shared code to src/server/wire/',
     from: { path: '^src/server/(actors|stores/postgres)/' },
     to: { path: '^src/(replica/|server/stores/raft/)' },
   },
@@ -226,7 +226,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   {
     name: 'runs-no-chart',
     comment: 'this folder may import types and pure functions from machines/, but no chart',
-    from: { path: '^src/(wire|storage|testing/(workloads|processes))/' },
+    from: { path: '^src/(wire|server/wire|storage|testing/(workloads|processes))/' },
     to: { path: '^machines/(index|.*\\.machine)\\.ts$', dependencyTypesNot: ['type-only'] },
   },
   ...[

@@ -5,7 +5,7 @@ import type { Entry } from '../../../machines/raft/events.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
-import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import type { Disk, DiskFailure, SnapshotReader, StateChange } from '../../../src/runtime/ports.ts';
 import { DurableDisk } from '../../../src/storage/durable-disk.ts';
 import { MemoryEngine } from '../../../src/storage/memory-engine.ts';

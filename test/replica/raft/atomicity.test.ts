@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
-import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 import { runToEnd, type Sliced } from '../../../src/util/sliced.ts';
 

@@ -2,14 +2,14 @@ import { createMachine } from 'xstate';
 import type { ActorRow } from '../../../machines/durable/changes.ts';
 import { toJson } from '../../../machines/json.ts';
 import { DigestTrie } from '../../../src/replica/gossip/digest-trie.ts';
-import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
-import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
 import { hashState } from '../../../src/replica/raft/state-hash.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { describeState } from '../../../src/server/actors/model/declarations.ts';
 import { Codec } from '../../../src/server/actors/model/values.ts';
 import { DerivedKeys } from '../../../src/server/actors/step/keys.ts';
 import { encodeClientId } from '../../../src/server/stores/postgres/rows.ts';
+import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
+import { ActorTables } from '../../../src/server/stores/raft/state/actor-tables.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 
 const ODD_TEXT = 'ä\0\x01/😀\ud800';

@@ -2,9 +2,13 @@ import { expect, it } from 'vitest';
 import { transactionOf } from '../../../machines/keys/transactions.ts';
 import { rangeOfPrefix } from '../../../machines/keys/values.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
-import { applyRestore, MAX_ITEMS_PER_ABORT, readRestoreStatus } from '../../../src/replica/raft/backup.ts';
-import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
-import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
+import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
+import {
+  applyRestore,
+  MAX_ITEMS_PER_ABORT,
+  readRestoreStatus,
+} from '../../../src/server/stores/raft/state/backup.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 
 /**

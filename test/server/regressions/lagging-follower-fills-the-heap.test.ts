@@ -6,7 +6,7 @@ import { createMachine } from 'xstate';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import { emptyLog, isEvicted } from '../../../machines/raft/log.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
-import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { LagMeter } from '../../../src/server/stores/raft/catch-up.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 import type { SimulatedHost } from '../../../src/testing/simulator/host.ts';

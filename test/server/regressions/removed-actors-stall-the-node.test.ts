@@ -2,12 +2,12 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { applyRestore } from '../../../src/replica/raft/backup.ts';
-import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { Outbox } from '../../../src/server/actors/owner/outbox.ts';
 import { DueTimers } from '../../../src/server/stores/due-timers.ts';
+import { applyRestore } from '../../../src/server/stores/raft/state/backup.ts';
+import { timeField } from '../../../src/server/wire/stored-actors.ts';
 import { advance, runToEnd, SLICE_COST } from '../../../src/util/sliced.ts';
-import { timeField } from '../../../src/wire/stored-actors.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 
 const MANY = SLICE_COST + 100;

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
 import { rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
-import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
-import type { PageItem } from '../../../src/replica/raft/keys/pages.ts';
+import type { PageItem } from '../../../src/replica/raft/registers/pages.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 import { isBytes } from '../../../src/wire/key-bytes.ts';
 

@@ -3,9 +3,9 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { transactionOf } from '../../../machines/keys/transactions.ts';
 import { rangeOfPrefix } from '../../../machines/keys/values.ts';
-import { HISTORY_BYTES } from '../../../src/replica/raft/keys/history.ts';
-import { KeyStore } from '../../../src/replica/raft/keys/key-store.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import { HISTORY_BYTES } from '../../../src/server/stores/raft/keys/history.ts';
+import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 import { SOAK } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';

@@ -11,8 +11,8 @@ import {
   SimulatedClock,
   sendTo,
 } from 'xstate';
+import { startTestNode } from '../../../src/main/testing.ts';
 import type { Authorize } from '../../../src/server/index.ts';
-import { startTestNode } from '../../../src/testing/index.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';
 

@@ -1,6 +1,6 @@
 import { onTestFinished, vi } from 'vitest';
-import { ActorTables } from '../../../src/replica/raft/actor-tables.ts';
 import { Writes } from '../../../src/server/stores/postgres/rows.ts';
+import { ActorTables } from '../../../src/server/stores/raft/state/actor-tables.ts';
 import { onPostgres } from '../own-nodes.ts';
 
 /** Returns a function that counts the characters which the store has got since its last call. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
-import { ReplicatedState } from '../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { Reference } from '../../../src/testing/simulator/reference.ts';
 
 type From = Pick<Entry, 'origin' | 'number'>;

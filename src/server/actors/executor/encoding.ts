@@ -9,8 +9,8 @@ import {
   encodeRow,
 } from '../../../../machines/durable/encoding.ts';
 import type { JsonText } from '../../../../machines/json.ts';
-import { joinPieces } from '../../../wire/delta.ts';
-import { isSameSummary } from '../../../wire/stored-actors.ts';
+import { joinPieces } from '../../wire/delta.ts';
+import { isSameSummary } from '../../wire/stored-actors.ts';
 import { type Stepped, writesOf } from '../step/result.ts';
 import type {
   AttemptOrder,

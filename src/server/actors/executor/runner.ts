@@ -1,8 +1,8 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
-import { diffRows } from '../../../wire/delta.ts';
-import { keyOfMessage } from '../../../wire/idempotency.ts';
+import { diffRows } from '../../wire/delta.ts';
+import { keyOfMessage } from '../../wire/idempotency.ts';
 import type { ActorType } from '../model/actor-types.ts';
 import { Capture } from '../model/capture.ts';
 import { ChildIndex } from '../model/details.ts';

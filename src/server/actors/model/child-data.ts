@@ -1,4 +1,4 @@
-import { applyDelta, diffTexts, lengthAfter } from '../../../wire/delta.ts';
+import { applyDelta, diffTexts, lengthAfter } from '../../wire/delta.ts';
 import type { ChildIndex } from './details.ts';
 import type { ChildRecord } from './record-types.ts';
 

@@ -11,8 +11,8 @@ import {
 } from '../../../../machines/operations.ts';
 import { hash } from '../../../util/hash.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
-import { buildReusedKeyError } from '../../../wire/idempotency.ts';
-import { DELETED_VIEW } from '../../../wire/stored-actors.ts';
+import { buildReusedKeyError } from '../../wire/idempotency.ts';
+import { DELETED_VIEW } from '../../wire/stored-actors.ts';
 import { nameOf } from '../model/record.ts';
 import type { Loaded } from './store.ts';
 

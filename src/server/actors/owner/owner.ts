@@ -14,9 +14,9 @@ import {
   type Outcome,
 } from '../../../../machines/operations.ts';
 import { innerFrames } from '../../../util/format.ts';
-import { diffRows } from '../../../wire/delta.ts';
-import { keyOfMessage, RETENTION_MS } from '../../../wire/idempotency.ts';
 import type { Notice } from '../../../wire/notice.ts';
+import { diffRows } from '../../wire/delta.ts';
+import { keyOfMessage, RETENTION_MS } from '../../wire/idempotency.ts';
 import type { Loss } from '../executor/executor.ts';
 import type { ActorReport, JobCause, StepReport } from '../executor/protocol.ts';
 import { parseView, splitName } from '../model/record.ts';

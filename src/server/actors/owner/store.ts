@@ -7,7 +7,7 @@ import type {
   OutboxMessage,
 } from '../../../../machines/durable/changes.ts';
 import type { IdempotencyKey } from '../../../../machines/operations.ts';
-import type { StoredResult } from '../../../wire/idempotency.ts';
+import type { StoredResult } from '../../wire/idempotency.ts';
 
 /**
  * The storage backend for durable actors. An instance is valid for one epoch: a Raft leader's term, or a worker's

@@ -13,7 +13,7 @@ import { ConflictStoreReplica } from '../../../replica/gossip/conflict-store-rep
 import { isTombstone } from '../../../replica/gossip/items.ts';
 import type { Readiness } from '../../../replica/gossip/readiness.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';
-import { toSortable } from '../../../replica/raft/keys/key-registers.ts';
+import { toSortable } from '../../../replica/raft/registers/key-registers.ts';
 import { NodeStreams, type OpenedDisk, type StoreOptions } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
 import type { Tracer } from '../../../trace/tracer.ts';

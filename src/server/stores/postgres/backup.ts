@@ -1,9 +1,9 @@
 import type { StoredStep } from '../../../../machines/durable/changes.ts';
 import { encodeRow, encodeStep } from '../../../../machines/durable/encoding.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../../machines/operations.ts';
-import type { BackupRecord } from '../../../wire/backup.ts';
-import { encodeClientRecords } from '../../../wire/idempotency.ts';
 import type { BackupStore } from '../../actors/backup-store.ts';
+import type { BackupRecord } from '../../wire/backup.ts';
+import { encodeClientRecords } from '../../wire/idempotency.ts';
 import { type Database, DatabaseFailure, type Query, underLease } from './database.ts';
 import { asUnavailable } from './reads.ts';
 import {

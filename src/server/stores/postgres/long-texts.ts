@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import type { DeltaPiece, TextDelta } from '../../../../machines/durable/changes.ts';
-import { appendPiece, composeDeltas, joinPieces, lengthAfter, lengthOfPiece } from '../../../wire/delta.ts';
+import { appendPiece, composeDeltas, joinPieces, lengthAfter, lengthOfPiece } from '../../wire/delta.ts';
 
 /**
  * PostgreSQL writes a changed value whole, also to the WAL. So a long view or long details are a piece table (Crowley

@@ -1,6 +1,5 @@
 import type { ActorSummary } from '../../../../machines/durable/changes.ts';
 import { decodeListing } from '../../../../machines/durable/encoding.ts';
-import { type FieldCondition, fieldPrefix } from '../../../wire/index-entries.ts';
 import {
   type ActorFilter,
   type ActorService,
@@ -12,6 +11,7 @@ import {
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
+import { type FieldCondition, fieldPrefix } from '../../wire/index-entries.ts';
 import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
 import { selectTexts, TEXT_BYTES } from './schema.ts';
 

@@ -2,7 +2,6 @@ import type { OutboxMessage } from '../../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../../machines/json.ts';
 import { ERROR, type Outcome } from '../../../../machines/operations.ts';
 import { afterThisTurn, wallMs } from '../../../host/clock.ts';
-import { timeField } from '../../../wire/stored-actors.ts';
 import {
   type ActorFilter,
   type ActorService,
@@ -24,6 +23,7 @@ import {
 import type { Refusal } from '../../actors/step/result.ts';
 import type { Shown } from '../../actors/step/step.ts';
 import { type HttpError, unavailable } from '../../util/http-error.ts';
+import { timeField } from '../../wire/stored-actors.ts';
 import { type Database, DatabaseFailure, isCorruption, type Query } from './database.ts';
 import {
   decodeGroup,

@@ -8,13 +8,13 @@ import {
 import { monotonicMs, NamedTimers, wallMs } from '../../../host/clock.ts';
 import type { Line } from '../../../host/lines.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
-import { scopeToTarget } from '../../../wire/idempotency.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { Reply } from '../../actors/owner/idempotency.ts';
 import type { Owner } from '../../actors/owner/owner.ts';
 import { START_SHARE } from '../../actors/owner/ports.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
+import { scopeToTarget } from '../../wire/idempotency.ts';
 import { ForwardedRequests } from '../forwarded-requests.ts';
 import { ProgressRelay } from '../progress-relay.ts';
 import type { Database } from './database.ts';

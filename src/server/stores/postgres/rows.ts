@@ -16,7 +16,8 @@ import {
 import type { JsonText } from '../../../../machines/json.ts';
 import type { Outcome } from '../../../../machines/operations.ts';
 import { fmix32, hash } from '../../../util/hash.ts';
-import type { BackupRecord } from '../../../wire/backup.ts';
+import { damagedRow } from '../../actors/model/record.ts';
+import type { BackupRecord } from '../../wire/backup.ts';
 import {
   decodeClientRecord,
   hasActorData,
@@ -24,16 +25,15 @@ import {
   RETENTION_MS,
   type StoredResult,
   trimOutcome,
-} from '../../../wire/idempotency.ts';
-import { diffEntries } from '../../../wire/index-entries.ts';
+} from '../../wire/idempotency.ts';
+import { diffEntries } from '../../wire/index-entries.ts';
 import {
   DELETED_VIEW,
   groupKey,
   isSameSummary,
   type StoredActor,
   timeField,
-} from '../../../wire/stored-actors.ts';
-import { damagedRow } from '../../actors/model/record.ts';
+} from '../../wire/stored-actors.ts';
 import { type LoadedText, type LongText, loadLongText, writeLongText } from './long-texts.ts';
 import { SEPARATOR } from './schema.ts';
 

@@ -1,4 +1,4 @@
-import { ERASED } from '../../../wire/idempotency.ts';
+import { ERASED } from '../../wire/idempotency.ts';
 import { MIGRATION_TEXTS } from './migrations/index.ts';
 
 /**

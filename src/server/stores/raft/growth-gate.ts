@@ -2,11 +2,11 @@ import { isRequestType, REQUESTS } from '../../../../machines/durable/requests.t
 import { listSteps } from '../../../../machines/keys/transactions.ts';
 import { type ClientOperation, ERROR, isForOwner } from '../../../../machines/operations.ts';
 import type { Snapshots } from '../../../../machines/raft/context.ts';
-import type { KeyStore } from '../../../replica/raft/keys/key-store.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { DiskUse } from '../../../storage/files/disk-space.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import { describeFullDisk } from '../disk-watch.ts';
+import type { KeyStore } from './keys/key-store.ts';
 
 /** The assumed write amplification: a write is stored in the log, in the state, and in the actor's history. */
 const AMPLIFICATION = 3;

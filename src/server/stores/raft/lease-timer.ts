@@ -3,12 +3,12 @@ import type {
   LeaseOperation,
   RenewLeasesOperation,
 } from '../../../../machines/operations.ts';
-import { MAX_LEAD_MS } from '../../../replica/raft/keys/lease-clock.ts';
 import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
 import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import type { Ports } from '../../../runtime/ports.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
+import { MAX_LEAD_MS } from './keys/lease-clock.ts';
 
 /** How often the leader looks for overdue leases. */
 export const TICK_MS = 100;

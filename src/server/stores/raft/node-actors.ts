@@ -3,18 +3,7 @@ import type { ActorRow, OutboxMessage } from '../../../../machines/durable/chang
 import type { JsonText } from '../../../../machines/json.ts';
 import type { Outcome } from '../../../../machines/operations.ts';
 import type { CountGroup } from '../../../client/wire/actor-lists.ts';
-import type {
-  ActorGroup,
-  ActorTables,
-  ActorView,
-  AgedActor,
-  AppliedChange,
-} from '../../../replica/raft/actor-tables.ts';
-import type { VerifiedDelta } from '../../../replica/raft/actor-texts.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
-import { applyDelta } from '../../../wire/delta.ts';
-import type { StoredActor } from '../../../wire/stored-actors.ts';
-import { DELETED_VIEW } from '../../../wire/stored-actors.ts';
 import {
   type ActorFilter,
   describeSummary,
@@ -27,8 +16,13 @@ import {
 import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { nameOf, responseText } from '../../actors/model/record.ts';
+import { applyDelta } from '../../wire/delta.ts';
+import type { StoredActor } from '../../wire/stored-actors.ts';
+import { DELETED_VIEW } from '../../wire/stored-actors.ts';
 import type { Change, DeferredText, RecordedChange } from './change-history.ts';
 import type { RaftActors } from './raft-actors.ts';
+import type { ActorGroup, ActorTables, ActorView, AgedActor, AppliedChange } from './state/actor-tables.ts';
+import type { VerifiedDelta } from './state/actor-texts.ts';
 
 /** Provides read access to the committed actor state on the local node. It never runs user code. */
 export class NodeActors {

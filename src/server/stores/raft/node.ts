@@ -6,10 +6,6 @@ import { matchOf } from '../../../../machines/raft/members-reply.ts';
 import { isQuorum, isVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
 import { Member } from '../../../replica/member.ts';
-import { MAX_ITEMS_PER_ABORT, RESTORING_ERROR, type RestoreStatus } from '../../../replica/raft/backup.ts';
-import { MAX_SWEPT_CLIENTS } from '../../../replica/raft/idempotency.ts';
-import { HISTORY_BYTES } from '../../../replica/raft/keys/history.ts';
-import type { KeyStore } from '../../../replica/raft/keys/key-store.ts';
 import { RaftReplica } from '../../../replica/raft/raft-replica.ts';
 import { type FrozenItems, unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import type {
@@ -29,11 +25,15 @@ import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { type OwnerHost, STOP_TIMEOUT_MS } from '../../actors/owner/ports.ts';
 import { unavailable } from '../../util/http-error.ts';
 import { ClockSkew } from './clock-skew.ts';
+import { HISTORY_BYTES } from './keys/history.ts';
+import type { KeyStore } from './keys/key-store.ts';
 import { LeaseTimer } from './lease-timer.ts';
 import { NodeActors } from './node-actors.ts';
 import { RaftActors } from './raft-actors.ts';
 import { renewLeases } from './renewals.ts';
 import type { NodeStatus } from './served-node.ts';
+import { MAX_ITEMS_PER_ABORT, RESTORING_ERROR, type RestoreStatus } from './state/backup.ts';
+import { MAX_SWEPT_CLIENTS } from './state/idempotency.ts';
 import { StepDown } from './step-down.ts';
 
 /**

@@ -11,16 +11,13 @@ import {
 import type { Entry, OwnerRequest } from '../../../../machines/raft/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
-import type { ActorView, AppliedChange } from '../../../replica/raft/actor-tables.ts';
 import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
+import type { ActorHooks } from '../../../replica/raft/replicated-state.ts';
 import { isCorruption, unlessCorrupt } from '../../../replica/raft/state-items.ts';
-import type { ActorHooks } from '../../../replica/raft/state-machine.ts';
 import type { NodeStreams } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
 import { advance, SLICE_COST, type Sliced } from '../../../util/sliced.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
-import { measureDelta } from '../../../wire/delta.ts';
-import { scopeToTarget } from '../../../wire/idempotency.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
 import { Owner } from '../../actors/owner/owner.ts';
 import { type Backlog, MAX_SKEW_MS, type OwnerHost, START_SHARE } from '../../actors/owner/ports.ts';
@@ -34,8 +31,11 @@ import {
 import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
 import type { StopTimeout } from '../../actors/owner/wind-down.ts';
 import { showAsStored } from '../../actors/step/step.ts';
+import { measureDelta } from '../../wire/delta.ts';
+import { scopeToTarget } from '../../wire/idempotency.ts';
 import { DueTimers } from '../due-timers.ts';
 import { ForwardedRequests } from '../forwarded-requests.ts';
+import type { ActorView, AppliedChange } from './state/actor-tables.ts';
 
 /**
  * The maximum number of requests that a new leader buffers until it has applied the entries of earlier terms. Further

@@ -1,7 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { ClientOperation } from '../../../../machines/operations.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
-import type { KeyStore } from '../../../replica/raft/keys/key-store.ts';
 import type { ReadObstacle } from '../../../replica/raft/read-gate.ts';
 import type { FrozenItems } from '../../../replica/raft/state-items.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
@@ -13,6 +12,7 @@ import type { Addresses, PeerState } from '../../transport/peer-transport.ts';
 import type { ProgressRelay } from '../progress-relay.ts';
 import type { Compaction } from './compaction.ts';
 import type { ClusterHealth } from './health.ts';
+import type { KeyStore } from './keys/key-store.ts';
 import type { NodeActors } from './node-actors.ts';
 
 /** What a node knows about itself and its cluster. */

@@ -3,8 +3,8 @@ import type { HistoryEvent } from '../../../testing/histories/history.ts';
 import { type Operation, operations } from '../../../testing/histories/operations.ts';
 import type { Headline, Verdict } from '../../../testing/workloads/workload.ts';
 import { counted } from '../../../util/format.ts';
-import { MAX_VIEW_LENGTH } from '../../../wire/idempotency.ts';
 import { parseView } from '../../actors/model/record.ts';
+import { MAX_VIEW_LENGTH } from '../../wire/idempotency.ts';
 import { Finding, Replay, type StepLogEntry } from './replay.ts';
 import type { Scenario } from './scenario.ts';
 

@@ -11,10 +11,10 @@ import {
   type Reply,
   type Workload,
 } from '../../../testing/workloads/workload.ts';
-import { scopeToTarget } from '../../../wire/idempotency.ts';
 import { listEventTypes } from '../../actors/model/actor-types.ts';
 import { splitName } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';
+import { scopeToTarget } from '../../wire/idempotency.ts';
 import { checkActors, type Sent } from './checker.ts';
 import { formatKey } from './replay.ts';
 import { type Copy, CREATE, type Scenario } from './scenario.ts';

@@ -3,13 +3,13 @@ import { invariant } from '../../../../machines/assert.ts';
 import { transactionOf } from '../../../../machines/keys/transactions.ts';
 import { type KeyValue, rangeOfPrefix } from '../../../../machines/keys/values.ts';
 import type { ClientOperation } from '../../../../machines/operations.ts';
-import type { KeyWatch } from '../../../replica/raft/keys/watches.ts';
 import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import { type Schedule, simulatedTimers } from '../../../testing/simulator/schedule.ts';
 import type { Prng } from '../../../util/prng.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import { observeContact } from '../../http/change-streams.ts';
 import { LIMITS } from '../../http/limits.ts';
+import type { KeyWatch } from '../../stores/raft/keys/watches.ts';
 import type { NetworkNode } from '../../stores/raft/network-node.ts';
 import { findStreamObstacle } from '../../stores/raft/readiness.ts';
 

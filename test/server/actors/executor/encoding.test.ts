@@ -10,7 +10,7 @@ import type {
 } from '../../../../src/server/actors/executor/protocol.ts';
 import { buildRow, viewText } from '../../../../src/server/actors/model/record.ts';
 import { writesOf } from '../../../../src/server/actors/step/result.ts';
-import { diffRows } from '../../../../src/wire/delta.ts';
+import { diffRows } from '../../../../src/server/wire/delta.ts';
 
 const TIMES = { timeMs: 1, durationMs: 0 };
 

@@ -6,7 +6,7 @@ import { plainText, type Types } from '../../../../src/client/wire/rich-json.ts'
 import { buildRow, decodeView, encodeView, withStatus } from '../../../../src/server/actors/model/record.ts';
 import { toRichJson } from '../../../../src/server/actors/model/tagged-json.ts';
 import { Codec, type Refs, TooLong } from '../../../../src/server/actors/model/values.ts';
-import { diffTexts, measureDelta } from '../../../../src/wire/delta.ts';
+import { diffTexts, measureDelta } from '../../../../src/server/wire/delta.ts';
 import { MORE } from '../../../support/more.ts';
 import { buildGraph, CLASSES, describeGraph, recipes } from '../../support/random-values.ts';
 

@@ -8,7 +8,7 @@ import {
   loadLongText,
   writeLongText,
 } from '../../../../src/server/stores/postgres/long-texts.ts';
-import { diffTexts } from '../../../../src/wire/delta.ts';
+import { diffTexts } from '../../../../src/server/wire/delta.ts';
 import { MORE } from '../../../support/more.ts';
 import { hasPostgres, sweep } from '../../../support/postgres.ts';
 import { connected, PATIENT, range, warmWorker } from './workers.ts';

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { ERROR, type RestoreOperation } from '../../../../machines/operations.ts';
-import { backupPages } from '../../../../src/replica/raft/backup.ts';
-import type { BackupRecord } from '../../../../src/wire/backup.ts';
+import { backupPages } from '../../../../src/server/stores/raft/state/backup.ts';
+import type { BackupRecord } from '../../../../src/server/wire/backup.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 
 const machine = createMachine({

@@ -2,15 +2,15 @@ import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import type { JsonText } from '../../../../machines/json.ts';
 import { ERROR } from '../../../../machines/operations.ts';
-import { ActorTables } from '../../../../src/replica/raft/actor-tables.ts';
+import { StateItems } from '../../../../src/replica/raft/state-items.ts';
+import { KeyStore } from '../../../../src/server/stores/raft/keys/key-store.ts';
+import { ActorTables } from '../../../../src/server/stores/raft/state/actor-tables.ts';
 import {
   EXPIRY_PREFIX,
   IdempotencyRecords,
   MAX_SWEPT_CLIENTS,
   REQUESTS_PREFIX,
-} from '../../../../src/replica/raft/idempotency.ts';
-import { KeyStore } from '../../../../src/replica/raft/keys/key-store.ts';
-import { StateItems } from '../../../../src/replica/raft/state-items.ts';
+} from '../../../../src/server/stores/raft/state/idempotency.ts';
 import { runToEnd } from '../../../../src/util/sliced.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 

@@ -3,7 +3,7 @@ import { ERROR, type LeaseOperation, type RenewLeasesOperation } from '../../../
 import type { Entry } from '../../../../machines/raft/events.ts';
 import { planRecovery } from '../../../../src/replica/raft/disaster-recovery.ts';
 import type { RaftReplica } from '../../../../src/replica/raft/raft-replica.ts';
-import { ReplicatedState } from '../../../../src/replica/raft/state-machine.ts';
+import { ReplicatedState } from '../../../../src/replica/raft/replicated-state.ts';
 import { LeaseTimer, MAX_OPEN_EXPIRIES } from '../../../../src/server/stores/raft/lease-timer.ts';
 import { runToEnd } from '../../../../src/util/sliced.ts';
 import { SOAK } from '../../../support/more.ts';

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine, fromCallback } from 'xstate';
-import { ActorTables } from '../../../../src/replica/raft/actor-tables.ts';
 import type { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
+import { ActorTables } from '../../../../src/server/stores/raft/state/actor-tables.ts';
 import { runToEnd, SLICE_COST } from '../../../../src/util/sliced.ts';
 import { RaftCluster } from './raft-cluster.ts';
 

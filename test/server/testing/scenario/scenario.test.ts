@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromPromise, sendTo, setup } from 'xstate';
 import { order } from '../../../../examples/order/order.ts';
+import { always, check, eventually, replay, scenario } from '../../../../src/main/testing.ts';
 import { guessScenario } from '../../../../src/server/testing/scenario/guess.ts';
 import { modelOf } from '../../../../src/server/testing/scenario/model.ts';
-import { always, check, eventually, replay, scenario } from '../../../../src/testing/index.ts';
 import { SOAK, soakOnly } from '../../../support/more.ts';
 import { CALM, simulateActors } from './simulate.ts';
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine, enqueueActions, fromCallback, fromPromise, setup } from 'xstate';
+import { always, scenario } from '../../../../src/main/testing.ts';
 import type { StepLog } from '../../../../src/server/testing/scenario/checker.ts';
-import { always, scenario } from '../../../../src/testing/index.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
 import { simulateActors } from './simulate.ts';
 

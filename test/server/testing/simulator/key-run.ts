@@ -10,7 +10,7 @@ import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../machines/k
 import { type ClientOperation, isDefinite } from '../../../../machines/operations.ts';
 import { awaitTurn } from '../../../../src/client/lock.ts';
 import { yieldToEventLoop } from '../../../../src/host/clock.ts';
-import { INLINE_BYTES } from '../../../../src/replica/raft/keys/key-items.ts';
+import { INLINE_BYTES } from '../../../../src/replica/raft/registers/key-items.ts';
 import { unlessCorrupt } from '../../../../src/replica/raft/state-items.ts';
 import type { ActorStep } from '../../../../src/runtime/chart-actor.ts';
 import type { Timers } from '../../../../src/runtime/ports.ts';

@@ -2,8 +2,8 @@ import { readFile } from 'node:fs/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo, setup } from 'xstate';
 import type { Machines } from '../../../../src/client/wire/machine-types.ts';
+import { startTestNode, type TestNodeOptions } from '../../../../src/main/testing.ts';
 import type { DurableMeta } from '../../../../src/server/index.ts';
-import { startTestNode, type TestNodeOptions } from '../../../../src/testing/index.ts';
 import { SOAK } from '../../../support/more.ts';
 
 const START_MS = Date.parse('2030-01-15T09:00Z');

@@ -123,7 +123,7 @@ create table summaries (
   primary key (type, summary, shard)
 ) with (fillfactor = 50);
 
--- The secondary indexes that machines declare in meta.indexes. src/wire/index-entries.ts has the format.
+-- The secondary indexes that machines declare in meta.indexes. src/server/wire/index-entries.ts has the format.
 create table index_entries (entry text collate "C" primary key);
 
 -- The steps of all actors, for histories and streams. The deletion of an actor is a step with the number -1.

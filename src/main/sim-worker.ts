@@ -1,0 +1,30 @@
+import { Worker } from 'node:worker_threads';
+import { registerActors, registerProtocol, registerServedNodes } from '../cli/sim.ts';
+import { MODULE_RUNS, replyTo, type Task } from '../testing/simulator/task.ts';
+
+/** A process of `processPool` (worker-pool.ts). Its argument is the module of `--actors`, or empty. */
+
+/**
+ * Ends the process when its parent has ended, even if the parent was killed. The sign is that the pipe at stdin
+ * closes. This runs in its own thread, because the main thread may be busy for minutes.
+ */
+const WATCH = `
+const { Socket } = require('node:net');
+const end = () => process.kill(process.pid, 'SIGKILL');
+new Socket({ fd: 0 }).on('error', () => {}).on('close', end).resume();
+`;
+
+// Without the Node flags of this process: the thread needs no loader for TypeScript.
+new Worker(WATCH, { eval: true, execArgv: [] }).unref();
+// Ctrl-C reaches the whole process group. The parent decides what becomes of the task.
+process.on('SIGINT', () => {});
+// The parent's stdout has the results in order. What the user's machines print must not come between them.
+process.stdout.write = () => true;
+if (process.argv[2]) await registerActors(process.argv[2]);
+
+export default async (task: Task) => {
+  const file = task.options.protocol?.file;
+  if (file !== undefined && !MODULE_RUNS.has(file)) await registerProtocol(file);
+  await registerServedNodes(task.options.nemesis);
+  return replyTo(task);
+};

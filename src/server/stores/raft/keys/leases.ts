@@ -1,0 +1,269 @@
+import type { Subject } from 'rxjs';
+import type { SnapshotFrom } from 'xstate';
+import {
+  type LeaseEffect,
+  type LeaseEvent,
+  leaseMachine,
+} from '../../../../../machines/keys/lease.machine.ts';
+import type { Bytes } from '../../../../../machines/keys/values.ts';
+import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../../../machines/operations.ts';
+import { type StateItems, walkItems } from '../../../../replica/raft/state-items.ts';
+import { type ActorStep, emit } from '../../../../runtime/chart-actor.ts';
+import { createStepper } from '../../../../runtime/step.ts';
+import { DueQueue } from '../../../../util/due-queue.ts';
+import { costOf, type Sliced } from '../../../../util/sliced.ts';
+import { DueLeases } from './due-leases.ts';
+import { LeaseClock } from './lease-clock.ts';
+import {
+  buildLeaseItem,
+  countLeases,
+  DUE_PREFIX,
+  LEASED_KEY_PREFIX,
+  NO_TERM,
+  parseDueItemName,
+  readLease,
+  readTerm,
+  storeLease,
+} from './lease-items.ts';
+
+/** Takes each name of a list, and reports whether all so far fit. */
+type NameBudget = (name: string) => boolean;
+export type NamePage = { readonly names: readonly string[]; readonly hasMore: boolean };
+
+type LeaseSnapshot = SnapshotFrom<typeof leaseMachine>;
+
+/** What the leader of a term keeps only in its memory. */
+type Leadership = {
+  readonly term: number;
+  /** The due time of each lease that it has renewed without the log. */
+  readonly dueMsById: Map<string, number>;
+  readonly dueLeases: DueLeases;
+};
+
+/** The approximate memory that a name takes in a list, in addition to its characters. */
+const NAME_OVERHEAD_BYTES = 80;
+
+/** The transition function of the `lease` chart. */
+export const leaseStepper = createStepper(leaseMachine);
+const absentSnapshot = leaseStepper.start(undefined).snapshot;
+const heldSnapshot = leaseStepper.machine.resolveState({
+  value: { granted: 'held' },
+  context: absentSnapshot.context,
+});
+
+/** Creates a budget that limits a list of names to about `maxBytes` of memory. */
+export function createByteBudget(maxBytes: number): NameBudget {
+  let bytes = 0;
+  return (name) => {
+    bytes += NAME_OVERHEAD_BYTES + name.length;
+    return bytes <= maxBytes;
+  };
+}
+
+/**
+ * Runs the `lease` chart of each lease. Between two events, a lease is its stored item. Entries of the log see only
+ * that, so they have the same effect on every node. The leader's own decisions also see its renewals in memory.
+ */
+export class Leases {
+  readonly clock: LeaseClock;
+  readonly #items: StateItems;
+  readonly #steps: Subject<ActorStep> | undefined;
+  #leadership: Leadership | null = null;
+
+  constructor(items: StateItems, steps?: Subject<ActorStep>) {
+    this.clock = new LeaseClock(items);
+    this.#items = items;
+    this.#steps = steps;
+  }
+
+  get count(): number {
+    return countLeases(this.#items);
+  }
+
+  /** The term in which this node manages the leases as the leader; null if it does not. */
+  get leaderTerm(): number | null {
+    return this.#leadership?.term ?? null;
+  }
+
+  /** Whether some lease was neither granted nor renewed in `term`. */
+  hasInherited(term: number): boolean {
+    return readTerm(this.#items, term).leaseCount < this.count;
+  }
+
+  has(id: string): boolean {
+    return readLease(this.#items, id) !== undefined;
+  }
+
+  findOwner(id: string): string | undefined {
+    return readLease(this.#items, id)?.[3];
+  }
+
+  /**
+   * Lists the ids of leases, as they are when the work begins. As in etcd, the one that expires first comes first, but
+   * only the leader knows of the latest renewals.
+   */
+  *list(fits: NameBudget): Sliced<NamePage> {
+    const indexed = yield* this.#listNames(DUE_PREFIX, '', (name) => fits(parseDueItemName(name).id), 0);
+    const queue = new DueQueue<string>();
+    for (const name of indexed.names) {
+      const { id, storedDueMs } = parseDueItemName(name);
+      queue.add(Math.max(storedDueMs, this.#findRememberedDueMs(id)), id);
+      yield 1;
+    }
+    const names: string[] = [];
+    for (let id = queue.takeFirst(); id !== undefined; id = queue.takeFirst()) {
+      names.push(id);
+      yield 1;
+    }
+    return { names, hasMore: indexed.hasMore };
+  }
+
+  /** Lists the keys of a lease in order, from the key `from` on, as they are when the work begins. */
+  listKeys(id: string, fits: NameBudget, from: Bytes = ''): Sliced<NamePage> {
+    return this.#listNames(`${LEASED_KEY_PREFIX}${id}/`, from, fits);
+  }
+
+  /** Returns a lease's TTL and its remaining time. Both are 0 if it does not exist. */
+  measure(id: string): { readonly ttlMs: number; readonly remainingMs: number } {
+    const { ttlMs, dueMs } = this.#loadAsLeader(id).context;
+    return { ttlMs, remainingMs: Math.max(0, dueMs - this.clock.read()) };
+  }
+
+  /** Starts the clock of a new leader, which must have applied all entries of earlier terms. */
+  startAsLeader(term: number, monotonicMs: () => number): void {
+    this.clock.start(monotonicMs);
+    const dueLeases = new DueLeases(this.#items, (id) => this.#loadAsLeader(id).context.dueMs);
+    this.#leadership = { term, dueMsById: new Map(), dueLeases };
+  }
+
+  /** Stops the clock, and forgets the renewals in memory. A leader may do so within its term only if it holds no lease. */
+  stopAsLeader(): void {
+    this.clock.stop();
+    this.#leadership = null;
+  }
+
+  /** Returns the ids of at most `limit` further leases whose time has run out. */
+  takeDue(limit: number): string[] {
+    return this.#leadership?.dueLeases.take(this.clock.read(), limit) ?? [];
+  }
+
+  /** Returns what the leader of `term` adds to an entry about leases as it appends it. */
+  createStamps(op: LeaseOperation | RenewLeasesOperation, term: number): Stamps {
+    if (this.leaderTerm !== term) return {};
+    const nowMs = this.clock.read();
+    const isExpiry = op.type === 'lease' && op.action === 'expire';
+    return isExpiry ? { nowMs, leaderDueMs: this.#findRememberedDueMs(op.id) } : { nowMs };
+  }
+
+  /**
+   * Renews leases in the leader's memory. A majority must have confirmed the leader since the request arrived.
+   * @returns the TTL of each lease, 0 if it has ended, or null if its renewal must go through the log
+   */
+  keepAlive(ids: readonly string[]): (number | null)[] {
+    const event = { type: 'keepAlive', nowMs: this.clock.confirm() } as const;
+    return ids.map((id) => {
+      const effect = this.#step(id, this.#loadAsLeader(id), event);
+      if (effect?.type !== 'remember') return effect?.type === 'refuse' ? 0 : null;
+      this.#leadership?.dueMsById.set(id, effect.dueMs);
+      return effect.ttlMs;
+    });
+  }
+
+  /**
+   * Applies an entry of `term`, and returns the lease's decision. After `remove`, the caller deletes the keys and the
+   * lease.
+   */
+  apply(op: LeaseOperation, term: number): LeaseEffect | undefined {
+    const nowMs = this.clock.advance(op.nowMs, term);
+    if (op.action === 'grant')
+      return this.#applyEvent(op.id, { type: 'grant', ttlMs: op.ttlMs, nowMs }, term, op.owner);
+    if (op.action === 'revoke') return this.#applyEvent(op.id, { type: 'revoke' }, term);
+    return this.#applyEvent(op.id, { type: 'expire', nowMs, leaderDueMs: op.leaderDueMs ?? 0 }, term);
+  }
+
+  /** Applies an entry of renewals. Returns the TTL of each lease, or 0 if it has ended. */
+  renew(op: RenewLeasesOperation, term: number): number[] {
+    const event = { type: 'renew', nowMs: this.clock.advance(op.nowMs, term) } as const;
+    return op.ids.map((id) => {
+      const effect = this.#applyEvent(id, event, term);
+      return effect?.type === 'store' ? effect.ttlMs : 0;
+    });
+  }
+
+  /** Gives each lease its full TTL again, because a recovery may have lost its latest renewal. */
+  *renewAll(): Sliced {
+    for (const id of (yield* this.list(() => true)).names) {
+      this.#applyEvent(id, { type: 'renew', nowMs: this.clock.appliedMs }, NO_TERM);
+      yield 1;
+    }
+  }
+
+  remove(id: string): void {
+    storeLease(this.#items, id, undefined);
+    this.#leadership?.dueMsById.delete(id);
+  }
+
+  #applyEvent(id: string, event: LeaseEvent, term: number, newOwner?: string): LeaseEffect | undefined {
+    const effect = this.#step(id, this.#load(id, term), event);
+    if (effect?.type !== 'store') return effect;
+    const owner = event.type === 'grant' ? newOwner : this.findOwner(id);
+    storeLease(this.#items, id, buildLeaseItem(effect.dueMs, effect.ttlMs, term, owner));
+    this.#leadership?.dueLeases.onStored(id, effect.dueMs);
+    return effect;
+  }
+
+  #step(id: string, before: LeaseSnapshot, event: LeaseEvent): LeaseEffect | undefined {
+    const { snapshot, effects } = leaseStepper.step(before, event);
+    if (this.#steps?.observed)
+      emit(this.#steps, {
+        actor: `lease ${id}`,
+        chart: leaseMachine.id,
+        event,
+        before: null,
+        snapshot,
+        effects,
+      });
+    return effects[0];
+  }
+
+  /**
+   * Returns the state of a lease in `term`. A lease of an earlier term gets its `term.ended` only here, so that an
+   * election costs the same with any number of leases.
+   */
+  #load(id: string, term: number | null, rememberedDueMs = 0): LeaseSnapshot {
+    const item = readLease(this.#items, id);
+    if (item === undefined) return absentSnapshot;
+    const [storedDueMs, ttlMs, leaseTerm] = item;
+    const held = leaseStepper.at(heldSnapshot, { ttlMs, dueMs: Math.max(storedDueMs, rememberedDueMs) });
+    if (leaseTerm === term) return held;
+    const { lastLoggedMs } = readTerm(this.#items, leaseTerm);
+    return leaseStepper.step(held, { type: 'term.ended', lastLoggedMs }).snapshot;
+  }
+
+  /** To a node that has stopped leading, every lease is one of an earlier term. */
+  #loadAsLeader(id: string): LeaseSnapshot {
+    return this.#load(id, this.leaderTerm, this.#findRememberedDueMs(id));
+  }
+
+  #findRememberedDueMs(id: string): number {
+    return this.#leadership?.dueMsById.get(id) ?? 0;
+  }
+
+  /** @param skipped the number of characters to leave out at the start of each name */
+  *#listNames(prefix: string, from: string, fits: NameBudget, skipped = prefix.length): Sliced<NamePage> {
+    const items = this.#items.freeze();
+    try {
+      const names: string[] = [];
+      for (const [name, item] of walkItems(items, prefix, prefix + from)) {
+        yield costOf(name.length);
+        if (item === undefined) continue;
+        const suffix = name.slice(skipped);
+        if (!fits(suffix)) return { names, hasMore: true };
+        names.push(suffix);
+      }
+      return { names, hasMore: false };
+    } finally {
+      items.close();
+    }
+  }
+}

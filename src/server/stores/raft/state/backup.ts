@@ -1,0 +1,290 @@
+import { ERROR, type Outcome, type RestoreOperation } from '../../../../../machines/operations.ts';
+import type { StateItem } from '../../../../../machines/raft/types.ts';
+import {
+  encodeKey,
+  JSON_KEY_PREFIX,
+  loadKey,
+  STRING_KEY_PREFIX,
+} from '../../../../replica/raft/registers/key-items.ts';
+import { keyOfName, nameOfKey } from '../../../../replica/raft/registers/key-registers.ts';
+import { PAGE_PREFIX, type PageItem } from '../../../../replica/raft/registers/pages.ts';
+import {
+  type FrozenItems,
+  hasItem,
+  type StateItems,
+  takeExisting,
+  walkItems,
+} from '../../../../replica/raft/state-items.ts';
+import type { Sliced } from '../../../../util/sliced.ts';
+import { fromPrintable, toPrintable } from '../../../../wire/key-bytes.ts';
+import { type KeyItem, PageReader } from '../../../../wire/key-page.ts';
+import type { BackupRecord } from '../../../wire/backup.ts';
+import type { KeyStore } from '../keys/key-store.ts';
+import { LEASE_INDEXES, LEASE_PREFIX, type LeaseItem, loadLease } from '../keys/lease-items.ts';
+import { ACTOR_PREFIXES, ACTORS_PREFIX, type ActorTables, toBackupRecords } from './actor-tables.ts';
+import { createRecordEncoder, EXPIRY_PREFIX, loadClientRecord, REQUESTS_PREFIX } from './idempotency.ts';
+import { OUTBOX_PREFIX } from './outbox-tables.ts';
+
+/** This module converts the replicated state to backup records, and restores the state from such records. */
+
+const KEY_PREFIXES = [PAGE_PREFIX, JSON_KEY_PREFIX];
+/** The key prefixes of the state items that restoring a backup writes, except blocks of values and the index of pages. */
+const RESTORED_PREFIXES = [
+  LEASE_PREFIX,
+  ...LEASE_INDEXES,
+  ...KEY_PREFIXES,
+  ...ACTOR_PREFIXES,
+  REQUESTS_PREFIX,
+  EXPIRY_PREFIX,
+];
+/** A backup page ends as soon as it reaches either this many records or this many characters. */
+const PAGE_LIMITS = { items: 500, characters: 256 * 1024 } as const;
+/** The maximum number of items per key prefix that one `abort` operation scans. Later operations do the rest. */
+export const MAX_ITEMS_PER_ABORT = 1000;
+
+/**
+ * Yields the backup records of a frozen state as pages of JSON strings. The live state may change between pages. During
+ * work without output it yields empty pages, so that the caller can let other tasks run.
+ * @throws StorageError if a record is corrupt or missing. The node has then stopped
+ */
+export function* backupPages(items: FrozenItems): Generator<readonly string[], void> {
+  const encodeClient = createRecordEncoder(items);
+  for (const prefix of RESTORED_PREFIXES) {
+    let page: string[] = [];
+    let characters = 0;
+    let removedItemCount = 0;
+    for (const [name, item] of walkItems(items, prefix)) {
+      if (item === undefined) {
+        removedItemCount += 1;
+        if (removedItemCount % PAGE_LIMITS.items === 0) yield [];
+        continue;
+      }
+      const records =
+        prefix === REQUESTS_PREFIX ? [encodeClient(name, item)] : toRecords([name, item], items);
+      // This prefix belongs to an index, which is not part of a backup.
+      if (records === null) break;
+      for (const record of records) {
+        const text = JSON.stringify(record);
+        page.push(text);
+        characters += text.length;
+        if (page.length < PAGE_LIMITS.items && characters < PAGE_LIMITS.characters) continue;
+        yield page;
+        page = [];
+        characters = 0;
+      }
+    }
+    if (page.length > 0) yield page;
+  }
+  // Only a read of the whole checkpoint shows that no record is missing.
+  for (const _ of items.readAll()) yield [];
+}
+
+function toRecords([name, item]: StateItem, items: FrozenItems): Iterable<BackupRecord> | null {
+  if (LEASE_INDEXES.some((prefix) => name.startsWith(prefix))) return null;
+  if (name.startsWith(LEASE_PREFIX)) {
+    const [, ttlMs, , owner] = item as LeaseItem;
+    return [{ lease: name.slice(LEASE_PREFIX.length), ttlMs, ...(owner !== undefined && { owner }) }];
+  }
+  if (name.startsWith(PAGE_PREFIX)) return toKeyRecords(new PageReader((item as PageItem)[1]), items);
+  if (name.startsWith(JSON_KEY_PREFIX)) return [toKeyRecord(name, item as KeyItem, items)];
+  return toBackupRecords(name, item, items);
+}
+
+/** Reads one value at a time, because those of a page may be large. */
+function* toKeyRecords(page: PageReader, items: FrozenItems): Iterable<BackupRecord> {
+  for (let record = 0; record < page.count; record += 1)
+    yield toKeyRecord(STRING_KEY_PREFIX + page.keyAt(record), page.itemAt(record), items);
+}
+
+function toKeyRecord(name: string, item: KeyItem, items: FrozenItems): BackupRecord {
+  const {
+    written: index,
+    value,
+    created,
+    version,
+    lease,
+    encoding,
+  } = toPrintable(loadKey(items, name, item));
+  const isRewritten = created !== index || version > 1;
+  return {
+    key: keyOfName(name),
+    value,
+    index,
+    ...(isRewritten && { created, version }),
+    ...(lease && { lease }),
+    ...(encoding && { encoding }),
+  };
+}
+
+/** The progress of the most recent restore from a backup. It is stored in the replicated state. */
+export type RestoreStatus = {
+  /**
+   * Added to a log index to get the revision that clients see. A restore raises the offset so that new revisions are
+   * higher than all revisions in the backup.
+   */
+  readonly offset: number;
+  readonly id: string;
+  readonly phase: 'loading' | 'aborting' | 'over';
+  /** The number of backup parts loaded so far; -1 if the restore was aborted. */
+  readonly parts: number;
+  /** The revision at which the restore began. */
+  readonly began: number;
+  /** The revision at which the last restore or recovery ended. Lower revisions come from an earlier cluster. */
+  readonly floor: number;
+  /** While aborting: the name of the last item that was cleaned up. The next `abort` operation resumes after it. */
+  readonly after: string | null;
+};
+
+const RESTORE_STATUS_ITEM = 'restore';
+const INITIAL_RESTORE_STATUS: RestoreStatus = {
+  offset: 0,
+  id: '',
+  phase: 'over',
+  parts: -1,
+  began: 0,
+  floor: 0,
+  after: null,
+};
+const RESTORE_OK = { type: 'restore_ok' } as const;
+
+/** The error returned to ordinary requests while a backup is being restored. */
+export const RESTORING_ERROR = {
+  type: 'error',
+  code: ERROR.temporarilyUnavailable,
+  text: 'the cluster is restoring a backup',
+} as const;
+
+export function readRestoreStatus(items: StateItems): RestoreStatus {
+  return items.get<readonly [number, RestoreStatus]>(RESTORE_STATUS_ITEM)?.[1] ?? INITIAL_RESTORE_STATUS;
+}
+
+const INDEX_GAP = 2 ** 32;
+/** The start of 2026. */
+const EPOCH_MS = 1_767_225_600_000;
+const TICKS_PER_MS = 100;
+/** Lua clients round numbers of more than 14 digits. This allows for 10^13 writes, and is reached in 2054. */
+const MAX_TICKS = 9e13;
+
+/**
+ * Chooses the index at which a cluster continues after a restore or a recovery. Its data ends at `lastUsedIndex`, but
+ * earlier clusters may have continued from there, or from the same backup, and have left no record of it.
+ *
+ * Normally the result is the time since 2026 in ticks of 10 µs: over its life, a cluster uses fewer than one index per
+ * tick, so no earlier one has reached this number. If the time is not between `lastUsedIndex` and `MAX_TICKS`, the
+ * result is at least `lastUsedIndex + INDEX_GAP`. The SQL function `join_cluster` of the PostgreSQL store applies the
+ * same rule.
+ */
+export function chooseUnusedIndex(lastUsedIndex: number, wallMs: number): number {
+  const ticks = Math.floor(wallMs - EPOCH_MS) * TICKS_PER_MS;
+  if (ticks > lastUsedIndex && ticks < MAX_TICKS) return ticks;
+  // The remainder is negative before 2026.
+  return lastUsedIndex + 2 * INDEX_GAP + (ticks % INDEX_GAP);
+}
+
+/** Raises the current revision to an unused one, as the end of a restore does. Returns the new revision. */
+export function skipRevisions(items: StateItems, revision: number, wallMs: number): number {
+  const status = readRestoreStatus(items);
+  const floor = chooseUnusedIndex(revision, wallMs);
+  items.set(RESTORE_STATUS_ITEM, [revision, { ...status, floor, offset: status.offset + floor - revision }]);
+  return floor;
+}
+
+export type RestorableState = {
+  readonly items: StateItems;
+  readonly actorTables: ActorTables;
+  readonly keys: KeyStore;
+};
+
+/**
+ * Applies one operation of a restore: loads a part of the backup, finishes, or aborts. A restore is atomic: the cluster
+ * serves no clients while it is in progress, and aborting it leaves the cluster empty again.
+ * @param logIndex the index of the log entry that contains `op`
+ */
+export function* applyRestore(
+  state: RestorableState,
+  op: RestoreOperation,
+  logIndex: number,
+): Sliced<Outcome> {
+  const { items } = state;
+  let status = readRestoreStatus(items);
+  const revision = logIndex + status.offset;
+  const createRefusal = (text: string) => ({ type: 'error', code: ERROR.abort, text }) as const;
+  if (op.id !== status.id) {
+    if (op.action === 'abort') return RESTORE_OK;
+    if (status.phase !== 'over') return { ...RESTORING_ERROR, text: 'another restore is in progress' };
+    if (op.action !== 'load' || op.part !== 0) return createRefusal('the restore was aborted');
+    if (yield* hasData(items))
+      return createRefusal('the cluster is not empty; restore into nodes with new data directories');
+    status = { ...status, id: op.id, phase: 'loading', parts: 0, began: revision, after: null };
+  }
+  if (op.action === 'abort') {
+    if (status.phase === 'over') return RESTORE_OK;
+    const after = yield* removeNextBatch(state, status);
+    if (after === null) yield* state.keys.clearValues();
+    status = { ...status, phase: after === null ? 'over' : 'aborting', parts: -1, after };
+  } else if (status.parts < 0) return createRefusal('the restore was aborted');
+  else if (status.phase === 'over' || (op.action === 'load' && op.part < status.parts)) return RESTORE_OK;
+  else if ((op.action === 'load' ? op.part : op.parts) !== status.parts)
+    return createRefusal(`the cluster has ${status.parts} parts of this restore`);
+  else if (op.action === 'load') {
+    for (const [position, record] of op.records.entries())
+      importRecord(state, record as BackupRecord, revision, position);
+    status = { ...status, parts: status.parts + 1 };
+  } else {
+    const floor = Math.max(op.floor, revision);
+    status = { ...status, phase: 'over', floor, offset: floor - logIndex };
+  }
+  items.set(RESTORE_STATUS_ITEM, [revision, status]);
+  return RESTORE_OK;
+}
+
+function* hasData(items: StateItems): Sliced<boolean> {
+  for (const prefix of [LEASE_PREFIX, ...KEY_PREFIXES, ACTORS_PREFIX, OUTBOX_PREFIX]) {
+    if (yield* hasItem(items, prefix)) return true;
+  }
+  return false;
+}
+
+function importRecord(
+  { items, actorTables, keys }: RestorableState,
+  record: BackupRecord,
+  revision: number,
+  position: number,
+): void {
+  if ('key' in record) keys.importKey(nameOfKey(record.key), toKeyItem(record));
+  else if ('lease' in record) loadLease(items, record.lease, record.ttlMs, record.owner);
+  else if ('requests' in record) loadClientRecord(items, record, revision, position);
+  else actorTables.importRecord(record);
+}
+
+function toKeyItem(record: Extract<BackupRecord, { key: unknown }>): KeyItem {
+  const { value, index: written, created = written, version = 1, lease = null, encoding = null } = record;
+  return encodeKey(fromPrintable({ value, written, created, version, lease, encoding }));
+}
+
+/**
+ * Deletes the next batch of items written by an aborted restore.
+ * @returns the item name to resume after, or null when all items are deleted
+ */
+function* removeNextBatch(
+  { items, keys }: RestorableState,
+  { after, began }: RestoreStatus,
+): Sliced<string | null> {
+  const firstPrefixIndex =
+    after === null ? 0 : RESTORED_PREFIXES.findIndex((prefix) => after.startsWith(prefix));
+  for (const [position, prefix] of RESTORED_PREFIXES.slice(firstPrefixIndex).entries()) {
+    const from = position === 0 && after !== null ? `${after}\0` : prefix;
+    const page = yield* takeExisting(
+      walkItems<readonly [revision: number]>(items, prefix, from),
+      MAX_ITEMS_PER_ABORT,
+    );
+    for (const [name, [revision]] of page) {
+      // Keep the idempotency records that the cluster had before the restore began.
+      if ((prefix === REQUESTS_PREFIX || prefix === EXPIRY_PREFIX) && revision < began) continue;
+      if (prefix === PAGE_PREFIX) keys.removePage(name);
+      else items.set(name, undefined);
+    }
+    if (page.length === MAX_ITEMS_PER_ABORT) return page.at(-1)?.[0] ?? null;
+  }
+  return null;
+}

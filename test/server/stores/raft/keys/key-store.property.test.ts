@@ -1,0 +1,218 @@
+import fc from 'fast-check';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { type Step, transactionOf } from '../../../../../machines/keys/transactions.ts';
+import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../../machines/keys/values.ts';
+import type { LoggedOperation } from '../../../../../machines/operations.ts';
+import { planRecovery } from '../../../../../src/replica/raft/disaster-recovery.ts';
+import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-items.ts';
+import { keyOfName, nameOfKey } from '../../../../../src/replica/raft/registers/key-registers.ts';
+import { ReplicatedState } from '../../../../../src/replica/raft/replicated-state.ts';
+import type { SnapshotReader } from '../../../../../src/runtime/ports.ts';
+import type { KeyChange } from '../../../../../src/server/stores/raft/keys/history.ts';
+import { isStateItem } from '../../../../../src/server/wire/state-items.ts';
+import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
+import { runToEnd } from '../../../../../src/util/sliced.ts';
+import { bytesToText, textToBytes } from '../../../../../src/wire/key-bytes.ts';
+import { isKeyOperation } from '../../../../../src/wire/key-shapes.ts';
+import { MORE } from '../../../../support/more.ts';
+
+const ALL = rangeOfPrefix('');
+const LIMIT_BYTES = 8000;
+
+function put(key: string, value: number | string, lease: string | null = null): Step {
+  return { type: 'put', key, content: { value, encoding: null }, lease, returnsPrevious: false };
+}
+
+function apply(state: ReplicatedState, op: LoggedOperation) {
+  const number = state.appliedIndex + 1;
+  const origin = { node: 'n1', incarnation: 1, floor: number };
+  return state.apply(number, [{ term: 1, op, origin, number, bytes: 0 }])[0]?.outcome;
+}
+
+const key = fc.constantFrom('a', 'a\0', 'a\xff', 'ab', 'b', '\xc3\xa9');
+const id = fc.constantFrom('1', '-7');
+const step = fc.oneof(
+  {
+    weight: 4,
+    arbitrary: fc
+      .tuple(
+        key,
+        fc.oneof(
+          fc.nat(99),
+          fc.nat(99).map((n) => `${n}`.padEnd(INLINE_BYTES)),
+        ),
+        fc.constantFrom(null, null, null, '1', '-7'),
+      )
+      .map((given) => put(...given)),
+  },
+  fc
+    .oneof(key.map(rangeOfKey), key.map(rangeOfPrefix))
+    .map((range): Step => ({ type: 'delete', range, returnsPrevious: true })),
+);
+const operation: fc.Arbitrary<LoggedOperation> = fc.oneof(
+  { weight: 12, arbitrary: fc.array(step, { maxLength: 3 }).map((steps) => transactionOf(...steps)) },
+  { weight: 3, arbitrary: id.map((id) => ({ type: 'lease', action: 'grant', id, ttlMs: 2000 }) as const) },
+  id.map((id) => ({ type: 'lease', action: 'revoke', id }) as const),
+  fc.constant({ type: 'purge', from: 0 } as const),
+  fc.nat(40).map((revision) => ({ type: 'compact', revision }) as const),
+);
+
+/** Applies changes to a copy of the keys, and checks that each names the state that it has replaced. */
+function replay(before: readonly KeyValue[], changes: Iterable<KeyChange>): KeyValue[] {
+  const keys = new Map(before.map((item) => [item.key, item]));
+  for (const { key, previous, current } of changes) {
+    expect(previous).toEqual(keys.get(key) ?? null);
+    if (current === null) keys.delete(key);
+    else keys.set(key, current);
+  }
+  return [...keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+}
+
+it('the key history keeps all recent changes within its size limit, and is unchanged by restarts', () => {
+  const script = fc.array(fc.tuple(operation, fc.boolean()), { maxLength: 50, size: 'max' });
+  const property = fc.property(script, (entries) => {
+    const create = () => new ReplicatedState(undefined, undefined, LIMIT_BYTES);
+    const [steady, disk] = [create(), new VolatileDisk()];
+    let restarted = create();
+    const states: KeyValue[][] = [[]];
+    const watched: KeyChange[] = [];
+    const send = (changes: readonly KeyChange[]) => watched.push(...changes);
+    steady.keys.watches
+      .open(ALL, 0, { needsPrevious: true, isReady: () => true, send, onCompacted: expect.unreachable })
+      .resume();
+    for (const [op, restarts] of entries) {
+      expect(isKeyOperation(op)).toBe(true);
+      const outcome = apply(steady, op);
+      expect(apply(restarted, op)).toEqual(outcome);
+      restarted.keys.validate();
+      states.push([...steady.keys.scan(ALL)]);
+      if (outcome?.type === 'error') expect(states.at(-1)).toEqual(states.at(-2));
+      if (!restarts) continue;
+      const { appliedIndex: index, membership } = restarted;
+      disk.checkpoint({ index, term: 1, membership }, restarted.takeChanges(), () => {});
+      restarted = create();
+      restarted.restore(disk.openSnapshot() as SnapshotReader);
+    }
+    const { keys, items } = restarted;
+    const last = states.at(-1) ?? [];
+    expect(replay([], watched)).toEqual(last);
+    expect(keys.history.floor).toBe(steady.keys.history.floor);
+    expect(keys.history.bytes).toBeLessThanOrEqual(LIMIT_BYTES);
+    expect([...items.scan('replaced/')].length).toBeLessThanOrEqual(8);
+    expect([...items.scan('')].filter((item) => !isStateItem(item))).toEqual([]);
+    for (const [revision, state] of [...states.entries()].slice(keys.history.floor)) {
+      if (revision >= keys.history.oldestReadable) expect([...keys.scan(ALL, revision)]).toEqual(state);
+      const changes = Array.from(keys.history.changesBetween(revision, keys.revision), (link) =>
+        keys.history.read(link, true),
+      );
+      expect(replay(state, changes)).toEqual(last);
+    }
+    keys.history.clear(keys.revision);
+    runToEnd(keys.apply({ type: 'purge', from: 0 }, restarted.appliedIndex + 1));
+    const blocks = [...items.scan<string[]>('values/')];
+    expect(
+      blocks.flatMap(([, values]) => values.filter((value) => typeof value === 'string' && value !== '')),
+    ).toHaveLength(last.filter(({ value }) => typeof value === 'string').length);
+    const attached = runToEnd(keys.leases.list(() => true)).names.flatMap((lease) =>
+      runToEnd(keys.leases.listKeys(lease, () => true)).names.map((key) => `${key} ${lease}`),
+    );
+    expect(attached.sort()).toEqual(
+      last.flatMap(({ key, lease }) => (lease === null ? [] : `${key} ${lease}`)).sort(),
+    );
+  });
+  fc.assert(property, { numRuns: 40 * MORE });
+});
+
+it('a deletion that overflows the key history leaks no stored values', () => {
+  const state = new ReplicatedState(undefined, undefined, LIMIT_BYTES);
+  const value = 'x'.repeat(2 * INLINE_BYTES);
+  apply(state, transactionOf(...Array.from({ length: 30 }, (_, i) => put(`k${i}`, value))));
+  apply(state, transactionOf({ type: 'delete', range: ALL, returnsPrevious: false }));
+  expect([state.keys.revision, state.keys.history.floor]).toEqual([2, 2]);
+  apply(state, { type: 'compact', revision: 'all' });
+  expect(['page/', 'values/'].flatMap((prefix) => [...state.items.scan(prefix)])).toEqual([]);
+});
+
+it('a transaction whose result would not fit into a message changes nothing', () => {
+  const state = new ReplicatedState();
+  const reads = Array<Step>(5).fill({ type: 'get', range: ALL, returns: 'values' });
+  expect(apply(state, transactionOf(put('a', 'x'.repeat(1e6)), ...reads))).toMatchObject({
+    reason: 'tooLarge',
+  });
+  expect([...state.keys.scan(ALL)]).toEqual([]);
+});
+
+it('a recovery renumbers the keys of a transaction, keeps their leases, and discards the history', () => {
+  const state = new ReplicatedState(undefined, undefined, LIMIT_BYTES);
+  const entry = { term: 1, op: transactionOf(put('a', 1, '7')), origin: null, number: 0, bytes: 0 };
+  apply(state, { type: 'lease', action: 'grant', id: '7', ttlMs: 2000 });
+  apply(state, entry.op);
+  state.apply(
+    3,
+    planRecovery([entry], 1000).map((op) => ({ ...entry, op })),
+  );
+  expect([...state.keys.scan(ALL)]).toMatchObject([{ written: state.revision, version: 1, lease: '7' }]);
+  expect(state.keys.history.floor).toBe(state.revision - 1);
+});
+
+it("the estimated size of a result includes reads, previous values and the transaction's own writes", () => {
+  const state = new ReplicatedState();
+  const value = 'x'.repeat(1e5);
+  apply(state, transactionOf(put('a', value), put('b', value)));
+  const read = { type: 'get', range: ALL, returns: 'values' } as const;
+  const countValues = (...steps: Step[]) =>
+    Math.round(state.keys.estimateResult(transactionOf(...steps)) / 1e5);
+  expect(countValues(put('c', value), read, read)).toBe(6);
+  expect(countValues({ ...read, limit: 1 }, { ...read, returns: 'count' })).toBe(1);
+  expect(countValues({ type: 'delete', range: ALL, returnsPrevious: true })).toBe(2);
+  expect(countValues(put('a', 1), { type: 'delete', range: ALL, returnsPrevious: false })).toBe(0);
+  const writeOrRead = { ...transactionOf(put('c', value)), failure: [read] };
+  expect(Math.round(state.keys.estimateResult(writeOrRead) / 1e5)).toBe(2);
+});
+
+it('a transaction may scan a range of any size, but not repeatedly', () => {
+  const state = new ReplicatedState();
+  const value = 'x'.repeat(1e6);
+  for (let i = 0; i < 300; i += 1) apply(state, { type: 'write', key: `k${i}`, value, encoding: 'binary' });
+  const sort = { field: 'value', isDescending: false } as const;
+  const least: Step = { type: 'get', range: ALL, returns: 'keys', sort, limit: 1 };
+  const differs = {
+    range: ALL,
+    field: 'value',
+    operator: '!=',
+    operand: { value: '', encoding: 'text' },
+  } as const;
+  const write = put('k0', 1);
+  for (const op of [
+    transactionOf(write, least, least),
+    { ...transactionOf(write), compare: [differs, differs] },
+  ])
+    expect(apply(state, op)).toMatchObject({ reason: 'tooLarge' });
+  expect(state.keys.revision).toBe(300);
+  expect(apply(state, transactionOf(least, write))?.type).toBe('txn_ok');
+});
+
+it('every byte sequence and every string maps to a distinct key', () => {
+  const bytes = fc.oneof(
+    fc.uint8Array(),
+    fc.string({ unit: 'binary' }).map((text) => Buffer.from(text)),
+  );
+  const text = fc.string({
+    unit: fc.constantFrom('a', 'é', '\ud83d', '\udcc3', '\udca9', '\ufeff', '\ufffd'),
+  });
+  const property = fc.property(bytes, text, (array, key) => {
+    const given = Buffer.from(array).toString('latin1');
+    expect(textToBytes(bytesToText(given))).toBe(given);
+    expect(nameOfKey(bytesToText(given))).toBe(`kv/${given}`);
+    expect(keyOfName(nameOfKey(key))).toBe(key);
+  });
+  fc.assert(property);
+});
+
+it('encoding a text that mixes ASCII and other characters does not split it at every character', () => {
+  const encode = vi.spyOn(TextEncoder.prototype, 'encode');
+  onTestFinished(() => encode.mockRestore());
+  const text = 'ä 😀'.repeat(2000);
+  expect(textToBytes(text)).toBe(Buffer.from(text).toString('latin1'));
+  expect(encode.mock.calls.length).toBeLessThan(10);
+});
