@@ -6,7 +6,7 @@ import type { Identity } from './handshake.ts';
 import type { Credentials } from './sockets.ts';
 
 /**
- * Tells a blocked node from a failed one (decision 0017). A garbage collection or a slow read can block the event loop
+ * Tells a blocked node from a failed one (decision 0098). A garbage collection or a slow read can block the event loop
  * for longer than an election timeout. A second thread then reports to the peers that the node is alive.
  */
 
