@@ -90,7 +90,7 @@ export class ByteCluster {
   }
 
   #send(name: string, pieces: readonly Uint8Array[]): void {
-    const { stdin } = this.#nodes.get(name) as ChildProcessWithoutNullStreams;
+    const { stdin } = this.#nodes.get(name)!;
     stdin.cork();
     for (const piece of pieces) stdin.write(piece);
     stdin.uncork();

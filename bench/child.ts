@@ -2,7 +2,7 @@
 
 /** What this process is to do. */
 export function taskOf<T>(): T {
-  return JSON.parse(process.argv[2] as string) as T;
+  return JSON.parse(process.argv[2]!) as T;
 }
 
 /** Tells the parent what came of it. Once. */

@@ -138,9 +138,7 @@ async function measure(port: Port, seconds: number) {
     const url = cluster.url(leader);
     const address = port === 'peer' ? cluster.peerAddress(leader) : url;
     const flood: Flood = {
-      port: port.endsWith('etcd')
-        ? (etcdPorts[IDS.indexOf(leader)] as number)
-        : Number(address.split(':').at(-1)),
+      port: port.endsWith('etcd') ? etcdPorts[IDS.indexOf(leader)]! : Number(address.split(':').at(-1)),
       usesTls: usesTls(port),
       hasGrpc: port === 'open-etcd',
       paths: port.endsWith('etcd') ? ['/v3/kv/range'] : ['/health', '/actors/note/a', '/txn', '/nothing'],

@@ -117,7 +117,7 @@ async function measure(options: Options, tested: Case, dir: string): Promise<Row
   async function run(count: number, request: Request, untilMs: number): Promise<Meter> {
     const meter = new Meter();
     const repeat = async (client: number): Promise<void> => {
-      const node = cluster.names[client % cluster.names.length] as string;
+      const node = cluster.names[client % cluster.names.length]!;
       for (let sentMs = monotonicMs(); sentMs < untilMs; sentMs = monotonicMs()) {
         const reply = await Promise.race([cluster.ask(node, ...request(client)), sleep(PATIENCE_MS)]);
         const nowMs = monotonicMs();

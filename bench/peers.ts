@@ -122,7 +122,7 @@ async function repeat(options: Options, dir: string, seed: number): Promise<Row[
     rows.push(row);
     if ('failed' in row && row.failed > 0) process.exitCode = 1;
     // The row without its headings, and without the check that is still to come.
-    tell((tableOf([row]).split('\n')[2] as string).replace(' not checked |', ''));
+    tell(tableOf([row]).split('\n')[2]!.replace(' not checked |', ''));
   };
   for (const name of options.parts) {
     const { needs, run }: Part = PARTS[name];

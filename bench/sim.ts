@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { readArguments, type SimArguments } from '../src/cli/sim-options.ts';
+import { readArguments } from '../src/cli/sim-options.ts';
 import { optionsFor } from '../src/testing/simulator/read-options.ts';
 import { numberOption } from '../src/util/usage.ts';
 import { bundleOf, runBundle } from './bundle.ts';
@@ -67,7 +67,7 @@ function readOptions(argv: readonly string[]): Options | 'help' {
 async function repeat({ seconds, warmUpSeconds, runs }: Options, dir: string, seed: number): Promise<Row[]> {
   const bundle = await bundleOf('sim-child.ts', dir);
   const args = [...CLUSTER, '--seed', `${seed}`, '--time-limit', `${seconds}`];
-  const options = optionsFor(readArguments(args) as SimArguments, seed);
+  const options = optionsFor(readArguments(args)!, seed);
   const run = async (isStock: boolean) => {
     const what = isStock ? 'one run, stock XState' : 'one run';
     progress(`${what}, seed ${seed}`);

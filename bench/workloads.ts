@@ -22,7 +22,7 @@ function clientsDoing(
   ended: (client: number) => void = () => {},
 ): Clients {
   return {
-    next: (client) => ({ node: nodes[client % nodes.length] as string, ...next(client) }),
+    next: (client) => ({ node: nodes[client % nodes.length]!, ...next(client) }),
     ended(client: number, { operation }: Call, reply: Reply): Outcome {
       const outcome = outcomeOf(operation, reply);
       if (outcome.type === 'ok') ended(client);

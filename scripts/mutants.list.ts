@@ -198,7 +198,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'keys: the pages of a new group also left in the previous one',
     file: 'src/replica/raft/registers/pages.ts',
-    search: 'changedGroups.add(this.#groupStarts.nextLowerKey(start) as Bytes)',
+    search: 'changedGroups.add(this.#groupStarts.nextLowerKey(start)!)',
     replace: 'void start',
     test: 'test/replica/raft/registers/key-layout.test.ts',
     title: 'each page is in one group of the index',
@@ -646,7 +646,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a child's data keeps its delta from an earlier context",
     file: 'src/server/actors/model/child-data.ts',
-    search: ' && base === readParentText(child.parent, before as DataSource)',
+    search: ' && base === readParentText(child.parent, before!)',
     replace: '',
     test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'long contexts',
@@ -890,7 +890,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'reduction: an eager move loses local states',
     file: 'src/testing/model-check/protocol/search.ts',
-    search: 'isSubset(leaf.locals, (this.#follow(leaf, move) as Leaf).locals)',
+    search: 'isSubset(leaf.locals, this.#follow(leaf, move)!.locals)',
     replace: 'true',
     test: 'test/testing/model-check/protocol/reductions.test.ts',
     title: '',

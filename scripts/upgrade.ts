@@ -72,7 +72,7 @@ async function planMembers(store: Store): Promise<Members> {
     const storage =
       database === null ? [`--cluster=${cluster}`, `--data-dir=${dataDir}`] : [`--store=${database.url}`];
     const workload = store === 'conflict' ? '--workload=lww-kv' : '--actors=machines.mjs';
-    return new Member(ports.pop() as number, dataDir, [`--id=${id}`, workload, ...storage]);
+    return new Member(ports.pop()!, dataDir, [`--id=${id}`, workload, ...storage]);
   };
   return [plan('n1'), plan('n2'), plan('n3')];
 }

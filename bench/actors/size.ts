@@ -98,7 +98,7 @@ export async function measureSize(
     progress(`${what}: starting`);
     const starts = [await start('all'), await start('all'), await start('all')].sort((a, b) => a - b);
     const diskMb = statSync(join(home, 'all/data.mdb')).size / 1e6;
-    return { what, filledMb, startedMb: await idleMb(), startMs: starts[1] as number, diskMb };
+    return { what, filledMb, startedMb: await idleMb(), startMs: starts[1]!, diskMb };
   } finally {
     await stop();
   }
@@ -108,9 +108,9 @@ const idOf = (number: number) => `o-${String(number).padStart(9, '0')}`;
 
 /** The records of the one order in a backup, for so many orders. Each keeps only its latest step. */
 function* copiesOf(lines: readonly string[], count: number): Generator<readonly string[]> {
-  const actor = JSON.parse(lines.find((line) => line.startsWith('{"actor":')) as string);
+  const actor = JSON.parse(lines.find((line) => line.startsWith('{"actor":'))!);
   const [, next] = actor.steps;
-  const latest = lines.findLast((line) => line.startsWith('{"history":')) as string;
+  const latest = lines.findLast((line) => line.startsWith('{"history":'))!;
   const records = [JSON.stringify({ ...actor, steps: [next - 1, next] }), latest];
   for (let from = 0; from < count; from += 100) {
     const ids = Array.from({ length: Math.min(100, count - from) }, (_, i) => idOf(from + i));

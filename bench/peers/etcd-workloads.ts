@@ -13,7 +13,7 @@ function overGrpc(
   clients = CLIENTS,
 ): Clients {
   const connections = Array.from({ length: sockets }, () => new EtcdConnection(url, method));
-  const calls = Array.from({ length: clients }, (_, i) => callOf(connections[i % sockets] as EtcdConnection));
+  const calls = Array.from({ length: clients }, (_, i) => callOf(connections[i % sockets]!));
   return { calls, close: closerOf(connections) };
 }
 
@@ -32,7 +32,7 @@ export function etcdReaders(url: string, { names }: Counters): Clients {
     url,
     CLIENTS,
     'KV/Range',
-    (connection) => () => connection.call(bytesField(1, names[count++ % names.length] as string)),
+    (connection) => () => connection.call(bytesField(1, names[count++ % names.length]!)),
   );
 }
 
@@ -41,11 +41,11 @@ export async function watchedWriters(url: string): Promise<Clients> {
   const connections = Array.from({ length: CLIENTS }, () => new EtcdConnection(url, 'Watch/Watch'));
   const idle = Array.from({ length: WATCHERS }, (_, i) => ({
     key: bytesField(1, `w${i}`),
-    stream: (connections[i % CLIENTS] as EtcdConnection).open(),
+    stream: connections[i % CLIENTS]!.open(),
   }));
   await Promise.all(idle.map(({ key, stream }) => stream.ask(bytesField(1, key))));
   const writers = overGrpc(url, CLIENTS, 'KV/Put', (connection) => async () => {
-    const watcher = idle.shift() as (typeof idle)[number];
+    const watcher = idle.shift()!;
     const event = watcher.stream.next();
     const isDone = (await connection.call(watcher.key + bytesField(2, '1'))) && (await event);
     idle.push(watcher);

@@ -2,7 +2,7 @@ import { monotonicMs, sleep } from '../../src/host/clock.ts';
 import type { Prng } from '../../src/util/prng.ts';
 import { progress } from '../script.ts';
 import { Connection, type HttpRequest } from './sockets.ts';
-import type { Cluster, Server } from './systems.ts';
+import type { Cluster } from './systems.ts';
 
 const WRITE_EVERY_MS = 5;
 const PATIENCE_MS = 60_000;
@@ -23,7 +23,7 @@ export async function measureOutages(
   let outageMs: number | null = null;
   const write = async () => {
     const beganMs = monotonicMs();
-    const connection = await Connection.open(([...running][writes++ % running.size] as Server).url);
+    const connection = await Connection.open([...running][writes++ % running.size]!.url);
     const status = await connection.ask(put).finally(() => connection.close());
     if (status === 200 && beganMs >= killedMs) outageMs ??= monotonicMs() - killedMs;
   };

@@ -43,7 +43,7 @@ export function listMaintenance(
   async function restartFollower(data: 'kept' | 'lost'): Promise<void> {
     const leader = await cluster.leader();
     const position = cluster.servers.findIndex((server) => server !== leader);
-    restarted = cluster.servers[position] as Server;
+    restarted = cluster.servers[position]!;
     await restarted.kill();
     if (data === 'lost') await system.removeData(`n${position + 1}`);
     await restarted.start();

@@ -303,7 +303,7 @@ async function workers(bench: Bench): Promise<void> {
       creates: counters,
     });
   }
-  bench.check(counters.problemWith(await valuesOfActors(urls[0] as string, counters, 'busy')));
+  bench.check(counters.problemWith(await valuesOfActors(urls[0]!, counters, 'busy')));
 }
 
 /** Runs one workflow from its start to its result. */

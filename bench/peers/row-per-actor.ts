@@ -38,7 +38,7 @@ const persisted = ({ value, context, status }: AnyMachineSnapshot) => ({ value, 
 type Actor = { type: string; id: string };
 
 async function send({ type, id }: Actor, event: AnyEventObject, key: unknown): Promise<unknown> {
-  const [name, machine] = [`${type}/${id}`, MACHINES[type] as AnyStateMachine];
+  const [name, machine] = [`${type}/${id}`, MACHINES[type]!];
   for (;;) {
     const [row] = (await read(name)).rows;
     if (row === undefined) {

@@ -82,11 +82,10 @@ export class Pods {
 
   /** Writes a key on condition that it has not changed, and otherwise reads it. */
   async swap(session: Session, client = 0, index = this.#next()): Promise<boolean> {
-    this.#versions[index] = (this.#versions[index] as number) + 1;
+    this.#versions[index] = this.#versions[index]! + 1;
     const key = keyOf(index);
     const put = bytesField(1, key) + bytesField(2, this.#valueOf(index));
-    const isUnchanged =
-      numberField(2, 2) + bytesField(3, key) + numberField(6, this.#revisions[index] as number);
+    const isUnchanged = numberField(2, 2) + bytesField(3, key) + numberField(6, this.#revisions[index]!);
     const request =
       bytesField(1, isUnchanged) +
       bytesField(2, bytesField(2, put)) +
@@ -136,8 +135,7 @@ export class Pods {
   }
 
   #valueOf(index: number): string {
-    const start =
-      (index * 2003 + (this.#versions[index] as number) * 65_537) % (this.#noise.length - VALUE_BYTES);
+    const start = (index * 2003 + this.#versions[index]! * 65_537) % (this.#noise.length - VALUE_BYTES);
     return this.#noise.slice(start, start + VALUE_BYTES);
   }
 }

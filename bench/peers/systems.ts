@@ -223,7 +223,7 @@ export class System {
   }
 
   #pids(): number[] {
-    return [...this.#processes].map(({ pid }) => pid as number);
+    return [...this.#processes].map(({ pid }) => pid!);
   }
 
   async #kill(child: ChildProcess): Promise<void> {

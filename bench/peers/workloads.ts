@@ -33,11 +33,11 @@ export class Counters {
     do this.#place = (this.#place + STRIDE) % this.names.length;
     while (this.#isBusy[this.#place]);
     const index = this.#place;
-    const value = (this.#values[index] as number) + 1;
+    const value = this.#values[index]! + 1;
     this.#values[index] = value;
     this.#isBusy[index] = 1;
     this.#sent += 1;
-    const isDone = await change(this.names[index] as string, value);
+    const isDone = await change(this.names[index]!, value);
     this.#isBusy[index] = 0;
     if (isDone) this.#completed += 1;
     return isDone;
@@ -53,7 +53,7 @@ export class Counters {
 
 /** Clients with a connection each, spread evenly over the URLs. */
 async function overHttp(urls: readonly string[], callOf: (connection: Connection) => Call): Promise<Clients> {
-  const opening = Array.from({ length: CLIENTS }, (_, i) => Connection.open(urls[i % urls.length] as string));
+  const opening = Array.from({ length: CLIENTS }, (_, i) => Connection.open(urls[i % urls.length]!));
   const connections = await Promise.all(opening);
   return { calls: connections.map(callOf), close: closerOf(connections) };
 }
@@ -182,7 +182,7 @@ export class Orders {
     };
     return overHttp([url], (connection) => () => {
       return this.#unshipped.length > UNSHIPPED
-        ? ship(connection, this.#unshipped.shift() as string)
+        ? ship(connection, this.#unshipped.shift()!)
         : pay(connection);
     });
   }

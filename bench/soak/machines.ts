@@ -28,7 +28,7 @@ process.once('SIGTERM', () => {
 
 const charge = fromPromise<string, { id: string; amount: unknown }>(async ({ input, self, signal }) => {
   const body = JSON.stringify({ ...input, key: self.id });
-  const response = await fetch(process.env.SOAK_PAYMENTS as string, { method: 'POST', body, signal });
+  const response = await fetch(process.env.SOAK_PAYMENTS!, { method: 'POST', body, signal });
   const text = await response.text();
   if (isPoolClosed) throw new PoolClosed('the pool is closed');
   if (!response.ok) throw new Error(text);

@@ -137,7 +137,7 @@ export class Shop {
       if (this.#isFrozen) continue;
       this.#requests += 1;
       try {
-        return await request(this.#client as Cluster);
+        return await request(this.#client!);
       } catch (error) {
         const isRefused = error instanceof RequestFailed && error.status === 409 && Date.now() < endMs;
         if (

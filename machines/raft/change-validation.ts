@@ -1,6 +1,6 @@
 import { invariant } from '../assert.ts';
 import { type ChangeMembersOperation, ERROR, type Outcome } from '../operations.ts';
-import type { Progress, RaftContext } from './context.ts';
+import type { RaftContext } from './context.ts';
 import { lastIndex, termAt } from './log.ts';
 import { changeMembership, isJoint, isVoter, membersOf } from './membership.ts';
 import { isLost } from './quorum.ts';
@@ -130,12 +130,12 @@ function majorityRejection(context: RaftContext, change: ChangeMembersOperation)
 /** Whether the leader knows that the node runs and has lost no entries. A `match` of 0 means that it knows nothing. */
 function canVote({ settings, progress }: RaftContext, node: string): boolean {
   if (node === settings.id) return true;
-  const { active, wasActive, match, recovery } = progress[node] as Progress;
+  const { active, wasActive, match, recovery } = progress[node]!;
   return (active || wasActive) && match > 0 && isSettled(recovery);
 }
 
 function latest(memberships: readonly MembershipAt[]): MembershipAt {
-  return memberships[memberships.length - 1] as MembershipAt;
+  return memberships[memberships.length - 1]!;
 }
 
 function refuseForNow(text: string): Refusal {

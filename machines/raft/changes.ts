@@ -87,7 +87,7 @@ export function appendChange(context: RaftContext, event: Change): Patch {
  * still leads.
  */
 export function queueConfirmation(context: RaftContext, event: Change | Transfer): Patch {
-  const by = event.by as Requester;
+  const by = event.by!;
   const { node, incarnation, number } = by;
   const { reads } = context;
   const op: QueuedRead['op'] =
@@ -222,12 +222,12 @@ function appendMembership(
   const op = { type: 'members', membership } as const;
   const entry: Entry = { term, op, origin, number, bytes: 100 + JSON.stringify(membership).length };
   const cluster = followLog(settings.id, memberships, lastIndex(log), [entry]);
-  return { log: append(log, [entry]), cluster: cluster as Cluster };
+  return { log: append(log, [entry]), cluster: cluster! };
 }
 
 /** The progress of known followers stays. New ones start from the beginning. */
 function progressOfPeers({ peers }: Cluster, { progress, log }: RaftContext): RaftContext['progress'] {
   const known = (peer: string): Progress =>
-    Object.hasOwn(progress, peer) ? (progress[peer] as Progress) : freshProgress(log);
+    Object.hasOwn(progress, peer) ? progress[peer]! : freshProgress(log);
   return Object.fromEntries(peers.map((peer) => [peer, known(peer)]));
 }

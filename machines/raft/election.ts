@@ -13,7 +13,6 @@ import type { RaftEffect, RaftEvent, RaftMessage } from './events.ts';
 import { isUpToDate, lastIndex, lastTerm } from './log.ts';
 import { allVoters, isQuorum, isQuorumLost, isVoter } from './membership.ts';
 import { foundCluster, hasSay, isReadmitted, isRecovering } from './recovery.ts';
-import type { MembershipAt } from './types.ts';
 
 /** Elections (paper sections 5.1, 5.2 and 5.4.1), with PreVote and CheckQuorum (thesis sections 9.6 and 6.2). */
 
@@ -128,7 +127,7 @@ export function mayCampaign(context: RaftContext): boolean {
   const { settings, memberships, commitIndex, log } = context;
   if (!hasSay(context, lastIndex(log))) return false;
   for (let position = memberships.length - 1; position >= 0; position -= 1) {
-    const { index, membership } = memberships[position] as MembershipAt;
+    const { index, membership } = memberships[position]!;
     if (isVoter(membership, settings.id)) return true;
     if (index <= commitIndex) return false;
   }
@@ -249,7 +248,7 @@ export function requestVotes(context: RaftContext, { type }: RaftEvent): readonl
   } as const);
   return otherVoters(context).map((to) => {
     if (!Object.hasOwn(bootstrapVoters, to)) return { type: 'send', to, message };
-    return { type: 'send', to, message: { ...message, readmits: bootstrapVoters[to] as number } };
+    return { type: 'send', to, message: { ...message, readmits: bootstrapVoters[to]! } };
   });
 }
 

@@ -73,7 +73,7 @@ function firstDifference({ log, commitIndex }: RaftContext, event: AppendRequest
   const end = event.prevIndex + event.entries.length;
   // Committed entries are equal. Without comparing them, a very late message costs little.
   for (let index = Math.max(event.prevIndex, commitIndex) + 1; index <= end; index += 1) {
-    const entry = event.entries[index - event.prevIndex - 1] as Entry;
+    const entry = event.entries[index - event.prevIndex - 1]!;
     if (index > lastIndex(log)) return index;
     if (termAt(log, index) !== entry.term) {
       invariant(index > commitIndex, 'a committed entry is never truncated', () => ({ index, commitIndex }));

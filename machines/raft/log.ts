@@ -65,7 +65,7 @@ export function createEvictor(): (entry: Entry) => Entry {
   return ({ term, bytes }) => {
     if (bySize.get(bytes)?.term !== term)
       bySize.set(bytes, { term, op: null, origin: null, number: EVICTED, bytes });
-    return bySize.get(bytes) as Entry;
+    return bySize.get(bytes)!;
   };
 }
 
@@ -109,7 +109,7 @@ export function append(log: Log, entries: readonly Entry[]): Log {
   const { base } = log;
   const own = log.length - base.index;
   const array = log.entries.length === own ? log.entries : log.entries.slice(0, own);
-  for (let i = 0; i < entries.length; i += 1) array.push(entries[i] as Entry);
+  for (let i = 0; i < entries.length; i += 1) array.push(entries[i]!);
   return { base, entries: array, length: base.index + array.length };
 }
 

@@ -35,5 +35,5 @@ function decided(memberships: readonly MembershipAt[], appliedIndex: number): Me
     const before = memberships[position - 1];
     return index <= appliedIndex || (before !== undefined && isJoint(before.membership));
   };
-  return memberships.findLast(isDecided) ?? (memberships[0] as MembershipAt);
+  return memberships.findLast(isDecided) ?? memberships[0]!;
 }

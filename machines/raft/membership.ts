@@ -122,11 +122,11 @@ export function followLog(
   appended: readonly Entry[],
 ): Cluster | null {
   let changed: MembershipAt[] | null = null;
-  if ((memberships[memberships.length - 1] as MembershipAt).index > keptThrough) {
+  if (memberships[memberships.length - 1]!.index > keptThrough) {
     changed = memberships.filter(({ index }, i) => i === 0 || index <= keptThrough);
   }
   for (let i = 0; i < appended.length; i += 1) {
-    const op = (appended[i] as Entry).op;
+    const op = appended[i]!.op;
     if (op === null || op.type !== 'members') continue;
     changed ??= memberships.slice();
     changed.push({ index: keptThrough + 1 + i, membership: op.membership });
@@ -136,7 +136,7 @@ export function followLog(
 
 /** The membership as of `index`, which is not before the first one. */
 export function membershipAt(memberships: readonly MembershipAt[], index: number): Membership {
-  let found = memberships[0] as MembershipAt;
+  let found = memberships[0]!;
   for (const one of memberships) if (one.index <= index) found = one;
   return found.membership;
 }
@@ -150,7 +150,7 @@ export function sinceBase(memberships: readonly MembershipAt[], base: number): r
 }
 
 function clusterOf(id: string, memberships: readonly MembershipAt[]): Cluster {
-  const { membership } = memberships[memberships.length - 1] as MembershipAt;
+  const { membership } = memberships[memberships.length - 1]!;
   return { membership, peers: membersOf(membership).filter((node) => node !== id), memberships };
 }
 

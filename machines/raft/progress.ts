@@ -105,7 +105,7 @@ export function markQuick(
 ): RaftContext['progress'] {
   let changed: { [node: string]: Progress } | null = null;
   for (const peer of peers) {
-    const before = progress[peer] as Progress;
+    const before = progress[peer]!;
     const quick = wasQuick(before);
     if (quick === before.quick) continue;
     changed ??= { ...progress };
@@ -158,7 +158,7 @@ export function planAppends(context: RaftContext, to: string, before: Progress, 
     if (!isDue) return postpone(context, before, round);
     sent = [{ to, prevIndex: next - 1, count: 0 }];
   }
-  const { prevIndex, count } = sent[sent.length - 1] as PlannedAppend;
+  const { prevIndex, count } = sent[sent.length - 1]!;
   const progress = copyOf(before);
   progress.next = next;
   progress.paused = isProbing;

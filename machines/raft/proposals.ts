@@ -1,6 +1,6 @@
 import type { EventOf } from '../chart.ts';
 import { NOTHING_DECIDED, type OwnLog, type RaftContext } from './context.ts';
-import type { Entry, Incarnation, RaftEvent } from './events.ts';
+import type { Incarnation, RaftEvent } from './events.ts';
 import { append, entryAt, type Log, lastIndex } from './log.ts';
 import { markEager } from './progress.ts';
 
@@ -34,7 +34,7 @@ function appendRequests(context: RaftContext, event: Proposal): Partial<RaftCont
   const { node, incarnation } = first.origin;
   const latest = Object.hasOwn(ownLog.requests, node) ? ownLog.requests[node] : undefined;
   let { entries } = event;
-  let number = (entries[entries.length - 1] as Entry).number;
+  let number = entries[entries.length - 1]!.number;
   // A message has requests of one node, in ascending order. Usually all of them are new. If not, search the log.
   if (latest?.incarnation !== incarnation || first.number <= latest.number) {
     const held = numbersIn(log, first.origin);

@@ -92,7 +92,7 @@ export function confirmReads(context: RaftContext): Partial<RaftContext> {
 function confirmedRound({ reads, settings, membership, progress, commitIndex }: RaftContext): number {
   const roundOf = (known: Progress) => (counts(commitIndex, known) ? known.ackedRound : 0);
   return reachedByQuorum(membership, (node) =>
-    node === settings.id ? reads.round : roundOf(progress[node] as Progress),
+    node === settings.id ? reads.round : roundOf(progress[node]!),
   );
 }
 

@@ -208,7 +208,7 @@ export function commit(context: RaftContext): ContextPatch {
 /** The last index that a majority has on its disks. The leader's own disk counts like a follower's. */
 function majorityDurableIndex({ settings, membership, ownLog, progress, commitIndex }: RaftContext): number {
   const durableIndex = (node: string) =>
-    node === settings.id ? ownLog.durableIndex : countedMatch(commitIndex, progress[node] as Progress);
+    node === settings.id ? ownLog.durableIndex : countedMatch(commitIndex, progress[node]!);
   return reachedByQuorum(membership, durableIndex);
 }
 
@@ -246,7 +246,7 @@ export function endBatch(context: RaftContext): ContextPatch {
 export function hasActiveMajority({ settings, membership, progress, commitIndex }: RaftContext): boolean {
   const hasResponded = (followerProgress: Progress) =>
     followerProgress.active && counts(commitIndex, followerProgress);
-  return isQuorum(membership, (node) => node === settings.id || hasResponded(progress[node] as Progress));
+  return isQuorum(membership, (node) => node === settings.id || hasResponded(progress[node]!));
 }
 
 /** Starts the next check: from now on, each follower has to respond again, and the leader's disk has to confirm a write. */
@@ -318,7 +318,7 @@ export function sendAppends(context: RaftContext): readonly RaftEffect[] {
       round,
     } as const;
     // A voter that has just been removed gets this last message, but has no progress.
-    const notice = Object.hasOwn(progress, to) ? noticeFor(commitIndex, progress[to] as Progress) : null;
+    const notice = Object.hasOwn(progress, to) ? noticeFor(commitIndex, progress[to]!) : null;
     effects.push({ type: 'send', to, message: notice === null ? message : { ...message, ...notice } });
   }
   return effects;

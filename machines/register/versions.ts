@@ -190,5 +190,5 @@ export function eventOf({ actor, count }: Slot): VectorEntry {
 /** Orders slots by their actors, and drops those whose place a later incarnation has taken. */
 function keepLatest(slots: ReadonlyMap<string, Slot>, lineage: Lineage): Versions {
   const ordered = [...slots.values()].sort((a, b) => (a.actor < b.actor ? -1 : 1));
-  return prune(ordered.map(eventOf), lineage).map(([actor]) => slots.get(actor) as Slot);
+  return prune(ordered.map(eventOf), lineage).map(([actor]) => slots.get(actor)!);
 }

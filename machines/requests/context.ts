@@ -40,7 +40,7 @@ export type RequestInput = { readonly first: number; readonly requests: readonly
 
 export function createRequestContext({ input }: { input: RequestInput }): RequestContext {
   const { first, requests } = input;
-  const one = requests[0] as Submission;
+  const one = requests[0]!;
   const { sinceMs } = one;
   return { kind: kindOf(one), first, requests, open: requests.length, sinceMs, forwardedMs: null };
 }

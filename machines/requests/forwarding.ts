@@ -64,7 +64,7 @@ export function requestMessages(
       bytesLeft -= bytes;
       if (isLogged(op)) entries.push({ term, op, origin, number, bytes });
       else if (isForOwner(op)) {
-        const message = messages.at(-1) as (typeof messages)[number];
+        const message = messages.at(-1)!;
         message.actors ??= [];
         const ageMs = Math.floor((batch.forwardedMs ?? batch.sinceMs) - batch.sinceMs);
         message.actors.push({ origin: own, number, op, ageMs });

@@ -107,7 +107,7 @@ class Responses {
 
 /** The outcomes by ascending numbers, and only the latest of each number. Mostly they are in order already. */
 export function inOrder<T extends ForwardedOutcome>(outcomes: readonly T[]): readonly T[] {
-  if (outcomes.every(({ number }, i) => i === 0 || number > (outcomes[i - 1] as T).number)) return outcomes;
+  if (outcomes.every(({ number }, i) => i === 0 || number > outcomes[i - 1]!.number)) return outcomes;
   const latest = new Map(outcomes.map((outcome) => [outcome.number, outcome]));
   return [...latest.values()].sort((a, b) => a.number - b.number);
 }

@@ -38,7 +38,7 @@ export const etcdctl: Recipe = {
     });
 
     await workspace.check('the Lock service and etcdctl lock exclude each other', async () => {
-      const call = (path: string, request: object) => post(cluster.addresses[0] as string, path, request);
+      const call = (path: string, request: object) => post(cluster.addresses[0]!, path, request);
       const request = { name: btoa('job'), lease: (await call('lease/grant', { TTL: 600 })).ID };
       const awaitWaiter = async () => {
         await eventually(async () => assert.equal((await run('get --prefix job/')).match(/job/g)?.length, 2));

@@ -79,7 +79,7 @@ export class Workspace {
     child.once('close', () => {
       isRunning = false;
     });
-    const stop = () => void (isRunning && signalIfRunning(-(child.pid as number), 'SIGKILL'));
+    const stop = () => void (isRunning && signalIfRunning(-child.pid!, 'SIGKILL'));
     const program = Object.assign(child, { output: '', stop });
     const append = (text: unknown) => {
       program.output = `${program.output}${text}`.slice(-KEPT_CHARACTERS);

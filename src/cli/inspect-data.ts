@@ -59,7 +59,7 @@ export async function inspectDirectory(directory: string): Promise<Inspection> {
       throw new UsageError(`${directory} is not an Actorum data directory`, "pass a node's --data-dir");
     }
     // LMDB cannot open an empty file. Until the first checkpoint, all data is in the journals.
-    if ((statSync(files[0] as string, { throwIfNoEntry: false })?.size ?? 0) === 0) {
+    if ((statSync(files[0]!, { throwIfNoEntry: false })?.size ?? 0) === 0) {
       return inspect(viewJournal(directory, new MemoryEngine()), new ChecksumCodec());
     }
     const engine = await LmdbEngine.open(directory, { isReadOnly: true });

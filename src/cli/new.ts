@@ -90,7 +90,7 @@ export async function newCommand(args: readonly string[]): Promise<number> {
       `a node needs one directory, not "${first}" and "${second}"`,
       'try: npx actorum new app my-app',
     );
-  const language = LANGUAGES[given.lang ?? 'ts'] as Language;
+  const language = LANGUAGES[given.lang ?? 'ts']!;
   process.stdout.write(first === 'app' ? createApp(second ?? 'app') : create(first, language));
   return 0;
 }

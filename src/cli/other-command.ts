@@ -50,6 +50,6 @@ export function refuseOptionsOf(owner: 'sim' | 'test', advice: Advice, args: rea
   for (const arg of args) {
     const [option = ''] = arg.split('=');
     if (Object.hasOwn(advice, option))
-      throw new UsageError(`only "actorum ${owner}" has the option ${option}`, advice[option] as string);
+      throw new UsageError(`only "actorum ${owner}" has the option ${option}`, advice[option]!);
   }
 }

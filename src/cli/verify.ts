@@ -215,7 +215,7 @@ function workloadOf(file: string): string {
   for (const { process, f, value } of history.isPipe() ? [] : history.events()) {
     const steps = f === 'txn' && Array.isArray(value) ? value.filter(Array.isArray) : [];
     const known = [f, ...steps.map(([name]) => String(name))].find((one) => Object.hasOwn(OF_OPERATION, one));
-    if (known !== undefined && process !== 'nemesis') return OF_OPERATION[known] as string;
+    if (known !== undefined && process !== 'nemesis') return OF_OPERATION[known]!;
     if (process !== 'nemesis') seen.add(f);
     if (history.firstEvents.length === SAMPLED_EVENTS) break;
   }

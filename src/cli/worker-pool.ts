@@ -78,6 +78,6 @@ export async function* inOrder<R>(
       result.catch(() => {});
       started.push(result);
     }
-    yield { index, result: await (started.shift() as Promise<R>) };
+    yield { index, result: await started.shift()! };
   }
 }

@@ -106,7 +106,7 @@ export class Batches {
     const results = calls.length > 1 ? resultsIn(result, calls.length) : [result];
     if (results === null) this.#refusedUntilMs = nowMs() + REFUSED_MS;
     for (const [position, call] of calls.entries()) {
-      if (results !== null) call.done?.(results[position] as Exchanged);
+      if (results !== null) call.done?.(results[position]!);
       else if (call.done !== null) void this.#transmit([call]);
     }
     if (this.#waiting.length > 0) this.#schedule();

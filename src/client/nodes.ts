@@ -21,7 +21,7 @@ export class Nodes {
     this.all = [...urls.slice(first), ...urls.slice(0, first)].map((url) => {
       return { url, failures: 0, failedAtMs: 0, readyAtMs: 0 };
     });
-    this.#current = this.all[0] as ClusterNode;
+    this.#current = this.all[0]!;
   }
 
   /** Emits the node for the next request, as soon as one may be asked. */

@@ -4,7 +4,7 @@
 export const nowMs = (): number => performance.now();
 
 /** 32 random bits. */
-export const randomBits = (): number => crypto.getRandomValues(new Uint32Array(1))[0] as number;
+export const randomBits = (): number => crypto.getRandomValues(new Uint32Array(1))[0]!;
 
 /**
  * Calls a function after so many milliseconds. Returns a function that cancels the call.

@@ -78,7 +78,7 @@ export function toEntry<T>(
 ): Entry<T> {
   const { key, values = [], context } = item;
   if (context === undefined) return { ...item, index: 0 } as Entry<T>;
-  if (values.length <= 1) return { key, value: values[0] as T, index: 0, context };
+  if (values.length <= 1) return { key, value: values[0]!, index: 0, context };
   throw new RequestFailed(
     { type, key, applied: false, status: 409, node: undefined, attempts: 1 },
     `the key has ${values.length} concurrent values; read them with siblings or listSiblings, or resolve them with merge`,

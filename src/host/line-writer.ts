@@ -41,7 +41,7 @@ export function createLineWriter(output: Writable, longestWrite = PIECE_LENGTH):
 
   /** Lines of about the length of a piece, or a part of a long line. Bytes need no copy. */
   function nextPiece(): string | Uint8Array {
-    const first = waiting[0] as string | Uint8Array;
+    const first = waiting[0]!;
     if (typeof first !== 'string') {
       waiting.shift();
       length -= first.length;
@@ -57,7 +57,7 @@ export function createLineWriter(output: Writable, longestWrite = PIECE_LENGTH):
     let count = 0;
     let taken = 0;
     while (count < waiting.length && taken < pieceLength) {
-      const line = waiting[count] as string | Uint8Array;
+      const line = waiting[count]!;
       if (line.length > pieceLength || typeof line !== 'string') break;
       taken += line.length;
       count += 1;

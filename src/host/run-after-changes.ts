@@ -22,7 +22,7 @@ export async function runAfterChanges(files: readonly string[], command: readonl
       wake();
     });
   }
-  const program = [...process.execArgv, process.argv[1] as string];
+  const program = [...process.execArgv, process.argv[1]!];
   for (;;) {
     while (!hasChanged) {
       await new Promise<void>((changed) => {

@@ -41,7 +41,7 @@ function randomBytes<T extends ArrayBufferView>(view: T): T {
   const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
   let word = 0;
   for (let i = 0; i < bytes.length; i += 1) {
-    word = i % 4 === 0 ? 2 ** 32 * (read('crypto') as number) : word >>> 8;
+    word = i % 4 === 0 ? 2 ** 32 * read('crypto')! : word >>> 8;
     bytes[i] = word;
   }
   return view;

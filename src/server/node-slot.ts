@@ -41,7 +41,7 @@ export class NodeSlot {
 
   /** The latest node that has started. It exists once `replace` has succeeded. */
   get latest(): Serving {
-    return this.#latest as Serving;
+    return this.#latest!;
   }
 
   /** Returns the node for a call, which has to wait during a replacement. */

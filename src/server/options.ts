@@ -16,7 +16,7 @@ import type { Authorize } from './http/authorization.ts';
 import { CredentialFiles } from './http/credential-files.ts';
 import type { ConflictSettings } from './stores/conflict/conflict-node.ts';
 import type { PostgresPool } from './stores/postgres/pool.ts';
-import { formatHostAndPort, type HostAndPort, readHostAndPort } from './transport/sockets.ts';
+import { formatHostAndPort, readHostAndPort } from './transport/sockets.ts';
 
 /** The options of `startNode`. `actorum serve` has the same options as flags: `dataDir` becomes `--data-dir`. */
 export type NodeOptions = {
@@ -300,7 +300,7 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
   }
   const postgres = checkPostgres(given, formatOption);
   const members = checkMembers(given, formatOption);
-  const http = readHostAndPort(given.http) as NonNullable<ReturnType<typeof readHostAndPort>>;
+  const http = readHostAndPort(given.http)!;
   // By default, listen for peers on the HTTP host, at the HTTP port plus 1. A PostgreSQL worker on loopback can use any
   // free port instead, because other workers look up its address in the database.
   const hasAnyPort = http.port === 0 || (postgres !== null && isLoopback(given.http));
@@ -392,7 +392,7 @@ function checkEtcd(given: Fields, listen: string, formatOption: FormatOption) {
       `name a CA that signs only etcd's clients; a certificate signed by ${formatOption('tls.ca')} also admits its holder as a node`,
     );
   }
-  const bound = readHostAndPort(etcd) as HostAndPort;
+  const bound = readHostAndPort(etcd)!;
   if (bound.port !== 0 && etcd === listen) {
     throw new UsageError(
       `${port} ${etcd} is this node's peer address, whose port is the HTTP port plus 1 by default`,

@@ -24,7 +24,7 @@ import { Router } from './stores/postgres/router.ts';
 import { MAX_TYPE_BYTES, PARTITIONS, toText } from './stores/postgres/rows.ts';
 import { StepStreams } from './stores/postgres/streams.ts';
 import { type Topology, Worker } from './stores/postgres/worker.ts';
-import { formatHostAndPort, type HostAndPort, readHostAndPort } from './transport/sockets.ts';
+import { formatHostAndPort, readHostAndPort } from './transport/sockets.ts';
 import { openTcp, type TcpOptions } from './transport/tcp.ts';
 import { HttpError, unavailable } from './util/http-error.ts';
 import { derive } from './util/live.ts';
@@ -229,7 +229,7 @@ function openTransport(
 
 /** Replaces a wildcard host, such as `0.0.0.0`, with this machine's first external IPv4 address. */
 function resolveWildcardHost(address: string): string {
-  const { host, port } = readHostAndPort(address) as HostAndPort;
+  const { host, port } = readHostAndPort(address)!;
   if (host !== '0.0.0.0' && host !== '::') return address;
   const all = Object.values(networkInterfaces()).flatMap((some) => some ?? []);
   const own = all.find(({ family, internal }) => family === 'IPv4' && !internal);

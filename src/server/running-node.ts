@@ -79,7 +79,7 @@ const INFORMATIVE: ReadonlySet<Notice['kind']> = new Set([
 
 export function logNotice(log: Logger, { kind, text, actor }: Notice): void {
   const [type, id] = actor === undefined ? [] : splitName(actor);
-  const fields = type === undefined ? {} : { type, id: id as string };
+  const fields = type === undefined ? {} : { type, id: id! };
   (INFORMATIVE.has(kind) ? log.info : log.warn)(text, fields);
 }
 

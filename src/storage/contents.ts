@@ -315,8 +315,8 @@ export class DiskContents<V> {
       if (change.value === undefined) removalKeys.push(put[0]);
       // This saves the first read of the list from reading all of it.
       if (Array.isArray(change.value) && typeof change.value[0] === 'string')
-        this.stringReader.remember(change.name, null, [put[0], put[1] as V]);
-      bytes += this.#codec.sizeOf(put[1] as V);
+        this.stringReader.remember(change.name, null, [put[0], put[1]!]);
+      bytes += this.#codec.sizeOf(put[1]!);
     }
     if (job.writtenCount < changes.length) return;
     // This batch completes the checkpoint.

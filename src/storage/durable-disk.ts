@@ -159,7 +159,7 @@ export class DurableDisk<V> implements Disk {
   readEntry(index: number, term: number): Entry {
     if (this.#cachedLogRecord.entries[index - this.#cachedLogRecord.first]?.term !== term)
       this.#cachedLogRecord = findLogRecord(this.#engine, this.#codec, index, term);
-    return this.#cachedLogRecord.entries[index - this.#cachedLogRecord.first] as Entry;
+    return this.#cachedLogRecord.entries[index - this.#cachedLogRecord.first]!;
   }
 
   /**

@@ -61,7 +61,7 @@ export class GarbageQueue<V> {
 
   #takeKeys(listedKeys: readonly Key[], keys: Set<Key>, maxKeys: number): boolean {
     while (this.#takenKeyCount < listedKeys.length && keys.size < maxKeys) {
-      keys.add(listedKeys[this.#takenKeyCount] as Key);
+      keys.add(listedKeys[this.#takenKeyCount]!);
       this.#takenKeyCount += 1;
     }
     return this.#takenKeyCount === listedKeys.length;

@@ -136,7 +136,7 @@ function readLog<V>(engine: Engine<V>, codec: Codec<V>, { batch, base, last, che
     if (firstIndexOf(key) > nextIndex) throw createCorruptionError(`log record ${nextIndex} is missing`);
     const content = openLogRecord(codec, record);
     for (let index = nextIndex; index <= endIndex; index += 1) {
-      const entry = content.entries[index - content.first] as Entry;
+      const entry = content.entries[index - content.first]!;
       entries.push(index <= (checkpoint?.index ?? 0) ? toPlaceholder(entry) : entry);
     }
   };

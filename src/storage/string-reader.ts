@@ -66,7 +66,7 @@ export class StringReader<V> {
     const first = FIELDS_PER_STRING * position;
     const end = fields[first + 1] ?? 0;
     if (end === 0) return null;
-    const bytes = this.#engine.slice(key, fields[first] as number, end);
+    const bytes = this.#engine.slice(key, fields[first]!, end);
     if (bytes === null || crc32(bytes, fields[first + 2]) !== fields[first + 3])
       throw createCorruptionError(`${describeKey(key)} is corrupt`);
     return bytes;

@@ -202,7 +202,7 @@ export function openState<V>(
         if (skippedBytes > CHUNK_BYTES) return { items, next: item[0] };
         continue;
       }
-      if (items.length > 0 && bytes + size > maxBytes) return { items, next: (items.at(-1) as StateItem)[0] };
+      if (items.length > 0 && bytes + size > maxBytes) return { items, next: items.at(-1)![0] };
       bytes += size;
       items.push(item as StateItem);
       tallyCheck?.add(codec.fingerprint(record[1]));

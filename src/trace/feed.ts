@@ -162,7 +162,7 @@ export class Ring {
   }
 
   #removeFirst(): void {
-    const line = this.#lines.get(this.firstSeq) as string;
+    const line = this.#lines.get(this.firstSeq)!;
     this.#lines.delete(this.firstSeq);
     this.firstSeq += 1;
     this.characters -= line.length;

@@ -62,9 +62,7 @@ export function formatTable(rows: readonly (readonly string[])[]): string[] {
   );
   return rows.map((row) =>
     row
-      .map((cell, index) =>
-        index === 0 ? cell.padEnd(widths[index] as number) : cell.padStart(widths[index] as number),
-      )
+      .map((cell, index) => (index === 0 ? cell.padEnd(widths[index]!) : cell.padStart(widths[index]!)))
       .join('  ')
       .trimEnd(),
   );

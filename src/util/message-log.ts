@@ -72,8 +72,8 @@ export class MessageLog {
 
   /** @param id below `size` */
   at(id: number): LoggedMessage {
-    const number = (field: number) => this.#rows[id * ROW + field] as number;
-    const word = (field: number) => this.#words[number(field)] as string;
+    const number = (field: number) => this.#rows[id * ROW + field]!;
+    const word = (field: number) => this.#words[number(field)]!;
     return {
       id,
       src: word(SRC),
@@ -91,7 +91,7 @@ export class MessageLog {
     let [low, high] = [0, this.size];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#rows[middle * ROW + SENT] as number) < timeMs) low = middle + 1;
+      if (this.#rows[middle * ROW + SENT]! < timeMs) low = middle + 1;
       else high = middle;
     }
     return low;

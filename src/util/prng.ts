@@ -51,7 +51,7 @@ export class Prng {
     const shuffled = items.slice();
     for (let i = shuffled.length - 1; i > 0; i -= 1) {
       const j = this.below(i + 1);
-      [shuffled[i], shuffled[j]] = [shuffled[j] as T, shuffled[i] as T];
+      [shuffled[i], shuffled[j]] = [shuffled[j]!, shuffled[i]!];
     }
     return shuffled;
   }

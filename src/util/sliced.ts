@@ -22,7 +22,7 @@ export function costOf(bytes: number): number {
 
 /** Runs work to its end, without a pause. */
 export function runToEnd<T>(work: Sliced<T>): T {
-  return advance(work, Number.POSITIVE_INFINITY).value as T;
+  return advance(work, Number.POSITIVE_INFINITY).value!;
 }
 
 /** Runs work until it ends, has cost `budget`, or is late. */
@@ -113,7 +113,7 @@ export class Slicer {
     const long = this.#long.shift();
     if (long !== undefined && !this.#attempt(long, this.#sliceCost).done)
       this.#long.splice(MAX_LONG_TASKS - 1, 0, long);
-    while (this.#new.length > 0 && this.hasTime) this.#begin(this.#new.shift() as Task);
+    while (this.#new.length > 0 && this.hasTime) this.#begin(this.#new.shift()!);
     if (this.#long.length > 0) this.spend(0);
   }
 

@@ -26,9 +26,8 @@ export function* merged<T>(
       if (least === null) return;
       yield least;
       for (let i = 0; i < heads.length; i += 1) {
-        const head = heads[i] as (typeof heads)[number];
-        if (!head.done && head.value[0] === least[0])
-          heads[i] = (sources[i] as Iterator<readonly [string, T]>).next();
+        const head = heads[i]!;
+        if (!head.done && head.value[0] === least[0]) heads[i] = sources[i]!.next();
       }
     }
   } finally {

@@ -30,7 +30,7 @@ export class Tally implements Tallied {
       this.counts.set(kind, counts);
     }
     while (counts.length <= window) counts.push(0);
-    counts[window] = (counts[window] as number) + 1;
+    counts[window] = counts[window]! + 1;
   }
 
   /** How often each kind was counted. */
@@ -49,7 +49,7 @@ export class Tally implements Tallied {
     this.widthMs *= 2;
     for (const counts of this.counts.values()) {
       const half = Math.ceil(counts.length / 2);
-      for (let i = 0; i < half; i += 1) counts[i] = (counts[2 * i] as number) + (counts[2 * i + 1] ?? 0);
+      for (let i = 0; i < half; i += 1) counts[i] = counts[2 * i]! + (counts[2 * i + 1] ?? 0);
       counts.length = half;
     }
   }

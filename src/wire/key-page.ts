@@ -94,7 +94,7 @@ export class PageReader {
 
   /** Where a record begins. For `count`, where the last one ends. */
   offsetOf(record: number): number {
-    return this.#offsets[record] as number;
+    return this.#offsets[record]!;
   }
 
   /** Returns the number of records whose keys are lower than this one. */
@@ -130,8 +130,7 @@ export class PageReader {
     const created = this.#readVarint();
     const version = this.#readVarint();
     const form = this.#readVarint();
-    const encoding =
-      (form & ENCODING_MASK) === 0 ? null : (ENCODINGS[(form & ENCODING_MASK) - 1] as Encoding);
+    const encoding = (form & ENCODING_MASK) === 0 ? null : ENCODINGS[(form & ENCODING_MASK) - 1]!;
     const lease = form & HAS_LEASE ? this.#readString(this.#readVarint()) : null;
     if (form & HAS_VALUE_ID)
       return [written, null, created, version, lease, encoding, this.#readVarint(), this.#readVarint()];

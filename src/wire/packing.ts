@@ -49,7 +49,7 @@ export function pack(value: Json, headBytes = 0): string | Uint8Array {
   bytes.set(json, jsonStart);
   let end = jsonStart + json.length;
   for (const [i, string] of strings.entries()) {
-    tableEnd = writeNumber(bytes, tableEnd, positions[i] as number);
+    tableEnd = writeNumber(bytes, tableEnd, positions[i]!);
     tableEnd = writeNumber(bytes, tableEnd, string.length);
     writeBytes(bytes, end, string);
     end += string.length;
@@ -227,7 +227,7 @@ function putLongStrings(value: Json, found: LongStrings): Json {
     found.passed += 1;
     if (found.passed - 1 !== found.positions.at(-1)) return value;
     found.positions.pop();
-    return found.strings.pop() as Bytes;
+    return found.strings.pop()!;
   }
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) {

@@ -121,7 +121,7 @@ test('actors are listed over all pages, or by their state', async () => {
   );
   const listed = await cluster.actors<typeof order>('order', { after: 'z/' });
   expect(listed.map(({ id }) => id)).toEqual(ids);
-  await reached(first as NonNullable<typeof first>, 'paid');
+  await reached(first!, 'paid');
   const shipped = await first?.send({ type: 'SHIP' });
   expect(await cluster.actors<typeof order>('order', { state: 'shipped', after: 'z/' })).toEqual([
     {

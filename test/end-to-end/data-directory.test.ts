@@ -94,7 +94,7 @@ describe('only one process can use a directory', () => {
     const pair = [realNode(), realNode()];
     for (const one of pair) one.init();
     const loser = await Promise.race(pair.map((one) => one.exit().then(() => one)));
-    const winner = pair.find((one) => one !== loser) as NodeProcess;
+    const winner = pair.find((one) => one !== loser)!;
     expect(loser.child.exitCode).toBe(2);
     expect(loser.log).toContain(
       `--data-dir ${directory}: the directory is in use by process ${winner.child.pid}; give each node`,

@@ -112,18 +112,18 @@ it.runIf(SOAK)(
       key: 'gone',
       value: 0,
       context: {},
-    })) as Body;
+    }))!;
     await cluster.ask('n1', { type: 'vv_delete', key: 'gone', context: vc });
     await cluster.kill('n1', 'n2');
     // Without its peer, it has all data.
     await cluster.start('n1');
     for (let i = 0; i < 20; i += 1) {
-      expect(valuesOf((await cluster.ask('n1', { type: 'vv_read', key: i })) as Body)).toHaveLength(1);
+      expect(valuesOf((await cluster.ask('n1', { type: 'vv_read', key: i }))!)).toHaveLength(1);
     }
     expect(await cluster.ask('n1', { type: 'vv_read', key: 'gone' })).toMatchObject({ values: [] });
     // A write without the context of the deletion does not restore the deleted version.
     await cluster.ask('n1', { type: 'vv_write', key: 'gone', value: 1, context: vc });
-    expect(valuesOf((await cluster.ask('n1', { type: 'vv_read', key: 'gone' })) as Body)).toHaveLength(1);
+    expect(valuesOf((await cluster.ask('n1', { type: 'vv_read', key: 'gone' }))!)).toHaveLength(1);
     await cluster.start('n2');
     await until('n2', { type: 'vv_read', key: 'gone' }, (body) => valuesOf(body).length === 1);
     expect(await cluster.end('n2')).toBe(0);
@@ -132,7 +132,7 @@ it.runIf(SOAK)(
 
 async function until(node: string, request: Body, isDone: (body: Body) => boolean): Promise<Body> {
   for (;;) {
-    const body = (await cluster.ask(node, request)) as Body;
+    const body = (await cluster.ask(node, request))!;
     if (isDone(body)) return body;
     await pause(20);
   }

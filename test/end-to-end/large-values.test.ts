@@ -24,7 +24,7 @@ it.runIf(SOAK)(
       value?: Buffer,
     ): Promise<void> {
       while (!isEnough()) {
-        const reply = await cluster?.ask(names[client % names.length] as string, fields, value);
+        const reply = await cluster?.ask(names[client % names.length]!, fields, value);
         if (reply?.type.endsWith('_ok')) served[kind] += 1;
       }
     }

@@ -11,7 +11,7 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** The tests for vitest that the documentation offers for copying. */
 function recipesIn(page: string): string[] {
   const text = readFileSync(join(ROOT, 'docs', page), 'utf8');
-  const codes = [...text.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code as string);
+  const codes = [...text.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code!);
   return codes.filter((code) => code.includes("from 'vitest'"));
 }
 

@@ -16,7 +16,7 @@ test('the text format has one line for each message of the level and above, at o
 });
 
 test('the JSON format has the time and the fields', () => {
-  expect(JSON.parse(linesOf('info', 'json')[1] as string)).toEqual({
+  expect(JSON.parse(linesOf('info', 'json')[1]!)).toEqual({
     time: expect.stringMatching(/^\d{4}-.*Z$/),
     level: 'warn',
     text: '100%s of "n2"',

@@ -47,7 +47,7 @@ describe('commit-wait, compared with the true time', () => {
     });
     fc.assert(
       fc.property(within, ([ms, errors, script]) => {
-        const skewMs = Object.fromEntries(NODES.map((node, i) => [node, errors[i] as number]));
+        const skewMs = Object.fromEntries(NODES.map((node, i) => [node, errors[i]!]));
         const story = tell({ ...script, skewMs }, commitWait, settings(ms));
         const stamps = timestamps(story);
         const writes = [...story.writes.values()];
@@ -56,7 +56,7 @@ describe('commit-wait, compared with the true time', () => {
             // The first write was acknowledged before the second began, or its client had seen it.
             if (first.ackedMs > second.beganMs && !second.past.has(first.id)) continue;
             if (first.id === second.id) continue;
-            expect(stamps.get(first.id)).toBeLessThan(stamps.get(second.id) as number);
+            expect(stamps.get(first.id)).toBeLessThan(stamps.get(second.id)!);
           }
         }
       }),

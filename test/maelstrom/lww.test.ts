@@ -27,7 +27,7 @@ async function ask(node: PipedNode, ...bodies: readonly object[]): Promise<Body[
   await node.reply(first + bodies.length - 1);
   return bodies.map((_, index) => {
     const { body } = node.messages().find((message) => message.body.in_reply_to === first + index) ?? {};
-    const { in_reply_to: _in, msg_id: _id, ...rest } = body as Body;
+    const { in_reply_to: _in, msg_id: _id, ...rest } = body!;
     return rest as Body;
   });
 }

@@ -118,7 +118,7 @@ class Machine {
 const init = (...ids: readonly string[]): Body => ({
   type: 'init',
   msg_id: 1,
-  node_id: ids[0] as string,
+  node_id: ids[0]!,
   node_ids: ids,
 });
 const write = (msgId: number, value: Json): Body => ({ type: 'write', msg_id: msgId, key: 'x', value });

@@ -32,7 +32,7 @@ const BARE_COMMAND = /^ *actorum [a-z].*|(?:&&|\|) actorum [a-z].*/gm;
 
 /** The texts between backticks, outside of code blocks. */
 function codeIn(text: string): string[] {
-  return [...text.replace(/```[\s\S]*?```/g, '').matchAll(/`([^`\n]+)`/g)].map((match) => match[1] as string);
+  return [...text.replace(/```[\s\S]*?```/g, '').matchAll(/`([^`\n]+)`/g)].map((match) => match[1]!);
 }
 
 const COMMANDS: { readonly [name: string]: (args: readonly string[]) => Promise<number> } = {
@@ -59,7 +59,7 @@ const COMMANDS: { readonly [name: string]: (args: readonly string[]) => Promise<
 function callsIn(text: string): string[][] {
   const joined = text.replace(/ \\\n */g, ' ');
   return [...joined.matchAll(/npx actorum ([^\n`#|&<>]+)/g)].map(([, line]) =>
-    [...(line as string).matchAll(/"([^"]*)"|\S+/g)].map(([word, quoted]) => quoted ?? word),
+    [...line!.matchAll(/"([^"]*)"|\S+/g)].map(([word, quoted]) => quoted ?? word),
   );
 }
 
@@ -67,7 +67,7 @@ function callsIn(text: string): string[][] {
 function anchorsOf(text: string): Set<string> {
   const anchors = new Set<string>();
   for (const [, heading] of text.replace(/^```[\s\S]*?^```/gm, '').matchAll(/^#{1,6} +(.+?)(?: +#+)? *$/gm)) {
-    const shown = (heading as string).replace(/!?\[([^\]]*)\]\([^)]*\)/g, '$1');
+    const shown = heading!.replace(/!?\[([^\]]*)\]\([^)]*\)/g, '$1');
     const slug = shown
       .toLowerCase()
       .replace(/[^\p{L}\p{M}\p{N}\p{Pc}\- ]/gu, '')
@@ -146,7 +146,7 @@ function rule(
 
 describe('every page', () => {
   rule('links only to existing files', (text, page) => {
-    const links = [...text.matchAll(/\]\(([^)\s]+)\)/g)].map((match) => match[1] as string);
+    const links = [...text.matchAll(/\]\(([^)\s]+)\)/g)].map((match) => match[1]!);
     const local = links.filter((link) => !/^(?:https?:|#|mailto:)/.test(link));
     return local.filter((link) => !existsSync(join(ROOT, dirname(page), link.replace(/#.*$/, ''))));
   });
@@ -154,9 +154,9 @@ describe('every page', () => {
   rule('links only to existing headings', (text, page) => {
     const links = [...text.matchAll(/\]\(([^)\s#:]*)#([^)\s]+)\)/g)];
     const broken = links.filter(([, file, anchor]) => {
-      const target = file === '' ? join(ROOT, page) : join(ROOT, dirname(page), file as string);
+      const target = file === '' ? join(ROOT, page) : join(ROOT, dirname(page), file!);
       if (!target.endsWith('.md') || !existsSync(target)) return false;
-      return !anchorsOf(readFileSync(target, 'utf8')).has(anchor as string);
+      return !anchorsOf(readFileSync(target, 'utf8')).has(anchor!);
     });
     return broken.map(([link]) => link.slice(2, -1));
   });
@@ -170,23 +170,23 @@ describe('every page', () => {
     vi.spyOn(process.stdout, 'write').mockReturnValue(true);
     const refused = [];
     for (const [name, ...args] of callsIn(text)) {
-      if (['help', 'version', '…'].includes(name as string)) continue;
+      if (['help', 'version', '…'].includes(name!)) continue;
       // With --help, a command parses its options and does nothing else.
       const end = args.includes('--') ? args.indexOf('--') : args.length;
-      const code = await COMMANDS[name as string]?.([...args.slice(0, end), '--help']).catch(String);
+      const code = await COMMANDS[name!]?.([...args.slice(0, end), '--help']).catch(String);
       if (code !== 0) refused.push(`npx actorum ${name} ${args.join(' ')} (${code ?? 'unknown command'})`);
     }
     return refused;
   });
 
   rule('contains only commands that work without a global installation', (text) => {
-    const blocks = [...text.matchAll(/^```\w*\n([\s\S]*?)^```$/gm)].map(([, block]) => block as string);
+    const blocks = [...text.matchAll(/^```\w*\n([\s\S]*?)^```$/gm)].map(([, block]) => block!);
     return blocks.flatMap((block) => block.match(BARE_COMMAND) ?? []);
   });
 
   rule('names only existing npm scripts', (text) => {
     const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { scripts: object };
-    const named = [...text.matchAll(/npm run ([\w:-]+)/g)].map((match) => match[1] as string);
+    const named = [...text.matchAll(/npm run ([\w:-]+)/g)].map((match) => match[1]!);
     return named.filter((name) => !Object.hasOwn({ ...scripts, ...APP_SCRIPTS }, name));
   });
 });

@@ -68,7 +68,7 @@ describe('the commands of the README', () => {
 
   async function killServers(): Promise<void> {
     for (const server of servers.splice(0)) {
-      process.kill(-(server.pid as number), 'SIGKILL');
+      process.kill(-server.pid!, 'SIGKILL');
       await once(server, 'close');
     }
   }
@@ -135,7 +135,7 @@ describe('the commands of the README', () => {
 
   it('leave a key and a paid order that survive kill -9', async () => {
     await killServers();
-    await runLine(COMMANDS.find((line) => line.includes('actorum serve')) as string);
+    await runLine(COMMANDS.find((line) => line.includes('actorum serve'))!);
     const read = async (path: string) => (await fetch(`http://${address}${path}`)).json();
     await expect.poll(() => read('/kv/greeting'), { timeout: 60_000 }).toBe('hello');
     await expect

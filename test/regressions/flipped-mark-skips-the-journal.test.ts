@@ -49,7 +49,7 @@ it('flipped bits in the number of the last applied batch never lose an acknowled
     for (let bit = value * 8; bit < end * 8; bit += 1) {
       const at = bit >> 3;
       const flipped = Buffer.from(bytes);
-      flipped[at] = (bytes[at] as number) ^ (1 << (bit & 7));
+      flipped[at] = bytes[at]! ^ (1 << (bit & 7));
       const copy = mkdtempSync(join(root, 'copy-'));
       // The journals are large, and only read.
       for (const name of ['journal.0', 'journal.1']) linkSync(join(stopped, name), join(copy, name));
@@ -58,7 +58,7 @@ it('flipped bits in the number of the last applied batch never lose an acknowled
       try {
         inner = await LmdbEngine.open(copy, { isReadOnly: true });
         const found = viewJournal(copy, inner).get('kx');
-        expect(new TextDecoder().decode(found as Uint8Array)).toBe('7');
+        expect(new TextDecoder().decode(found!)).toBe('7');
       } catch (error) {
         if (!(error instanceof StorageError)) throw error;
         seen.told += 1;

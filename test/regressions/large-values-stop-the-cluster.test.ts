@@ -98,7 +98,7 @@ class SlowPipes {
   }
 
   #node(name: string): RaftReplica {
-    return this.#nodes.get(name) as RaftReplica;
+    return this.#nodes.get(name)!;
   }
 }
 
@@ -109,10 +109,10 @@ function load(bytesPerMs: number, clients: number, bytes: number) {
   const cluster = new SlowPipes(bytesPerMs);
   cluster.run(2000);
   const [large, small, after]: [Count, Count, Count] = [count(), count(), count()];
-  for (let i = 0; i < clients; i += 1) cluster.write(`large${i}`, NAMES[i % 3] as string, bytes, 7000, large);
-  for (let i = 0; i < 6; i += 1) cluster.write(`small${i}`, NAMES[i % 3] as string, 20, 7000, small);
+  for (let i = 0; i < clients; i += 1) cluster.write(`large${i}`, NAMES[i % 3]!, bytes, 7000, large);
+  for (let i = 0; i < 6; i += 1) cluster.write(`small${i}`, NAMES[i % 3]!, 20, 7000, small);
   cluster.run(9000);
-  for (let i = 0; i < 6; i += 1) cluster.write(`after${i}`, NAMES[i % 3] as string, 20, 10_000, after);
+  for (let i = 0; i < 6; i += 1) cluster.write(`after${i}`, NAMES[i % 3]!, 20, 10_000, after);
   cluster.run(12_000);
   return { large, small, after };
 }
@@ -143,10 +143,10 @@ describe('a cluster whose clients write large values', () => {
     cluster.write('writer', 'n1', 1_000_000, 2001, written);
     cluster.run(3000);
     const read = { type: 'read', key: 'writer' } as const;
-    for (let i = 0; i < 90; i += 1) cluster.repeat(`large${i}`, NAMES[i % 3] as string, read, 0, 8000, large);
+    for (let i = 0; i < 90; i += 1) cluster.repeat(`large${i}`, NAMES[i % 3]!, read, 0, 8000, large);
     for (let i = 0; i < 6; i += 1) {
       const other = { type: 'read', key: 'other' } as const;
-      cluster.repeat(`small${i}`, NAMES[i % 3] as string, other, 0, 8000, small);
+      cluster.repeat(`small${i}`, NAMES[i % 3]!, other, 0, 8000, small);
     }
     cluster.run(10_000);
     expect(written.served).toBe(1);

@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest';
 import { isJoint } from '../../machines/raft/membership.ts';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import type { SimulatedHost } from '../../src/testing/simulator/host.ts';
 import { LogRun } from '../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions, replayCommand } from '../../src/testing/simulator/options.ts';
 
@@ -37,7 +36,7 @@ it('the simulator lists the members after a late election has changed them', () 
   // The fault is too rare to happen. It only makes the simulator wait those 3 s.
   const run = new LogRun({ ...QUIET, nemesis: readNemesis('membership@0.001') }, () => {}, null);
   run.advance(4900);
-  const leader = run.cluster.hosts.find(({ leads }) => leads) as SimulatedHost;
+  const leader = run.cluster.hosts.find(({ leads }) => leads)!;
   const others = run.cluster.hosts.filter((host) => host !== leader);
   const removal = { type: 'change_members', remove: [leader.name], msg_id: 1 };
   run.network.sendForClient('c-operator', leader.name, removal);

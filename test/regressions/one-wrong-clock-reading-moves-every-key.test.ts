@@ -15,12 +15,12 @@ it('a clock that was wrong for a moment affects only the key written in that mom
   const cluster = new ReplicaCluster({ nodes: 3, seed: 1, syncMs: 2 });
   const stamps = new Map<number, number>();
   cluster.onAnswer = (_node, { msgId, outcome }) => {
-    if (outcome.type === 'stamped') stamps.set(msgId as number, outcome.ts);
+    if (outcome.type === 'stamped') stamps.set(msgId!, outcome.ts);
   };
   const write = (node: string, msgId: number, key: string) => {
     cluster.submit(node, msgId, { type: 'kv_write', key, value: msgId, context: [] });
     cluster.run(1000);
-    return stamps.get(msgId) as number;
+    return stamps.get(msgId)!;
   };
   cluster.run(1000);
   write('n1', 1, 'other');

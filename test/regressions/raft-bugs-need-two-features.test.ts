@@ -13,11 +13,7 @@ import { confirmReads, majorityConfirmedRound } from '../../machines/raft/reads.
 import { installSnapshot } from '../../machines/raft/snapshot-receiver.ts';
 import { createStepper } from '../../src/runtime/step.ts';
 import { check } from '../../src/testing/model-check/check.ts';
-import {
-  createRaftSearch,
-  RAFT_SEARCHES,
-  type RaftSearch,
-} from '../../src/testing/model-check/models/raft-searches.ts';
+import { createRaftSearch, RAFT_SEARCHES } from '../../src/testing/model-check/models/raft-searches.ts';
 import { drawOptions } from '../../src/testing/simulator/options.ts';
 import { simulateChart } from '../support/simulate-chart.ts';
 
@@ -124,7 +120,7 @@ describe.each(BUGS)('$name', ({ parts, search, failure, isSimulated }) => {
   const chart = raftMachine.provide(parts) as typeof raftMachine;
 
   it(`is found by the search "${search}"`, () => {
-    const model = createRaftSearch(RAFT_SEARCHES.find(({ name }) => name === search) as RaftSearch, chart);
+    const model = createRaftSearch(RAFT_SEARCHES.find(({ name }) => name === search)!, chart);
     expect(check(model).property).toMatch(failure);
   });
 

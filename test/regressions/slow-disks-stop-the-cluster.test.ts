@@ -43,7 +43,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
     ({ syncMs }) => {
       const cluster = new SlowDiskCluster(seed, [1, 1, 1]);
       cluster.runUntilServing(5000);
-      const first = cluster.leader as string;
+      const first = cluster.leader!;
       cluster.slowDown(first, syncMs);
       const writes = cluster.load(5000, 20);
       cluster.run(1000);
@@ -56,7 +56,7 @@ describe.each(SEEDS)('seed %i', (seed) => {
   it('every write succeeds while syncs of the leader take 350 ms', () => {
     const cluster = new SlowDiskCluster(seed, [1, 1, 1]);
     cluster.runUntilServing(5000);
-    cluster.slowDown(cluster.leader as string, 350);
+    cluster.slowDown(cluster.leader!, 350);
     const writes = cluster.load(5000, 20);
     cluster.run(1000);
     expect(servedShare(writes)).toBe(1);
@@ -65,8 +65,8 @@ describe.each(SEEDS)('seed %i', (seed) => {
   it('a leader stays if the disks of a majority are as slow as its own', () => {
     const cluster = new SlowDiskCluster(seed, [1, 1, 1]);
     cluster.runUntilServing(5000);
-    const first = cluster.leader as string;
-    const other = cluster.names.find((name) => name !== first) as string;
+    const first = cluster.leader!;
+    const other = cluster.names.find((name) => name !== first)!;
     for (const name of [first, other]) cluster.slowDown(name, 600);
     cluster.load(10_000, 50);
     expect(cluster.leaders.map(({ node }) => node)).toEqual([first]);
@@ -75,8 +75,8 @@ describe.each(SEEDS)('seed %i', (seed) => {
   it('if two of five disks are slow, no node with a slow disk stays leader', () => {
     const cluster = new SlowDiskCluster(seed, [1, 1, 1, 1, 1]);
     cluster.runUntilServing(5000);
-    const first = cluster.leader as string;
-    const slow = [first, cluster.names.find((name) => name !== first) as string];
+    const first = cluster.leader!;
+    const slow = [first, cluster.names.find((name) => name !== first)!];
     for (const name of slow) cluster.slowDown(name, 1000);
     cluster.load(10_000, 50);
     expect(cluster.leaders).toHaveLength(2);

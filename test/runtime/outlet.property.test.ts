@@ -116,7 +116,7 @@ describe('the outlet', () => {
           if (what === 'turn') outlet.endTurn();
           else if (what === 'synced') disk.complete();
           else if (what.startsWith('-')) {
-            const { waitsFor, make } = EFFECTS[what.slice(1)] as (typeof EFFECTS)[string];
+            const { waitsFor, make } = EFFECTS[what.slice(1)]!;
             const effect = make(number + 1);
             taken.set(JSON.stringify(effect), Math.max(0, ...waitsFor.map((write) => latest[write] ?? 0)));
             outlet.route(effect);

@@ -12,7 +12,7 @@ it('bench peers counts failed gRPC calls, and notices a lost or doubled write', 
   let calls = 0;
   const server = createServer().on('stream', async (stream, headers) => {
     const message = (await buffer(stream)).subarray(5);
-    const keyEnd = 2 + (message[1] as number);
+    const keyEnd = 2 + message[1]!;
     calls += 1;
     if (calls === 7 || headers[':path'] !== '/etcdserverpb.KV/Put')
       return stream.respond({ 'grpc-status': '14' }, { endStream: true });

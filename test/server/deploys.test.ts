@@ -17,7 +17,7 @@ const DAY = 86_400_000;
 function checkUpgrade({ urls, directory }: Pick<OwnNodes, 'urls' | 'directory'>, machines: string) {
   symlinkSync(resolve('node_modules'), join(directory, 'node_modules'));
   writeFileSync(join(directory, 'next.mjs'), `import { createMachine } from 'xstate';\n${machines}`);
-  return runCommand(actorsCommand, ['check-upgrade', 'next.mjs', '--via', urls[0] as string], directory);
+  return runCommand(actorsCommand, ['check-upgrade', 'next.mjs', '--via', urls[0]!], directory);
 }
 
 it('a deploy reassigns no timer or invocation to another transition, and check-upgrade reports what it drops', async () => {
@@ -105,7 +105,7 @@ it('idle actors start the work that their migration adds, and "actors migrate" s
   await expect.poll(() => count({ state: 'paid' }), PATIENT).toBe(60);
   expect([keys.size, await count({ version: '1' })]).toEqual([60, 3]);
 
-  const run = () => runCommand(actorsCommand, ['migrate', '--via', urls[0] as string]);
+  const run = () => runCommand(actorsCommand, ['migrate', '--via', urls[0]!]);
   expect(await run()).toMatchObject({ status: 0, stdout: 'migrated 3 actors; 60 needed no migration\n' });
   expect((await run()).stdout).toBe('migrated 0 actors; 63 needed no migration\n');
   expect(await order('done').getSnapshot()).toMatchObject({ status: 'done', version: '2' });

@@ -107,9 +107,9 @@ class SpaceModel {
   /** A file grows only while it has no unused pages, so it never takes all of the reserve. */
   expectFilesLevelledOff(): void {
     for (const id of this.#diskBytes.keys()) {
-      const fileBytes = statSync(join(this.#cluster.dataDirs.get(id) as string, 'data.mdb')).size;
+      const fileBytes = statSync(join(this.#cluster.dataDirs.get(id)!, 'data.mdb')).size;
       expect(this.#cluster.failure(id), this.#describe()).toBe(null);
-      expect(fileBytes / (this.#diskBytes.get(id) as number), this.#describe()).toBeLessThan(0.9);
+      expect(fileBytes / this.#diskBytes.get(id)!, this.#describe()).toBeLessThan(0.9);
     }
   }
 

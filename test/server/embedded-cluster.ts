@@ -57,7 +57,7 @@ export class EmbeddedCluster {
     onEnd(() => cluster.#end());
     const ports = await freePorts(2 * ids.length);
     cluster.#members = ids.map((id, i) => `${id}=127.0.0.1:${ports[i]}`).join();
-    for (const [i, id] of ids.entries()) cluster.#httpPorts.set(id, ports[ids.length + i] as number);
+    for (const [i, id] of ids.entries()) cluster.#httpPorts.set(id, ports[ids.length + i]!);
     return cluster;
   }
 
@@ -102,7 +102,7 @@ export class EmbeddedCluster {
   /** Starts a further node, which joins through another one. */
   async join(id: string, through: string): Promise<void> {
     const [port] = await freePorts(1);
-    this.#httpPorts.set(id, port as number);
+    this.#httpPorts.set(id, port!);
     await this.run(id, '--join', this.url(through));
   }
 

@@ -44,7 +44,7 @@ const PROCESSES: { readonly [name: string]: Fault } = {
 async function survive(faults: { readonly [name: string]: Fault }): Promise<void> {
   const seed = freshSeed();
   const prng = new Prng(seed);
-  const machines = network as Namespaces;
+  const machines = network!;
   const nodes = await ServedCluster.startOn(machines, IDS);
   cluster = nodes;
   const load = new HttpLoad(nodes.urls, seed);

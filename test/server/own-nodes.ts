@@ -55,7 +55,7 @@ export async function ownNodes(
   const directory = makeFastFolder('actorum-own-');
   const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
   const ids = Array.from({ length: count }, (_, position) => `n${position}`);
-  const cluster = Object.fromEntries(ids.map((id, position) => [id, addresses[count + position] as string]));
+  const cluster = Object.fromEntries(ids.map((id, position) => [id, addresses[count + position]!]));
   const { store, storeSchema, giveBack } = await chooseDatabase(more);
   const storeOf = (position: number) =>
     store === undefined
@@ -96,7 +96,7 @@ export async function ownNodes(
     directory,
     ask,
     async forgetRecentSteps() {
-      if (store !== undefined) return sweep(storeSchema as string);
+      if (store !== undefined) return sweep(storeSchema!);
       // A start replays the log after the latest checkpoint, and a compaction takes one.
       expect(await ask('POST', '/compact', {})).toMatchObject({ status: 200 });
     },

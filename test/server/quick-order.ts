@@ -8,7 +8,7 @@ export const quickOrder = order.provide({
   delays: { timeToPay: 700, timeToReturn: 700 },
   actors: {
     charge: fromPromise(async ({ input, self }: { input: { amount: number }; self: { id: string } }) => {
-      appendFileSync(process.env.CHARGES as string, `${self.id}\n`);
+      appendFileSync(process.env.CHARGES!, `${self.id}\n`);
       await setTimeout(300);
       if (input.amount > 1000) throw new Error('declined');
       return { receipt: self.id };

@@ -25,7 +25,7 @@ it.runIf(SOAK)(
     const write = async (name: string, first: number) => {
       let isRepeated = false;
       for (let count = 0, node = first; !isOver || isRepeated; count += isRepeated ? 0 : 1) {
-        const url = `${cluster.url(NODES[node % 3] as string)}/kv/${name}%2F${count % 5}`;
+        const url = `${cluster.url(NODES[node % 3]!)}/kv/${name}%2F${count % 5}`;
         const headers = { 'idempotency-key': `${name} ${count}` };
         const answer = await fetch(url, { method: 'PUT', body: `${count}`, headers }).catch(
           (error) => error.cause,
@@ -44,7 +44,7 @@ it.runIf(SOAK)(
       let lastId = index;
       for (let turn = 0; !isWritten || seen.length < written.length; turn += 1) {
         const watcher = new Watcher();
-        const url = `${cluster.url(NODES[turn % 3] as string)}/kv?prefix=`;
+        const url = `${cluster.url(NODES[turn % 3]!)}/kv?prefix=`;
         await watcher.open(url, lastId).catch(() => {});
         if (watcher.status !== 200) continue;
         const isEnough = () =>

@@ -57,8 +57,8 @@ export class ServedCluster {
   /** Finds addresses for one more node. */
   async reserve(id: string): Promise<void> {
     const [peer, http] = await freePorts(2);
-    this.#peerPorts.set(id, peer as number);
-    this.#http.set(id, http as number);
+    this.#peerPorts.set(id, peer!);
+    this.#http.set(id, http!);
   }
 
   peerAddress(id: string): string {
@@ -113,14 +113,14 @@ export class ServedCluster {
   /** Starts a further node, which joins through another one. */
   async join(id: string, through: string): Promise<void> {
     const [port] = await freePorts(1);
-    this.#http.set(id, port as number);
+    this.#http.set(id, port!);
     this.run(id, '--join', this.url(through));
   }
 
   /** Waits until a node serves requests. */
   async ready(id: string): Promise<void> {
     for (;;) {
-      const { process: child, output } = this.#nodes.get(id) as Served;
+      const { process: child, output } = this.#nodes.get(id)!;
       if (this.hasEnded(id))
         throw new Error(`${id} has exited with ${child.exitCode ?? child.signalCode}:\n${output}`);
       const answer = await fetch(`${this.url(id)}/ready`).catch(() => null);
@@ -143,13 +143,13 @@ export class ServedCluster {
   }
 
   hasEnded(id: string): boolean {
-    const { exitCode, signalCode } = (this.#nodes.get(id) as Served).process;
+    const { exitCode, signalCode } = this.#nodes.get(id)!.process;
     return exitCode !== null || signalCode !== null;
   }
 
   /** Ends a node. Resolves with its exit code; null after SIGKILL. */
   async stop(id: string, signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> {
-    const { process: child } = this.#nodes.get(id) as Served;
+    const { process: child } = this.#nodes.get(id)!;
     if (this.hasEnded(id)) return child.exitCode;
     const closed = once(child, 'close');
     child.kill(signal);

@@ -71,7 +71,7 @@ describe('a checkpoint that takes many commits', () => {
 
   it('lets a reader of the previous checkpoint yield while it skips the new items', () => {
     const { engine, disk } = begun();
-    const reader = disk.openSnapshot() as SnapshotReader;
+    const reader = disk.openSnapshot()!;
     disk.checkpoint(
       at(2),
       toChanges(Array.from({ length: 300 }, (_, i) => [`a ${i}`, 'x'.repeat(10_000)])),
@@ -84,7 +84,7 @@ describe('a checkpoint that takes many commits', () => {
 
   it('does not slow down the lookups of a reader of an earlier checkpoint', () => {
     const { engine, disk } = begun();
-    const reader = disk.openSnapshot() as SnapshotReader;
+    const reader = disk.openSnapshot()!;
     disk.checkpoint(at(2), toChanges(items('new')), () => {});
     finish(engine);
     const last = vi.spyOn(engine, 'last');
@@ -177,7 +177,7 @@ it('each reader keeps its own version of every item, and no others', () => {
     finish(engine);
     const latest = new Map<string, string>();
     const readers: { readonly reader: SnapshotReader; readonly state: ReadonlyMap<string, string> }[] = [];
-    const open = () => ({ reader: disk.openSnapshot() as SnapshotReader, state: new Map(latest) });
+    const open = () => ({ reader: disk.openSnapshot()!, state: new Map(latest) });
     for (const [i, command] of commands.entries()) {
       if (command === 'open') readers.push(open());
       else if (typeof command === 'number') readers.splice(command, 1)[0]?.reader.close();
@@ -213,7 +213,7 @@ it('each reader keeps its own version of every item, and no others', () => {
 describe('a snapshot that is being sent', () => {
   it('ends with an error if an item is missing, although chunks were read twice', () => {
     function sendWithRetransmissions(disk: DurableDisk<Uint8Array>) {
-      const reader = disk.openSnapshot() as SnapshotReader;
+      const reader = disk.openSnapshot()!;
       const read: SnapshotReader['read'] = (after, maxBytes) => {
         const chunk = reader.read(after, maxBytes);
         for (const repeated of [after, null]) reader.read(repeated, 1);
@@ -223,7 +223,7 @@ describe('a snapshot that is being sent', () => {
     }
     expect(sendWithRetransmissions(begun().disk)).toEqual({ old: MANY });
     const { engine, disk } = begun();
-    engine.records.set([...engine.keys('S', 'T')][MANY / 2] as string, null);
+    engine.records.set([...engine.keys('S', 'T')][MANY / 2]!, null);
     expect(() => sendWithRetransmissions(disk)).toThrow(`should have ${MANY} items and has ${MANY - 1}`);
   });
 
@@ -231,19 +231,19 @@ describe('a snapshot that is being sent', () => {
     'ends with an error without item %i, although new readers continue it',
     (lost) => {
       const { engine, disk } = begun();
-      const open = () => disk.openSnapshot() as SnapshotReader;
-      engine.records.set([...engine.keys('S', 'T')][lost] as string, null);
+      const open = () => disk.openSnapshot()!;
+      engine.records.set([...engine.keys('S', 'T')][lost]!, null);
       expect(() => shown({ ...open(), read: (after) => open().read(after, 1000) })).toThrow('should have');
     },
   );
 
   it('ends with an error if an item is lost between two reads of a chunk', () => {
     const { engine, disk } = begun();
-    const opened = disk.openSnapshot() as SnapshotReader;
+    const opened = disk.openSnapshot()!;
     // With one item in each chunk, the second pass reaches the positions and tallies of the first.
     const reader: SnapshotReader = { ...opened, read: (after) => opened.read(after, 1) };
     expect(shown(reader)).toEqual({ old: MANY });
-    engine.records.set([...engine.keys('S', 'T')][1] as string, null);
+    engine.records.set([...engine.keys('S', 'T')][1]!, null);
     expect(() => shown(reader)).toThrow('should have');
   });
 });
@@ -291,7 +291,7 @@ it.each([
   for (const key of ['a', ...keys.slice(0, -1), after]) state.set(`names/${key}`, 1);
   disk.checkpoint(at(2), state.takeChanges(), () => {});
   finish(engine);
-  state.reset(disk.openSnapshot() as SnapshotReader);
+  state.reset(disk.openSnapshot()!);
   state.set(`names/${keys.at(-1)}`, 1);
   state.set(`names/${keys.shift()}`, undefined);
   const open = vi.spyOn(ChecksumCodec.prototype, 'decode');
@@ -319,11 +319,11 @@ describe('one string of a list', () => {
   function store(index: number, value: Json | undefined, { engine, disk } = begun()) {
     disk.checkpoint(at(index), [{ name: 'list', value }], () => {});
     finish(engine);
-    return { engine, disk, reader: disk.openSnapshot() as SnapshotReader };
+    return { engine, disk, reader: disk.openSnapshot()! };
   }
 
   it('is read without the others, once its record is verified', () => {
-    const reader = begin(store(2, list).engine).openSnapshot() as SnapshotReader;
+    const reader = begin(store(2, list).engine).openSnapshot()!;
     expect(readAll(reader)).toEqual([...list, undefined]);
     const verify = vi.spyOn(ChecksumCodec.prototype, 'verifyStrings');
     onTestFinished(() => verify.mockRestore());
@@ -345,7 +345,7 @@ describe('one string of a list', () => {
 
   it.each(['after a restart', 'while the node runs'])('is reported if a bit of it flips %s', (when) => {
     const { engine, disk } = store(2, list);
-    const reader = (when === 'after a restart' ? begin(engine) : disk).openSnapshot() as SnapshotReader;
+    const reader = (when === 'after a restart' ? begin(engine) : disk).openSnapshot()!;
     const [, record] = [...engine.range('S', 'T')].find(([key]) => key.includes('list')) as [
       string,
       Uint8Array,

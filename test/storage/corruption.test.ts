@@ -122,7 +122,7 @@ describe('corruption of the records of a disk', () => {
     for (const [number, [key, value]] of records.entries()) {
       for (let byte = 0; byte < value.length; byte += 1) {
         const flipped = value.slice();
-        flipped[byte] = (flipped[byte] as number) ^ (1 << ((byte * 5) % 8));
+        flipped[byte] = flipped[byte]! ^ (1 << ((byte * 5) % 8));
         const corrupt = records.with(number, [key, flipped]);
         seen[check(corrupt, `${JSON.stringify(key)}, byte ${byte}`)] += 1;
       }
@@ -133,13 +133,10 @@ describe('corruption of the records of a disk', () => {
   });
 
   it('every bit of the checksum and of the content is checked', () => {
-    const [number, [key, value]] = [...records.entries()].find(([, [name]]) => name.startsWith('S')) as [
-      number,
-      readonly [Key, Uint8Array],
-    ];
+    const [number, [key, value]] = [...records.entries()].find(([, [name]]) => name.startsWith('S'))!;
     for (let bit = 0; bit < value.length * 8; bit += 1) {
       const flipped = value.slice();
-      flipped[bit >> 3] = (flipped[bit >> 3] as number) ^ (1 << (bit & 7));
+      flipped[bit >> 3] = flipped[bit >> 3]! ^ (1 << (bit & 7));
       check(records.with(number, [key, flipped]), `bit ${bit}`);
     }
   });
@@ -187,10 +184,7 @@ describe('corruption of the records of a disk', () => {
   });
 
   it('the error names the corrupt record of the log', () => {
-    const [number, [key, value]] = [...records.entries()].findLast(([, [name]]) => name.startsWith('L')) as [
-      number,
-      readonly [Key, Uint8Array],
-    ];
+    const [number, [key, value]] = [...records.entries()].findLast(([, [name]]) => name.startsWith('L'))!;
     const found = outcome(records.with(number, [key, value.slice(0, 9)])) as StorageError;
     expect(found.message).toMatch(/^log record 3 to 4 \(batch 4\) is corrupt; /);
   });

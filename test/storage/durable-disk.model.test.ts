@@ -188,7 +188,7 @@ class Incarnations {
   }
 
   #items(n: number, count: number): StateItem[] {
-    return Array.from({ length: count }, (_, i) => [NAMES[(n + i * 5) % NAMES.length] as string, n + i]);
+    return Array.from({ length: count }, (_, i) => [NAMES[(n + i * 5) % NAMES.length]!, n + i]);
   }
 
   #checkpoint(n: number, m: number): void {
@@ -241,8 +241,8 @@ class Incarnations {
 
   #begun(batch: readonly Put<Uint8Array>[]): void {
     if (this.#flying !== null) this.#durable = this.#flying;
-    const [key, value] = batch.at(-1) as Put<Uint8Array>;
-    const superblock = codec.decode(key, value as Uint8Array) as unknown as { checkpoint: Checkpoint | null };
+    const [key, value] = batch.at(-1)!;
+    const superblock = codec.decode(key, value!) as unknown as { checkpoint: Checkpoint | null };
     // This batch contains the last part of a checkpoint.
     if (this.#pending !== null && superblock.checkpoint?.index === this.#pending.at.index) {
       applyCheckpoint(this.#model, this.#pending.at, this.#pending.changes);
@@ -263,7 +263,7 @@ class Incarnations {
     const found = readAll(this.opened);
     const [survivor] = allowed.filter((model) => isDeepStrictEqual(told(model), found));
     if (survivor === undefined) expect(found).toEqual(told(this.#durable));
-    this.#model = structuredClone(survivor as DiskModel);
+    this.#model = structuredClone(survivor!);
     this.#durable = structuredClone(this.#model);
     this.#flying = null;
   }

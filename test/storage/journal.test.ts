@@ -59,7 +59,7 @@ function outcome(bytes: Uint8Array): number | StorageError {
   try {
     const frames = readFrames(bytes, 'journal.0');
     for (const [i, frame] of frames.entries()) {
-      expect(Buffer.from(serializeFrame(frame)).equals(serialized[i] as Uint8Array)).toBe(true);
+      expect(Buffer.from(serializeFrame(frame)).equals(serialized[i]!)).toBe(true);
     }
     return frames.length;
   } catch (error) {
@@ -89,7 +89,7 @@ describe('a journal', () => {
   });
 
   it('the last frame is either complete or ignored, whichever of its sectors a crash has lost', () => {
-    const start = used - (serialized[2] as Uint8Array).length;
+    const start = used - serialized[2]!.length;
     const sectors = (used - start) / SECTOR;
     expect(sectors).toBe(16);
     // The last sectors contain only padding, so the frame is complete without them.
@@ -111,7 +111,7 @@ describe('a journal', () => {
   });
 
   it('a file that is truncated within its last frame still returns all earlier frames', () => {
-    const start = used - (serialized[2] as Uint8Array).length;
+    const start = used - serialized[2]!.length;
     for (let end = start; end < used; end += 97) {
       const isWhole = whole.subarray(end, used).every((byte) => byte === 0xff);
       expect(outcome(whole.slice(0, end))).toBe(isWhole ? 3 : 2);
@@ -123,9 +123,9 @@ describe('a journal', () => {
     const flipped = whole.slice();
     // A part of the padding is enough, because it is never read.
     for (let index = 0; index < used; index += whole[index] === 0xff ? 16 : 1) {
-      flipped[index] = (whole[index] as number) ^ (1 << ((index * 3) % 8));
+      flipped[index] = whole[index]! ^ (1 << ((index * 3) % 8));
       const found = outcome(flipped);
-      flipped[index] = whole[index] as number;
+      flipped[index] = whole[index]!;
       if (found instanceof StorageError) {
         seen.told += 1;
         if (seen.told % 100 === 0)
@@ -148,7 +148,7 @@ describe('a journal', () => {
       ],
     });
     for (const index of [8, 1000, 3000]) {
-      const flipped = frame.with(index, (frame[index] as number) ^ 1);
+      const flipped = frame.with(index, frame[index]! ^ 1);
       expect(outcome(file([flipped], 3)), `byte ${index}`).toBeInstanceOf(StorageError);
     }
     expect(outcome(file([frame.fill(0, 5 * SECTOR, 6 * SECTOR)], 3))).toBe(0);

@@ -9,10 +9,10 @@ import { hashPosition } from '../../src/replica/gossip/digest-trie.ts';
 export function collidingIds(doublings: number): { readonly range: string; readonly ids: readonly string[] } {
   let ids = ['l'];
   for (let i = 0; i < doublings; i += 1) {
-    const [a, b] = collidingPair(ids[0] as string);
+    const [a, b] = collidingPair(ids[0]!);
     ids = ids.flatMap((id) => [id + a, id + b]);
   }
-  const index = hashPosition(ids[0] as string) >>> 0;
+  const index = hashPosition(ids[0]!) >>> 0;
   return { range: index.toString(16).padStart(8, '0'), ids };
 }
 

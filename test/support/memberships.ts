@@ -61,7 +61,7 @@ export function network(voters: string, others = ''): RaftNetwork {
   const inputs = [...voters].map((id) => [id, own] as const);
   const strangers = [...others].map((id) => [id, { voters: [] }] as const);
   const all = new RaftNetwork([...voters, ...others], Object.fromEntries([...inputs, ...strangers]));
-  all.elect(voters[0] as string);
+  all.elect(voters[0]!);
   return all;
 }
 

@@ -109,7 +109,7 @@ export class PostgresServer {
     const folder = newFolder();
     await initialize(folder);
     // The port is chosen last. Another test could take it during the seconds of initdb.
-    const server = new PostgresServer(folder, (await freePorts(1))[0] as number);
+    const server = new PostgresServer(folder, (await freePorts(1))[0]!);
     await server.run(...settings);
     await server.sql('create user app; grant create on database postgres to app');
     return server;
@@ -117,7 +117,7 @@ export class PostgresServer {
 
   /** A copy of this server that follows it. With `isFollowing` false, it is a server of its own. */
   async copy(isFollowing = true): Promise<PostgresServer> {
-    const copy = new PostgresServer(newFolder(), (await freePorts(1))[0] as number);
+    const copy = new PostgresServer(newFolder(), (await freePorts(1))[0]!);
     await run(
       'pg_basebackup',
       '-d',
@@ -176,7 +176,7 @@ export class PostgresServer {
 
   /** The immediate shutdown: no checkpoint, and the next start recovers from the log. */
   async crash(): Promise<void> {
-    const child = this.#process as ChildProcess;
+    const child = this.#process!;
     child.ref();
     child.kill('SIGQUIT');
     await once(child, 'exit');
@@ -276,7 +276,7 @@ async function empty(server: PostgresServer, schema: string): Promise<boolean> {
 
 /** Lets an hour pass for the old steps of a schema of the shared server, and waits until a worker has deleted them. */
 export async function sweep(schema: string): Promise<void> {
-  const server = await (shared as Promise<PostgresServer>);
+  const server = await shared!;
   await server.sql(`update ${schema}.garbage set due = due - interval '1 hour'`);
   while ((await server.sql(`select from ${schema}.garbage limit 1`)).length > 0) await setTimeout(50);
 }

@@ -79,7 +79,7 @@ export class SlowDiskCluster {
     this.names = syncMs.map((_, i) => `n${i + 1}`);
     for (const [i, name] of this.names.entries()) {
       const disk = new SlowDisk(this.schedule);
-      disk.syncMs = syncMs[i] as number;
+      disk.syncMs = syncMs[i]!;
       this.disks.set(name, disk);
       this.replicas.set(name, this.#create(name, disk, prng.seed()));
     }
@@ -94,7 +94,7 @@ export class SlowDiskCluster {
 
   /** Sets the duration of all later syncs of a node. */
   slowDown(name: string, syncMs: number): void {
-    (this.disks.get(name) as SlowDisk).syncMs = syncMs;
+    this.disks.get(name)!.syncMs = syncMs;
   }
 
   /** Runs until a leader serves requests, or for `limitMs`. */
@@ -122,11 +122,11 @@ export class SlowDiskCluster {
   }
 
   #raft(name: string) {
-    return (this.replicas.get(name) as RaftReplica).raft.snapshot;
+    return this.replicas.get(name)!.raft.snapshot;
   }
 
   #write(node: string): void {
-    const replica = this.replicas.get(node) as RaftReplica;
+    const replica = this.replicas.get(node)!;
     const msgId = this.writes.length;
     this.writes.push({ node, sentMs: this.schedule.nowMs, endMs: null, outcome: null });
     const op = { type: 'write', key: 'x', value: msgId } as const;
@@ -145,7 +145,7 @@ export class SlowDiskCluster {
         send: (src: string, dest: string, body: object) => {
           this.schedule.after(MESSAGE_MS, () => {
             if (this.dead.has(src) || this.dead.has(dest)) return;
-            const replica = this.replicas.get(dest) as RaftReplica;
+            const replica = this.replicas.get(dest)!;
             replica.deliver([{ ...body, from: src } as RaftMessage]);
             replica.endTurn();
           });
@@ -156,7 +156,7 @@ export class SlowDiskCluster {
     const replica = new RaftReplica(name, this.names, ports, options as never, streams);
     listen(replica.responses, (answers) => {
       for (const { msgId, outcome } of answers) {
-        const write = this.writes[msgId as number] as Write;
+        const write = this.writes[msgId!]!;
         write.outcome = outcome;
         write.endMs = this.schedule.nowMs;
       }

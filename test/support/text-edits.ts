@@ -42,7 +42,7 @@ const WORDS = [
 function generate(length: number, seed: number): string[] {
   const points: string[] = [];
   while (points.length < length)
-    points.push(...(WORDS[(fmix32(seed * 100_003 + points.length) >>> 0) % WORDS.length] as string));
+    points.push(...WORDS[(fmix32(seed * 100_003 + points.length) >>> 0) % WORDS.length]!);
   return points.slice(0, length);
 }
 

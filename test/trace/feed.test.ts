@@ -38,7 +38,7 @@ describe('the ring buffer', () => {
       const world = ring.base;
       for (let seq = ring.firstSeq; seq < ring.nextSeq; seq += 1) {
         expect(ring.line(seq)).toBe(JSON.stringify(RECORDS[seq - 1]));
-        apply(world, RECORDS[seq - 1] as TraceRecord);
+        apply(world, RECORDS[seq - 1]!);
       }
       expect(worldToJson(world)).toEqual(worldToJson(WHOLE));
     },
@@ -106,7 +106,7 @@ describe('a feed', () => {
     expect(feed.viewers).toBe(1);
     detach();
     expect(feed.viewers).toBe(0);
-    feed.push(RECORDS[0] as TraceRecord);
+    feed.push(RECORDS[0]!);
     await nextTurn();
     expect(viewer.lines).toHaveLength(1);
   });

@@ -34,7 +34,7 @@ test('sorts slightly late records into place, keeps time monotonic, and loses no
         vi.advanceTimersByTime(pauseMs);
         nowMs += pauseMs;
         times.push(Math.max(0, nowMs - lateMs));
-        order.take(record(times.at(-1) as number, times.length));
+        order.take(record(times.at(-1)!, times.length));
       }
       order.flush();
       const told = records.map(({ t }) => t);

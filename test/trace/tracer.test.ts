@@ -65,7 +65,7 @@ describe('a tracer', () => {
             const before = records.length;
             actor.inbox.next(event);
             while (read < records.length) {
-              apply(world, records[read] as TraceRecord);
+              apply(world, records[read]!);
               read += 1;
             }
             if (records.length === before) continue;

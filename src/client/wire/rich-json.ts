@@ -247,11 +247,11 @@ export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
       if (visited !== undefined) visitOnce(visited, path);
       // In a request, this JSON would escape the checks of the body.
       if (kind === OWN_FIELD && onFault === undefined) {
-        (parsed as Fields).$types = JSON.parse(path[0] as string);
+        (parsed as Fields).$types = JSON.parse(path[0]!);
         continue;
       }
       const holder = path.slice(0, -1).reduce(readOwn, parsed);
-      const name = path.at(-1) as string;
+      const name = path.at(-1)!;
       if (kind === 'undefined' && onFault === undefined && isPlain(holder)) {
         // JSON has left the field out. An assignment would not create one with the name `__proto__`.
         Object.defineProperty(holder, name, { enumerable: true, writable: true, configurable: true });

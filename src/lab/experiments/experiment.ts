@@ -105,7 +105,7 @@ export type Expected = {
 export function verdictOf(story: Story, expected: Expected): Verdict {
   const { strategy, script, shown, events } = story;
   const outcome = outcomeOf(story);
-  const left = shown[script.nodes[0] as string] ?? [];
+  const left = shown[script.nodes[0]!] ?? [];
   const ids = left.map(({ id }) => id).join(' and ');
   const dropped = listDroppedWrites(story);
   const losses = dropped.map(({ id }) => `${id} ${outcome}`).join(', ');

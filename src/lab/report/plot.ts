@@ -29,7 +29,7 @@ export function plot({ title, x: xName, y: yName, logarithmic, points }: Curve):
     ? scaleLog([least, most], range).nice()
     : scaleLinear([Math.min(0, least), most], range).nice(5);
   const yTicks = logarithmic ? y.ticks().filter((value) => Number.isInteger(Math.log10(value))) : y.ticks(5);
-  const bottom = range[0] as number;
+  const bottom = range[0]!;
   const content = [
     names.content,
     yAxis(

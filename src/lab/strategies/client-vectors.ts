@@ -87,7 +87,7 @@ function covers(a: Vector, b: Vector): boolean {
   if (a.length < b.length) return false;
   let at = 0;
   for (const [client, count] of b) {
-    while (at < a.length && (a[at] as Entry)[0] < client) at += 1;
+    while (at < a.length && a[at]![0] < client) at += 1;
     const entry = a[at];
     if (entry === undefined || entry[0] !== client || entry[1] < count) return false;
   }

@@ -178,7 +178,7 @@ export class NodeActor {
       this.actors.size === 1 && this.snapshot.status === 'active' && this.#failure === null;
     if (!isRestorable()) return null;
     const { snapshot, lastCallId, anonymousChildren } = this;
-    const root = this.#root as AnyActor;
+    const root = this.#root!;
     const timers = [...this.timers];
     return () => {
       if (!isRestorable()) return false;
@@ -186,7 +186,7 @@ export class NodeActor {
       this.lastCallId = lastCallId;
       this.anonymousChildren = anonymousChildren;
       this.timers = new Map(timers);
-      (this.#records.get(root) as ActorRecord).timerNames = new Set(this.timers.keys());
+      this.#records.get(root)!.timerNames = new Set(this.timers.keys());
       return true;
     };
   }
@@ -384,7 +384,7 @@ export class NodeActor {
       effects: [],
       isIgnored,
     };
-    if ((this.#currentStep as Step).transitions.push(record.transition) > MAX_EVENTS_PER_STEP)
+    if (this.#currentStep!.transitions.push(record.transition) > MAX_EVENTS_PER_STEP)
       this.#fail('has actors that send events to each other without end');
   }
 
@@ -401,7 +401,7 @@ export class NodeActor {
   #createScheduler(): AnyActor['system']['scheduler'] {
     return {
       schedule: (source, target, event, delayMs, id) => {
-        const { path, timerNames: timers } = this.#records.get(source) as ActorRecord;
+        const { path, timerNames: timers } = this.#records.get(source)!;
         const name = id === undefined ? findFreeName(this.timers, `${path}: ${event.type}`) : `${path} ${id}`;
         timers.add(name);
         this.timers.set(name, { source, target, event });
@@ -423,7 +423,7 @@ export class NodeActor {
   }
 
   #sendFrom(actor: AnyActorRef, { type, dest, body }: AnyEventObject): void {
-    const record = this.#records.get(actor) as ActorRecord;
+    const record = this.#records.get(actor)!;
     if (type === 'send') {
       // A client's request without `msg_id` gets no reply.
       if ('in_reply_to' in Object(body) && (body.in_reply_to ?? null) === null && this.isOutsider(dest))
@@ -436,7 +436,7 @@ export class NodeActor {
     record.callKey = `${dest} ${this.lastCallId}`;
     this.pendingCalls.set(record.callKey, actor);
     const request = this.#send(dest, { ...body, msg_id: this.lastCallId });
-    this.#records.get(actor._parent as AnyActorRef)?.transition?.effects.push(request);
+    this.#records.get(actor._parent!)?.transition?.effects.push(request);
   }
 
   #send(dest: string, body: AnyEventObject): SendEvent {

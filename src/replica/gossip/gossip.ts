@@ -181,7 +181,7 @@ export class Gossip {
   /** The state of the exchange with each other member. */
   get progress(): PeerProgress[] {
     return this.#otherMembers.map((name) => {
-      const { lastHeardMs, synced, size } = this.#peers.get(name) as Peer;
+      const { lastHeardMs, synced, size } = this.#peers.get(name)!;
       return { name, contact: this.#assessContact(lastHeardMs), synced, size };
     });
   }
@@ -288,7 +288,7 @@ export class Gossip {
   /** Pushes an item that a merge has changed, as if the change were this node's own. */
   pushCorrection(id: string): void {
     this.#correctionCount += 1;
-    this.#changedItems.set(id, readItem(id, this.items.text(id) as string));
+    this.#changedItems.set(id, readItem(id, this.items.text(id)!));
   }
 
   /** Pushes the items changed locally since the last call to every peer that this node has heard from. */

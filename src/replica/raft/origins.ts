@@ -54,7 +54,7 @@ export class Origins {
   takeChanges(): (readonly [node: string, value: Json])[] {
     const changes = [...this.#changedNodes]
       .sort()
-      .map((node) => [node, encodeRecord(this.#recordsByNode.get(node) as OriginRecord)] as const);
+      .map((node) => [node, encodeRecord(this.#recordsByNode.get(node)!)] as const);
     this.#changedNodes.clear();
     return changes;
   }

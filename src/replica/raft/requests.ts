@@ -279,14 +279,9 @@ export class Requests {
     this.#stepAll((context) => {
       const { first, requests } = context;
       const endNumber = first + requests.length;
-      while (outcomeIndex < outcomes.length && (outcomes[outcomeIndex] as ForwardedOutcome).number < first)
-        outcomeIndex += 1;
+      while (outcomeIndex < outcomes.length && outcomes[outcomeIndex]!.number < first) outcomeIndex += 1;
       const startIndex = outcomeIndex;
-      while (
-        outcomeIndex < outcomes.length &&
-        (outcomes[outcomeIndex] as ForwardedOutcome).number < endNumber
-      )
-        outcomeIndex += 1;
+      while (outcomeIndex < outcomes.length && outcomes[outcomeIndex]!.number < endNumber) outcomeIndex += 1;
       if (startIndex === outcomeIndex) return null;
       this.#leaderLink.recordCompletion(context);
       const batchOutcomes =

@@ -362,7 +362,7 @@ export class StateItems {
 
   #moveToCache(count: number): void {
     for (let remaining = count; remaining > 0 && this.#checkpointedChanges.size > 0; remaining -= 1) {
-      const change = this.#checkpointedIterator.next().value as ItemChange;
+      const change = this.#checkpointedIterator.next().value!;
       const { name, value, isNew, isCached } = change;
       this.#checkpointedChanges.delete(name);
       if (value === undefined || isCached === false) this.#cache.delete(name);

@@ -170,7 +170,7 @@ export class Plans {
   #keep(like: Snapshot, orders: readonly number[]): Configuration {
     this.#grow();
     const copySnapshot = this.#copy.snapshotAt(like, orders, like.value);
-    const nodes = orders.map((order) => this.#nodes[order] as StateNode);
+    const nodes = orders.map((order) => this.#nodes[order]!);
     const { value, tags } = copySnapshot;
     const learnt = { choices: new Map(), eventless: null, plans: new Map() };
     const configuration: Configuration = { copy: this.#copy, nodes, value, tags, copySnapshot, ...learnt };

@@ -135,7 +135,7 @@ export class RecordingCopy {
 
   /** A snapshot of the recording copy in which the nodes with these numbers are active. */
   snapshotAt(like: Snapshot, orders: readonly number[], value: unknown): Snapshot {
-    const nodes = orders.map((order) => this.#nodes[order] as StateNode);
+    const nodes = orders.map((order) => this.#nodes[order]!);
     const own = { machine: this.#machine, _nodes: nodes, value, context: {}, children: {}, historyValue: {} };
     return { ...like, ...own, status: 'active', output: undefined, error: undefined };
   }

@@ -78,7 +78,7 @@ export class Run {
       let plan = eventless;
       if (plan === null) {
         if (this.#queue.length === 0) break;
-        this.#event = this.#queue.shift() as EventObject;
+        this.#event = this.#queue.shift()!;
         plan = this.#choose(plans.choice(this.#configuration, this.#event.type));
       }
       const changed = this.#step(plan);
@@ -129,7 +129,7 @@ export class Run {
 
   #perform(operations: readonly Operation[]): void {
     for (let i = 0; i < operations.length; i++) {
-      const operation = operations[i] as Operation;
+      const operation = operations[i]!;
       switch (operation.kind) {
         case PATCH:
           this.#update((operation.does as Pure<object>)(this.#context, this.#event));
@@ -141,7 +141,7 @@ export class Run {
           this.#compute(operation);
           break;
         case DONE:
-          this.#queue.push(this.#filled(operation.event as EventTemplate));
+          this.#queue.push(this.#filled(operation.event!));
           break;
         default:
           this.#act(operation);

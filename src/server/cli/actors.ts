@@ -191,7 +191,7 @@ export async function actorsCommand(args: readonly string[]): Promise<number> {
 
 function checkedAction(word: string | undefined, operands: readonly string[], given: Options): Action {
   const name = actionOf(word, Object.keys(ACTIONS));
-  const action = ACTIONS[name] as Action;
+  const action = ACTIONS[name]!;
   const usage = `write: npx actorum actors ${name} ${action.operands} --via URL`;
   const names = action.operands.split(' ');
   const [missing, excess] = [names[operands.length], operands[names.length]];
@@ -415,7 +415,7 @@ async function repairAll(session: Session, name: Change, type: string): Promise<
   };
   try {
     const options = { all, onProgress };
-    await (name === 'replace' ? actors.replace(state as ActorState, options) : actors[name](options));
+    await (name === 'replace' ? actors.replace(state!, options) : actors[name](options));
   } catch (error) {
     if (result.changed > 0)
       process.stderr.write(

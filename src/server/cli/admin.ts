@@ -106,7 +106,7 @@ function readOptions(args: readonly string[]) {
   return {
     action,
     change: changeOf(action, rest, given.learner === true),
-    to: action === 'transfer' ? (rest[0] as string) : null,
+    to: action === 'transfer' ? rest[0]! : null,
     address: readHttpAddress('--via', given.via, given),
     isLocal: given.local === true,
     timeoutMs: 1000 * given.timeoutS,

@@ -167,7 +167,7 @@ class Check {
     }
     this.checked += problems.length;
     for (const [index, { fault, dropped = [], unknown = [] }] of problems.entries()) {
-      const actor = page[index] as ListedRow;
+      const actor = page[index]!;
       if (fault !== undefined) this.incompatible.add(type, actor, fault);
       for (const one of dropped) this.dropped.add(type, actor, `its ${one} would be dropped`);
       for (const one of unknown)

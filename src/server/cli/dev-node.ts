@@ -39,7 +39,7 @@ export class DevNode {
 
   constructor(args: readonly string[], token: string) {
     const env = { ...process.env, [CHILD]: token };
-    this.#child = fork(process.argv[1] as string, ['dev', ...args], { env });
+    this.#child = fork(process.argv[1]!, ['dev', ...args], { env });
     // A message to a process that has just ended fails. `ended` reports that.
     this.#child.on('error', () => {});
     this.ended = new Promise((resolve) =>

@@ -148,7 +148,7 @@ async function makeOnlyVoter({ directory, name, superblock }: Survivor): Promise
         });
       });
       const term = superblock.term + 1;
-      const entries = listFirstEntries(name, term, restored.raft as RestoredState);
+      const entries = listFirstEntries(name, term, restored.raft!);
       disk.write({
         type: 'persist',
         hardState: { term, votedFor: name },

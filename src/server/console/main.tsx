@@ -246,4 +246,4 @@ function takeToken(): void {
 takeToken();
 addEventListener('hashchange', takeToken);
 globalThis.drawDefinition = drawDefinition;
-render(<Console />, document.getElementById('root') as HTMLElement);
+render(<Console />, document.getElementById('root')!);

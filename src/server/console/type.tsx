@@ -238,7 +238,7 @@ function States(props: Counted & { readonly model: ChartModel | undefined }) {
   return (
     <ul class="tally">
       {paths.map((path) => {
-        const count = counts.get(path) as Count;
+        const count = counts.get(path)!;
         return (
           <li key={path} style={{ '--share': String(count.total / most) }}>
             <a class="grow" href={listLink(chart.type, { state: path })}>

@@ -41,7 +41,7 @@ function* writeMessage(schema: DescMessage, bytes: Uint8Array, write: (text: str
     write(`${separator}"${field.name}":${isList ? '[' : ''}`);
     for (const [position, message] of messages.entries()) {
       if (position > 0) write(',');
-      yield* writeMessage(field.message as DescMessage, message, write);
+      yield* writeMessage(field.message!, message, write);
     }
     if (isList) write(']');
     separator = ',';

@@ -156,7 +156,7 @@ async function enqueue(member: Member, { name, lease, value }: Contender): Promi
     // In these services, etcd reports a missing lease without its usual code.
     throw error.code === status.NOT_FOUND ? new RpcError(status.UNKNOWN, error.message) : error;
   });
-  return findItem(result) as KeyValue;
+  return findItem(result)!;
 }
 
 /** Resolves with the revision of a change after `after`; with null if the history has lost it, or the call has ended. */

@@ -2,7 +2,7 @@ import type { DescMessage, DescMethod, MessageInitShape as Init, MessageShape } 
 import { status } from '@grpc/grpc-js';
 import { lengthOf } from '../../../machines/json.ts';
 import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
-import { type Step, type StepResult, transactionOf } from '../../../machines/keys/transactions.ts';
+import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
 import { membersOf } from '../../../machines/raft/membership.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import type { Sliced } from '../../util/sliced.ts';
@@ -113,7 +113,7 @@ export const METHODS = [
 ];
 
 function runStep(member: Member, step: Step, isSerializable = false) {
-  return member.transact(transactionOf(step), isSerializable, ({ results }) => results[0] as StepResult);
+  return member.transact(transactionOf(step), isSerializable, ({ results }) => results[0]!);
 }
 
 function range(member: Member, request: pb.RangeRequest) {

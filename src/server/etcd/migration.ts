@@ -158,7 +158,7 @@ export class EtcdRestore {
     this.#leased.sort((a, b) => (a.created ?? a.index) - (b.created ?? b.index));
     for (const [position, record] of this.#leased.entries()) {
       onProgress(this.#leased.length - position);
-      await this.#grant(record.lease as string);
+      await this.#grant(record.lease!);
       await this.#put(record).catch((error: RpcError) => {
         // A lease that has expired since its first key would have deleted this one, too.
         if (error.code !== status.NOT_FOUND) throw error;
@@ -230,9 +230,7 @@ class RemoteEtcd {
         toBinary(rpc.input, create(rpc.input, request)),
         { deadline: wallMs() + TIMEOUT_MS },
         (error, response) =>
-          error
-            ? reject(new RpcError(error.code, explain(error.details)))
-            : resolve(response as MessageShape<O>),
+          error ? reject(new RpcError(error.code, explain(error.details))) : resolve(response!),
       );
     });
   }
@@ -264,7 +262,7 @@ class RemoteEtcd {
       const { kvs, more } = await this.call(pb.KV.method.range, request);
       yield kvs;
       if (!more) return;
-      request.key = Buffer.concat([(kvs.at(-1) as pb.KeyValue).key, Uint8Array.of(0)]);
+      request.key = Buffer.concat([kvs.at(-1)!.key, Uint8Array.of(0)]);
     }
   }
 

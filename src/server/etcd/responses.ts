@@ -149,7 +149,7 @@ function* writeList<T>(writer: ReverseWriter, items: readonly T[], write: (item:
   let i = items.length;
   while (i > 0) {
     const [firstItem, end] = [i, writer.length];
-    for (; i > 0 && writer.length < end + STEP_BYTES; i -= 1) write(items[i - 1] as T);
+    for (; i > 0 && writer.length < end + STEP_BYTES; i -= 1) write(items[i - 1]!);
     yield (firstItem - i + costOf(writer.length - end)) / 4;
   }
 }

@@ -35,8 +35,8 @@ const EXIT_MS = { withoutHandlers: 20, withHandlers: 700 } as const;
 /** The time within which a signal for all processes is assumed to reach the node, too. */
 const SIGNAL_MS = 250;
 
-const settings = JSON.parse(process.argv.splice(2)[0] as string) as ExecutorSettings;
-const sendToNode = (process.send as NonNullable<typeof process.send>).bind(process);
+const settings = JSON.parse(process.argv.splice(2)[0]!) as ExecutorSettings;
+const sendToNode = process.send!.bind(process);
 const writeNote = (note: Note) => void writeSync(NOTES_FD, `${JSON.stringify(note)}\n`);
 const timers = new NamedTimers();
 const ignore = () => {};

@@ -84,7 +84,7 @@ export class ByteBudget {
       authorized.bytes >
       EVENT_SHARE * Math.max(inFlightBytes / 2, inFlightBytes - anonymous.bytes - idle.bytes)
     ) {
-      const slowest = authorized.holders.values().next().value as Held;
+      const slowest = authorized.holders.values().next().value!;
       if (monotonicMs() < slowest.sinceMs + stalledMs) return false;
       this.#evictSlowest('authorized');
     }
@@ -102,7 +102,7 @@ export class ByteBudget {
   }
 
   #evictSlowest(share: Share): void {
-    const [holder, { evict }] = this.#pools[share].holders.entries().next().value as [object, Held];
+    const [holder, { evict }] = this.#pools[share].holders.entries().next().value!;
     this.release(holder, share);
     evict();
   }

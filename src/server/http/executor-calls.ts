@@ -57,7 +57,7 @@ function createHookCalls(types: ActorTypes) {
     const request =
       requests.get(id) ?? ({ ...fields, headers, socket: { remoteAddress } } as IncomingMessage);
     requests.set(id, request);
-    if (requests.size > MAX_REQUESTS) requests.delete(requests.keys().next().value as number);
+    if (requests.size > MAX_REQUESTS) requests.delete(requests.keys().next().value!);
     return request;
   };
   return {

@@ -154,7 +154,7 @@ function add(
     app.route({
       method,
       url,
-      handler: handlers[method] as Handler,
+      handler: handlers[method]!,
       ...bodyLimits?.[method],
       ...(needed === null ? {} : { onRequest: check(needed) }),
     });

@@ -157,7 +157,7 @@ async function admitImport({ actors: { executor }, ask }: Caller, call: ActorCal
     requireFit(await callExecutor(executor, 'checkImport', { name, text: encoded }));
     return null;
   }
-  const { text, format } = 'body' in call ? call.body : asEncoded(encoded as string);
+  const { text, format } = 'body' in call ? call.body : asEncoded(encoded!);
   const token = randomId();
   const packed = requireFit(await callExecutor(executor, 'packImport', { name, text, format, token }));
   if (packed !== null) return packed;
@@ -215,7 +215,7 @@ async function discardOrphans(caller: Caller, call: ActorCall): Promise<{ index:
 /** Converts a write request into the action that the `authorize` hook decides. `value` is its event or input. */
 function buildQuestion(call: ActorCall, value: ValueText | null): Question {
   const { actor: type, id } = call;
-  if (call.type === 'send') return { action: 'send', type, id, event: value as ValueText };
+  if (call.type === 'send') return { action: 'send', type, id, event: value! };
   if (call.type === 'create') return { action: 'create', type, id, input: value };
   // An import can produce any state, so the permission to create is not enough.
   if (call.type === 'import') return { action: 'replace', type, id };

@@ -23,7 +23,7 @@ export function addHistogram(
     [...series.values()].flatMap(({ labels, counts, sum }) => {
       let total = 0;
       const below = [...buckets, '+Inf'].map((le, position) => {
-        total += counts[position] as number;
+        total += counts[position]!;
         return { metricName: `${name}_bucket`, labels: { le, ...labels }, value: total };
       });
       return [
@@ -45,8 +45,8 @@ export function addHistogram(
     series.set(key, one);
     return (seconds) => {
       let position = 0;
-      while (position < buckets.length && seconds > (buckets[position] as number)) position += 1;
-      one.counts[position] = (one.counts[position] as number) + 1;
+      while (position < buckets.length && seconds > buckets[position]!) position += 1;
+      one.counts[position] = one.counts[position]! + 1;
       one.sum += seconds;
     };
   };

@@ -50,7 +50,7 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
     const keys = names.map(bytesToText);
     const ask = routes.bindHook(request);
     if (ask !== null) for (const key of keys) await ask({ action, key });
-    return { keys, next: hasMore ? (names.at(-1) as Bytes) : null };
+    return { keys, next: hasMore ? names.at(-1)! : null };
   };
   const admitRevocation = async (request: FastifyRequest, id: string) => {
     for (let after: Bytes | null = ''; after !== null; )

@@ -333,7 +333,7 @@ export function addActorMetrics(
 
 function byType(histogram: ReturnType<typeof addHistogram>): (type: string) => Observe {
   const known = new Map<string, Observe>();
-  return (type) => known.get(type) ?? (known.set(type, histogram({ type })).get(type) as Observe);
+  return (type) => known.get(type) ?? known.set(type, histogram({ type })).get(type)!;
 }
 
 export function addFormatMetrics(registry: Registry, format: ClusterFormat): void {

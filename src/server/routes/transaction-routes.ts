@@ -113,7 +113,7 @@ export async function deletePrefix(
   const step = { type: 'delete', range: rangeOfPrefix(prefix), returnsPrevious: false } as const;
   const { result, index } = await run(routes, node, transactionOf(step), request);
   reply.header('actorum-index', index);
-  return { ...formatResult(result.results[0] as StepResult), index };
+  return { ...formatResult(result.results[0]!), index };
 }
 
 async function run(

@@ -102,7 +102,7 @@ export class ProgressRelay {
     recent.size += sizeOfProgress(progress);
     recent.expiryMs = monotonicMs() + MAX_SILENCE_MS;
     while (recent.size > MAX_RECENT_PROGRESS) {
-      const oldest = recent.events.shift() as ProgressEvent;
+      const oldest = recent.events.shift()!;
       recent.size -= sizeOfProgress(oldest);
       if (recent.latest.get(oldest.key) === oldest) recent.latest.delete(oldest.key);
     }

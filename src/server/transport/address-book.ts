@@ -27,7 +27,7 @@ export class AddressBook {
 
   /** Only the entry of this node. */
   get own(): DatedAddresses {
-    return { [this.#id]: this.#entries.get(this.#id) as DatedAddress };
+    return { [this.#id]: this.#entries.get(this.#id)! };
   }
 
   forget(node: string): void {

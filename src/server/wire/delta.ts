@@ -47,7 +47,7 @@ export function joinPieces(before: string, [, pieces]: TextDelta): string {
 /** Returns one delta that has the effect of `first` and then `second`. It needs none of the texts. */
 export function composeDeltas([, first]: TextDelta, [checksum, second]: TextDelta): TextDelta {
   const starts = [0];
-  for (const piece of first) starts.push((starts.at(-1) as number) + lengthOfPiece(piece));
+  for (const piece of first) starts.push(starts.at(-1)! + lengthOfPiece(piece));
   const pieces: DeltaPiece[] = [];
   for (const piece of second) {
     if (typeof piece === 'string') {
@@ -55,9 +55,9 @@ export function composeDeltas([, first]: TextDelta, [checksum, second]: TextDelt
       continue;
     }
     const [from, to] = piece;
-    for (let at = findLastAtMost(starts, from); at < first.length && (starts[at] as number) < to; at += 1) {
-      const start = starts[at] as number;
-      appendPiece(pieces, slicePiece(first[at] as DeltaPiece, Math.max(0, from - start), to - start));
+    for (let at = findLastAtMost(starts, from); at < first.length && starts[at]! < to; at += 1) {
+      const start = starts[at]!;
+      appendPiece(pieces, slicePiece(first[at]!, Math.max(0, from - start), to - start));
     }
   }
   return [checksum, pieces];
@@ -176,7 +176,7 @@ function findLastAtMost(numbers: readonly number[], limit: number): number {
   let [low, high] = [0, numbers.length - 1];
   while (low < high) {
     const middle = Math.ceil((low + high) / 2);
-    if ((numbers[middle] as number) <= limit) low = middle;
+    if (numbers[middle]! <= limit) low = middle;
     else high = middle - 1;
   }
   return low;

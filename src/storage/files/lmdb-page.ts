@@ -42,7 +42,7 @@ export function encodeKey(key: Key): Buffer {
 /** FNV-1a, as a signed integer. It reads a key in place, because a page has dozens that no search needs as text. */
 function hashBytes(bytes: Buffer, start: number, end: number): number {
   let hash = 0x811c9dc5 | 0;
-  for (let i = start; i < end; i += 1) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193);
+  for (let i = start; i < end; i += 1) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);
   return hash;
 }
 
@@ -156,7 +156,7 @@ export class Page {
     const length = this.#endOfKey(node) - node;
     const otherLength = this.#endOfKey(otherNode) - otherNode;
     for (let i = NODE_OFFSETS.key; i < length && i < otherLength; i += 1) {
-      const difference = (bytes[node + i] as number) - (bytes[otherNode + i] as number);
+      const difference = bytes[node + i]! - bytes[otherNode + i]!;
       if (difference !== 0) return difference < 0;
     }
     return length < otherLength;
@@ -166,7 +166,7 @@ export class Page {
     const start = node + NODE_OFFSETS.key;
     const length = this.#endOfKey(node) - start;
     for (let i = 0; i < length && i < key.length; i += 1) {
-      const difference = (this.bytes[start + i] as number) - key.charCodeAt(i);
+      const difference = this.bytes[start + i]! - key.charCodeAt(i);
       if (difference !== 0) return difference < 0;
     }
     return length < key.length;
@@ -193,6 +193,6 @@ export class Page {
   }
 
   #readUint16(position: number): number {
-    return (this.bytes[position] as number) | ((this.bytes[position + 1] as number) << 8);
+    return this.bytes[position]! | (this.bytes[position + 1]! << 8);
   }
 }

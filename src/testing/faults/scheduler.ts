@@ -123,7 +123,7 @@ export class FaultScheduler {
 
   /** Schedules a fault of an earlier run. Call it at time 0. */
   repeat({ fault: name, parameter, atMs, seed }: TimedFault): void {
-    const fault = ALL_FAULTS.find((one) => one.name === name) as Fault;
+    const fault = ALL_FAULTS.find((one) => one.name === name)!;
     const prng = new Prng(seed);
     const inject = () => this.#inject(fault, this.#clusterFor(fault, prng), parameter);
     if (atMs === 0) return this.#begin(fault, inject, null);
@@ -268,7 +268,7 @@ export class FaultScheduler {
     this.#waiting.delete(open);
     const { fault, nodes, index } = open;
     end();
-    this.bands[index] = { ...(this.bands[index] as FaultBand), toMs: this.#options.clock.nowMs };
+    this.bands[index] = { ...this.bands[index]!, toMs: this.#options.clock.nowMs };
     this.#watchClocks();
     this.#tell(fault, `${fault.name}-end`, nodes, '');
   }
@@ -401,8 +401,8 @@ export function turnsOf({ loadMs, intervalMs }: Load, index: number, prng: Prng)
     return timeMs;
   });
   return Array.from({ length: count }, (_, turn) => ({
-    fromMs: endsMs[2 * turn] as number,
-    toMs: 2 * turn + 2 === endsMs.length ? null : (endsMs[2 * turn + 1] as number),
+    fromMs: endsMs[2 * turn]!,
+    toMs: 2 * turn + 2 === endsMs.length ? null : endsMs[2 * turn + 1]!,
   }));
 }
 

@@ -28,10 +28,10 @@ export class Column {
   }
 
   get(position: number): number {
-    return (this.#chunks[position >> CHUNK_BITS] as Numbers)[position & (CHUNK_LENGTH - 1)] as number;
+    return this.#chunks[position >> CHUNK_BITS]![position & (CHUNK_LENGTH - 1)]!;
   }
 
   set(position: number, value: number): void {
-    (this.#chunks[position >> CHUNK_BITS] as Numbers)[position & (CHUNK_LENGTH - 1)] = value;
+    this.#chunks[position >> CHUNK_BITS]![position & (CHUNK_LENGTH - 1)] = value;
   }
 }

@@ -28,7 +28,7 @@ export function checkCounter(events: readonly HistoryEvent[]): CounterResult {
   let acceptable: Range[] = [[sum, sum]];
   for (const { invocation } of those('add', 'info')) acceptable = widened(acceptable, integerOf(invocation));
   const finals = those('final_read', 'ok');
-  const countOf = ({ completion }: Operation) => integerOf(completion as HistoryEvent);
+  const countOf = ({ completion }: Operation) => integerOf(completion!);
   const shown = (read: Operation): Evidence => [read, `final read → ${countOf(read)}`];
   const problems = new Problems();
   const culprits = finals.filter((read) =>

@@ -70,12 +70,12 @@ function sentenceOf(key: Json, core: readonly Step[]): string | null {
   if (latest === undefined) return explainUnwrittenValue(key, last);
   const writes = core.slice(0, -1);
   const isPlain = writes.every(
-    ({ written, returnedAt }, i) => written !== undefined && returnedAt < (core[i + 1] as Step).calledAt,
+    ({ written, returnedAt }, i) => written !== undefined && returnedAt < core[i + 1]!.calledAt,
   );
   if (!isPlain) return null;
   const { f, invocation, completion } = last.operation;
   const { node = 'a node' } = invocation;
-  const written = latest.written as string;
+  const written = latest.written!;
   if (last.need === NEED.absent) {
     const writer = latest.operation.invocation.node ?? 'another node';
     return `${node} said that key ${show(key)} does not exist after ${writer === node ? 'it' : writer} had written it`;
@@ -153,7 +153,7 @@ function describeOrder(order: readonly Step[]): string[] {
   const shown = order.slice(-SHOWN_EFFECTS).map(({ operation }, i, last) => {
     const value = stateAfter(order.slice(0, order.length - last.length + i + 1));
     const isChange = operation.f !== 'read' && operation.outcome !== 'fail';
-    return `  ${describe(operation)}${isChange ? `, now ${show(JSON.parse(value as string))}` : ''}`;
+    return `  ${describe(operation)}${isChange ? `, now ${show(JSON.parse(value!))}` : ''}`;
   });
   const earlier = order.length - shown.length;
   return earlier > 0 ? [`  … ${earlier} earlier`, ...shown] : shown;

@@ -118,7 +118,7 @@ function wrongValues(all: readonly Operation[], observedVersions: ObservedVersio
       ];
     }
     if (observed.agrees) return [];
-    const claim = claimOf(operation) as number;
+    const claim = claimOf(operation)!;
     const last = observedVersions.lastAt(operation, claim);
     const held = last.operation === undefined ? 'the key had not been written' : `the key held ${last.value}`;
     const overwriting = last.operation === undefined ? [] : [last.operation];

@@ -83,7 +83,7 @@ function logsOf(all: readonly Operation[]): Map<string, Log> {
   const logs = new Map<string, Log>();
   const logOf = (key: string): Log => {
     if (!logs.has(key)) logs.set(key, { sends: new Map(), acknowledged: [], polls: [] });
-    return logs.get(key) as Log;
+    return logs.get(key)!;
   };
   for (const operation of all) {
     const { f, key, outcome, invocation, completion } = operation;
@@ -105,7 +105,7 @@ function claimOf(entry: unknown, operation: Operation): Claim {
   if (Array.isArray(entry) && Number.isInteger(entry[0]))
     return { offset: entry[0], message: entry[1], operation };
   const problem = `has ${show(entry)}; it must be [offset, message]`;
-  throw new HistoryError(placeOf(operation.completion as HistoryEvent), 'value', problem);
+  throw new HistoryError(placeOf(operation.completion!), 'value', problem);
 }
 
 function startOf({ invocation }: Operation, key: string): number {
@@ -151,7 +151,7 @@ function checkDelivery({ sends, acknowledged }: Log, polled: readonly Claim[], r
     else if (send.outcome === 'fail') report('G1a', `${title}, although its send failed`, [send], claim);
   }
   let furthest = polled[0];
-  for (const claim of polled) if (claim.offset >= (furthest as Claim).offset) furthest = claim;
+  for (const claim of polled) if (claim.offset >= furthest!.offset) furthest = claim;
   for (const claim of acknowledged) {
     if (seen.has(identity(claim.message))) continue;
     const title = `message ${show(claim.message)} was acknowledged at offset ${claim.offset}, and no poll returned it`;

@@ -168,7 +168,7 @@ function assertLinearization(steps: readonly Step[], order: readonly Step[]): vo
 }
 
 function toKeyResult({ key, steps, result, states }: Register): KeyResult {
-  const { verdict, stopped, order } = result as SearchResult;
+  const { verdict, stopped, order } = result!;
   const counts = { key, verdict, operations: steps.length, states };
   if (verdict === 'ok') return { ...counts, reason: 'a linearization was found' };
   if (verdict === 'illegal') {

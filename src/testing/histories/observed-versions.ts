@@ -136,7 +136,7 @@ export function highestShownBefore(all: readonly Operation[]): ReadonlyMap<Opera
   let highest: Operation | undefined;
   for (const operation of all) {
     for (; next < shown.length; next += 1) {
-      const candidate = shown[next] as Operation;
+      const candidate = shown[next]!;
       if ((candidate.completion?.index ?? 0) > operation.invocation.index) break;
       if ((candidate.completion?.shownIndex ?? 0) > (highest?.completion?.shownIndex ?? -1))
         highest = candidate;

@@ -57,7 +57,7 @@ export function* pairings(events: Iterable<HistoryEvent>, haveKeys: boolean): It
       if (current !== undefined) current.completion = event;
       // After an `info` the operation stays in the map, because its process has ended and must not start another one.
       if (event.type !== 'info') open.delete(event.process);
-      yield current as Pair;
+      yield current!;
     }
   }
 }

@@ -79,7 +79,7 @@ class Scanner {
     this.#break = text.indexOf('\n');
     for (let start = endOf(GAP, text, 0); start < text.length; start = endOf(GAP, text, this.#position)) {
       this.#advance(start);
-      const [first, list, line] = [text[start] as string, this.#list, this.#line];
+      const [first, list, line] = [text[start]!, this.#list, this.#line];
       if (list === 'closed') throw this.#error(start, 'has text after the end of the list of operations');
       if (list === 'possible' && '[('.includes(first)) this.#list = { opener: first, line };
       else if (typeof list === 'object' && first === CLOSERS[list.opener]) this.#list = 'closed';
@@ -108,7 +108,7 @@ class Scanner {
     const levels = [outer];
     let [rewritten, copied, level] = ['', start, outer];
     for (let at = start, end = start; at < text.length; at = end) {
-      const first = text[at] as string;
+      const first = text[at]!;
       end = at + 1;
       if (first <= ' ' || first === ',' || (isJson && first === ':')) continue;
       if (first === '{' || first === '[' || first === '(') {
@@ -121,7 +121,7 @@ class Scanner {
       if (first === '}' || first === ']' || first === ')') {
         this.#close(level === outer ? undefined : level, at);
         levels.pop();
-        level = levels.at(-1) as Level;
+        level = levels.at(-1)!;
       } else if (first === '"') end = endOfString(text, at);
       else {
         end = endOfToken(text, at, isJson);
@@ -146,7 +146,7 @@ class Scanner {
   #close(level: Level | undefined, at: number): void {
     const closer = this.#text[at];
     if (level === undefined) throw this.#error(at, `has a "${closer}" that closes nothing`);
-    const expected = CLOSERS[this.#text[level.at] as string];
+    const expected = CLOSERS[this.#text[level.at]!];
     if (closer !== expected) {
       const opened = `"${this.#text[level.at]}" of line ${this.#lineOf(level.at)}`;
       throw this.#error(at, `has a "${closer}", but the ${opened} needs a "${expected}"`);

@@ -120,7 +120,7 @@ export function initialStep(key: Json, value: Json): Step {
   const write = { process: INITIAL_PROCESS, f: 'write', key };
   const invocation = { ...write, value, type: 'invoke', index: -2, timeMs: 0 } as const;
   const completion = { ...invocation, type: 'ok', index: -1 } as const;
-  return writeStep({ ...write, outcome: 'ok', invocation, completion }) as Step;
+  return writeStep({ ...write, outcome: 'ok', invocation, completion })!;
 }
 
 function readStep(operation: Operation): Step | undefined {
@@ -128,7 +128,7 @@ function readStep(operation: Operation): Step | undefined {
     return step(operation, NEED.absent, '', undefined);
   }
   if (operation.outcome !== 'ok') return undefined;
-  const value = requiredValue(operation.completion as HistoryEvent, 'the value that was read');
+  const value = requiredValue(operation.completion!, 'the value that was read');
   if (value === null) return step(operation, NEED.nullOrAbsent, '', undefined);
   return step(operation, NEED.value, canonicalJson(value), undefined);
 }

@@ -154,7 +154,7 @@ class Search {
       const choice = choices.at(-1);
       if (choice === undefined) return { verdict: 'illegal', states: seen.size, order: this.#best };
       this.#takeBackTo(choice.length);
-      this.#place(choice.moves.pop() as Node);
+      this.#place(choice.moves.pop()!);
     }
   }
 
@@ -209,7 +209,7 @@ class Search {
       .filter(({ step }) => step.written !== undefined && isEnabled(step, this.#state))
       .sort((a, b) => a.step.returnedAt - b.step.returnedAt);
     const isWrite = ({ step }: Node) => step.need === NEED.nothing;
-    const hidden = able.find((node) => isWrite(node) && this.#isUnobserved(node.step.written as string));
+    const hidden = able.find((node) => isWrite(node) && this.#isUnobserved(node.step.written!));
     const moves: Node[] = [];
     for (const node of [...able, ...this.#optionalAmong(open)]) {
       if (isWrite(node) && (isAfterOptional || (hidden ?? node) !== node)) continue;
@@ -226,7 +226,7 @@ class Search {
     if (left.length === 0) return left;
     const next = [...open, ...left];
     return left.filter(({ step }) => {
-      const written = step.written as string;
+      const written = step.written!;
       if (written === this.#state || !isEnabled(step, this.#state)) return false;
       return next.some((other) => observes(other.step, written));
     });
@@ -262,7 +262,7 @@ class Search {
   /** Removes the latest steps, until `length` steps are left. */
   #takeBackTo(length: number): void {
     while (this.#placed.length > length) {
-      const { node, before } = this.#placed.pop() as Placed;
+      const { node, before } = this.#placed.pop()!;
       node.isPlaced = false;
       this.#state = before;
       if (!Number.isFinite(node.step.returnedAt)) continue;

@@ -146,7 +146,7 @@ class SessionsChecker {
     const predecessors = this.#predecessors.get(operation);
     if (predecessors === undefined) return;
     this.#predecessors.delete(operation);
-    const session = this.#session(operation.invocation.session as string);
+    const session = this.#session(operation.invocation.session!);
     const observed = this.#observedVersions.of(operation);
     if (this.#observedVersions.isObservation(operation)) {
       this.#checkRead('read-your-writes', operation, observed, predecessors.write, predecessors.wroteKey);
@@ -219,7 +219,7 @@ class SessionsChecker {
   #report(guarantee: Guarantee, first: Operation, second: Operation, problem: string): void {
     this.#broken[guarantee] += 1;
     if (this.#violations.length >= this.#maxViolations) return;
-    const session = second.invocation.session as string;
+    const session = second.invocation.session!;
     const text = [
       `${sessionOf(second)} violates ${guarantee}:`,
       `  key ${show(first.key)}: ${describe(first)}`,

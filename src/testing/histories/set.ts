@@ -105,5 +105,5 @@ function lossOf({ add, lastPresent }: Element, absent: Operation, noun: string):
 }
 
 function endOf({ completion }: Operation): HistoryEvent {
-  return completion as HistoryEvent;
+  return completion!;
 }

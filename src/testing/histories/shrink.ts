@@ -58,7 +58,7 @@ function earliestIllegalPrefix(steps: readonly Step[], checker: Checker): readon
   let high = returns.length - 1;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (checker.isIllegal(cutAfter(steps, returns[middle] as number))) high = middle;
+    if (checker.isIllegal(cutAfter(steps, returns[middle]!))) high = middle;
     else low = middle + 1;
   }
   const prefix = cutAfter(steps, returns[high] ?? Number.POSITIVE_INFINITY);
@@ -96,7 +96,7 @@ function withoutRun(steps: readonly Step[], start: number, size: number): readon
   for (const step of run) {
     if (step.written === undefined) continue;
     const without = rest.filter((other) => other !== step);
-    if (!without.some((other) => observes(other, step.written as string))) rest = without;
+    if (!without.some((other) => observes(other, step.written!))) rest = without;
   }
   return rest;
 }

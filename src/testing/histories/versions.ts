@@ -40,8 +40,8 @@ export class KeyVersions {
   constructor(versions: readonly Version[]) {
     this.#placed = versions.filter(({ placeKnown }) => placeKnown).sort((a, b) => a.low - b.low);
     for (const version of versions) {
-      const same = this.#byValue.get(version.value as string);
-      if (same === undefined) this.#byValue.set(version.value as string, [version]);
+      const same = this.#byValue.get(version.value!);
+      if (same === undefined) this.#byValue.set(version.value!, [version]);
       else same.push(version);
     }
   }
@@ -51,7 +51,7 @@ export class KeyVersions {
     let [low, high] = [0, this.#placed.length];
     while (low < high) {
       const middle = (low + high) >> 1;
-      if ((this.#placed[middle] as Version).low <= index) low = middle + 1;
+      if (this.#placed[middle]!.low <= index) low = middle + 1;
       else high = middle;
     }
     return this.#placed[low - 1] ?? ABSENCE;
@@ -76,7 +76,7 @@ export class KeyVersions {
     if (seen.length === 0) return undefined;
     return seen.reduce<Bounds>(
       (bounds, { low, high }) => ({ low: Math.min(bounds.low, low), high: Math.max(bounds.high, high) }),
-      seen[0] as Version,
+      seen[0]!,
     );
   }
 

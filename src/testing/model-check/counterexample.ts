@@ -102,7 +102,7 @@ function ownText(type: string, state: unknown): string | null {
   const owner = nodes.find(
     ({ transitions, invoke }) => transitions.has(type) || invoke.some(({ id }) => type.endsWith(`.${id}`)),
   );
-  return drawnText(owner ?? (nodes[0] as AnyStateNode), type);
+  return drawnText(owner ?? nodes[0]!, type);
 }
 
 /** The source of a model in a test. */

@@ -77,7 +77,7 @@ function nameOf(text: string): string {
   if (renamed === null) return text;
   const name = renamed.get(text);
   if (name !== undefined) return name;
-  const hidden = text.split(/[^A-Za-z0-9_]+/).find((word) => (renamed as Names).has(word));
+  const hidden = text.split(/[^A-Za-z0-9_]+/).find((word) => renamed!.has(word));
   if (hidden === undefined) return text;
   throw new UsageError(
     `"${text}" contains the name "${hidden}" of a symmetric actor`,
@@ -94,8 +94,8 @@ function fold(value: unknown): void {
       } else {
         NUMBER[0] = value;
         mix(2);
-        mix(WORDS[0] as number);
-        mix(WORDS[1] as number);
+        mix(WORDS[0]!);
+        mix(WORDS[1]!);
       }
       return;
     case 'string':

@@ -29,11 +29,11 @@ class Interner<T> {
     }
     const { hashes } = this;
     digest(data, null, hashes, index);
-    const known = this.#ids.get(hashes[index] as number, hashes[index + 1] as number);
+    const known = this.#ids.get(hashes[index]!, hashes[index + 1]!);
     if (known >= 0) return known;
     for (const [i, names] of this.#symmetries.entries())
       if (i > 0) digest(data, names, hashes, index + 2 * i);
-    this.#ids.add(hashes[index] as number, hashes[index + 1] as number, id);
+    this.#ids.add(hashes[index]!, hashes[index + 1]!, id);
     this.values.push(value);
     return id;
   }
@@ -119,7 +119,7 @@ export class Effects<L, E, S> {
   /** What an event leads to: nothing if it cannot happen now, several effects if chance decides. */
   of(actor: number, local: number, event: number): readonly Effect[] {
     const known = this.#effectsOf.get(local, event);
-    if (known >= 0) return this.#effects[known] as readonly Effect[];
+    if (known >= 0) return this.#effects[known]!;
     const effects = this.#compute(actor, local, event);
     this.#effectsOf.add(local, event, this.#effects.length);
     this.#effects.push(effects);
@@ -127,11 +127,11 @@ export class Effects<L, E, S> {
   }
 
   #compute(actor: number, local: number, event: number): readonly Effect[] {
-    const name = this.#model.actors[actor] as string;
+    const name = this.#model.actors[actor]!;
     let outcomes: readonly Outcome<L, E>[];
     try {
-      const { event: content } = this.events.values[event] as Sent<E>;
-      outcomes = this.#model.step(name, this.locals.values[local] as L, content);
+      const { event: content } = this.events.values[event]!;
+      outcomes = this.#model.step(name, this.locals.values[local]!, content);
     } catch (error) {
       if (!(error instanceof Error) || isUsageError(error)) throw error;
       return [{ local, sent: [], note: 0, error }];
@@ -165,10 +165,10 @@ export class Effects<L, E, S> {
   }
 
   #classify(local: number, event: number): number {
-    const { event: content } = this.events.values[event] as Sent<E>;
-    if (this.#model.isDead?.(this.locals.values[local] as L, content) === true) return DEAD;
+    const { event: content } = this.events.values[event]!;
+    if (this.#model.isDead?.(this.locals.values[local]!, content) === true) return DEAD;
     if (!this.kept[event]) return WAITS;
-    const effects = this.of(this.receivers[event] as number, local, event);
+    const effects = this.of(this.receivers[event]!, local, event);
     const settled = effects.filter((effect) => isSettled(effect, local));
     if (settled.some(({ sent }) => sent.length > 0)) return RESPONDS;
     if (settled.length < effects.length) return WAITS;
@@ -180,8 +180,8 @@ export class Effects<L, E, S> {
     if (this.#model.remainder === undefined) return event;
     const known = this.#remainders.get(local, event);
     if (known >= 0) return known + NOTHING_LEFT;
-    const { to, event: content } = this.events.values[event] as Sent<E>;
-    const rest = this.#model.remainder(this.locals.values[local] as L, content);
+    const { to, event: content } = this.events.values[event]!;
+    const rest = this.#model.remainder(this.locals.values[local]!, content);
     const id = rest === null ? NOTHING_LEFT : this.#eventId({ to, event: rest });
     this.#remainders.add(local, event, id - NOTHING_LEFT);
     return id;
@@ -192,17 +192,17 @@ export class Effects<L, E, S> {
     const by = note * MAX_ACTORS + actor;
     const known = this.#recorded.get(shared, by);
     if (known >= 0) return known;
-    const name = this.#model.actors[actor] as string;
-    const value = this.#model.record(this.shared.values[shared] as S, name, this.#notes.values[note]);
+    const name = this.#model.actors[actor]!;
+    const value = this.#model.record(this.shared.values[shared]!, name, this.#notes.values[note]);
     const id = this.shared.idOf(value, value);
     this.#recorded.add(shared, by, id);
     return id;
   }
 
   timeoutsOf(actor: number, local: number): readonly number[] {
-    const to = this.#model.actors[actor] as string;
+    const to = this.#model.actors[actor]!;
     this.#timeouts[local] ??= this.#model
-      .timeouts(to, this.locals.values[local] as L)
+      .timeouts(to, this.locals.values[local]!)
       .map((event) => this.#eventId({ to, event }));
     return this.#timeouts[local] as readonly number[];
   }
@@ -211,7 +211,7 @@ export class Effects<L, E, S> {
     const known = this.#externalEvents[shared];
     if (known !== undefined) return known;
     const found = this.#model
-      .externalEvents(this.shared.values[shared] as S)
+      .externalEvents(this.shared.values[shared]!)
       .map(({ to, event, shared: after, isCertain = false }) => ({
         event: this.#eventId({ to, event }),
         shared: this.shared.idOf(after, after),

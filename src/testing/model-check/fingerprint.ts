@@ -14,13 +14,13 @@ export class Fingerprint {
   add(hashes: Int32Array, id: number): void {
     const { words } = this;
     const from = id * words.length;
-    for (let i = 0; i < words.length; i += 1) words[i] = (words[i] as number) + (hashes[from + i] as number);
+    for (let i = 0; i < words.length; i += 1) words[i] = words[i]! + hashes[from + i]!;
   }
 
   subtract(hashes: Int32Array, id: number): void {
     const { words } = this;
     const from = id * words.length;
-    for (let i = 0; i < words.length; i += 1) words[i] = (words[i] as number) - (hashes[from + i] as number);
+    for (let i = 0; i < words.length; i += 1) words[i] = words[i]! - hashes[from + i]!;
   }
 
   /** Replaces a part by another one. */
@@ -38,9 +38,8 @@ export class Fingerprint {
     const { words } = this;
     let least = 0;
     for (let i = 2; i < words.length; i += 2) {
-      const [one, other] = [words[i] as number, words[least] as number];
-      if (one < other || (one === other && (words[i + 1] as number) < (words[least + 1] as number)))
-        least = i;
+      const [one, other] = [words[i]!, words[least]!];
+      if (one < other || (one === other && words[i + 1]! < words[least + 1]!)) least = i;
     }
     return least / 2;
   }

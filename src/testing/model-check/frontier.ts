@@ -48,8 +48,8 @@ export class Origins {
       this.#steps.push(new Uint16Array(ORIGINS_PER_BLOCK));
     }
     const last = this.#before.length - 1;
-    (this.#before[last] as Uint32Array)[index] = before;
-    (this.#steps[last] as Uint16Array)[index] = step;
+    this.#before[last]![index] = before;
+    this.#steps[last]![index] = step;
     this.#size += 1;
   }
 
@@ -58,8 +58,8 @@ export class Origins {
     const steps: number[] = [];
     for (let at = state; at > 0; ) {
       const part = Math.floor(at / ORIGINS_PER_BLOCK);
-      steps.push((this.#steps[part] as Uint16Array)[at % ORIGINS_PER_BLOCK] as number);
-      at = (this.#before[part] as Uint32Array)[at % ORIGINS_PER_BLOCK] as number;
+      steps.push(this.#steps[part]![at % ORIGINS_PER_BLOCK]!);
+      at = this.#before[part]![at % ORIGINS_PER_BLOCK]!;
     }
     return steps.reverse();
   }

@@ -1,6 +1,6 @@
 import { least, min } from 'd3-array';
 import { Effects } from './effects.ts';
-import type { Model, Property, Sent, World } from './model.ts';
+import type { Model, Property, World } from './model.ts';
 import type { TraceStep, Violation } from './result.ts';
 
 /**
@@ -65,7 +65,7 @@ class Graph<L, E, S> {
     let explored = 0;
     while (explored < this.#nodes.length && explored < maxStates) {
       if (explored % ASK_EVERY === ASK_EVERY - 1 && isCutOff()) break;
-      const node = this.#nodes[explored] as Node;
+      const node = this.#nodes[explored]!;
       node.edges = this.#edgesOf(explored, node.state);
       explored += 1;
     }
@@ -101,14 +101,14 @@ class Graph<L, E, S> {
    * it gets a response would have endless states.
    */
   #isMerged(message: number): boolean {
-    return this.#isRepeatable((this.#effects.events.values[message] as Sent<E>).event);
+    return this.#isRepeatable(this.#effects.events.values[message]!.event);
   }
 
   #edgesOf(from: number, { locals, shared, messages }: State): readonly Edge[] {
     const edges: Edge[] = [];
     const take = (event: number, after: number, left: readonly number[], isFair: boolean) => {
-      const actor = this.#effects.receivers[event] as number;
-      for (const { local, sent, note, error } of this.#effects.of(actor, locals[actor] as number, event)) {
+      const actor = this.#effects.receivers[event]!;
+      for (const { local, sent, note, error } of this.#effects.of(actor, locals[actor]!, event)) {
         if (error !== null) continue;
         const next = {
           locals: locals.map((one, i) => (i === actor ? local : one)),
@@ -136,12 +136,9 @@ class Graph<L, E, S> {
     let always: ReadonlySet<number> | null = null;
     const taken = new Set<number>();
     for (const id of component) {
-      const { edges } = this.#nodes[id] as Node;
+      const { edges } = this.#nodes[id]!;
       const fair = new Set(edges.filter(({ isFair }) => isFair).map(({ event }) => event));
-      always =
-        always === null
-          ? fair
-          : new Set([...fair].filter((event) => (always as ReadonlySet<number>).has(event)));
+      always = always === null ? fair : new Set([...fair].filter((event) => always!.has(event)));
       for (const { event, to } of edges) if (inside.has(to)) taken.add(event);
     }
     return [...(always ?? [])].every((event) => taken.has(event));
@@ -159,7 +156,7 @@ class Graph<L, E, S> {
       if (order[root] !== -1) continue;
       const path = [{ id: root, edge: 0 }];
       while (path.length > 0) {
-        const top = path[path.length - 1] as { id: number; edge: number };
+        const top = path[path.length - 1]!;
         const { id } = top;
         if (top.edge === 0) {
           order[id] = low[id] = count;
@@ -167,17 +164,17 @@ class Graph<L, E, S> {
           open.push(id);
           isOpen[id] = 1;
         }
-        const { to } = (this.#nodes[id] as Node).edges[top.edge] ?? { to: null };
+        const { to } = this.#nodes[id]!.edges[top.edge] ?? { to: null };
         top.edge += 1;
         if (to !== null) {
           if (to < 0) continue;
           if (order[to] === -1) path.push({ id: to, edge: 0 });
-          else if (isOpen[to] === 1) low[id] = Math.min(low[id] as number, order[to] as number);
+          else if (isOpen[to] === 1) low[id] = Math.min(low[id]!, order[to]!);
           continue;
         }
         path.pop();
         const parent = path[path.length - 1];
-        if (parent !== undefined) low[parent.id] = Math.min(low[parent.id] as number, low[id] as number);
+        if (parent !== undefined) low[parent.id] = Math.min(low[parent.id]!, low[id]!);
         if (low[id] !== order[id]) continue;
         const component = open.splice(open.lastIndexOf(id));
         for (const one of component) isOpen[one] = 0;
@@ -188,15 +185,15 @@ class Graph<L, E, S> {
   }
 
   #describe(component: readonly number[]): LivenessResult<L, S, E>['violation'] {
-    const entry = min(component) as number;
+    const entry = min(component)!;
     const trace: TraceStep<L, S, E>[] = [];
-    for (let id = entry; id > 0; id = (this.#nodes[id] as Node).before) {
-      const { by, state } = this.#nodes[id] as Node;
+    for (let id = entry; id > 0; id = this.#nodes[id]!.before) {
+      const { by, state } = this.#nodes[id]!;
       trace.push(this.#stepOf(by, state));
     }
     return {
       property: this.#property.name,
-      start: this.#worldOf((this.#nodes[0] as Node).state),
+      start: this.#worldOf(this.#nodes[0]!.state),
       trace: trace.reverse(),
       cycle: this.#cycleFrom(entry, new Set(component)),
     };
@@ -206,10 +203,9 @@ class Graph<L, E, S> {
   #cycleFrom(entry: number, inside: ReadonlySet<number>): readonly TraceStep<L, S, E>[] {
     const reached = new Map<number, readonly Edge[]>([[entry, []]]);
     for (const [id, path] of reached) {
-      for (const edge of (this.#nodes[id] as Node).edges) {
+      for (const edge of this.#nodes[id]!.edges) {
         const way = [...path, edge];
-        if (edge.to === entry)
-          return way.map(({ event, to }) => this.#stepOf(event, (this.#nodes[to] as Node).state));
+        if (edge.to === entry) return way.map(({ event, to }) => this.#stepOf(event, this.#nodes[to]!.state));
         if (inside.has(edge.to) && !reached.has(edge.to)) reached.set(edge.to, way);
       }
     }
@@ -217,17 +213,17 @@ class Graph<L, E, S> {
   }
 
   #stepOf(event: number, state: State): TraceStep<L, S, E> {
-    const { to, event: content } = this.#effects.events.values[event] as Sent<E>;
+    const { to, event: content } = this.#effects.events.values[event]!;
     return { actor: to, event: content, cause: 'message', world: this.#worldOf(state) };
   }
 
   #worldOf({ locals, shared, messages }: State): World<L, S, E> {
     return {
       actors: Object.fromEntries(
-        this.#model.actors.map((name, i) => [name, this.#effects.locals.values[locals[i] as number] as L]),
+        this.#model.actors.map((name, i) => [name, this.#effects.locals.values[locals[i]!]!]),
       ),
-      shared: this.#effects.shared.values[shared] as S,
-      messages: messages.map((id) => this.#effects.events.values[id] as Sent<E>),
+      shared: this.#effects.shared.values[shared]!,
+      messages: messages.map((id) => this.#effects.events.values[id]!),
     };
   }
 }

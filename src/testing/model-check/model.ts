@@ -112,7 +112,7 @@ export function symmetries(groups: readonly (readonly string[])[]): readonly Nam
   for (const group of groups) {
     all = all.flatMap((names) =>
       permutations(group).map(
-        (order) => new Map([...names, ...group.map((name, i) => [name, order[i] as string] as const)]),
+        (order) => new Map([...names, ...group.map((name, i) => [name, order[i]!] as const)]),
       ),
     );
   }

@@ -1,5 +1,5 @@
 import type { Effects } from './effects.ts';
-import type { Model, Property, Sent, World } from './model.ts';
+import type { Model, Property, World } from './model.ts';
 import type { Found } from './result.ts';
 import type { StateRecord } from './state-record.ts';
 import { PairMap } from './tables.ts';
@@ -54,12 +54,12 @@ export class PropertyChecker<L, E, S> {
     if (this.#readsMessages) return true;
     const { shared, locals } = this.#effects;
     const sharedRow = record.sharedState * shared.width;
-    let a = shared.hashes[sharedRow] as number;
-    let b = shared.hashes[sharedRow + 1] as number;
+    let a = shared.hashes[sharedRow]!;
+    let b = shared.hashes[sharedRow + 1]!;
     for (let actor = 0; actor < record.actorCount; actor += 1) {
       const row = record.actorState(actor) * locals.width;
-      a = (a + (locals.hashes[row] as number)) | 0;
-      b = (b + (locals.hashes[row + 1] as number)) | 0;
+      a = (a + locals.hashes[row]!) | 0;
+      b = (b + locals.hashes[row + 1]!) | 0;
     }
     if (this.#seen.get(a, b) >= 0) return false;
     this.#seen.add(a, b, 0);
@@ -71,15 +71,15 @@ export class PropertyChecker<L, E, S> {
     const ids = record.copyMessages();
     const actors: { [name: string]: L } = {};
     for (const [index, name] of this.#names.entries()) {
-      actors[name] = locals.values[record.actorState(index)] as L;
+      actors[name] = locals.values[record.actorState(index)]!;
     }
     const read = () => {
       this.#readsMessages = true;
-      return Array.from(ids, (id) => events.values[id] as Sent<E>);
+      return Array.from(ids, (id) => events.values[id]!);
     };
     return {
       actors,
-      shared: shared.values[record.sharedState] as S,
+      shared: shared.values[record.sharedState]!,
       get messages() {
         return read();
       },

@@ -55,7 +55,7 @@ function statesAfter<L, E, S>(
   actor: string,
   event: unknown,
 ): State<L, E, S>[] {
-  const local = state.actors[actor] as L;
+  const local = state.actors[actor]!;
   const isIt = (one: Sent<E>) => one.to === actor && isSame(one.event, event);
   const take = (found: E, from: State<L, E, S>, messages = from.messages) =>
     model.step(actor, local, found).map((outcome) => withOutcome(model, from, actor, outcome, messages));

@@ -20,7 +20,7 @@ export function findDecisive<S extends FinishedSearch>(searches: readonly S[]): 
     searches.find(({ result }) => result.violation !== null) ??
     searches.find(({ result }) => result.verdict === 'violated') ??
     searches.find(({ result }) => result.verdict === 'unknown') ??
-    (searches[0] as S)
+    searches[0]!
   );
 }
 

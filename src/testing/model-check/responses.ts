@@ -28,8 +28,8 @@ export class Responder {
   /** Adds messages to a record, without copies of those that stay in flight. */
   send(record: StateRecord, sent: readonly number[]): void {
     for (let i = 0; i < sent.length; i += 1) {
-      const message = sent[i] as number;
-      const receiver = this.#effects.receivers[message] as number;
+      const message = sent[i]!;
+      const receiver = this.#effects.receivers[message]!;
       if (this.#effects.outcomeOf(record.actorState(receiver), message) === DEAD) continue;
       if (!this.#effects.kept[message] || !record.hasMessage(message)) record.addMessage(message);
     }
@@ -50,7 +50,7 @@ export class Responder {
     for (let k = changedActor < 0 ? this.firstNewMessage : 0; k < record.messageCount; k += 1) {
       const message = record.message(k);
       if (message === NOTHING_LEFT) continue;
-      const receiver = this.#effects.receivers[message] as number;
+      const receiver = this.#effects.receivers[message]!;
       const isNew = k >= this.firstNewMessage;
       if ((!isNew && receiver !== changedActor) || !this.#effects.kept[message]) continue;
       const local = record.actorState(receiver);

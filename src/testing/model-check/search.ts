@@ -2,7 +2,7 @@ import { isMemoryNearlyFull, residentBytes } from '../../host/memory.ts';
 import { DEAD, type Effect, Effects, IDLE, isSettled, RESPONDS, WAITS } from './effects.ts';
 import { Fingerprint } from './fingerprint.ts';
 import { Frontier, Origins } from './frontier.ts';
-import type { Model, Sent } from './model.ts';
+import type { Model } from './model.ts';
 import { PropertyChecker } from './property-checker.ts';
 import { type ImmediateResponse, MAX_RESPONSES, Responder } from './responses.ts';
 import type { Found, Progress, SearchOptions, TraceStep, Violation } from './result.ts';
@@ -154,21 +154,21 @@ export class Search<L, E, S> {
     const { sharedState: shared, symmetry } = record;
     // For a trace, every step may be the one that is wanted.
     const notes = this.#wanted >= 0 ? ALL_AWAKE : this.#visited.notesOf(this.#sums.words, symmetry);
-    const places = this.#places[symmetry] as readonly number[];
+    const places = this.#places[symmetry]!;
     const isTouched = (notes & TOUCHED) !== 0;
     let code = 0;
     for (let k = 0; k < record.messageCount; k += 1) {
       const event = record.message(k);
-      const actor = this.#effects.receivers[event] as number;
-      const sleeps = ((notes >>> (places[actor] as number)) & 1) === 0;
+      const actor = this.#effects.receivers[event]!;
+      const sleeps = ((notes >>> places[actor]!) & 1) === 0;
       const local = record.actorState(actor);
-      const isKept = this.#effects.kept[event] as boolean;
+      const isKept = this.#effects.kept[event]!;
       // The responses to a message that changes nothing are in flight already: see `Responder.settle`.
       const isIdle = isKept ? this.#effects.outcomeOf(local, event) === IDLE : record.hasMessage(event, k);
       if (!isIdle && !(sleeps && !isTouched)) {
         const effects = this.#effects.of(actor, local, event);
         for (let i = 0; i < effects.length; i += 1) {
-          const effect = effects[i] as Effect;
+          const effect = effects[i]!;
           const isWanted = !(isKept && isSettled(effect, local)) && (!sleeps || effect.note !== 0);
           if (isWanted) this.#take(effect, actor, event, shared, k, code + i);
         }
@@ -177,7 +177,7 @@ export class Search<L, E, S> {
     }
     for (let actor = 0; actor < record.actorCount; actor += 1) {
       const local = record.actorState(actor);
-      const sleeps = ((notes >>> (places[actor] as number)) & 1) === 0;
+      const sleeps = ((notes >>> places[actor]!) & 1) === 0;
       for (const event of this.#effects.timeoutsOf(actor, local)) {
         if (!(sleeps && !isTouched)) {
           this.#takeAll(this.#effects.of(actor, local, event), actor, event, shared, TIMEOUT, sleeps, code);
@@ -186,8 +186,8 @@ export class Search<L, E, S> {
       }
     }
     for (const { event, shared: after } of this.#effects.externalEventsOf(shared)) {
-      const actor = this.#effects.receivers[event] as number;
-      if (isTouched || ((notes >>> (places[actor] as number)) & 1) === 1) {
+      const actor = this.#effects.receivers[event]!;
+      if (isTouched || ((notes >>> places[actor]!) & 1) === 1) {
         const effects = this.#effects.of(actor, record.actorState(actor), event);
         this.#takeAll(effects, actor, event, after, EXTERNAL, false, code);
       }
@@ -206,7 +206,7 @@ export class Search<L, E, S> {
     code: number,
   ): void {
     for (let i = 0; i < effects.length; i += 1) {
-      const effect = effects[i] as Effect;
+      const effect = effects[i]!;
       if (!sleeps || effect.note !== 0) this.#take(effect, actor, event, shared, cause, code + i);
     }
   }
@@ -258,7 +258,7 @@ export class Search<L, E, S> {
     for (let k = responder.firstNewMessage; k < successor.messageCount; k += 1) {
       const message = successor.message(k);
       sums.add(this.#effects.events.hashes, message);
-      receivers |= 1 << (this.#effects.receivers[message] as number);
+      receivers |= 1 << this.#effects.receivers[message]!;
     }
     // The steps of earlier actors were possible before this one, and lead to the same state in the other order. Not so if one of
     // them has just got a message.
@@ -272,7 +272,7 @@ export class Search<L, E, S> {
     }
     // If several steps lead to a state, an actor sleeps in it only if it may sleep after all of them.
     const isTouched = cause === EXTERNAL || note !== 0;
-    const notes = notesAfter(asleep, this.#places[symmetry] as readonly number[], isTouched, this.#depth + 1);
+    const notes = notesAfter(asleep, this.#places[symmetry]!, isTouched, this.#depth + 1);
     if (!this.#visited.visit(sums.words, symmetry, notes)) return;
     this.#next.keep(successor.length);
     this.#origins.add(this.#expanded, code);
@@ -291,8 +291,8 @@ export class Search<L, E, S> {
     for (const code of steps) {
       this.#wanted = code;
       this.#expand(record);
-      taken.push(this.#repeated as Taken);
-      record = (this.#repeated as Taken).record;
+      taken.push(this.#repeated!);
+      record = this.#repeated!.record;
     }
     return {
       property: taken.at(-1)?.error ?? this.#checker.firstBroken(record),
@@ -347,7 +347,7 @@ function traceOf<L, E, S>(
   for (const { event, sent, rest, cause, record } of steps.reverse()) {
     if (sent !== null && !sent.some((id) => needed.has(id))) continue;
     needed.add(event).add(rest);
-    const { to, event: content } = effects.events.values[event] as Sent<E>;
+    const { to, event: content } = effects.events.values[event]!;
     const kind = cause === TIMEOUT ? 'timeout' : cause === EXTERNAL ? 'outside' : 'message';
     trace.push({ actor: to, event: content, cause: kind, world: checker.worldOf(record) });
   }

@@ -29,7 +29,7 @@ export class StateRecord {
   /** Moves the view to a record that `finish` has completed. */
   open(block: Int32Array, offset = 0): this {
     this.begin(block, offset);
-    this.messageCount = (block[offset] as number) & MAX_MESSAGES;
+    this.messageCount = block[offset]! & MAX_MESSAGES;
     return this;
   }
 
@@ -57,11 +57,11 @@ export class StateRecord {
 
   /** The index of the symmetry that gives the least fingerprint. */
   get symmetry(): number {
-    return (this.#block[this.#headerOffset] as number) >>> MESSAGE_COUNT_BITS;
+    return this.#block[this.#headerOffset]! >>> MESSAGE_COUNT_BITS;
   }
 
   get sharedState(): number {
-    return this.#block[this.#messagesOffset - 1] as number;
+    return this.#block[this.#messagesOffset - 1]!;
   }
 
   set sharedState(id: number) {
@@ -69,7 +69,7 @@ export class StateRecord {
   }
 
   actorState(actor: number): number {
-    return this.#block[this.#headerOffset + 1 + actor] as number;
+    return this.#block[this.#headerOffset + 1 + actor]!;
   }
 
   setActorState(actor: number, id: number): void {
@@ -77,7 +77,7 @@ export class StateRecord {
   }
 
   message(index: number): number {
-    return this.#block[this.#messagesOffset + index] as number;
+    return this.#block[this.#messagesOffset + index]!;
   }
 
   setMessage(index: number, id: number): void {

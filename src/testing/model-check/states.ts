@@ -24,8 +24,7 @@ export function notesAfter(
   depth: number,
 ): number {
   let notes = (isTouched ? TOUCHED : 0) | (depth % 2 === 0 ? 0 : ODD);
-  for (let i = 0; i < places.length; i += 1)
-    if (((asleep >>> i) & 1) === 0) notes |= 1 << (places[i] as number);
+  for (let i = 0; i < places.length; i += 1) if (((asleep >>> i) & 1) === 0) notes |= 1 << places[i]!;
   return notes;
 }
 
@@ -44,7 +43,7 @@ export class States {
    */
   visit(words: Int32Array, symmetry: number, notes: number): boolean {
     const slot = this.#claimSlot(words, symmetry);
-    const known = this.#notes[slot] as number;
+    const known = this.#notes[slot]!;
     // There is a shorter way to a state that was found at an earlier depth.
     if (known === 0 || (known & ODD) === (notes & ODD)) this.#notes[slot] = known | notes;
     if (known !== 0) return false;
@@ -55,13 +54,13 @@ export class States {
 
   /** The notes of a state that was added. */
   notesOf(words: Int32Array, symmetry: number): number {
-    return this.#notes[this.#claimSlot(words, symmetry)] as number;
+    return this.#notes[this.#claimSlot(words, symmetry)]!;
   }
 
   /** Finds the slot of a fingerprint, or writes it into an empty one. */
   #claimSlot(fingerprints: Int32Array, index: number): number {
-    const a = fingerprints[index * 2] as number;
-    const b = fingerprints[index * 2 + 1] as number;
+    const a = fingerprints[index * 2]!;
+    const b = fingerprints[index * 2 + 1]!;
     const mask = this.#notes.length - 1;
     let slot = slotOf(a, b, mask);
     for (; this.#notes[slot] !== 0; slot = (slot + 1) & mask)
@@ -77,6 +76,6 @@ export class States {
     this.#words = new Int32Array(words.length * 2);
     this.#notes = new Uint16Array(notes.length * 2);
     for (let from = 0; from < notes.length; from += 1)
-      if (notes[from] !== 0) this.#notes[this.#claimSlot(words, from)] = notes[from] as number;
+      if (notes[from] !== 0) this.#notes[this.#claimSlot(words, from)] = notes[from]!;
   }
 }

@@ -22,7 +22,7 @@ export class PairMap {
     const slots = this.#slots;
     for (let slot = slotOf(a, b, this.#mask); ; slot = (slot + 1) & this.#mask) {
       const at = slot * 3;
-      const value = slots[at + 2] as number;
+      const value = slots[at + 2]!;
       if (value === 0) return -1;
       if (slots[at] === a && slots[at + 1] === b) return value - 1;
     }
@@ -48,7 +48,7 @@ export class PairMap {
     this.#mask = this.#mask * 2 + 1;
     this.#slots = new Int32Array((this.#mask + 1) * 3);
     for (let at = 0; at < old.length; at += 3) {
-      if (old[at + 2] !== 0) this.#put(old[at] as number, old[at + 1] as number, old[at + 2] as number);
+      if (old[at + 2] !== 0) this.#put(old[at]!, old[at + 1]!, old[at + 2]!);
     }
   }
 }

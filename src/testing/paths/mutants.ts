@@ -60,7 +60,7 @@ function ofTransition<M extends AnyStateMachine>(
     }),
   });
   const removed = mutant('removed', 'removed', () => []);
-  const written = transitionList(stateConfig(configOf(machine), node), event)[index] as TransitionConfig;
+  const written = transitionList(stateConfig(configOf(machine), node), event)[index]!;
   return [
     ...(hidesNothing(machine, named, removed.machine) ? [] : [removed]),
     ...leaves

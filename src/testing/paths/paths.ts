@@ -63,7 +63,7 @@ export function pathsOf<M extends AnyStateMachine>(subject: M | PartialModel<M>)
       const possible = eventsIn(model, state);
       const texts = eventNames(model, state, possible);
       for (const [index, event] of possible.entries()) {
-        const text = texts[index] as string;
+        const text = texts[index]!;
         const here = name === '' ? text : `${name}, ${text}`;
         const next = {
           events: [...events, event],
@@ -198,7 +198,7 @@ export function takeWalk<M extends AnyStateMachine>(
 ): Path<M> {
   const { inputs = [undefined as InputFrom<M>] } = model;
   const [begin = 0, ...rest] = choices;
-  const input = inputs[begin % inputs.length] as InputFrom<M>;
+  const input = inputs[begin % inputs.length]!;
   const happened: EventFromLogic<M>[] = [];
   withPathInErrors(input, happened, () => {
     const { first, step } = driver.start(input);
@@ -274,7 +274,7 @@ function eventNames<M extends AnyStateMachine>(
   // A function may yield thousands of events with much data.
   if (typeof events === 'function') return names;
   return possible.map((event, index) => {
-    const name = names[index] as string;
+    const name = names[index]!;
     return names.indexOf(name) === names.lastIndexOf(name) ? name : `${name} ${dataText(event)}`;
   });
 }

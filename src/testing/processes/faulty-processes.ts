@@ -55,7 +55,7 @@ export class FaultyProcesses {
     this.#members = options.initialMembers;
     this.#nodes = options.processes.map((process) => new ProcessNode(process, this, options));
     const members = () => this.#nodes.filter(({ name }) => this.#members.includes(name));
-    const nodeOf = ({ name }: FaultyNode) => this.#nodes.find((node) => node.name === name) as ProcessNode;
+    const nodeOf = ({ name }: FaultyNode) => this.#nodes.find((node) => node.name === name)!;
     this.target = {
       get nodes() {
         return members();

@@ -235,12 +235,12 @@ export class Network {
 
   #findObstacle(src: string, dest: string): keyof Network['lost'] | null {
     if (this.links.isCut(src, dest)) return 'partition';
-    return this.#reserved.has(dest) ? 'down' : obstacleAt(this.#nodes.get(dest) as NodeProcess);
+    return this.#reserved.has(dest) ? 'down' : obstacleAt(this.#nodes.get(dest)!);
   }
 
   #arrive(transit: Transit, src: string, dest: string): void {
     // The current process of the node: it may have restarted since the message was sent.
-    const node = this.#nodes.get(dest) as NodeProcess;
+    const node = this.#nodes.get(dest)!;
     const obstacle = this.#findObstacle(src, dest);
     if (obstacle !== null || node.hasOutput) this.#deliver(transit, node, obstacle);
     else this.#early.get(dest)?.push(() => this.#deliver(transit, node, null));

@@ -75,7 +75,7 @@ export class ProgressPrinter {
 /** The progress line: throughput, share served and latency of the latest second. */
 export function progressText(samples: readonly Sample[], nowMs: number): string {
   let from = samples.length;
-  while (from > 0 && endOf(samples[from - 1] as Sample) > nowMs - WINDOW_MS) from -= 1;
+  while (from > 0 && endOf(samples[from - 1]!) > nowMs - WINDOW_MS) from -= 1;
   const { total, ok, refused, info, latencyMs } = countsOf(samples.slice(from));
   const served = ok + refused;
   const parts = [

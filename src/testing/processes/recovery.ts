@@ -43,7 +43,7 @@ export async function awaitAgreement(
     return canonicalJson(replies as Json);
   };
   while (!abandoned.aborted) {
-    const replies = await Promise.all(readers.map((reader, i) => repliesOf(reader, nodes[i] as string)));
+    const replies = await Promise.all(readers.map((reader, i) => repliesOf(reader, nodes[i]!)));
     if (replies.every((one) => one !== null && one === replies[0])) return;
     if (nowMs() > untilMs) return onLate(nodes.join(' '), 'did not hold the same data');
     await sleep(RETRY_MS, abandoned);
@@ -129,7 +129,7 @@ export async function awaitService(
   const { clients, nowMs, limitMs, abandoned, onLate } = options;
   const reading = { ...options, limitMs: Math.min(limitMs, FINAL_READS_MS), onLate: () => {} };
   const haveRead = await Promise.all(nodes.map((node) => awaitReplies(reading, node, performer())));
-  const probes = listProbes(clients, nodes[0] as string, haveRead.includes(true));
+  const probes = listProbes(clients, nodes[0]!, haveRead.includes(true));
   const attempts = probeRecovery(probes, nodes, nowMs, limitMs);
   const perform = performer();
   let attempt = attempts.next();

@@ -280,7 +280,7 @@ export function packed(run: RunData): PackedRun {
 
 export function unpacked({ kinds, ...run }: PackedRun): RunData {
   const all = run.operations.map(([kind, beganMs, endedMs, process, lane, key, action]) => {
-    const common = kinds[kind] as PackedRun['kinds'][number];
+    const common = kinds[kind]!;
     return { ...common, beganMs, endedMs, process, lane, key, action };
   });
   return { ...run, operations: all };

@@ -96,7 +96,7 @@ function callOf(operation: Operation, log: MessageLog) {
 /** The messages to these nodes that repeat all plain fields of a request, such as `"message":7`. */
 function carriersOf(request: LoggedMessage, nodes: readonly string[], later: Iterable<LoggedMessage>) {
   const fields = [...request.text.matchAll(/"(\w+)":(-?\d+|"[\w ]*")(?=[,}])/g)]
-    .filter(([, name]) => !['src', 'dest', 'type', 'msg_id'].includes(name as string))
+    .filter(([, name]) => !['src', 'dest', 'type', 'msg_id'].includes(name!))
     .map(([, name, value]) => new RegExp(`"${name}": ?${value}[,}]`));
   const found: LoggedMessage[] = [];
   for (const one of fields.length === 0 ? [] : later) {

@@ -46,7 +46,7 @@ export function levelOf(operations: readonly Ended[], endMs: number, widthMs: nu
   const latencies = Array.from({ length: size }, (): number[] => []);
   for (const { outcome, served, beganMs, endedMs } of operations) {
     const window = Math.min(size - 1, Math.floor(endedMs / widthMs));
-    counts[outcome][window] = (counts[outcome][window] as number) + 1;
+    counts[outcome][window] = counts[outcome][window]! + 1;
     // Hundredths of a millisecond are more precise than any picture.
     if (served) latencies[window]?.push(Math.round((endedMs - beganMs) * 100) / 100);
   }

@@ -176,7 +176,7 @@ export class Clients {
 
   /** @param hasRead whether some node has served all final reads */
   listProbes(hasRead: boolean): Probe[] {
-    return listProbes(this.#drawn, this.#options.nodes[0] as string, hasRead);
+    return listProbes(this.#drawn, this.#options.nodes[0]!, hasRead);
   }
 
   /** Makes a call once. */

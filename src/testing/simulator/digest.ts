@@ -32,14 +32,14 @@ export class Digest {
     // Most numbers are small integers.
     if ((x | 0) === x) return this.#take(x, x ^ NUMBER);
     DOUBLE[0] = x;
-    const [low, high] = [HALVES[0] as number, HALVES[1] as number];
+    const [low, high] = [HALVES[0]!, HALVES[1]!];
     // Each half of the digest takes in both halves of the number.
     this.#take(low ^ Math.imul(high, 0x9e3779b1), high ^ Math.imul(low, 0x85ebca6b) ^ DOUBLES);
   }
 
   text(text: string): void {
     const position = placeOf(text);
-    if (TEXTS[position] === text) return this.#take(FIRST[position] as number, SECOND[position] as number);
+    if (TEXTS[position] === text) return this.#take(FIRST[position]!, SECOND[position]!);
     const { a, b } = wordsOf(text);
     if (text.length <= KNOWN_LENGTH) {
       TEXTS[position] = text;

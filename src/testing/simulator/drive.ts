@@ -37,7 +37,7 @@ export const CHECKED: Records<Uint8Array> = {
   flipped(value, prng) {
     const bit = prng.below(value.length * 8);
     const corrupt = value.slice();
-    corrupt[bit >>> 3] = (corrupt[bit >>> 3] as number) ^ (1 << (bit & 7));
+    corrupt[bit >>> 3] = corrupt[bit >>> 3]! ^ (1 << (bit & 7));
     return corrupt;
   },
 };
@@ -215,7 +215,7 @@ export class SimulatedDrive<V> {
     const keys = [...this.content.keys('', LAST)];
     if (keys.length === 0) return null;
     const key = this.prng.pick(keys);
-    this.content.set(key, this.#records.flipped(this.content.get(key) as V, this.prng));
+    this.content.set(key, this.#records.flipped(this.content.get(key)!, this.prng));
     return key;
   }
 
@@ -247,7 +247,7 @@ export class SimulatedDrive<V> {
   #applySome(batch: readonly Put<V>[]): number {
     const count = this.prng.below(batch.length + 1);
     for (let i = 0; i < count; i += 1) {
-      const put = batch[i] as Put<V>;
+      const put = batch[i]!;
       const [key, value] = put;
       const isTorn = i === count - 1 && value !== null && this.prng.chance(0.5);
       this.#apply(isTorn ? [key, this.#records.torn(value, this.prng)] : put);

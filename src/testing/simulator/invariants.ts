@@ -153,7 +153,7 @@ export class Invariants {
       context,
       (index) =>
         findMembership(slice(log, verified + 1, index)) ??
-        (this.reference.membershipAt(Math.min(index, verified)) as Membership),
+        this.reference.membershipAt(Math.min(index, verified))!,
     );
   }
 
@@ -169,11 +169,11 @@ export class Invariants {
     if (isSoleVoter(membership, name)) this.#led.set(name, [...(this.#led.get(name) ?? []), term]);
     // Entries below the base were committed when they were compacted; that is checked where the base changes.
     for (let index = Math.max(log.base.index, 1); index <= this.committedCount; index += 1) {
-      const committed = this.reference.entryAt(index) as Entry;
+      const committed = this.reference.entryAt(index)!;
       const has = index <= lastIndex(log) && termAt(log, index) === committed.term;
       // A node may know that an entry is committed before the leader of an earlier term learns that its term is over.
       invariant(
-        has || (this.#committedIn[index - 1] as number) > term,
+        has || this.#committedIn[index - 1]! > term,
         'Leader Completeness: a leader has every committed entry',
         () =>
           `${name} leads term ${term} without entry #${index} of term ${committed.term}, which ${this.#firstBy[index - 1]} has applied`,

@@ -91,7 +91,7 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
     const frames = this.#files.get(path) ?? [];
     if (frames.length === 0) return super.flipBit();
     const position = this.prng.below(frames.length);
-    const frame = (frames[position] as Bytes).slice();
+    const frame = frames[position]!.slice();
     // Most of a frame is padding, which is never read.
     const usedBytes = frame.findLastIndex((byte) => byte !== PADDING_BYTE) + 1;
     frame.set(CHECKED.flipped(frame.subarray(0, usedBytes), this.prng));

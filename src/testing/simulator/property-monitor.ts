@@ -75,9 +75,7 @@ export class PropertyMonitor {
    */
   replay(node: string, cause: Cause & { readings: number[] }): void {
     const actor =
-      cause.type === 'start'
-        ? new NodeActor(this.protocol, { isStrict: true })
-        : (this.#nodes.get(node) as NodeActor);
+      cause.type === 'start' ? new NodeActor(this.protocol, { isStrict: true }) : this.#nodes.get(node)!;
     this.#attempt(() => {
       const step = withoutConsole(() => actor.step(cause, () => cause.readings.shift() ?? 0));
       this.observe(node, cause, step, actor);
@@ -118,7 +116,7 @@ export class PropertyMonitor {
     for (const { dest, body } of sent) {
       const position = this.#openCalls.get(`${dest} ${body.in_reply_to}`);
       if (position === undefined) continue;
-      const call = history[position] as ClientCall;
+      const call = history[position]!;
       history[position] = Object.freeze({ ...call, reply: withoutIds(body), end: now() });
       this.#openCalls.delete(`${dest} ${body.in_reply_to}`);
     }
@@ -252,9 +250,7 @@ export class PropertyMonitor {
     if (this.#nodes.size < this.#names.length || this.#hasLeft) return;
     this.#checks += 1;
     if (this.protocol.properties.length === 0 && this.protocol.within === null) return;
-    const snapshots = Object.fromEntries(
-      this.#names.map((id) => [id, (this.#nodes.get(id) as NodeActor).snapshot]),
-    );
+    const snapshots = Object.fromEntries(this.#names.map((id) => [id, this.#nodes.get(id)!.snapshot]));
     const down = Object.freeze(this.#names.filter((id) => this.down.has(id)));
     const calls = this.#history;
     const status = {

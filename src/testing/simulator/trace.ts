@@ -120,7 +120,7 @@ export class Trace {
   get tail(): readonly string[] {
     const first = Math.max(0, this.#count - KEPT_LINES);
     return Array.from({ length: this.#count - first }, (_, i) =>
-      written(this.#kept[(first + i) % KEPT_LINES] as Kept),
+      written(this.#kept[(first + i) % KEPT_LINES]!),
     );
   }
 

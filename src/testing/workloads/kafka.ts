@@ -193,7 +193,7 @@ class KafkaClients implements Clients {
 
   #consumer(name: number | string): Consumer {
     if (!this.#consumers.has(name)) this.#consumers.set(name, { positions: new Map(), uncommitted: null });
-    return this.#consumers.get(name) as Consumer;
+    return this.#consumers.get(name)!;
   }
 }
 

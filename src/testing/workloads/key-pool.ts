@@ -40,6 +40,6 @@ export class KeyPool {
   #draw(): Slot {
     let skipped = 0;
     while (this.#prng.chance(0.5)) skipped += 1;
-    return this.#slots.at(-1 - (skipped % this.#slots.length)) as Slot;
+    return this.#slots.at(-1 - (skipped % this.#slots.length))!;
   }
 }

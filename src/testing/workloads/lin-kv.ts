@@ -131,7 +131,7 @@ export class RegisterClients implements Clients {
 
   /** Client i mostly uses node i. If that is not a member any more, the client still uses it sometimes. */
   protected nodeOf(client: number): string {
-    const own = this.#first[client % this.#first.length] as string;
+    const own = this.#first[client % this.#first.length]!;
     const members = this.options.nodes();
     const strays = this.prng.chance(STRAY_SHARE);
     return members.includes(own) === strays ? this.prng.pick(members) : own;
@@ -154,7 +154,7 @@ export class RegisterClients implements Clients {
   /** The key for the next operation of a client. */
   protected keyOf(client: number): number {
     const index = client % this.#keys.length;
-    let used = this.#keys[index] as { key: number; begun: number; open: number };
+    let used = this.#keys[index]!;
     if (used.begun >= OPERATIONS_PER_KEY || used.open >= OPEN_PER_KEY) {
       used = this.#freshKey();
       this.#keys[index] = used;

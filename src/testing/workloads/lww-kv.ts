@@ -131,7 +131,7 @@ class StoreClients implements Clients {
 
   next(client: number): Call {
     const { prng, nodes, mix = MIX } = this.#options;
-    const own = this.#clients[client] as StoreClient;
+    const own = this.#clients[client]!;
     const key = prng.below(this.#keys);
     const f = draw(mix, own.prng);
     const saw = f === 'read' ? null : recall(own.observations.get(key) ?? [], own.prng);

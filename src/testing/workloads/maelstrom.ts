@@ -61,7 +61,7 @@ export function describeNoSuccess(successes: Successes): string | null {
 /** As in Maelstrom, a client always uses the same node, unless the members change. */
 export function nodeOf(client: number, { nodes }: ClientsOptions): string {
   const members = nodes();
-  return members[client % members.length] as string;
+  return members[client % members.length]!;
 }
 
 /**
@@ -123,7 +123,7 @@ export function toUpdateOperations(request: Request, update: string, field: stri
  */
 export function requireUniqueWrites(writes: readonly (readonly [key: Json, value: Json])[]): void {
   const texts = writes.map(canonicalJson);
-  const repeated = writes.find((_, index) => texts.indexOf(texts[index] as string) < index);
+  const repeated = writes.find((_, index) => texts.indexOf(texts[index]!) < index);
   if (repeated === undefined) return;
   throw new UsageError(
     `"requests" writes the value ${JSON.stringify(repeated[1])} twice`,

@@ -53,7 +53,7 @@ export function* probeRecovery(
       const rounds = attempts / nodes.length;
       const isNewRound = rounds > 0 && Number.isInteger(rounds);
       const pauseMs = isNewRound ? Math.min(PAUSE_MS.first * 2 ** (rounds - 1), PAUSE_MS.most) : 0;
-      const call = probe(nodes[turn % nodes.length] as string);
+      const call = probe(nodes[turn % nodes.length]!);
       if (yield { pauseMs, call }) break;
       if (nowMs() >= deadlineMs && attempts + 1 >= nodes.length) return `served no "${call.request.type}"`;
     }

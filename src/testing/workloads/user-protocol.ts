@@ -270,7 +270,7 @@ function createScriptedClients(protocol: ProtocolDefinition): Clients {
   const findNext = (client: number) => nextRequest(clients[client] ?? [], replies[client] ?? []);
   return {
     next(client) {
-      const { node, request } = findNext(client) as NonNullable<ReturnType<typeof findNext>>;
+      const { node, request } = findNext(client)!;
       return { node, request, operation: { f: request.type } } satisfies Call;
     },
     continues: (client) => findNext(client) !== null,

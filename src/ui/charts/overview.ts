@@ -45,7 +45,7 @@ export function overviewOf(chart: ChartModel): ChartModel {
   function isShown(state: StateModel): boolean {
     return state.type !== 'history' || moves.some(({ to }) => to === state);
   }
-  const root = reduced(all[0] as StateModel);
+  const root = reduced(all[0]!);
   return { ...chart, isOverview: true, root, states: root.children.flatMap(withInner) };
 }
 
@@ -55,7 +55,7 @@ function withoutTransient(root: StateModel): StateModel {
     withInner(root).flatMap((state) => (isTransient(state) ? [[state.id, state.transitions[0]]] : [])),
   );
   function redirected(transition: TransitionModel): TransitionModel {
-    const way = transition.targetIds.length === 1 ? ways.get(transition.targetIds[0] as string) : undefined;
+    const way = transition.targetIds.length === 1 ? ways.get(transition.targetIds[0]!) : undefined;
     return way === undefined ? transition : { ...transition, targets: way.targets, targetIds: way.targetIds };
   }
   function kept(state: StateModel): StateModel {
@@ -93,7 +93,7 @@ function movesOf(
     const first = all.find(({ id }) => id === target.initialId);
     return first === undefined || first === source ? [] : movesOf(all, source, first, transition);
   }
-  const around = all.findLast((state) => isIn(source, state) && isIn(target, state)) as StateModel;
+  const around = all.findLast((state) => isIn(source, state) && isIn(target, state))!;
   return [{ from: childTowards(around, source), to: childTowards(around, target), transition }];
 }
 
@@ -110,7 +110,7 @@ function inwardMoves(source: StateModel, target: StateModel, transition: Transit
 
 /** The child of `outer` that is `inner` or contains it. */
 function childTowards(outer: StateModel, inner: StateModel): StateModel {
-  return outer.children.find((child) => child === inner || isIn(inner, child)) as StateModel;
+  return outer.children.find((child) => child === inner || isIn(inner, child))!;
 }
 
 function isIn(inner: StateModel, outer: StateModel): boolean {

@@ -39,7 +39,7 @@ export async function findNodes(addresses: readonly HttpAddress[]): Promise<Foll
   if (problem instanceof Error && results.every((result) => result instanceof Error)) throw problem;
   // A node that is down has no name yet.
   const names = results.map((result, i) =>
-    result instanceof Error ? new URL((addresses[i] as HttpAddress).url).host : result,
+    result instanceof Error ? new URL(addresses[i]!.url).host : result,
   );
   return {
     header: {
@@ -58,7 +58,7 @@ export async function findNodes(addresses: readonly HttpAddress[]): Promise<Foll
       const startMs = monotonicMs();
       const host = { sink: joinMessages(sink, names), originMs: monotonicOriginMs() };
       const trace = new RunTrace(host, startMs, () => monotonicMs() - startMs);
-      const nodes = addresses.map((address, index) => followNode(trace, address, names[index] as string));
+      const nodes = addresses.map((address, index) => followNode(trace, address, names[index]!));
       await lastValueFrom(merge(...nodes).pipe(takeUntil(aborts(signal))), { defaultValue: null });
     },
   };
@@ -134,7 +134,7 @@ export function joinMessages(sink: TraceSink, nodes: readonly string[]): TraceSi
 
   return (record) => {
     while (early[0] !== undefined && early[0].record.t < record.t - SKEW_MS) {
-      const { record: lone } = early.shift() as (typeof early)[number];
+      const { record: lone } = early.shift()!;
       sink({ ...lone, t: record.t, id: nextId() });
     }
     if (record.kind === 'send') {

@@ -149,7 +149,7 @@ export class StatelySender {
     }
     const endSeq = Math.min(this.#nextSeq + BATCH_RECORDS, ring.nextSeq);
     for (; this.#nextSeq < endSeq; this.#nextSeq += 1) {
-      translator.translate(JSON.parse(ring.line(this.#nextSeq) as string));
+      translator.translate(JSON.parse(ring.line(this.#nextSeq)!));
     }
     const messages = translator.takeMessages();
     await Promise.all(messages.map((message) => new Promise((sent) => socket.send(message, sent))));
@@ -173,7 +173,7 @@ class SkippingTracer extends Tracer {
     if (skipped.size === 0 && !this.#isBehind()) return this.#recordWhole(node, step);
     skipped.delete(step.actor);
     skipped.set(step.actor, { node, step });
-    if (skipped.size > MAX_SKIPPED_ACTORS) skipped.delete(skipped.keys().next().value as string);
+    if (skipped.size > MAX_SKIPPED_ACTORS) skipped.delete(skipped.keys().next().value!);
   }
 
   recordSkipped(): void {

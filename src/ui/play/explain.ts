@@ -79,7 +79,7 @@ class Explainer {
     for (let period = 0; period <= PERIODS; period += 1)
       yield* this.#measure((this.#session.nowMs * period) / PERIODS);
     for (let more = 0; ; more += 1) {
-      const rises = found.curve.slice(1).map((to, at) => this.#rise(found.curve[at] as Point, to));
+      const rises = found.curve.slice(1).map((to, at) => this.#rise(found.curve[at]!, to));
       const heightOf = ({ from, to }: Rise) => to.failed - from.failed;
       const inevitable = rises.findLast(({ from }) => from.failed < FUTURES) ?? null;
       const jump = inevitable && rises.reduce((a, b) => (heightOf(a) > heightOf(b) ? a : b));
@@ -102,7 +102,7 @@ class Explainer {
       for (let end = causes.length; end > 0; end -= size) {
         const start = Math.max(0, end - size);
         const fewer = causes.toSpliced(start, end - start);
-        const failed = yield* this.#failWith(best.options, fewer, Math.floor((causes[start] as Cause).atMs));
+        const failed = yield* this.#failWith(best.options, fewer, Math.floor(causes[start]!.atMs));
         if (failed !== null) [best, causes] = [failed, fewer];
       }
       if (size > 1 || causes.length === before) size = Math.floor(size / 2);

@@ -151,7 +151,7 @@ export class Game {
   /** Plays a scene of a story, or sets up its question. What the reader has changed before is undone. */
   read(story: Story, index: number): void {
     const clips = this.reading?.story === story ? this.reading.clips : clipsOf(story);
-    const { options, fromMs, toMs } = clips[index] as Clip;
+    const { options, fromMs, toMs } = clips[index]!;
     this.reading = { story, clips, index, isSolved: false };
     this.open(options, fromMs);
     this.#pausesMs = toMs;

@@ -146,7 +146,7 @@ function selectHandling(
   const during = steps.filter(({ atMs }) => atMs >= timeMs && atMs <= (completion?.timeMs ?? timeMs));
   const own = during.filter(({ partners }) => partners.includes(client));
   const between = during
-    .slice(during.indexOf(own[0] as ProtocolStep), during.indexOf(own.at(-1) as ProtocolStep))
+    .slice(during.indexOf(own[0]!), during.indexOf(own.at(-1)!))
     .filter((step) => step.node === node && !step.partners.some(isClient));
   return [...own, ...between.slice(-MOST.ofOperation)];
 }

@@ -143,7 +143,7 @@ export class Session {
     const atMs = this.nowMs;
     if (step.before === null)
       this.seen.set(node, { timers: new Map(), change: step, latest: null, commitIndex: 0 });
-    const seen = this.seen.get(node) as Seen;
+    const seen = this.seen.get(node)!;
     const { term, commitIndex } = (step.snapshot as { readonly context: RaftContext }).context;
     seen.commitIndex = commitIndex;
     for (const effect of step.effects as readonly RaftEffect[]) {

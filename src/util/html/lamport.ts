@@ -87,7 +87,7 @@ export function drawLamport({ lanes, entries, formatTime, viewHeight }: Diagram)
     const { entry, isArrival, timeMs } = row;
     const hasTime = 'from' in entry || entry.mark !== undefined;
     const time = hasTime ? text(TIMES_WIDTH - 8, y(index) + 4, formatTime(timeMs), 'tick', 'end') : '';
-    const label = text(right + 6, y(index) + 4, labels[index] as string, isArrival ? 'said later' : 'said');
+    const label = text(right + 6, y(index) + 4, labels[index]!, isArrival ? 'said later' : 'said');
     return element('g', entry.attributes, drawMark(row, index) + time + label);
   });
   const height = y(rows.length);

@@ -88,7 +88,7 @@ function checkpointOf(context: RaftContext, durable: Checkpoint): Checkpoint {
     ({ op }) => op?.type === 'members',
   );
   const membership = change?.op?.type === 'members' ? change.op.membership : durable.membership;
-  return { index, term: termOf(context, index) as number, membership };
+  return { index, term: termOf(context, index)!, membership };
 }
 
 /**

@@ -101,7 +101,7 @@ export const requestReference: Reference<Machine> = (_input, { snapshot }) => {
   return ({ event, after, effects }) => {
     const expected: Answer[] = [];
     const respond = (number: number, outcome: LeaderOutcome, index: number | null) => {
-      const { reader, msgId } = open.get(number) as Submission;
+      const { reader, msgId } = open.get(number)!;
       open.delete(number);
       if (outcome.type === 'read_large') expected.push({ who: `again ${msgId}`, outcome, index: null });
       else expected.push({ who: reader === null ? `client ${msgId}` : `read ${reader}`, outcome, index });

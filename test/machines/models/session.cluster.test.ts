@@ -52,7 +52,7 @@ class Showing {
     this.#cluster.request(client, node, body, (reply) => replies.push(reply));
     this.#cluster.advance(20);
     expect(replies).toHaveLength(1);
-    return replies[0] as Body;
+    return replies[0]!;
   }
 }
 

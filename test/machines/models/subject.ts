@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import type { AnyMachineSnapshot, AnyStateMachine, EventFromLogic } from 'xstate';
+import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import {
   Coverage,
   coverageFaults,
@@ -168,7 +168,7 @@ function silence<M extends AnyStateMachine>(machine: M, { input, events }: Path<
   const run = driverOf(machine).start(input);
   for (const event of events.slice(0, -1)) run.step(event);
   try {
-    run.step(events.at(-1) as EventFromLogic<M>);
+    run.step(events.at(-1)!);
   } catch {
     return null;
   }

@@ -55,7 +55,7 @@ function grow(changes: readonly Change[]): readonly Lived[] {
 const histories = fc.array(change, { maxLength: 12 }).map(grow);
 
 function latest(history: readonly Lived[]): Lived {
-  return history.at(-1) as Lived;
+  return history.at(-1)!;
 }
 
 describe('a log', () => {

@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ChangeMembersOperation } from '../../../machines/operations.ts';
-import type { Progress } from '../../../machines/raft/context.ts';
 import type { TimerName } from '../../../machines/raft/events.ts';
 import { lastIndex, termAt } from '../../../machines/raft/log.ts';
 import { isQuorum } from '../../../machines/raft/membership.ts';
@@ -25,7 +24,7 @@ const TIMERS: readonly TimerName[] = ['election', 'heartbeat', 'batch', 'quorum'
 /** Returns what a leader could still do if it checked everything again. */
 function overlooked({ id, context }: RaftChart): string[] {
   const { log, term, commitIndex, ownLog, membership, progress, reads } = context;
-  const known = (node: string) => progress[node] as Progress;
+  const known = (node: string) => progress[node]!;
   const left: string[] = [];
   for (let index = commitIndex + 1; index <= lastIndex(log); index += 1) {
     const has = (node: string) => (node === id ? ownLog.durableIndex : known(node).match) >= index;

@@ -89,7 +89,7 @@ class Run {
     reference.commit();
     expect(this.chart.context.commitIndex).toBe(reference.commitIndex);
     for (const { to, message } of sent(allEffects, 'append.request')) {
-      const follower = reference.followers.get(to) as Follower;
+      const follower = reference.followers.get(to)!;
       if (message.readmits !== undefined)
         expect(reference.counts(follower), `${to} is readmitted`).toBe(true);
     }
@@ -98,8 +98,8 @@ class Run {
 
   #send({ type, peer, lag }: Command): readonly RaftEffect[] {
     const { term, peers, log, reads } = this.chart.context;
-    const from = peers[peer % peers.length] as string;
-    const follower = this.#reference.followers.get(from) as Follower;
+    const from = peers[peer % peers.length]!;
+    const follower = this.#reference.followers.get(from)!;
     this.#requestCount += 1;
     const first = this.#requestCount;
     switch (type) {
@@ -137,7 +137,7 @@ class Run {
     const reference = this.#reference;
     const { pending, round: latestRound } = this.chart.context.reads;
     for (const { number } of effectsOf(effects, 'reads.confirmed').flatMap(({ reads }) => reads)) {
-      const sender = reference.followers.get(this.#senderByRead.get(number) as string);
+      const sender = reference.followers.get(this.#senderByRead.get(number)!);
       const round = this.#roundByRead.get(number) ?? latestRound + 1;
       const isConfirmed = reference.hasMajority((follower) => follower === sender || follower.round >= round);
       expect(isConfirmed, `a majority has confirmed read ${number}`).toBe(true);

@@ -10,7 +10,6 @@ import {
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import { nameOfKey } from '../../../src/replica/raft/registers/key-registers.ts';
 import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
-import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 
 // A fixed seed gives the same cases in every run.
@@ -161,7 +160,7 @@ describe('the registers', () => {
             () => {},
           );
           restored = new ReplicatedState();
-          restored.restore(disk.openSnapshot() as SnapshotReader);
+          restored.restore(disk.openSnapshot()!);
         }
         expect(restored.values()).toEqual(registers.values());
       }),

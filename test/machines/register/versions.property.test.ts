@@ -49,7 +49,7 @@ function take(world: World, { f, at, which }: Step): World {
 
 function worldsOf(steps: readonly Step[]): readonly World[] {
   const worlds = [newWorld(3)];
-  for (const step of steps) worlds.push(take(worlds.at(-1) as World, step));
+  for (const step of steps) worlds.push(take(worlds.at(-1)!, step));
   return worlds;
 }
 

@@ -13,7 +13,7 @@ describe('a thousand reads whose tokens are far beyond the log', () => {
       const answers: { code: unknown; ms: number }[] = [];
       for (let i = 0; i < TOKENS; i += 1) {
         const body = { type: 'ryw_read', key: i, last_write_index: 1000 + i, prefer_follower: i % 2 === 0 };
-        const node = ['n1', 'n2', 'n3'][i % 3] as string;
+        const node = ['n1', 'n2', 'n3'][i % 3]!;
         cluster.request(`c${i}`, node, body, ({ code }) =>
           answers.push({ code: code ?? null, ms: cluster.nowMs - sentMs }),
         );

@@ -186,7 +186,7 @@ function lineOf(node: AnyStateNode): AnyStateNode[] {
 function commonAncestor(source: AnyStateNode, targets: readonly AnyStateNode[]): AnyStateNode {
   const around = lineOf(source).slice(1);
   const found = around.find((node) => targets.every((target) => lineOf(target).slice(1).includes(node)));
-  return found ?? (lineOf(source).at(-1) as AnyStateNode);
+  return found ?? lineOf(source).at(-1)!;
 }
 
 /**

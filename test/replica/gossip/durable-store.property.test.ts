@@ -33,7 +33,7 @@ class Clients {
   constructor(cluster: ReplicaCluster, seed: number) {
     this.cluster = cluster;
     this.#prng = new Prng(seed);
-    cluster.onAnswer = (node, { msgId, outcome }) => this.#told(node, msgId as number, outcome);
+    cluster.onAnswer = (node, { msgId, outcome }) => this.#told(node, msgId!, outcome);
   }
 
   ask(): void {
@@ -65,7 +65,7 @@ class Clients {
   }
 
   #told(node: string, msgId: number, outcome: ClientOutcome): void {
-    const { op, value } = this.#asked.get(msgId) as Asked;
+    const { op, value } = this.#asked.get(msgId)!;
     const key = 'key' in op ? (op.key as string) : '';
     if (outcome.type === 'siblings') this.#seen = outcome.values.flatMap(({ vc }) => vc);
     if (outcome.type === 'stamped') {
@@ -145,7 +145,7 @@ describe('a conflict store with disks', () => {
           const cluster = new ReplicaCluster({ nodes, seed, syncMs: 5, graceMs: 300 });
           const clients = new Clients(cluster, seed);
           const prng = new Prng(seed);
-          const any = () => cluster.names[prng.below(nodes)] as string;
+          const any = () => cluster.names[prng.below(nodes)]!;
           for (const what of list) {
             if (what === 'ask') clients.ask();
             if (what === 'run') cluster.run(prng.between(0, 200));
@@ -184,8 +184,7 @@ describe('a conflict store with disks', () => {
         cluster.run(1000);
         const told = new Set<string>();
         cluster.onSend = ({ src, text }) => {
-          if (src === 'n1')
-            for (const [, value] of text.matchAll(/"value":"(w\d+)"/g)) told.add(value as string);
+          if (src === 'n1') for (const [, value] of text.matchAll(/"value":"(w\d+)"/g)) told.add(value!);
         };
         for (let i = 0; i < asks; i += 1) {
           cluster.submit('n1', i, { type: 'vv_write', key: 'x', value: `w${i}`, context: [] });
@@ -253,7 +252,7 @@ describe('a conflict store with disks', () => {
     cluster.submit('n1', 2, { type: 'kv_write', key: 'x', value: 1, context: [] });
     cluster.run(10);
     expect(stamps).toHaveLength(2);
-    expect(stamps[1]).toBeGreaterThan(stamps[0] as number);
+    expect(stamps[1]).toBeGreaterThan(stamps[0]!);
   });
 
   it('a tombstone restored from disk is eventually removed from all nodes', () => {

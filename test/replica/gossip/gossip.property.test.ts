@@ -48,7 +48,7 @@ const anyNetworkFaults = fc.record({
 let written = 0;
 
 function act(cluster: ReplicaCluster, action: Action): void {
-  const name = 'node' in action ? (cluster.names[action.node % cluster.names.length] as string) : '';
+  const name = 'node' in action ? cluster.names[action.node % cluster.names.length]! : '';
   const read = (key: (Action & { do: 'write' })['key']): VectorPairs => {
     const outcome = cluster.request(name, { type: 'vv_read', key });
     return outcome.type === 'siblings' ? outcome.values.flatMap(({ vc }) => [...vc]) : [];
@@ -143,7 +143,7 @@ describe('replicas that gossip', () => {
       cluster.run(10_000);
       return total(sent) / sent.length;
     });
-    expect(Math.abs((quiet[0] as number) - (quiet[1] as number))).toBeLessThan(2);
+    expect(Math.abs(quiet[0]! - quiet[1]!)).toBeLessThan(2);
   });
 
   it('send a change once to each node, which does not forward it', () => {

@@ -30,7 +30,7 @@ type Action = {
 let written = 0;
 
 function act(cluster: ReplicaCluster, sent: readonly Sent[], action: Action): void {
-  const name = cluster.names[(action.node ?? 0) % cluster.names.length] as string;
+  const name = cluster.names[(action.node ?? 0) % cluster.names.length]!;
   const { key = '' } = action;
   written += 1;
   switch (action.do) {

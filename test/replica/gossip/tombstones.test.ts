@@ -43,7 +43,7 @@ describe('a tombstone', () => {
           readonly vc: readonly (readonly [string, number])[];
         };
       const first = write();
-      const [actor, count] = write().vc[0] as readonly [string, number];
+      const [actor, count] = write().vc[0]!;
       const context = [...first.vc, [actor, count] as const];
       all.replicas.request('n1', { type: 'vv_delete', key: 'x', context });
       all.replicas.run(3000);
@@ -115,7 +115,7 @@ describe('a tombstone', () => {
   it('is not undone by a message to an earlier incarnation of a node', () => {
     const all = cluster(3);
     all.replicas.put('n1', 'x', 'old');
-    const push = all.sent.find((one) => one.dest === 'n2' && bodyOf(one).type === 'gossip.push') as Sent;
+    const push = all.sent.find((one) => one.dest === 'n2' && bodyOf(one).type === 'gossip.push')!;
     all.replicas.remove('n1', 'x');
     all.replicas.run(3000);
     expect(tombstones(all)).toEqual([0, 0, 0]);
@@ -128,7 +128,7 @@ describe('a tombstone', () => {
   it('is not undone by a message from an earlier incarnation of a node', () => {
     const all = cluster(3);
     all.replicas.put('n1', 'x', 'old');
-    const push = all.sent.find((one) => one.dest === 'n2' && bodyOf(one).type === 'gossip.push') as Sent;
+    const push = all.sent.find((one) => one.dest === 'n2' && bodyOf(one).type === 'gossip.push')!;
     all.replicas.restart('n1');
     all.replicas.run(1000);
     all.replicas.remove('n3', 'x');
@@ -176,9 +176,9 @@ describe('an announcement that a tombstone can be deleted', () => {
       all.replicas.run(10);
       told = all.sent.find((one) => one.src === 'n1' && bodyOf(one).type === 'gossip.tell');
     }
-    const original = bodyOf(told as Sent) as MessageOf<'gossip.tell'>;
+    const original = bodyOf(told!) as MessageOf<'gossip.tell'>;
     all.sent.length = 0;
-    all.replicas.deliver({ ...(told as Sent), text: JSON.stringify({ ...original, ...change(original) }) });
+    all.replicas.deliver({ ...told!, text: JSON.stringify({ ...original, ...change(original) }) });
     return all.sent
       .map((one) => bodyOf(one) as MessageOf<'gossip.told'>)
       .filter(({ type }) => type === 'gossip.told');
@@ -211,7 +211,7 @@ describe('an announcement that a tombstone can be deleted', () => {
 
 it('stale confirmations are ignored while many tombstones are reset over several sweeps', () => {
   const ids = Array.from({ length: 5000 }, (_, i) => `id${i}`);
-  const last = ids.at(-1) as string;
+  const last = ids.at(-1)!;
   const steps: ActorStep[] = [];
   const countRestarts = () => steps.filter(({ event }) => event.type === 'doubted').length;
   const tombstones = new Tombstones({

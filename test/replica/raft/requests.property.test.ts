@@ -92,11 +92,11 @@ class Witness {
   #check(sent: readonly Sent[]): void {
     // The node answers before it sends.
     for (const { msgId, outcome, index } of this.node.responses.splice(0)) {
-      const { op, sinceMs } = this.#submitted[(msgId as number) - 1] as Submission;
-      expect(this.#answered.has(msgId as number)).toBe(false);
-      this.#answered.add(msgId as number);
+      const { op, sinceMs } = this.#submitted[msgId! - 1]!;
+      expect(this.#answered.has(msgId!)).toBe(false);
+      this.#answered.add(msgId!);
       expect(this.nowMs).toBeLessThanOrEqual(sinceMs + DEADLINE_MS + 1);
-      const mayHappen = op.type !== 'read' && this.#forwarded.has(msgId as number);
+      const mayHappen = op.type !== 'read' && this.#forwarded.has(msgId!);
       if (outcome.type !== 'error') expect(index).not.toBe(null);
       else expect([op.type, outcome.code]).toEqual([op.type, mayHappen ? 0 : 11]);
     }

@@ -414,7 +414,7 @@ describe('A read that must not be older than an index', () => {
     for (const index of [21, 39, 30]) node.apply(...served(index));
     node.waitUntil(DEADLINE_MS);
     expect(node.reads).toMatchObject([{ reader: 3, outcome: { type: 'error', code: 11 } }]);
-    const { outcome } = node.reads[0] as (typeof node.reads)[number];
+    const { outcome } = node.reads[0]!;
     expect(outcome.type === 'error' && outcome.text).toMatch(/only index 39; .* needs index 40/);
   });
 });

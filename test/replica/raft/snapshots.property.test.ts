@@ -108,7 +108,7 @@ class World {
     for (let round = 0; round < 60; round += 1) {
       while (this.network.wire.length > 0) this.#deliver(this.network.wire.shift());
       for (const id of NODES) this.#makeDurable(id);
-      if (this.leader === undefined) this.play({ what: 'elect', node: NODES[round % 3] as string });
+      if (this.leader === undefined) this.play({ what: 'elect', node: NODES[round % 3]! });
       else this.network.step(this.leader, { type: 'heartbeat.timeout' });
     }
     while (this.network.wire.length > 0) this.#deliver(this.network.wire.shift());

@@ -3,7 +3,6 @@ import { expect, it } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import { StateItems, walkItems } from '../../../src/replica/raft/state-items.ts';
-import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../../src/storage/durable-disk.ts';
 import { inspect } from '../../../src/storage/inspection.ts';
 import { kindRange } from '../../../src/storage/keys.ts';
@@ -72,7 +71,7 @@ class Node {
       { index, term: 1, membership: membershipOf(['n']) },
       this.items.takeChanges(),
       () => {
-        this.items.switchToCheckpoint(this.disk.openSnapshot() as SnapshotReader);
+        this.items.switchToCheckpoint(this.disk.openSnapshot()!);
         this.isWriting = false;
       },
     );
@@ -145,7 +144,7 @@ it('a corrupt record is reported by a read and by the scrubber', () => {
   node.checkpoint();
   while (node.engine.complete());
   const [[key, value] = []] = node.engine.range(kindRange('S').from, kindRange('S').to);
-  node.engine.records.set(key as string, (value as Uint8Array).with(6, 0));
+  node.engine.records.set(key!, value!.with(6, 0));
   node.start();
   const reported: unknown[] = [];
   node.items.onCorruption = (failure) => reported.push(failure);

@@ -86,7 +86,7 @@ function comparison(chart: AnyStateMachine): (situation: Situation) => void {
 /** Returns `count` items at equal distances. */
 function sample<T>(all: readonly T[], count: number): readonly T[] {
   const step = Math.max(1, all.length / count);
-  return Array.from({ length: Math.min(count, all.length) }, (_, i) => all[Math.floor(i * step)] as T);
+  return Array.from({ length: Math.min(count, all.length) }, (_, i) => all[Math.floor(i * step)]!);
 }
 
 describe('every accelerated chart of the catalogue behaves like XState', () => {

@@ -46,7 +46,7 @@ class Side {
     const before = this.#snapshot;
     let failure: unknown = null;
     try {
-      this.#snapshot = step(before as AnyMachineSnapshot);
+      this.#snapshot = step(before!);
     } catch (error) {
       failure = describe(error);
     }

@@ -153,7 +153,7 @@ export class MemoryOwner {
   async ask(name: string, op: object, idempotencyKey?: IdempotencyKey): Promise<Answer> {
     const answers = this.begin(name, op, idempotencyKey);
     await this.settle();
-    return answers[0] as Answer;
+    return answers[0]!;
   }
 
   send(name: string, event: object, idempotencyKey?: IdempotencyKey): Promise<Answer> {
@@ -297,9 +297,9 @@ export class MemoryOwner {
         const open = [...this.rows].filter(
           ([name, [, row]]) => row.dueMs !== null && reported.get(name) !== row,
         );
-        const due = open.filter(([, [, row]]) => (row.dueMs as number) <= nowMs).slice(0, limit);
+        const due = open.filter(([, [, row]]) => row.dueMs! <= nowMs).slice(0, limit);
         for (const [name, [, row]] of due) reported.set(name, row);
-        const times = open.filter((one) => !due.includes(one)).map(([, [, row]]) => row.dueMs as number);
+        const times = open.filter((one) => !due.includes(one)).map(([, [, row]]) => row.dueMs!);
         later(() =>
           done(
             due.map(([name]) => name),

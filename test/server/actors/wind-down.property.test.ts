@@ -64,7 +64,7 @@ it('a call that has ended does not decide whether another one starts', () => {
 
 it('a quick call does not wait for a long one of its part', () => {
   const property = fc.property(situation, fc.nat(400), (given, quickMs) => {
-    const long = { name: 'a', source: SOURCES[1] as Source, ageMs: 1000, hasEnded: false };
+    const long = { name: 'a', source: SOURCES[1]!, ageMs: 1000, hasEnded: false };
     const durations: Situation['durations'] = [[given.source, quickMs]];
     expect(holdsBack({ ...given, durations, running: [long, ...given.running], leftMs: 1000 })).toBe(false);
   });

@@ -32,7 +32,7 @@ it.runIf(SOAK && executable !== null)('the console finds and follows one of 1,00
   const context = { jobs: IDS.map((id) => ({ xstate$$type: 1, id })) };
   const children = Object.fromEntries(IDS.map((id) => [id, child]));
   await actor.create({ snapshot: { status: 'active', value: 'running', context, children } });
-  const browser = await startBrowser(executable as string);
+  const browser = await startBrowser(executable!);
   onTestFinished(() => browser.close());
   const page = await browser.newPage();
   await page.goto(`${urls[0]}/ui/#/actors/batch/b`);

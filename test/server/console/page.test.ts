@@ -47,7 +47,7 @@ describe.skipIf(executable === null)('the console', () => {
       const { url = '', method, headers } = asked;
       if (!url.startsWith('/ops/')) return void answer.writeHead(404).end();
       const passed = request(node.url + url.slice('/ops'.length), { method, headers, agent: false }, (got) =>
-        got.on('error', () => {}).pipe(answer.writeHead(got.statusCode as number, got.headers)),
+        got.on('error', () => {}).pipe(answer.writeHead(got.statusCode!, got.headers)),
       );
       answer.on('close', () => passed.destroy());
       asked.pipe(passed.on('error', () => answer.destroy()));
@@ -58,7 +58,7 @@ describe.skipIf(executable === null)('the console', () => {
     world.isBroken = true;
     await node.send('parcel', HOSTILE, { type: 'NOTE', text: HOSTILE });
     await node.send('parcel', HOSTILE, { type: 'BOOK' });
-    const browser = await startBrowser(executable as string);
+    const browser = await startBrowser(executable!);
     page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
     page.setDefaultTimeout(PATIENT.timeout);
     seen = watch(page);

@@ -41,7 +41,7 @@ it.skipIf(!hasPostgres)('all SQL of the documentation runs', async () => {
 
   // The bill is paid by now, so the event of the documented trigger becomes a dead letter.
   await session.query("insert into payments values ('pay-18', 'b-17')");
-  const deadLetters = all.find((text) => text.includes('FROM actorum.waiting_events')) as string;
+  const deadLetters = all.find((text) => text.includes('FROM actorum.waiting_events'))!;
   await expect
     .poll(() => server.sql(deadLetters), PATIENT)
     .toMatchObject([{ receiver: 'bill/b-17', event: { payment: 'pay-18' } }]);

@@ -48,7 +48,7 @@ async function startCluster(security: string) {
   }
   function block(id: string, pausesMs: readonly number[]): string {
     const file = writeFile(String(cluster.pid(id)), pausesMs.join());
-    process.kill(cluster.pid(id) as number, 'SIGUSR2');
+    process.kill(cluster.pid(id)!, 'SIGUSR2');
     return file;
   }
   return { cluster, writeAndFindLeader, block };

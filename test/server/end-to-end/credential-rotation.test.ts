@@ -103,7 +103,7 @@ class Rotation {
     const count = () => IDS.map((id) => this.#cluster.output(id).split(`reloaded --${option}`).length);
     const expected = count().map((reloads) => reloads + 1);
     change();
-    process.kill(this.#cluster.pid('n1') as number, 'SIGHUP');
+    process.kill(this.#cluster.pid('n1')!, 'SIGHUP');
     await expect.poll(count, PATIENT).toEqual(expected);
   }
 

@@ -123,7 +123,7 @@ describe.each(STORES)('on %s', (store) => {
     'serves reads, the hook and `pause` while the executor is stopped, and then replaces it',
     async () => {
       await send('bystander/secret', 'PING');
-      const pid = listStarts('listener').at(-1) as number;
+      const pid = listStarts('listener').at(-1)!;
       process.kill(pid, 'SIGSTOP');
       const waiting = ask('POST', '/actors/bystander/other', { type: 'PING' });
       expect(await ask('GET', '/health')).toMatchObject({ status: 200 });
@@ -157,7 +157,7 @@ describe.each(STORES)('on %s', (store) => {
     async () => {
       await send('bystander/payer', 'WAIT');
       await expect.poll(() => listStarts('payer'), PATIENCE).toHaveLength(1);
-      process.kill(listStarts('payer')[0] as number, 'SIGHUP');
+      process.kill(listStarts('payer')[0]!, 'SIGHUP');
       expect(await nodes.stop(owner)).toBe(0);
       nodes.run(owner, ...options);
       await nodes.ready(owner);
@@ -171,7 +171,7 @@ describe.each(STORES)('on %s', (store) => {
 
       if (store === 'Raft') owner = await leaderOf(nodes.urls);
       await expect.poll(() => isAlive(listStarts('listener').at(-1)), PATIENCE).toBe(true);
-      const pid = listStarts('listener').at(-1) as number;
+      const pid = listStarts('listener').at(-1)!;
       await nodes.stop(owner, 'SIGKILL');
       await expect.poll(() => isAlive(pid), PATIENCE).toBe(false);
     },

@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Cluster, connect } from '../../../src/client/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 import { hasPostgres, newSchema } from '../../support/postgres.ts';
 import { leaderOf, ServedCluster } from '../served-cluster.ts';
@@ -84,7 +84,7 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
     // Both stores get the longest rows. The other cargoes stress the executor, which the stores share.
     const cargoes = ['quotes', 'euros', 'dates', ...(store === 'Raft' ? ['maps', 'bytes'] : [])];
     for (const [at, cargo] of cargoes.entries()) {
-      const client = clients[at % 3] as Cluster;
+      const client = clients[at % 3]!;
       await client.actor('ship', cargo).create();
       const original = await read(`/actors/ship/${cargo}/export`);
       const request = { method: 'PUT', body: original, headers: { 'idempotency-key': cargo } };

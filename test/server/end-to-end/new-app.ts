@@ -28,7 +28,7 @@ function start(
 
 async function stop(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
-  process.kill(-(child.pid as number), signal);
+  process.kill(-child.pid!, signal);
   await once(child, 'close');
 }
 

@@ -32,7 +32,7 @@ async function startNetwork() {
         const link = { ends: [node, /"from":"(\w+)"/.exec(String(handshake))?.[1] ?? ''], socket };
         if (isCut(link.ends)) return void socket.destroy();
         links.add(link);
-        const inner = createConnection(ports[NODES.length + i] as number, '127.0.0.1');
+        const inner = createConnection(ports[NODES.length + i]!, '127.0.0.1');
         inner.on('error', () => socket.destroy()).write(handshake);
         socket.on('close', () => links.delete(link) && inner.destroy());
         socket.pipe(inner).pipe(socket);
@@ -70,7 +70,7 @@ function createClients(cluster: ServedCluster, mode: Mode) {
     const event = { ...operation, process: history.length };
     record({ ...event, type: 'invoke' });
     try {
-      const result = await call(clients.get(operation.node) as Cluster);
+      const result = await call(clients.get(operation.node)!);
       record({ ...event, ...result, type: 'ok' });
       return result;
     } catch (error) {

@@ -37,7 +37,7 @@ class Side {
   async send(way: 'call' | 'post', path: string, request: object): Promise<Message> {
     const response = await this.#client[way](path, this.#translate(request));
     const revision = Number(response.header?.revision);
-    if (revision > (this.revisions.at(-1) as number)) this.revisions.push(revision);
+    if (revision > this.revisions.at(-1)!) this.revisions.push(revision);
     // Some builds of etcd 3.4 have a gateway that maps FAILED_PRECONDITION to 412. That of 3.5 returns 400.
     if (response.status === 412) response.status = 400;
     response.keys?.sort();
@@ -58,7 +58,7 @@ class Side {
   }
 
   async watch(request: object): Promise<void> {
-    const stream = this.#watches as ReturnType<EtcdClient['open']>;
+    const stream = this.#watches!;
     const { length } = stream.responses;
     stream.write({ create_request: this.#translate(request) });
     while (!stream.responses.slice(length).some(({ created }) => created)) await once(stream, 'data');
@@ -73,7 +73,7 @@ class Side {
   }
 
   #translate(request: object): object {
-    const future = (this.revisions.at(-1) as number) + 1000;
+    const future = this.revisions.at(-1)! + 1000;
     return JSON.parse(JSON.stringify(request), (name, value) =>
       isRevision(name) ? (this.revisions[value] ?? future) : value,
     );
@@ -159,7 +159,7 @@ async function contend(side: Side, prng: Prng): Promise<Message[]> {
       queue.push({ leader: { name, key, rev, lease }, won });
     } else if (prng.chance(0.3)) await send('election/proclaim', { leader: prng.pick(queue).leader, value });
     else {
-      const { leader } = queue.shift() as (typeof queue)[number];
+      const { leader } = queue.shift()!;
       const ways = {
         'lock/unlock': { key: leader.key },
         'election/resign': { leader },

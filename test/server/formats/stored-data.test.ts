@@ -109,7 +109,7 @@ describe.each(listFormats())('data of format %i', (format) => {
   });
 
   it('has a timer that fires on time', async () => {
-    const { time, index } = JSON.parse(readFileSync(backup, 'utf8').split('\n')[0] as string);
+    const { time, index } = JSON.parse(readFileSync(backup, 'utf8').split('\n')[0]!);
     const records = new BackupReader().take(readFileSync(backup)).map((line) => JSON.parse(line));
     const node = await startTestNode({ actors, now: time + DELAY_MS - 3_600_000, logLevel: 'error' });
     onTestFinished(() => node.stop());

@@ -79,7 +79,7 @@ describe('keys', () => {
       const race = async (revision: number) => {
         const wins = await Promise.all([leader, follower, other].map((one, i) => one.swap(key, revision, i)));
         expect(wins.filter(Boolean)).toHaveLength(1);
-        const { value, index } = (await other.get(key)) as Item;
+        const { value, index } = (await other.get(key))!;
         expect(value).toBe(wins.indexOf(true));
         return index;
       };
@@ -296,7 +296,7 @@ describe('watches', () => {
     const writes: Item[] = [];
     for (const value of [1, 2, 3]) writes.push({ key, value, index: await leader.put(key, value) });
     const watches = await Promise.all(writes.map(({ index }) => other.watch({ key }, index)));
-    const fromFirst = await other.watch({ key }, (writes[0] as Item).index - 1);
+    const fromFirst = await other.watch({ key }, writes[0]!.index - 1);
     writes.push({ key, value: undefined, index: await leader.delete(key) });
     for (const [skipped, watch] of [fromFirst, ...watches].entries())
       expect(await receive(watch, writes.length - skipped)).toEqual(writes.slice(skipped));

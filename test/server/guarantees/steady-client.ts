@@ -127,7 +127,7 @@ export class SteadyClient {
   async #insist<T>(activity: keyof SteadyClient['moves'], act: (node: Endpoint) => Promise<T>): Promise<T> {
     while (this.#isRunning) {
       try {
-        return await act(this.#endpoints[this.moves[activity] % this.#endpoints.length] as Endpoint);
+        return await act(this.#endpoints[this.moves[activity] % this.#endpoints.length]!);
       } catch (error) {
         this.errors.push(`${activity}: ${(error as Error).message}`);
         this.moves[activity] += 1;

@@ -73,7 +73,7 @@ async function start(name: string, more = {}): Promise<Serving> {
   const options = { ...(await sharedStore(join(directory, name))), http: '127.0.0.1:0', authorize };
   const types = new ActorTypes([{ name: 'account', machine: account }]);
   const log = createLogger('silent');
-  const started = (await serve(checkOptions({ ...options, ...more }), codeOf(types), log)) as Serving;
+  const started = (await serve(checkOptions({ ...options, ...more }), codeOf(types), log))!;
   await started.ready();
   return started;
 }
@@ -411,10 +411,10 @@ it.each(['read', 'snapshot', 'limit'])(
     };
     const set = (id: string, card: string) =>
       cluster.actor('account', id).send({ type: 'SET', owner: '', card });
-    const bad = await cluster.actor('account', ids[0] as string).ref();
+    const bad = await cluster.actor('account', ids[0]!).ref();
     isBroken = true;
     for (const card of ['1', '2']) await set(bad.id, card);
-    const good = await cluster.actor('account', ids[1] as string).ref();
+    const good = await cluster.actor('account', ids[1]!).ref();
     const statuses: string[] = [];
     good.connection.subscribe(({ status }) => statuses.push(status));
     await expect.poll(() => bad.connection.getSnapshot().status, { timeout: 30_000 }).toBe('reconnecting');
@@ -504,7 +504,7 @@ it.skipIf(onPostgres())('takes the hook from a module of --actors', async () => 
   ];
   const types = new ActorTypes(await loadMachines(files));
   const options = checkOptions({ dataDir: join(directory, 'c'), http: '127.0.0.1:0' });
-  const own = (await serve(options, codeOf(types), createLogger('silent'))) as Serving;
+  const own = (await serve(options, codeOf(types), createLogger('silent')))!;
   onTestFinished(() => own.close());
   await own.ready();
   const statuses = ['mine', 'yours'].map(

@@ -239,9 +239,7 @@ it('shows nothing of a deleted actor to a new reader, even without a hook', asyn
   await set(nodes, 'a', 'successor');
   const contextsAfter = async (since: number) => {
     const call = { method: 'GET', path: `/actors/note/a?since=${since}`, headers: STREAM };
-    return (await receive(nodes.urls[0] as string, call, 'successor')).match(
-      /(?<="context":)(?:null|\{.*?\})/g,
-    );
+    return (await receive(nodes.urls[0]!, call, 'successor')).match(/(?<="context":)(?:null|\{.*?\})/g);
   };
   expect(await contextsAfter(0)).toEqual(['{"text":"successor"}']);
   expect(await contextsAfter(seen)).toEqual(['{"text":"deleted"}', 'null', '{"text":"successor"}']);

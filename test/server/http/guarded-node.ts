@@ -6,7 +6,6 @@ import { createLogger } from '../../../src/host/log.ts';
 import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 import { LIMITS, type Limits } from '../../../src/server/http/limits.ts';
 import { checkOptions, type NodeOptions } from '../../../src/server/options.ts';
-import type { Serving } from '../../../src/server/running-node.ts';
 import { serve } from '../../../src/server/serving.ts';
 import { makeFolder } from '../conflict-nodes.ts';
 import { codeOf } from '../in-process.ts';
@@ -38,7 +37,7 @@ export async function startGuardedNode({ machines = [], limits, ...options }: Op
   const code = codeOf(new ActorTypes(machines.map((machine) => ({ name: machine.id, machine }))));
   const usual = { ...LIMITS };
   Object.assign(LIMITS, { drainMs: 0, ...limits });
-  const node = (await serve(checked, code, log).finally(() => Object.assign(LIMITS, usual))) as Serving;
+  const node = (await serve(checked, code, log).finally(() => Object.assign(LIMITS, usual)))!;
   onTestFinished(() => node.close());
   await node.ready();
   return {

@@ -86,7 +86,7 @@ describe('node.fetch', () => {
       headers: { accept: 'text/event-stream' },
       signal: stop.signal,
     });
-    const reader = (response.body as ReadableStream).getReader();
+    const reader = response.body!.getReader();
     await reader.read();
     expect(await countStreams()).toBe(1);
     if (how === 'cancel') await reader.cancel();

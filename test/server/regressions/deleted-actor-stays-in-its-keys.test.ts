@@ -42,7 +42,7 @@ const PATH = '/actors/customer/c';
 const sendAll = ({ ask }: OwnNodes) => Promise.all(REQUESTS.map((request) => ask('POST', PATH, ...request)));
 
 async function backUp({ urls, directory }: OwnNodes, name: string): Promise<string> {
-  await runCommand(backupCommand, [urls[0] as string, join(directory, name)]);
+  await runCommand(backupCommand, [urls[0]!, join(directory, name)]);
   return join(directory, name);
 }
 
@@ -52,7 +52,7 @@ it("a deletion erases the actor's data from stored responses and new backups, an
   const first = await sendAll(source);
   for (const answer of first) expect(JSON.stringify(answer)).toContain('ann@');
   const restored = await ownNodes({ customer });
-  await runCommand(restoreCommand, [restored.urls[0] as string, await backUp(source, 'before')]);
+  await runCommand(restoreCommand, [restored.urls[0]!, await backUp(source, 'before')]);
   await restored.client.actor('customer', 'c').getSnapshot();
 
   for (const nodes of [source, restored]) {

@@ -43,7 +43,7 @@ function createAgent(messages: readonly object[], config: object = {}) {
   );
   const nextCall = async () => {
     await expect.poll(() => calls.length, PATIENT).toBeGreaterThan(0);
-    return calls.shift() as (typeof calls)[number];
+    return calls.shift()!;
   };
   return { machine, nextCall };
 }

@@ -7,7 +7,6 @@ import { createLogger } from '../../../src/host/log.ts';
 import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 import { readServeOptions } from '../../../src/server/cli/serve.ts';
 import type { ServeOptions } from '../../../src/server/options.ts';
-import type { Serving } from '../../../src/server/running-node.ts';
 import { serve } from '../../../src/server/serving.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { codeOf } from '../in-process.ts';
@@ -18,7 +17,7 @@ it('no response about an actor contains the random bits of the cluster id', asyn
   const addresses = ['--http', '127.0.0.1:0', '--listen', '127.0.0.1:0'];
   const options = readServeOptions([...addresses, '--data-dir', directory], {}) as ServeOptions;
   const code = codeOf(new ActorTypes([{ name: 'job', machine }]));
-  const { url, node, ready, close } = (await serve(options, code, createLogger('silent'))) as Serving;
+  const { url, node, ready, close } = (await serve(options, code, createLogger('silent')))!;
   onTestFinished(close);
   await ready();
   await fetch(`${url}/actors/job/a`, { method: 'PUT', body: '{}' });

@@ -9,7 +9,6 @@ import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
 import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { LagMeter } from '../../../src/server/stores/raft/catch-up.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
-import type { SimulatedHost } from '../../../src/testing/simulator/host.ts';
 import { SOAK } from '../../support/more.ts';
 import { askPlainly } from '../plain-request.ts';
 import { ServedCluster } from '../served-cluster.ts';
@@ -21,7 +20,7 @@ it('a backlog stays on disk, also across a restart, and is sent from there', asy
   const cluster = new RaftCluster(() => createMachine({}), { checkpointEntries: 5, trailingEntries: 1 });
   await cluster.run();
   const { leader } = cluster;
-  const follower = cluster.hosts.find((host) => host !== leader) as SimulatedHost;
+  const follower = cluster.hosts.find((host) => host !== leader)!;
   const countInMemory = () => leader.raft?.context.log.entries.filter((entry) => !isEvicted(entry)).length;
   follower.drive.sticksAfter = 0;
   for (let i = 0; i < 60; i += 1) {

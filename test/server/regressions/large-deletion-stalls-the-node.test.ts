@@ -131,7 +131,7 @@ it('a follower takes checkpoints between the deletions that it has missed, and t
   const heapBytes = 200_000;
   const cluster = new RaftCluster(() => createMachine({}), {}, { heapBytes });
   await cluster.run();
-  const follower = cluster.hosts.find((host) => !host.leads) as SimulatedHost;
+  const follower = cluster.hosts.find((host) => !host.leads)!;
   const keysOf = ({ node }: SimulatedHost) => node?.raftReplica?.state.keys as KeyStore;
   const prefixes = [...'abcdefgh'];
   for (const prefix of prefixes)

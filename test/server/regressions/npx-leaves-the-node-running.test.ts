@@ -14,7 +14,7 @@ it('a node stops gracefully when the shell of npx has ended', async () => {
   const env = { ...process.env, npm_lifecycle_script: 'actorum' };
   const shell = spawn('sh', ['-c', '"$@"; true', 'sh', ...command], { cwd, env, detached: true });
   onTestFinished(() => {
-    if (!shell.stderr.readableEnded) process.kill(-(shell.pid as number), 'SIGKILL');
+    if (!shell.stderr.readableEnded) process.kill(-shell.pid!, 'SIGKILL');
     rmSync(cwd, { recursive: true });
   });
   const log = text(shell.stderr);

@@ -44,7 +44,7 @@ function scripted(...urls: string[]) {
   /** Lets time pass. @returns the latest request */
   const after = async (ms: number) => {
     await vi.advanceTimersByTimeAsync(ms);
-    return requests.at(-1) as (typeof requests)[number];
+    return requests.at(-1)!;
   };
   return { follow, after, requests };
 }

@@ -50,9 +50,9 @@ it('all work that follows from a stored timer has the same idempotency keys afte
   const lost = await ownNodes({ subscription, mail });
   const file = join(lost.directory, 'backup.jsonl');
   await lost.client.actor('subscription', 's').create();
-  await runCommand(backupCommand, [lost.urls[0] as string, file]);
+  await runCommand(backupCommand, [lost.urls[0]!, file]);
   const restored = await ownNodes({ subscription, mail });
-  await runCommand(restoreCommand, [restored.urls[0] as string, file]);
+  await runCommand(restoreCommand, [restored.urls[0]!, file]);
   for (const { client } of [lost, restored]) await client.actor('subscription', 's').fire();
   await expect.poll(() => calls.length, PATIENT).toBe(8);
   expect(keys().size).toBe(4);

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { type AnyEventObject, assign, createMachine, fromPromise } from 'xstate';
-import { type Cluster, connect, type ProgressMark } from '../../../src/client/index.ts';
+import { type Cluster, connect } from '../../../src/client/index.ts';
 import { DELTA_JSON } from '../../../src/client/wire/snapshot-deltas.ts';
 import type { Authorize } from '../../../src/server/index.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -27,7 +27,7 @@ function buildChat() {
   });
   const awaitCall = async (number: number) => {
     await expect.poll(() => calls.length, PATIENT).toBeGreaterThan(number);
-    return calls.at(number) as (typeof calls)[number];
+    return calls.at(number)!;
   };
   return { chat, awaitCall };
 }
@@ -81,7 +81,7 @@ async function followTokens(client: Cluster, replay: boolean) {
   const tokens: string[] = [];
   const attemptIds = new Set<string>();
   ref.on('token', ({ text }, mark) => {
-    const { attemptId, attempt, position } = mark as ProgressMark;
+    const { attemptId, attempt, position } = mark!;
     tokens.push(`${attempt}.${position} ${text}`);
     attemptIds.add(attemptId);
   });
@@ -91,7 +91,7 @@ async function followTokens(client: Cluster, replay: boolean) {
 
 it('sends the client deltas, a whole snapshot after a restart, and plain consumers whole snapshots', async () => {
   const { urls, restart } = await ownNodes({ chat: buildChat().chat });
-  const { client, wire } = connectRecording(urls[0] as string);
+  const { client, wire } = connectRecording(urls[0]!);
   const actor = client.actor('chat', 'a');
   const ref = await actor.ref();
   const { index: since } = ref.getSnapshot();
@@ -218,7 +218,7 @@ it('lets authorize decide on deltas and on progress, by the step before each eve
 it('marks each attempt, and replays only the running one to a new ref that asks for it', async () => {
   const { chat, awaitCall } = buildChat();
   const { urls, client, restart } = await ownNodes({ chat });
-  const open = (replay: boolean) => followTokens(connectRecording(urls[0] as string).client, replay);
+  const open = (replay: boolean) => followTokens(connectRecording(urls[0]!).client, replay);
   const emit = async (call: number, text: string) => (await awaitCall(call)).emit({ type: 'token', text });
   const actor = client.actor('chat', 'a');
   const witness = await open(false);

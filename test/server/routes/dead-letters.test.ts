@@ -68,9 +68,9 @@ it('events that rolled-back code does not know are shown, backed up, and deliver
     .toMatch(new RegExp(`^actorum_outbox_events 0$.*^actorum_dead_letters ${COUNT}$`, 'ms'));
 
   const file = join(directory, 'backup.jsonl');
-  await runCommand(backupCommand, [urls[0] as string, file]);
+  await runCommand(backupCommand, [urls[0]!, file]);
   const copy = await ownNodes(BEFORE, 1, SILENT);
-  await runCommand(restoreCommand, [copy.urls[0] as string, file]);
+  await runCommand(restoreCommand, [copy.urls[0]!, file]);
   const copied = async () => (await copy.ask('GET', '/actors/account/shop')).body;
   await expect.poll(copied, PATIENT).toMatchObject({ deadLetterCount: COUNT });
   // An embedded node that stops while it offers the dead letters leaves their steps under suspicion, and its successor
@@ -84,7 +84,7 @@ it('events that rolled-back code does not know are shown, backed up, and deliver
 
 it('an operator can list and discard dead letters, and the history has the events that the state has ignored', async () => {
   const { ask, client, urls } = await ownNodes(BEFORE, 1, SILENT);
-  const actors = (...words: string[]) => runCommand(actorsCommand, [...words, '--via', urls[0] as string]);
+  const actors = (...words: string[]) => runCommand(actorsCommand, [...words, '--via', urls[0]!]);
   const read = (id: string) => ask('GET', `/actors/account/${id}`);
   for (const event of [pay('a', 'CLOSE', 1), pay('a', 'REFUND', 2), pay('a/b', 'REFUND', 1)])
     await ask('POST', '/actors/account/buyer', event);

@@ -91,10 +91,10 @@ it('a promise asks another actor once, and keys keep their retention through a r
 
   const copy = await ownNodes({ bill, wallet, order });
   const [first, second] = [join(source.directory, '1.jsonl'), join(source.directory, '2.jsonl')];
-  await runCommand(backupCommand, [source.urls[0] as string, first]);
-  await runCommand(restoreCommand, [copy.urls[0] as string, first]);
+  await runCommand(backupCommand, [source.urls[0]!, first]);
+  await runCommand(restoreCommand, [copy.urls[0]!, first]);
   await copy.client.actor('bill', 'b').create({ idempotencyKey: 'k' });
-  await runCommand(backupCommand, [copy.urls[0] as string, second]);
+  await runCommand(backupCommand, [copy.urls[0]!, second]);
   const lines = readFileSync(second, 'utf8').split('\n');
   const hoursOf = (name: string) =>
     Math.round(
@@ -110,7 +110,7 @@ it("a rejected retry leaves the outcome of an earlier attempt with the caller's 
       { status },
     ),
   );
-  const client = connect(['http://a', 'http://b'], { fetch: async () => answers.shift() as Response });
+  const client = connect(['http://a', 'http://b'], { fetch: async () => answers.shift()! });
   const sent = client.actor('bill', 'b').send({ type: 'PAID' }, { idempotencyKey: 'k' });
   await expect(sent).rejects.toMatchObject({ status: 409, applied: 'unknown' });
 });

@@ -216,7 +216,7 @@ it('refuses a snapshot that does not fit, with its path', async () => {
   for (const [path, value, reported = path] of edits) {
     const given = asJson(good);
     const names = path.split('/');
-    names.slice(0, -1).reduce((part, name) => part[name], given)[names.at(-1) as string] = value;
+    names.slice(0, -1).reduce((part, name) => part[name], given)[names.at(-1)!] = value;
     const { status, body } = await ask('PUT', '/actors/ticket/a', given);
     expect([status, body.path?.join('/')], body.text).toEqual([400, reported]);
   }

@@ -101,7 +101,7 @@ it('finds what a scan of all actors finds, after any steps, in pages and with ot
     const second = (await ask('GET', `${path}&after=${first.next}`)).body;
     expect([idsOf(first), idsOf(second), second.next]).toEqual([['a'], ['c'], null]);
   }
-  const via = ['--via', nodes.urls[0] as string];
+  const via = ['--via', nodes.urls[0]!];
   const listed = await runCommand(actorsCommand, ['list', 'account', '--where', 'plan=2', ...via]);
   expect(listed.stdout).toMatch(/FIELDS\nb .* owner=ada plan=2\n$/);
   await runCommand(actorsCommand, ['delete', 'account', '--where', 'plan=1', '--where', 'owner=ada', ...via]);
@@ -141,9 +141,9 @@ it('backfills an index that a deploy adds or changes, and never returns partial 
   expect(await lookUp(nodes, 'where.plan=Free')).toEqual(['1000']);
 
   const file = join(nodes.directory, 'backup');
-  expect(await runCommand(backupCommand, [nodes.urls[0] as string, file])).toMatchObject({ status: 0 });
+  expect(await runCommand(backupCommand, [nodes.urls[0]!, file])).toMatchObject({ status: 0 });
   const copy = await ownNodes(account({ ...OWNER, plan: ({ context }) => context.plan.toLowerCase() }));
-  expect(await runCommand(restoreCommand, [copy.urls[0] as string, file])).toMatchObject({ status: 0 });
+  expect(await runCommand(restoreCommand, [copy.urls[0]!, file])).toMatchObject({ status: 0 });
   expect(await lookUp(copy, 'where.owner=ada')).toEqual(ids);
   expect(await lookUp(copy, 'where.plan=pro')).toEqual(ids.slice(1));
   expect(await lookUp(copy, 'where.plan=Pro')).toEqual([]);

@@ -210,7 +210,7 @@ describe('spans', () => {
     const cluster = { n1: `127.0.0.1:${one}`, n2: `127.0.0.1:${other}` };
     await Promise.all(['n1', 'n2'].map((id) => start(actors, { id, cluster, electionTimeoutMs: 1000 })));
     const leader = await leaderOf(nodes.map(({ url }) => url));
-    await pay(nodes.find(({ id }) => id !== leader) as EmbeddedNode, 'o-1');
+    await pay(nodes.find(({ id }) => id !== leader)!, 'o-1');
     const step = `${PARENT} > send order > step order`;
     const attempt = `${step} > invoke order/charge`;
     await expect

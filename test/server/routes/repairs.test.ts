@@ -70,7 +70,7 @@ function fixture(edit: (config: { states: Record<string, object> }) => object = 
   const job = setup({ actors, delays: { delay: () => world.delayMs } }).createMachine(edit(config) as never);
   const call = async (number: number) => {
     await expect.poll(() => world.calls.length, PATIENT).toBeGreaterThan(number);
-    return world.calls[number] as Call;
+    return world.calls[number]!;
   };
   return { world, job: job as unknown as AnyStateMachine, call };
 }

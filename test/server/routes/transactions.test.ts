@@ -144,7 +144,7 @@ describe('lists and watches', () => {
     for (const key of keys) node.write(key, 'old');
     const listed = [];
     for await (const { key, value } of client.list({ prefix: 'jobs/' })) {
-      node.write(keys.at(-listed.push([key, value])) as string, listed.length % 2 === 0 ? 'new' : undefined);
+      node.write(keys.at(-listed.push([key, value]))!, listed.length % 2 === 0 ? 'new' : undefined);
       node.write(`${key}/added`, 'new');
     }
     expect(listed).toEqual(keys.map((key) => [key, 'old']));

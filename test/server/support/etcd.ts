@@ -25,5 +25,5 @@ export function etcdOptions(
 /** Finds addresses for the members n1, n2 and so on. */
 export async function planMembers(count: number): Promise<Member[]> {
   const addresses = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
-  return addresses.slice(count).map((peer, i) => ({ name: `n${i + 1}`, http: addresses[i] as string, peer }));
+  return addresses.slice(count).map((peer, i) => ({ name: `n${i + 1}`, http: addresses[i]!, peer }));
 }

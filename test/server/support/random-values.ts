@@ -154,17 +154,17 @@ export function buildGraph(recipe: Recipe, earlier: readonly object[] = []): obj
   const follow = ([isObject, position]: Link) =>
     isObject ? objects[position % objects.length] : PRIMITIVES[position % PRIMITIVES.length];
   for (const [position, one] of recipe.entries()) {
-    const object = own[position] as object;
+    const object = own[position]!;
     for (const [name, key, link] of 'parts' in one ? one.parts : []) {
       // The fields of an error are filtered, which has its own tests.
       const value = follow(object instanceof Error ? [false, link[1]] : link);
       if (object instanceof Map) object.set(follow(key), value);
       else if (object instanceof Set) object.add(value);
       else if (Array.isArray(object)) object.push(value);
-      else define(object, NAMES[name] as string, value);
+      else define(object, NAMES[name]!, value);
     }
   }
-  return own[0] as object;
+  return own[0]!;
 }
 
 /** Describes a graph exactly: its classes, the order and the flags of its fields, and which objects are the same. */

@@ -40,7 +40,7 @@ it('a delta rebuilds its text, a composed one does so from the first text, and n
 
 it('a change of any character of the old text fails the checksum', () => {
   const before = START.slice(0, 301);
-  const delta = diffTexts(before, `!${before}!`) as TextDelta;
+  const delta = diffTexts(before, `!${before}!`)!;
   const accepted = Array.from(
     before.split(''),
     (_, at) => `${before.slice(0, at)}#${before.slice(at + 1)}`,

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { isCorruption } from '../../../src/replica/raft/state-items.ts';
-import type { SnapshotReader } from '../../../src/runtime/ports.ts';
 import { DurableDisk, type Opened, openDisk } from '../../../src/storage/durable-disk.ts';
 import { openDirectory } from '../../../src/storage/files/durable-directory.ts';
 import { viewJournal } from '../../../src/storage/files/journal-file.ts';
@@ -92,7 +91,7 @@ async function readAll(directory: string, afterOpening = () => {}) {
     const [engine, codec] = [viewJournal(directory, inner), new ChecksumCodec()];
     const { superblock, entries } = recover(engine, codec, 0);
     assert(superblock !== null);
-    const reader = new DurableDisk(engine, codec, superblock).openSnapshot() as SnapshotReader;
+    const reader = new DurableDisk(engine, codec, superblock).openSnapshot()!;
     const reports = ITEMS.map(([name, value]) =>
       isReported(() => assert.equal(reader.get(name), value, name)),
     );
@@ -122,7 +121,7 @@ function isReported(read: () => void): boolean {
 /** Flips one bit of the database. Returns whether that is reported, and throws for a wrong response. */
 async function flip(byte: number, bit: number, isRunning = false): Promise<boolean> {
   const bytes = Buffer.from(whole);
-  bytes[byte] = (bytes[byte] as number) ^ (1 << bit);
+  bytes[byte] = bytes[byte]! ^ (1 << bit);
   const file = join(root, 'whole', 'data.mdb');
   writeFileSync(file, isRunning ? whole : bytes);
   truncateSync(file, LARGE_BYTES);
@@ -160,7 +159,7 @@ it('a flipped bit in a key of a leaf or branch page never silently hides a recor
   // A branch page has a copy of the first key of each leaf.
   const key = ITEMS.map(([name]) => `${name}\x01`).findLast(
     (one) => text.indexOf(one) < text.lastIndexOf(one),
-  ) as string;
+  )!;
   for (const start of [text.indexOf(key), text.lastIndexOf(key)])
     for (const [offset, bit] of [
       [3, 0],

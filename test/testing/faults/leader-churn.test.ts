@@ -17,9 +17,7 @@ const { guard } = chartActions<RaftContext, RaftEvent, RaftEffect>();
 
 const BUGS = {
   'a leader commits an entry of an earlier term by counting its copies': {
-    majorityHoldsEntryOfThisTerm: guard(
-      (context) => (commit(context).commitIndex as number) > context.commitIndex,
-    ),
+    majorityHoldsEntryOfThisTerm: guard((context) => commit(context).commitIndex! > context.commitIndex),
   },
   'the longest log wins an election': {
     isUpToDate: guard('prevote.request', (context, event) =>

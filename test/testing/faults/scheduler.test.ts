@@ -84,7 +84,7 @@ describe('the active periods of a fault in real processes', () => {
       fc.property(ms, ms, fc.nat(5), fc.nat(), (loadMs, intervalMs, index, seed) => {
         const turns = turnsOf({ loadMs, intervalMs }, index, new Prng(seed));
         const edges = [0, ...turns.flatMap(({ fromMs, toMs }) => [fromMs, toMs ?? loadMs])];
-        expect(edges.every((edge, i) => i === 0 || edge > (edges[i - 1] as number))).toBe(true);
+        expect(edges.every((edge, i) => i === 0 || edge > edges[i - 1]!)).toBe(true);
         expect(turns[0]?.toMs).toBeLessThanOrEqual(0.9 * loadMs);
         expect(turns.map(({ toMs }) => toMs === null)).toEqual(
           turns.map((_, i) => i > 0 && i === turns.length - 1),
@@ -128,7 +128,7 @@ describe('the active periods of a fault in real processes', () => {
     });
     scheduler.begin(readNemesis(nemesis));
     while (timers.length > 0) {
-      const [dueMs, run] = timers.sort(([a], [b]) => a - b).shift() as (typeof timers)[number];
+      const [dueMs, run] = timers.sort(([a], [b]) => a - b).shift()!;
       clock.nowMs = dueMs;
       run();
     }

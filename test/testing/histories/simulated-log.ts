@@ -99,7 +99,7 @@ class SimulatedLog {
   #applySome(): void {
     this.#applied[0] = this.#log.length;
     const node = Math.floor(this.#random() * this.#applied.length);
-    const behind = this.#log.length - (this.#applied[node] as number);
+    const behind = this.#log.length - this.#applied[node]!;
     if (this.#random() < 0.3)
       this.#applied[node] = this.#log.length - Math.floor(this.#random() * (behind + 1));
   }
@@ -183,8 +183,8 @@ class SimulatedLog {
   #serveRywRead(pending: Pending): Answer | undefined {
     const { fault } = this.#options;
     const { node } = pending;
-    const applied = this.#applied[node] as number;
-    const token = fault === 'session shared' ? (this.#nodeTokens[node] as number) : pending.token;
+    const applied = this.#applied[node]!;
+    const token = fault === 'session shared' ? this.#nodeTokens[node]! : pending.token;
     if (fault === 'stale follower' && applied < token) return this.#readAt(pending, applied, node, token);
     const needed = fault === 'token ignored' ? 0 : fault === 'off by one' ? token - 1 : token;
     if (applied >= needed) return this.#readAt(pending, applied, node);
@@ -230,6 +230,6 @@ class SimulatedLog {
   }
 
   #pick<T>(choices: readonly T[]): T {
-    return choices[Math.floor(this.#random() * choices.length)] as T;
+    return choices[Math.floor(this.#random() * choices.length)]!;
   }
 }

@@ -67,7 +67,7 @@ class Simulation {
     const { operations, processes } = this.#options;
     while (this.#begun < operations || this.#open.size > 0) {
       const slot = Math.floor(this.#random() * processes);
-      this.#advance(slot, this.#processes[slot] as number);
+      this.#advance(slot, this.#processes[slot]!);
       if (this.#orphans.length > 0 && this.#random() < 0.05) this.#landOrphan();
     }
     return this.#recorder.events;
@@ -161,6 +161,6 @@ class Simulation {
   }
 
   #pick<T>(choices: readonly T[]): T {
-    return choices[Math.floor(this.#random() * choices.length)] as T;
+    return choices[Math.floor(this.#random() * choices.length)]!;
   }
 }

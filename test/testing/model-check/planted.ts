@@ -17,11 +17,7 @@ import type { Model } from '../../../src/testing/model-check/model.ts';
 import { gossipModel } from '../../../src/testing/model-check/models/gossip.ts';
 import { leaseModel } from '../../../src/testing/model-check/models/lease.ts';
 import { ownershipModel } from '../../../src/testing/model-check/models/ownership.ts';
-import {
-  createRaftSearch,
-  RAFT_SEARCHES,
-  type RaftSearch,
-} from '../../../src/testing/model-check/models/raft-searches.ts';
+import { createRaftSearch, RAFT_SEARCHES } from '../../../src/testing/model-check/models/raft-searches.ts';
 import { requestsModel } from '../../../src/testing/model-check/models/requests.ts';
 import { sessionModel } from '../../../src/testing/model-check/models/session.ts';
 import { createEndlessLease, EARLY_LEASES } from '../../support/lease-mutants.ts';
@@ -43,7 +39,7 @@ type Parts = Parameters<typeof raftMachine.provide>[0];
 const raft =
   (title: string, parts: Parts, chart = raftMachine) =>
   () => {
-    const search = RAFT_SEARCHES.find(({ name }) => name === title) as RaftSearch;
+    const search = RAFT_SEARCHES.find(({ name }) => name === title)!;
     return createRaftSearch(search, chart.provide(parts) as typeof raftMachine) as Model;
   };
 const LEASE_LIMITS = { renewals: 2, expirations: 1, elections: 2, ticks: 4 };

@@ -26,7 +26,7 @@ function statesSeen(model: Model, options: SearchOptions): readonly string[] {
   const seen = new Set<string>();
   const holds = ({ actors, shared }: World<unknown, unknown, unknown>) => {
     const views = Object.fromEntries(model.actors.map((name) => [name, model.view(actors[name])]));
-    seen.add(model.symmetries.map((names) => textOf([views, shared], names)).sort()[0] as string);
+    seen.add(model.symmetries.map((names) => textOf([views, shared], names)).sort()[0]!);
     return true;
   };
   const found = check({ ...model, properties: [{ kind: 'always', name: 'seen', holds }] }, options);

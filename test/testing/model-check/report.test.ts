@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { check } from '../../../src/testing/model-check/check.ts';
 import type { Model, Property } from '../../../src/testing/model-check/model.ts';
 import { combine, type FinishedSearch, formatReport } from '../../../src/testing/model-check/report.ts';
-import { PLANTED, type PlantedBug } from './planted.ts';
+import { PLANTED } from './planted.ts';
 
 /** A search of one actor that counts to `limit`. */
 function countTo(limit: number, ...properties: Property[]): FinishedSearch {
@@ -44,7 +44,7 @@ it('a counterexample takes precedence over a goal that an earlier search has mis
 });
 
 it('a Raft counterexample shows its setup, its steps and the final logs as plain text', () => {
-  const model = (PLANTED.find(({ name }) => name.includes('earlier term')) as PlantedBug).model();
+  const model = PLANTED.find(({ name }) => name.includes('earlier term'))!.model();
   const text = formatReport('raft', [{ model, bounds: '', result: check(model) }], 0);
   expect(text).toContain('n1 gets a write, and reaches no other node.');
   expect(text).toContain('n2  gets the vote of n3 in term 4');

@@ -63,7 +63,7 @@ export async function ran(args: readonly string[], interruptAfterMs?: number): P
       index: readFileSync(join(store, 'index.html'), 'utf8'),
       code,
       text,
-      results: runs[0] as Results,
+      results: runs[0]!,
       runs,
       history,
       files,

@@ -38,7 +38,7 @@ describe('a cluster whose clients are not served', () => {
   function write(forMs: number, isServed = false, nodes = NAMES): void {
     for (let tries = forMs / 100; tries > 0; tries -= 1) {
       schedule.nowMs += 100;
-      const node = nodes[tries % nodes.length] as string;
+      const node = nodes[tries % nodes.length]!;
       checker.ended({ f: 'write', node, startedMs: schedule.nowMs - 50, isServed });
     }
   }

@@ -148,9 +148,7 @@ describe('corruption of bytes', () => {
   it('flips exactly one bit of a copy, and does not change the original', () => {
     for (let seed = 1; seed <= 50; seed += 1) {
       const flipped = CHECKED.flipped(value, new Prng(seed));
-      const bits = [...flipped].map(
-        (byte, i) => (byte ^ (value[i] as number)).toString(2).replace(/0/g, '').length,
-      );
+      const bits = [...flipped].map((byte, i) => (byte ^ value[i]!).toString(2).replace(/0/g, '').length);
       expect(bits.reduce((sum, count) => sum + count, 0)).toBe(1);
     }
     expect(value[0]).toBe(1);

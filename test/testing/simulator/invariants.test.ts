@@ -168,12 +168,12 @@ describe('the invariants of a simulation', () => {
     const log = (...members: (Membership | undefined)[]) =>
       follower(
         1,
-        members.map((one) => member(1, one as Membership)),
+        members.map((one) => member(1, one!)),
       );
     new Invariants().check('n1', log(old, joint, next));
     expect(() => new Invariants().check('n1', log(old, next))).toThrow(/quorums of successive memberships/);
-    expect(disjointQuorums(old as Membership, next as Membership)).not.toBeNull();
-    expect(disjointQuorums(old as Membership, joint as Membership)).toBeNull();
+    expect(disjointQuorums(old!, next!)).not.toBeNull();
+    expect(disjointQuorums(old!, joint!)).toBeNull();
   });
 });
 

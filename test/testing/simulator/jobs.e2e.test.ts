@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { processPool } from '../../../src/cli/worker-pool.ts';
-import { type Outcome, type Reply, replyTo, type Task } from '../../../src/testing/simulator/task.ts';
+import { type Reply, replyTo, type Task } from '../../../src/testing/simulator/task.ts';
 import { UsageError } from '../../../src/util/usage.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
@@ -157,7 +157,7 @@ describe('actorum sim --jobs', () => {
       }
       const lines = printed.trimEnd().split('\n');
       expect(lines).toHaveLength(3);
-      const told = JSON.parse(lines.at(-1) as string);
+      const told = JSON.parse(lines.at(-1)!);
       expect(told).toMatchObject({ valid: false, failure: expect.stringMatching(/its process ended/) });
       expect([told.options.seed, told.replay]).toEqual([12, expect.stringMatching(/--seed 12 /)]);
     },
@@ -210,7 +210,7 @@ describe('actorum sim --jobs', () => {
     expect([honest.code, honest.warned]).toEqual([0, '']);
     const moody = answering((task) => {
       const { outcome } = replyTo(task);
-      return { outcome: { ...(outcome as Outcome), traceHash: 'another' }, error: null };
+      return { outcome: { ...outcome!, traceHash: 'another' }, error: null };
     });
     const { code, warned } = await run(args, moody);
     expect(code).toBe(1);

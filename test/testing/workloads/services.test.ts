@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { createServices, type Service } from '../../../src/testing/workloads/services.ts';
+import { createServices } from '../../../src/testing/workloads/services.ts';
 import { SERVICE_NAMES } from '../../../src/trace/format.ts';
 import { Prng } from '../../../src/util/prng.ts';
 
 function service(name: string, seed = 1) {
-  const ask = createServices(new Prng(seed)).get(name) as Service;
+  const ask = createServices(new Prng(seed)).get(name)!;
   return {
     ask,
     read: (node: string, key = 'x') => (ask(node, { type: 'read', key }).value ?? 0) as number,

@@ -72,7 +72,7 @@ function overlap(a: Rect, b: Rect): boolean {
 /** The segments of a line as boxes without thickness, shorter by one pixel at each end. */
 function stretches(line: readonly Point[]): Rect[] {
   return line.slice(1).map((to, index) => {
-    const from = line[index] as Point;
+    const from = line[index]!;
     const [x, y] = [Math.min(from.x, to.x), Math.min(from.y, to.y)];
     const [width, height] = [Math.abs(from.x - to.x), Math.abs(from.y - to.y)];
     return { x: x + 1, y: y + 1, width: width - 2, height: height - 2 };
@@ -82,7 +82,7 @@ function stretches(line: readonly Point[]): Rect[] {
 function labelsOf({ arrows, labels }: Scene): [string, Rect][] {
   return arrows.map(({ lines, label }) => {
     const id = lines[0]?.id ?? '';
-    return [id, { ...(labels.get(id) as Point), width: label.width, height: label.height }];
+    return [id, { ...labels.get(id)!, width: label.width, height: label.height }];
   });
 }
 
@@ -100,7 +100,7 @@ describe.each(laidOut.map(([chart, scene]) => [nameOf(chart), chart, scene] as c
 
     it('has no label on a box or another label, and no arrow on either', () => {
       const labels = labelsOf(scene);
-      const solid = [...labels, ...leaves.map((id) => [id, scene.rects.get(id) as Rect] as const)];
+      const solid = [...labels, ...leaves.map((id) => [id, scene.rects.get(id)!] as const)];
       const faults: string[] = [];
       for (const [name, label] of labels) {
         for (const [other, rect] of solid)
@@ -120,7 +120,7 @@ describe.each(laidOut.map(([chart, scene]) => [nameOf(chart), chart, scene] as c
 
     it("has every box inside its parent, below the parent's text, and beside its siblings", () => {
       const { rects, contents } = scene;
-      const rect = (id: string) => rects.get(id) as Rect;
+      const rect = (id: string) => rects.get(id)!;
       for (const state of boxed) {
         const outer = rect(state.id);
         const content = contents.get(state.id);
@@ -141,7 +141,7 @@ describe.each(laidOut.map(([chart, scene]) => [nameOf(chart), chart, scene] as c
     it('has arrows with right angles, from the state with the transition to its target', () => {
       const { arrows, lines, rects } = scene;
       const touches = (point: Point | undefined, id: string) => {
-        const { x, y, width, height } = rects.get(id) as Rect;
+        const { x, y, width, height } = rects.get(id)!;
         return (
           point !== undefined &&
           overlap({ x: point.x - 1, y: point.y - 1, width: 2, height: 2 }, { x, y, width, height })
@@ -152,12 +152,12 @@ describe.each(laidOut.map(([chart, scene]) => [nameOf(chart), chart, scene] as c
           const line = lines.get(id) ?? [];
           expect([id, touches(line[0], from), touches(line.at(-1), to)]).toEqual([id, true, true]);
           const length = line.slice(1).reduce((sum, point, index) => {
-            const before = line[index] as Point;
+            const before = line[index]!;
             return sum + Math.abs(point.x - before.x) + Math.abs(point.y - before.y);
           }, 0);
           expect([id, length > 12]).toEqual([id, true]);
           const bent = line.slice(1).filter((point, index) => {
-            const before = line[index] as Point;
+            const before = line[index]!;
             return Math.abs(point.x - before.x) > 0.1 && Math.abs(point.y - before.y) > 0.1;
           });
           expect([id, bent]).toEqual([id, []]);

@@ -47,11 +47,11 @@ function faultsOf(diagram: string): string[] {
   const home = new Map<string, string>();
   const around = [''];
   for (const line of lines.map((text) => text.trim())) {
-    const here = around.at(-1) as string;
+    const here = around.at(-1)!;
     const declared = FORMS.open.exec(line) ?? FORMS.state.exec(line);
     const arrow = FORMS.arrow.exec(line);
     if (declared !== null) {
-      const id = declared[2] as string;
+      const id = declared[2]!;
       if (home.has(id)) faults.push(`declared twice: ${id}`);
       if (RESERVED.some((word) => word.toLowerCase() === id.toLowerCase())) faults.push(`reserved: ${id}`);
       home.set(id, here);

@@ -8,7 +8,7 @@ import { drawChart } from '../../../src/ui/charts/draw/index.ts';
 import * as exported from './player.ts';
 
 function stateOf(machine: AnyStateMachine, path: string): StateModel {
-  return modelOf({ machine }).states.find((state) => state.path === path) as StateModel;
+  return modelOf({ machine }).states.find((state) => state.path === path)!;
 }
 
 /** What a drawing says about the transitions of a state. */

@@ -69,7 +69,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
   let folder = '';
   const started: ChildProcess[] = [];
   beforeAll(async () => {
-    browser = await startBrowser(executable as string);
+    browser = await startBrowser(executable!);
     folder = mkdtempSync(join(tmpdir(), 'actorum-inspect-'));
   });
   afterAll(async () => {

@@ -35,7 +35,7 @@ const PATIENT = { timeout: 60_000 };
 
 async function findFreePort(): Promise<number> {
   const [port] = await freePorts(1);
-  return port as number;
+  return port!;
 }
 
 /** A plain WebSocket server, with the messages of each connection. */
@@ -207,7 +207,7 @@ describe('the sender', () => {
 
   async function receiveAll(connection: () => Message[] | undefined): Promise<Message[]> {
     await expect.poll(() => connection()?.at(-1)?.snapshot?.context, PATIENT).toEqual({ value: STEPS });
-    return connection() as Message[];
+    return connection()!;
   }
 
   const countEvents = (messages: readonly Message[]) =>

@@ -2,7 +2,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { linkOf } from '../../../src/testing/simulator/read-options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
-import { type Explanation, explain, FUTURES } from '../../../src/ui/play/explain.ts';
+import { explain, FUTURES } from '../../../src/ui/play/explain.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
 import { runCommand } from '../../support/command.ts';
 import { SOAK } from '../../support/more.ts';
@@ -47,7 +47,7 @@ if (SOAK)
     ({ bug, link, property, step }) => {
       const { curve, jump, inevitable, smallest } = [...explain(readLink(`${link}&bug=${bug}`).options)].at(
         -1,
-      ) as Explanation;
+      )!;
       expect(curve[0]?.failed).toBeLessThan(FUTURES / 4);
       expect(curve.at(-1)?.failed).toBe(FUTURES);
       for (const rise of [jump, inevitable]) {

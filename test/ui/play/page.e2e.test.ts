@@ -39,7 +39,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
   let page: Page;
   let seen: ReturnType<typeof watch>;
   beforeAll(async () => {
-    browser = await startBrowser(executable as string);
+    browser = await startBrowser(executable!);
   });
   afterAll(() => browser?.close());
   afterEach(async () => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Session } from '../../../src/ui/play/session.ts';
 import { STORIES } from '../../../src/ui/play/stories/index.ts';
-import { type Clip, clipsOf, type Story } from '../../../src/ui/play/stories/story.ts';
+import { clipsOf, type Story } from '../../../src/ui/play/stories/story.ts';
 
 const MAX_SEEDS = 3000;
 
@@ -9,7 +9,7 @@ const MAX_SEEDS = 3000;
 function flawOf(story: Story): string | null {
   const { isSolved, solution } = story.question;
   try {
-    const { options, fromMs } = clipsOf(story).at(-1) as Clip;
+    const { options, fromMs } = clipsOf(story).at(-1)!;
     const solves = (moves: readonly string[]) => {
       const session = new Session(options, fromMs).play(moves);
       session.advance(fromMs + 2500, () => isSolved(session));

@@ -68,7 +68,7 @@ export class PageView {
     if (to !== null && to <= from) return 0;
     const first = this.locate(from);
     const last = to === null ? null : this.locate(to);
-    let total = last === null ? 0 : this.read(last).countBelow(to as Bytes);
+    let total = last === null ? 0 : this.read(last).countBelow(to!);
     let pageCount = 0;
     for (const entry of this.#index.values(first.start)) {
       if (entry === last) break;
@@ -81,7 +81,7 @@ export class PageView {
 
   /** Returns the page that has this key, or would have it. */
   locate(key: Bytes): PageEntry {
-    return (this.#index.getPairOrNextLower(key) as [Bytes, PageEntry])[1];
+    return this.#index.getPairOrNextLower(key)![1];
   }
 
   /** @throws StorageError if the page is corrupt or missing */
@@ -140,7 +140,7 @@ export class KeyPages {
       const [starts, counts] = group ?? [[], []];
       if (group !== undefined) this.#groupStarts.set(name.slice(GROUP_PREFIX.length), null);
       for (const [i, start] of starts.entries())
-        this.#index.set(start, { start, name: PAGE_PREFIX + start, count: counts[i] as number });
+        this.#index.set(start, { start, name: PAGE_PREFIX + start, count: counts[i]! });
       this.keyCount += counts.reduce((sum, count) => sum + count, 0);
       yield 1 + starts.length;
     }
@@ -189,11 +189,11 @@ export class KeyPages {
   delete(keys: readonly Bytes[]): number {
     let bytes = 0;
     for (let next = 0; next < keys.length; ) {
-      const entry = this.#view.locate(keys[next] as Bytes);
+      const entry = this.#view.locate(keys[next]!);
       const reader = this.#view.read(entry);
-      const first = reader.countBelow(keys[next] as Bytes);
+      const first = reader.countBelow(keys[next]!);
       let end = first;
-      for (; next < keys.length && reader.hasKeyAt(end, keys[next] as Bytes); next += 1) end += 1;
+      for (; next < keys.length && reader.hasKeyAt(end, keys[next]!); next += 1) end += 1;
       invariant(end > first, 'a deleted key exists', () => keys[next]);
       const page = reader.splice(first, end, '');
       bytes += estimateLargePage(this.#storeOrMerge(entry, page, entry.count - (end - first)));
@@ -235,7 +235,7 @@ export class KeyPages {
       if (this.#index.has(start)) this.#groupStarts.set(start, null);
       else if (this.#groupStarts.delete(start)) this.#items.set(GROUP_PREFIX + start, undefined);
     }
-    for (const start of newOrRemovedGroups) changedGroups.add(this.#groupStarts.nextLowerKey(start) as Bytes);
+    for (const start of newOrRemovedGroups) changedGroups.add(this.#groupStarts.nextLowerKey(start)!);
     for (const start of changedStarts)
       changedGroups.add(this.#groupStarts.getPairOrNextLower(start)?.[0] ?? '');
     for (const start of changedGroups) this.#storeGroup(start);

@@ -206,7 +206,7 @@ export class ValueBlocks {
   /** Writes the changes of usage to the replicated state. Call it before a checkpoint. */
   flush(): void {
     for (const number of this.#changedUsageItems) {
-      const fields = this.#usageItems.get(number) as number[];
+      const fields = this.#usageItems.get(number)!;
       const isEmpty = fields.every((field) => field === 0);
       if (isEmpty) this.#usageItems.delete(number);
       this.#items.set(USAGE_PREFIX + number, isEmpty ? undefined : [...fields], { isCached: false });
@@ -366,7 +366,7 @@ export class ValueBlocks {
   #purgeSparseBlocks(wantedBytes: number): void {
     const targetBytes = this.#unusedBytes - wantedBytes;
     while (this.#unusedBytes > targetBytes && this.#sparseBlocks.length > 0) {
-      const block = this.#sparseBlocks.pop() as number;
+      const block = this.#sparseBlocks.pop()!;
       if (isSparse(this.#usageOf(block))) this.#rewriteBlock(block, this.#readUsedValues(block));
     }
   }
@@ -402,7 +402,7 @@ export class ValueBlocks {
     const fields = this.#usageItems.get(Math.floor(block / BLOCKS_PER_USAGE_ITEM));
     if (fields === undefined) return NO_USAGE;
     const start = NO_USAGE.length * (block % BLOCKS_PER_USAGE_ITEM);
-    return [fields[start] as number, fields[start + 1] as number, fields[start + 2] as number];
+    return [fields[start]!, fields[start + 1]!, fields[start + 2]!];
   }
 
   #setUsage(block: number, usage: Usage): void {

@@ -197,7 +197,7 @@ export class Attempts {
         source.isPromise ? { traceparent: traced?.traceparent } : undefined,
       );
     };
-    const type = types.get(splitName(name)[0]) as ActorType;
+    const type = types.get(splitName(name)[0])!;
     const live = new LiveActor(types, type, name, { ...context, sendLater });
     let loaded: LiveChild | undefined;
     try {

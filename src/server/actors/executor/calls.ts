@@ -1,6 +1,6 @@
 import { hash } from '../../../util/hash.ts';
 import { isFields } from '../../../wire/values.ts';
-import type { ActorType, ActorTypes } from '../model/actor-types.ts';
+import type { ActorTypes } from '../model/actor-types.ts';
 import { parseBody, reviveBody, type ValueText } from '../model/bodies.ts';
 import { splitName } from '../model/record.ts';
 import type { Issue } from '../model/schemas.ts';
@@ -19,7 +19,7 @@ type PackCall = ValueText & { readonly name: string; readonly token: string };
 /** Returns the functions that a node can call in every executor. They may run user code, but take no step. */
 export function createActorCalls(types: ActorTypes, context: StepContext) {
   const withActor = <T>(name: string, run: (live: LiveActor) => T, token = context.token): T => {
-    const type = types.get(splitName(name)[0]) as ActorType;
+    const type = types.get(splitName(name)[0])!;
     const live = new LiveActor(types, type, name, { ...context, token });
     return live.runAs('runtime', () => run(live));
   };

@@ -148,7 +148,7 @@ export class ExecutorProcess implements Link {
   }
 
   #forwardOutput(name: 'stdout' | 'stderr'): void {
-    const stream = this.#child[name] as Readable;
+    const stream = this.#child[name]!;
     const print = (lines: readonly string[]) => {
       for (const text of lines) this.#listener.onOutput(text, name);
     };

@@ -96,9 +96,7 @@ export class NodeCodec {
     if (report.type !== 'steps') return report;
     return {
       type: 'steps',
-      sequences: report.sequences.map((steps, at) =>
-        this.#decodeSteps(steps, this.#sequences[at] as StepSequence),
-      ),
+      sequences: report.sequences.map((steps, at) => this.#decodeSteps(steps, this.#sequences[at]!)),
     };
   }
 
@@ -150,9 +148,7 @@ export class ExecutorCodec {
     );
     return {
       type: 'steps',
-      sequences: report.sequences.map((steps, at) =>
-        this.#encodeSteps(steps, this.#sequences[at] as StepSequence),
-      ),
+      sequences: report.sequences.map((steps, at) => this.#encodeSteps(steps, this.#sequences[at]!)),
     };
   }
 
@@ -235,7 +231,7 @@ function decodeStepReport(encoded: EncodedStepReport, before: ActorRow | null): 
     rare,
   ] = encoded;
   // A new actor has neither deltas nor an unchanged listing.
-  const base = before as ActorRow;
+  const base = before!;
   const { summary, fields } = listing === null ? base : decodeListing(listing);
   const row = {
     view: typeof view === 'string' ? view : (joinPieces(base.view, view) as JsonText),

@@ -3,7 +3,6 @@ import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { diffRows } from '../../wire/delta.ts';
 import { keyOfMessage } from '../../wire/idempotency.ts';
-import type { ActorType } from '../model/actor-types.ts';
 import { Capture } from '../model/capture.ts';
 import { ChildIndex } from '../model/details.ts';
 import { listInvocations, parseDetails, restingStateOf, splitName } from '../model/record.ts';
@@ -175,7 +174,7 @@ export class Runner {
     };
     const fault = sandbox.limit(() => {
       for (const [position, sequence] of sequences.entries()) {
-        runSequence(sequence, reports[position] as StepReport[]);
+        runSequence(sequence, reports[position]!);
         if (nowMs() > beganMs + BATCH_MS) return;
       }
     });
@@ -249,8 +248,8 @@ export class Runner {
     sandbox.chargeTo?.('runtime');
     const isSuspended = result.kind === 'suspended' || restingStateOf(row) === 'suspended';
     if (isSuspended && cause.type === 'invocation' && pending?.isKept) {
-      const live = new LiveActor(types, types.get(splitName(name)[0]) as ActorType, name, context);
-      result = keepEvent(live, row as ActorRow, cause, pending.event.restore(), result);
+      const live = new LiveActor(types, types.get(splitName(name)[0])!, name, context);
+      result = keepEvent(live, row!, cause, pending.event.restore(), result);
     }
     const { event, forInvocations, thrown, ...plain } = result;
     // A failure after merged results is reported when the result runs again by itself.
@@ -288,7 +287,7 @@ export class Runner {
     if (cause.type !== 'invocation') return cause;
     // The event is missing if it crashed the previous executor. The step then only records that failure.
     const pending = this.#events.get(cause.eventId);
-    return { ...cause, event: pending ? pending.event.restore() : { type: cause.eventType as string } };
+    return { ...cause, event: pending ? pending.event.restore() : { type: cause.eventType! } };
   }
 
   /** Returns the sources of the invocations that `after` has, and `before` has not. */
@@ -395,7 +394,7 @@ export class Runner {
     this.#events.delete(eventId);
     this.#unshared.delete(eventId);
     if (this.#actionFloods.get(name) === eventId) this.#actionFloods.delete(name);
-    const count = (this.#eventCounts.get(name) as number) - 1;
+    const count = this.#eventCounts.get(name)! - 1;
     if (count > 0) this.#eventCounts.set(name, count);
     else this.#eventCounts.delete(name);
   }

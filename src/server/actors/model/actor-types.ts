@@ -299,7 +299,7 @@ function buildType(name: string, machines: readonly AnyStateMachine[], all: read
     const advice = 'give each its own id, or its own "version" if they are versions of the same machine';
     throw new UsageError(`there are two machines "${name}"`, advice);
   }
-  const machine = versions.at(-1) as AnyStateMachine;
+  const machine = versions.at(-1)!;
   const {
     creation = 'implicit',
     history,

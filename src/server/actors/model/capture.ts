@@ -64,7 +64,7 @@ export class Capture<T> {
         if (!copies.has(holder)) copies.set(holder, create());
     }
     for (const [object, copy] of copies) {
-      const { parts, fill } = this.#contents.get(object) as Contents;
+      const { parts, fill } = this.#contents.get(object)!;
       const restored = parts.map((part) => copies.get(part) ?? part);
       fill?.(copy as never, restored);
     }
@@ -114,7 +114,7 @@ function readContents(object: object, codec: Codec): Contents | null {
 
 /** Reads the own fields of an object. No getter runs. */
 function readFields(object: object): Contents {
-  const describe = (name: PropertyKey) => Object.getOwnPropertyDescriptor(object, name) as PropertyDescriptor;
+  const describe = (name: PropertyKey) => Object.getOwnPropertyDescriptor(object, name)!;
   const names = Reflect.ownKeys(object);
   const fields = names.map(describe);
   const parts = fields.map(({ value }) => value);

@@ -43,12 +43,12 @@ export function shareData(
 ): readonly ChildRecord[] {
   const candidates = selectCandidates(children, before);
   if (candidates.size === 0) return children;
-  const readText = (child: ChildRecord) => readData(child, before as DataSource);
+  const readText = (child: ChildRecord) => readData(child, before!);
   return children.map((child) => {
     if (!candidates.has(child)) return child;
     const parent = child.parent === undefined ? undefined : children.find(({ key }) => key === child.parent);
     const base = parent === undefined ? view : readText(parent);
-    if (sharesData(child) && base === readParentText(child.parent, before as DataSource)) return child;
+    if (sharesData(child) && base === readParentText(child.parent, before!)) return child;
     const text = readText(child);
     return { ...child, data: diffTexts(base, text) ?? text };
   });
@@ -82,5 +82,5 @@ function measureData({ data }: ChildRecord): number {
 }
 
 function readParentText(parent: string | undefined, source: DataSource): string {
-  return parent === undefined ? source.view : readData(source.index.get(parent) as ChildRecord, source);
+  return parent === undefined ? source.view : readData(source.index.get(parent)!, source);
 }

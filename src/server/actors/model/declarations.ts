@@ -71,7 +71,7 @@ function describeAfter(node: AnyStateNode, id: string): Declaration {
 }
 
 function describeInvoke(node: AnyStateNode, position: number): Declaration {
-  const { id, src, input, systemId } = node.invoke[position] as AnyStateNode['invoke'][number];
+  const { id, src, input, systemId } = node.invoke[position]!;
   const config = [node.config.invoke].flat()[position];
   const [done = [], ...others] = ['done.actor', 'error.actor', 'snapshot'].map(
     (event) => node.transitions.get(`xstate.${event}.${id}`) ?? [],

@@ -57,7 +57,7 @@ export function encodeDetails(details: Details, name?: string): string {
   for (const part of (timers as readonly Part[]).concat(children)) {
     const position = before.parts[next] === part ? next : findPart(before.parts, next, part.key);
     if (position !== -1) next = position + 1;
-    if (position !== -1 && before.parts[position] === part) lines.push(before.lines[next] as string);
+    if (position !== -1 && before.parts[position] === part) lines.push(before.lines[next]!);
     else lines.push(JSON.stringify(isTimer(part) ? part : encodeChild(part)));
   }
   return lines.join('\n');
@@ -72,13 +72,13 @@ function parseShort(text: string): Parsed {
 
 function parse(text: string, before: Parsed): Parsed {
   const lines = text.split('\n');
-  const head: Details = lines[0] === before.lines[0] ? before.head : JSON.parse(lines[0] as string);
+  const head: Details = lines[0] === before.lines[0] ? before.head : JSON.parse(lines[0]!);
   const parts: Part[] = [];
   let next = 0;
   for (let number = 1; number < lines.length; number += 1) {
-    const line = lines[number] as string;
+    const line = lines[number]!;
     if (line === before.lines[next + 1]) {
-      parts.push(before.parts[next++] as Part);
+      parts.push(before.parts[next++]!);
       continue;
     }
     const part: Part = line.startsWith('[') ? decodeChild(JSON.parse(line)) : JSON.parse(line);

@@ -203,10 +203,8 @@ class Selection {
 
   #headers(headers: unknown, path: string): unknown {
     if (typeof headers !== 'object' || Array.isArray(headers)) return this.#leaveOut(path);
-    const isIterable = Symbol.iterator in (headers as object);
-    const all = isIterable
-      ? [...(headers as Iterable<[string, unknown]>)]
-      : Object.entries(headers as object);
+    const isIterable = Symbol.iterator in headers!;
+    const all = isIterable ? [...(headers as Iterable<[string, unknown]>)] : Object.entries(headers!);
     const kept = all.filter(([name, value]) => HARMLESS_HEADER.test(name) && typeof value === 'string');
     if (kept.length < all.length) this.#leaveOut(`${path}.*`);
     this.changes += 1;

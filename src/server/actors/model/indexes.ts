@@ -150,9 +150,7 @@ export function hasFailed(stamp: string): boolean {
 /** Returns an actor's indexed fields, except those that an outdated index function has computed. */
 export function selectCurrentFields({ marks }: Indexes, { summary, fields }: Listing): IndexedFields {
   const own = summary.stamp.split(' ');
-  return Object.fromEntries(
-    Object.entries(fields).filter(([name]) => own.includes(marks.get(name) as string)),
-  );
+  return Object.fromEntries(Object.entries(fields).filter(([name]) => own.includes(marks.get(name)!)));
 }
 
 /**
@@ -170,7 +168,7 @@ export function requireFilled(
       .filter(({ stamp }) => marks.every((mark) => stamp.split(' ').includes(mark)))
       .reduce((sum, { count }) => sum + count, 0);
   for (const name of names) {
-    const mark = indexes.marks.get(name) as string;
+    const mark = indexes.marks.get(name)!;
     const isMigrating = countWith(indexes.version, `${name}~`) > 0;
     const filled = isMigrating ? countWith(mark, indexes.version) : countWith(mark);
     if (filled === countWith()) continue;

@@ -203,13 +203,13 @@ export class Slots<T extends { readonly source: Source }> {
   next(isReady: (item: T) => boolean): T | undefined {
     let best: Lane<T> | undefined;
     for (const lane of this.#turns) {
-      while (!lane.waiting.has(lane.order.first as T)) lane.order.takeFirst();
-      if (!this.#hasCapacity(lane) || !isReady(lane.order.first as T)) continue;
+      while (!lane.waiting.has(lane.order.first!)) lane.order.takeFirst();
+      if (!this.#hasCapacity(lane) || !isReady(lane.order.first!)) continue;
       const competes = best?.source.isPromise && lane.source.isPromise;
       if (best === undefined || (competes && lane.running < best.running)) best = lane;
     }
     if (best === undefined) return undefined;
-    const item = best.order.takeFirst() as T;
+    const item = best.order.takeFirst()!;
     best.waiting.delete(item);
     this.#turns.delete(best);
     if (best.waiting.size > 0) this.#turns.add(best);

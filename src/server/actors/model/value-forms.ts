@@ -161,7 +161,7 @@ export function mergeMembers(stored: FieldsForm, shown: Fields): readonly Member
   let next = 0;
   const addShown = (end: number) => {
     for (; next < end; next += 1) {
-      const name = names[next] as string;
+      const name = names[next]!;
       const display = displayOf(shown[name]);
       if (display.json !== undefined || display.kind === 'undefined')
         members.push({ name, role: 'shown', value: undefined, display });

@@ -229,7 +229,7 @@ export class ValueWriter {
   #writeMap(map: ReadonlyMap<unknown, unknown>): void {
     const entries = map.entries();
     this.#writeList('Map', map.size, (at) => {
-      const [key, value] = entries.next().value as [unknown, unknown];
+      const [key, value] = entries.next().value!;
       this.#text += '[';
       this.#writeAt(at, key);
       this.#text += ',';
@@ -266,7 +266,7 @@ export class ValueWriter {
         if (hasAny) this.#text += hasPlain ? ',' : this.#mark(',');
         this.#writeKey(tag, name);
         if (role === 'both') this.#writeAt(name, value, display);
-        else this.#showAt(name, display as Display, false);
+        else this.#showAt(name, display!, false);
         hasPlain = true;
       }
       hasAny = true;
@@ -370,7 +370,7 @@ export class ValueWriter {
 
   #writeText(kind: string, text: string): void {
     this.#countType();
-    this.#writeString(textTagOf(kind) as string, text);
+    this.#writeString(textTagOf(kind)!, text);
   }
 
   #writeKey(tag: string, name: string): void {

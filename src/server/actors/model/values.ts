@@ -138,7 +138,7 @@ export class Codec {
     const { texts, isTagged } = this.encodeParts([{ name: null, value, isView: false }], pathOf, refs, {
       maxLength,
     });
-    return isTagged ? TAGGED + texts[0] : (texts[0] as string);
+    return isTagged ? TAGGED + texts[0] : texts[0]!;
   }
 
   /**
@@ -256,7 +256,7 @@ export class Codec {
 
   /** Returns the form of an error or of an instance of a registered class. */
   #instanceFormOf(value: object, owner: string, refs: Refs): Form {
-    const given = this.#byName.get(owner) as Class | CustomClass;
+    const given = this.#byName.get(owner)!;
     if (typeof given !== 'function')
       return { type: 'wrapper', head: [TAG.encoded, owner], data: given.encode(value as never) };
     const own = Object.getOwnPropertyNames(value);
@@ -333,7 +333,7 @@ export class Codec {
 export function decodePlain(text: string): unknown {
   const instances: Fields[] = [];
   const reader = new ValueReader({
-    create: () => instances[instances.push({}) - 1] as Fields,
+    create: () => instances[instances.push({}) - 1]!,
     decode: (_, data) => data,
     temporal: ([, , shown]) => shown,
     bytes: (_, base64) => base64,

@@ -254,7 +254,7 @@ export function createLazyChild(
  */
 export function completeChild(child: Actor): void {
   const { id, sessionId } = child;
-  const donor = createChild(child._parent as Actor);
+  const donor = createChild(child._parent!);
   const { stopChild } = donor._actorScope;
   donor.ref = child;
   Object.setPrototypeOf(child, XStateActor.prototype);

@@ -45,7 +45,7 @@ export class FairQueue<T> {
     for (const key of flow) {
       if (places.length >= MAX_SIBLINGS && countBelow(branch, places) === MAX_SIBLINGS) return;
       if (!branch.children.has(key)) branch.children.set(key, createBranch([...branch.flow, key], branch));
-      branch = branch.children.get(key) as Branch<T>;
+      branch = branch.children.get(key)!;
     }
     if (branch.items.has(item)) return;
     branch.items.add(item);
@@ -57,7 +57,7 @@ export class FairQueue<T> {
     for (let branch of this.#places.get(item) ?? []) {
       branch.items.delete(item);
       for (; branch.parent !== null && branch.items.size + branch.children.size === 0; branch = branch.parent)
-        branch.parent.children.delete(branch.flow.at(-1) as string);
+        branch.parent.children.delete(branch.flow.at(-1)!);
     }
     this.#places.delete(item);
   }

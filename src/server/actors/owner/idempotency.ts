@@ -182,7 +182,7 @@ export function respondToRetry(request: Request, row: ActorRow | null, index: nu
     return reply({ type: 'error', code: ERROR.timeout, text }, index);
   }
   if (storedResult.hash !== request.hash && storedResult.hash !== ANY_REQUEST)
-    return reply(buildReusedKeyError(idempotencyKey as IdempotencyKey), index);
+    return reply(buildReusedKeyError(idempotencyKey!), index);
   const { outcome } = storedResult;
   if (outcome.type !== 'send_ok' || outcome.view !== OMITTED) return reply(outcome, storedResult.index);
   // The stored result lacks the actor's state: that state was too large to store with the idempotency key, and is no

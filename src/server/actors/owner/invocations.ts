@@ -206,9 +206,9 @@ export class Invocations {
       const open = actor.open.get(child.key);
       const source = sources?.get(child.key);
       // `source` is missing if the row was written without a step. The actor's recovery step adds the invocation later.
-      if (open === undefined && source !== undefined) this.#add(actor, child, row as ActorRow, source);
+      if (open === undefined && source !== undefined) this.#add(actor, child, row!, source);
       else if (open?.phase === 'starting' && isSameAttempt(open.invocation, child.invocation))
-        this.#start(open, row as ActorRow);
+        this.#start(open, row!);
     }
     if (actor.open.size === 0) this.#actors.delete(name);
     else this.#actors.set(name, actor);

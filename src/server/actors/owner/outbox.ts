@@ -181,7 +181,7 @@ export class Outbox {
   settle(name: string, cause: JobCause | Edit, result: StepResult): MailboxChange | null {
     const isDeletion = cause.type === 'remove';
     let mailbox = this.#mailboxes.get(name);
-    if (cause.type === 'message') return this.#settleMessage(mailbox as Mailbox, cause.message, result);
+    if (cause.type === 'message') return this.#settleMessage(mailbox!, cause.message, result);
     if (result.kind === 'refused') return null;
     if (cause.type === 'discard' || (isDeletion && mailbox !== undefined)) {
       mailbox ??= createMailbox(name);

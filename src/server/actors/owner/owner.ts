@@ -406,7 +406,7 @@ export class Owner {
     let next = 0;
     this.#store.commit(
       pending.map(({ change }) => change),
-      (index) => this.#onCommitted(pending[next++] as Pending, index),
+      (index) => this.#onCommitted(pending[next++]!, index),
     );
   }
 

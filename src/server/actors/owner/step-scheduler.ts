@@ -1,5 +1,4 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
 import { ERROR } from '../../../../machines/operations.ts';
 import {
@@ -124,7 +123,7 @@ export class StepScheduler {
       let reported = 0;
       for (const [at, report] of done.entries()) {
         reported += countOrders(report);
-        const { id } = running.sequence.steps[reported - 1] as StepOrder;
+        const { id } = running.sequence.steps[reported - 1]!;
         if (report.isRetained && at >= taken) this.#host.executor.send({ type: 'discard', step: id });
       }
       if (running.jobs.length > 0 && done.length > 0) this.#continue(running.actor, done[taken]);
@@ -209,10 +208,10 @@ export class StepScheduler {
       const at = reported + countOrders(report) - 1;
       for (const job of jobs.slice(reported, at)) complete(job, job.cause, { kind: 'merged' });
       reported = at + 1;
-      const { cause } = sequence.steps[at] as StepOrder;
+      const { cause } = sequence.steps[at]!;
       // Leave recovery, reindexing and background migration out of the step metrics, which they would distort.
       if (!isInspection(cause)) measure?.({ kind: 'step', actor: actor.name, ms: report.durationMs });
-      complete(jobs[at] as Job, cause, report);
+      complete(jobs[at]!, cause, report);
     }
     return taken.length;
   }
@@ -244,7 +243,7 @@ export class StepScheduler {
     let characters = 0;
     for (const job of queue) {
       const isFull = steps.length === (actor.isSlow ? 1 : MAX_SEQUENCE_STEPS) || characters >= maxCharacters;
-      if (steps.length > 0 && (isFull || !this.#canFollow(job, queue[0] as Job))) break;
+      if (steps.length > 0 && (isFull || !this.#canFollow(job, queue[0]!))) break;
       const { id, fault, request } = job;
       const cause = steps.length === 0 ? first : (job.cause as JobCause);
       const startByMs =
@@ -310,7 +309,7 @@ export class StepScheduler {
     const { queue, outbox } = this.#host;
     const { actor, cause } = job;
     const { name } = actor;
-    const [timer] = parseDetails(actor.row as ActorRow, name).timers ?? [];
+    const [timer] = parseDetails(actor.row!, name).timers ?? [];
     if (timer === undefined || timer.key === job.timerAhead) return true;
     const messages = actor.queue.filter((one) => one.cause.type === 'message');
     const later = outbox.isHolding(name) ? undefined : messages.find(followsTimer);

@@ -51,7 +51,7 @@ export class ActorTracer {
   step(name: string, cause: Cause, run: (traceparent?: string) => LiveResult): LiveResult {
     if (isInspection(cause) || tracer() === undefined) return run();
     const [type, id] = splitName(name);
-    const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent)) as Span;
+    const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent))!;
     this.#span = span;
     const result = within(span, () => run(formatTraceparent(span)));
     if (span.isRecording()) {
@@ -123,7 +123,7 @@ export function traceRequest<Result extends { readonly outcome: ClientOutcome }>
   const isOwn =
     headers === null || (remote === undefined ? active?.isRecording() : own?.traceId === remote.traceId);
   const kind = headers === null || isOwn ? SpanKind.INTERNAL : SpanKind.SERVER;
-  const span = startSpan(`${op.type} ${op.actor}`, isOwn ? own : remote, kind) as Span;
+  const span = startSpan(`${op.type} ${op.actor}`, isOwn ? own : remote, kind)!;
   span.setAttributes(buildAttributes(op.actor, op.id));
   const traceparent = formatTraceparent(span);
   return request(traceparent === undefined ? op : { ...op, traceparent }).then((response) => {

@@ -91,9 +91,7 @@ export function applyExactValues(
     const holder = readPath(root, path.slice(0, -1));
     // The client's copy has such a field already, but as the last one.
     return (
-      isFields(holder) &&
-      readPath(root, path) === undefined &&
-      Reflect.deleteProperty(holder, path.at(-1) as string)
+      isFields(holder) && readPath(root, path) === undefined && Reflect.deleteProperty(holder, path.at(-1)!)
     );
   });
   insertUnset(root, missing);
@@ -102,7 +100,7 @@ export function applyExactValues(
     // A client without the class has sent the same bytes as a `Uint8Array`.
     const base64 = isBinary(value) ? encodeBytes(value) : value;
     if (typeof base64 !== 'string' || crc32(base64) !== checksum) continue;
-    define(readPath(root, path.slice(0, -1)) as object, path.at(-1) as string, decodeBytes(kind, base64));
+    define(readPath(root, path.slice(0, -1)) as object, path.at(-1)!, decodeBytes(kind, base64));
   }
   // Find all holders first. A path must not lead through a restored ref, into an actor.
   const holders = places.map(({ path, hash }) =>
@@ -110,7 +108,7 @@ export function applyExactValues(
   );
   for (const [at, { path }] of places.entries()) {
     const holder = holders[at];
-    if (typeof holder === 'object' && holder !== null) define(holder, path.at(-1) as string, values[at]);
+    if (typeof holder === 'object' && holder !== null) define(holder, path.at(-1)!, values[at]);
   }
   return values;
 }
@@ -121,7 +119,7 @@ function insertUnset(root: object, unset: ExactValues['unset']): void {
   for (const [position, path] of unset) {
     const holder = readPath(root, path.slice(0, -1)) as Fields;
     const order = orders.get(holder) ?? { names: Object.keys(holder), first: position };
-    order.names.splice(position, 0, path.at(-1) as string);
+    order.names.splice(position, 0, path.at(-1)!);
     orders.set(holder, order);
   }
   for (const [holder, { names, first }] of orders) {

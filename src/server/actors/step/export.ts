@@ -49,8 +49,8 @@ class Exporter {
     const stored = live.stored?.index.all.map(({ key }) => key) ?? [];
     for (const key of new Set([...stored, ...live.children.keys()])) {
       const child = live.loadChild(key)?.actor as Actor;
-      const parent = xstate.parentOf(child) as Actor;
-      const { listed, unlisted } = this.#families.get(parent) as Family;
+      const parent = xstate.parentOf(child)!;
+      const { listed, unlisted } = this.#families.get(parent)!;
       // XState lists the result of a `spawnChild` without an id as "undefined".
       const slot = [child.id, 'undefined'].find((one) => xstate.childrenOf(parent)[one] === child);
       this.#add(child, [...(this.#paths.get(parent) ?? []), slot ?? unlisted.length]);
@@ -103,7 +103,7 @@ class Exporter {
       return omitUndefined({ ...actor.logic.getPersistedSnapshot(snapshot as never), $lost: undefined });
     // The copy lacks the fields that could not be stored, whose getters throw.
     const { status, value, context, output, error }: xstate.Snapshot = { ...snapshot };
-    const { listed, unlisted } = this.#families.get(actor) as Family;
+    const { listed, unlisted } = this.#families.get(actor)!;
     const history = Object.entries(xstate.saveHistory(snapshot) ?? {});
     const invokes = xstate.isRunning(actor)
       ? xstate.activeNodes(snapshot).flatMap(({ invoke }) => invoke)
@@ -133,7 +133,7 @@ class Exporter {
     const { systemId, isSynced } = xstate.linksOf(child);
     const isRunning = xstate.isRunning(child);
     const isImplied =
-      snapshot.status !== 'active' || (isRunning && xstate.isRunning(xstate.parentOf(child) as Actor));
+      snapshot.status !== 'active' || (isRunning && xstate.isRunning(xstate.parentOf(child)!));
     const own = omitUndefined({
       id: child.id === slot ? undefined : child.id,
       isRunning: isImplied ? undefined : isRunning,
@@ -168,7 +168,7 @@ class Exporter {
   #listFired(actor = this.#live.root): readonly Fields[] {
     const live = this.#live;
     const key = live.keyOf(actor);
-    const { listed, unlisted } = this.#families.get(actor) as Family;
+    const { listed, unlisted } = this.#families.get(actor)!;
     const afters = xstate.isRunning(actor) ? [...xstate.listAfters(xstate.snapshotOf(actor))] : [];
     const own = afters
       .filter((event) => !live.timers.some(({ id, from }) => id === event && from === key))

@@ -289,7 +289,7 @@ class Importer {
       );
     const { value, historyValue } = parse(MACHINE, persisted, path);
     const resolved = resolveState(machine, value, part);
-    xstate.setLogic(actor, logic as AnyActorLogic, {
+    xstate.setLogic(actor, logic!, {
       ...resolved,
       ...xstate.restoreOrder(resolved, order),
       historyValue: resolveHistory(machine, historyValue, path),

@@ -304,7 +304,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
 
   /** Returns the ref to a stored child, without loading it. */
   findStored(record: ChildRecord): Actor {
-    return this.#refs?.get(record.key) ?? this.#addRef((this.stored as StoredChildren).createRef(record));
+    return this.#refs?.get(record.key) ?? this.#addRef(this.stored!.createRef(record));
   }
 
   /** Returns the child with the given key, and loads it if necessary. */
@@ -333,7 +333,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
 
   /** Returns the machine of the child's nearest ancestor that is a state machine. */
   machineAbove(child: Actor): AnyStateMachine {
-    const parent = xstate.parentOf(child) as Actor;
+    const parent = xstate.parentOf(child)!;
     return xstate.machineOf(parent.logic) ?? this.machineAbove(parent);
   }
 
@@ -616,7 +616,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   #shadowTimers({ id, from }: TimerRecord): void {
     if (id === undefined) return;
     for (let position = 0; position < this.timers.length; position += 1) {
-      const timer = this.timers[position] as TimerRecord;
+      const timer = this.timers[position]!;
       if (timer.from !== from || timer.id !== id || timer.isShadowed) continue;
       const own = this.#newTimers.includes(timer) ? timer : { ...timer };
       this.timers[position] = Object.assign(own, { isShadowed: true } as const);
@@ -651,7 +651,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     const id = xstate.lacksId(child) ? 'x' : child.id;
     const src =
       typeof child.src === 'string' ? child.src : this.types.findSrc(this.machineAbove(child), child.logic);
-    const work = ['child', stableIdOf(xstate.parentOf(child) as Actor), id, src, this.#encodeInput(child)];
+    const work = ['child', stableIdOf(xstate.parentOf(child)!), id, src, this.#encodeInput(child)];
     return `${this.name}/${id}/${this.#derivedKeys.create(work)}`;
   }
 

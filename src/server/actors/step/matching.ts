@@ -283,7 +283,7 @@ function zip(
   olds: readonly Declaration[],
   news: readonly Declaration[],
 ): (readonly [Declaration, Declaration])[] {
-  return olds.slice(0, news.length).map((old, position) => [old, news[position] as Declaration]);
+  return olds.slice(0, news.length).map((old, position) => [old, news[position]!]);
 }
 
 function isSame(one: readonly string[], other: readonly string[]): boolean {

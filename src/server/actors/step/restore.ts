@@ -141,7 +141,7 @@ class Loader implements StoredChildren {
   }
 
   createRef(record: ChildRecord): Actor {
-    const parent = this.#live.findActor(record.parent) as Actor;
+    const parent = this.#live.findActor(record.parent)!;
     if (!this.#isLazy) {
       // Values can contain refs, and migrations need those values. So a child begins as a placeholder.
       const child = xstate.createChild(parent);
@@ -171,8 +171,7 @@ class Loader implements StoredChildren {
   }
 
   #registerChildren(): void {
-    for (const record of this.index.named)
-      xstate.register(this.#live.findStored(record), record.systemId as string);
+    for (const record of this.index.named) xstate.register(this.#live.findStored(record), record.systemId!);
   }
 
   /** Loads a part of the actor on its first use, which may be in the middle of a step or after it. */
@@ -239,7 +238,7 @@ class Loader implements StoredChildren {
     wasDone = false,
   ): void {
     const live = this.#live;
-    const machine = xstate.machineOf(logic) as AnyStateMachine;
+    const machine = xstate.machineOf(logic)!;
     const { version, chain } = actor === live.root ? live.type : live.types.findVersions(machine);
     const isOutdated = (record.version ?? '') !== version;
     let current: Migration = { value: record.value, context: data.context, settled: NONE_SETTLED, start: [] };
@@ -304,12 +303,12 @@ class Loader implements StoredChildren {
 
   #loadChild(actor: Actor, record: ChildRecord, source: DataSource | null): void {
     const live = this.#live;
-    const text = readData(record, source as DataSource);
+    const text = readData(record, source!);
     const decode = () => live.types.codec.decode(text, live) as ChildData;
     const { $lost, $events, ...data } = decode();
     if ($events !== undefined) live.addDelayedEvents(actor, $events);
     if (this.#isForStep) live.observe(actor);
-    const parent = xstate.parentOf(actor) as Actor;
+    const parent = xstate.parentOf(actor)!;
     const invoke = this.#invokes.get(record);
     const spawn = this.#spawns.get(record);
     const isDropped = invoke === null || (spawn === null && !record.hasEnded);
@@ -385,7 +384,7 @@ class Loader implements StoredChildren {
     const timers = this.#live.timers.filter((timer) => timer.from === key && isAfter(timer));
     const children = this.index.below(key).filter(({ hasEnded }) => !hasEnded);
     return new Set([
-      ...timers.map(({ id }) => id as string),
+      ...timers.map(({ id }) => id!),
       ...children.filter(({ isInvoked }) => isInvoked).map(({ id }) => id),
       ...children.filter(isSpawnedInline).map(({ src }) => src),
     ]);
@@ -402,8 +401,8 @@ class Loader implements StoredChildren {
     const key = live.keyOf(actor);
     const isOwn = (timer: TimerRecord) => timer.from === key && isAfter(timer);
     live.timers = live.timers
-      .filter((timer) => !isOwn(timer) || matches.has(timer.id as string))
-      .map((timer) => (isOwn(timer) ? { ...timer, id: matches.get(timer.id as string) } : timer));
+      .filter((timer) => !isOwn(timer) || matches.has(timer.id!))
+      .map((timer) => (isOwn(timer) ? { ...timer, id: matches.get(timer.id!) } : timer));
   }
 
   /** Links stored children to their declarations in the current code. They keep their idempotency keys. */

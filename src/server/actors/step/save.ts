@@ -1,4 +1,3 @@
-import type { AnyStateMachine } from 'xstate';
 import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { canonical, type Json } from '../../../../machines/json.ts';
 import type { ActorView } from '../../../../machines/operations.ts';
@@ -136,7 +135,7 @@ class Saver {
       records.push(undefined);
     };
     const addChanged = (key: string) => {
-      const parent = this.#live.keyOf(xstate.parentOf(this.#live.findActor(key) as Actor));
+      const parent = this.#live.keyOf(xstate.parentOf(this.#live.findActor(key)!));
       add({ key, parent, slot: this.#findSlot(key), hasEnded: !this.#runs(key) });
     };
     const rootSlots = this.#listSlots(undefined);
@@ -189,7 +188,7 @@ class Saver {
 
   #findSlot(key: string): string | undefined {
     const live = this.#live;
-    const child = live.findActor(key) as Actor;
+    const child = live.findActor(key)!;
     const slots = this.#listSlots(live.keyOf(xstate.parentOf(child)));
     if (slots === 'unchanged') return live.loadChild(key)?.record?.slot;
     // XState lists a child of `spawnChild` that has no id under the name "undefined".
@@ -198,10 +197,10 @@ class Saver {
 
   #saveChild(key: string): ChildRecord {
     const live = this.#live;
-    const child = live.loadChild(key) as LiveChild;
+    const child = live.loadChild(key)!;
     const { actor, logic, invocation, unread } = child;
     const runs = this.#runs(key);
-    const parent = xstate.parentOf(actor) as Actor;
+    const parent = xstate.parentOf(actor)!;
     const snapshot = xstate.snapshotOf(actor);
     const src =
       typeof actor.src === 'string' ? actor.src : live.types.findSrc(live.machineAbove(actor), logic);
@@ -337,6 +336,6 @@ function describePath(path: string, events: DelayedEvents | undefined): string {
 /** Lists the declarations of a machine that can have running work. They are matched to the new code after a deploy. */
 function listDeclarations(actor: Actor): readonly Declaration[] | undefined {
   const declared = xstate.activeNodes(xstate.snapshotOf(actor)).flatMap(describeState);
-  declared.push(...describeSpawns(xstate.machineOf(actor.logic) as AnyStateMachine));
+  declared.push(...describeSpawns(xstate.machineOf(actor.logic)!));
   return declared.length === 0 ? undefined : declared;
 }

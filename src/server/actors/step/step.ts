@@ -1,4 +1,4 @@
-import type { AnyEventObject, SnapshotFrom } from 'xstate';
+import type { AnyEventObject } from 'xstate';
 import { invariant } from '../../../../machines/assert.ts';
 import { type ActorRow, measureRow, type OutboxMessage } from '../../../../machines/durable/changes.ts';
 import {
@@ -164,7 +164,7 @@ export function step(
   if ('onlyToStart' in cause && (row === null || resting !== 'active' || isCurrent(types, name, row)))
     return UNCHANGED;
   const isExplicit = type.isExplicit && types.environment.enforcesExplicitCreation;
-  const before = stepper.at(RESTING.get(resting) as SnapshotFrom<typeof durableActorMachine>, {
+  const before = stepper.at(RESTING.get(resting)!, {
     isExplicit,
     step: null,
   });
@@ -319,8 +319,7 @@ function runMachine(
 ): MachineRun {
   const unsaved = context.group?.live;
   const instances: LiveActor[] = unsaved ? [unsaved] : [];
-  const begin = (own: StepContext) =>
-    instances[instances.push(new LiveActor(types, type, name, own)) - 1] as LiveActor;
+  const begin = (own: StepContext) => instances[instances.push(new LiveActor(types, type, name, own)) - 1]!;
   let event: AnyEventObject | undefined;
   let isIgnored = false;
   let isReading = false;
@@ -372,7 +371,7 @@ function runMachine(
         live.log(`its ${one} has stopped, because this code does not continue it`);
     }
     context.chargeTo?.('runtime');
-    const last = instances.at(-1) as LiveActor;
+    const last = instances.at(-1)!;
     const both = <T>(listOf: (live: LiveActor) => T[]) =>
       instances.length === 1 ? listOf(last) : instances.flatMap(listOf);
     const emitted = both((live) => live.emitted);

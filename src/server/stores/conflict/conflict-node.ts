@@ -125,8 +125,8 @@ export class ConflictNode {
     });
     listen(replica.responses, (responses) => {
       for (const { msgId, outcome } of responses) {
-        this.#open.get(msgId as number)?.(outcome);
-        this.#open.delete(msgId as number);
+        this.#open.get(msgId!)?.(outcome);
+        this.#open.delete(msgId!);
         for (const tracer of this.#wire.tracers) tracer.sent(id, CLIENT, outcome);
       }
     });

@@ -41,7 +41,7 @@ export function backupStore(database: Database, worker: Pick<Worker, 'requireLea
           type Header = Parameters<typeof send>[0];
           const text = 'select version, cluster, $schema.highest_index() as index from $schema.store';
           const [header] = await underLease(query, session.id)<Header>(text);
-          await send(header as Header, readPages(query));
+          await send(header!, readPages(query));
         })
         .catch(asUnavailable);
     },

@@ -202,7 +202,7 @@ export class Database {
   /** Calls a SQL function of the schema, and returns its scalar result. */
   async call<T>(name: string, ...values: readonly unknown[]): Promise<T> {
     const [row] = await this.query<{ value: T }>(`select ${formatCall(name, values)} as value`, values);
-    return (row as { value: T }).value;
+    return row!.value;
   }
 
   /** Calls a set-returning SQL function of the schema, and returns its rows. */
@@ -241,7 +241,7 @@ export class Database {
       );
       this.#cluster = names?.cluster;
       this.secret = names?.secret ?? '';
-      return names as NonNullable<typeof names>;
+      return names!;
     } catch (error) {
       if (!(error instanceof DatabaseFailure)) throw error;
       if (AWAY_CODE.test(error.code) || AWAY_TEXT.test(error.message))

@@ -144,7 +144,7 @@ function countInBytes(before: string, delta: TextDelta): TextDelta {
   }
   const convert = (piece: DeltaPiece): DeltaPiece => {
     if (typeof piece === 'string') return toBytes(piece);
-    return [bytesAt.get(piece[0]) as number, bytesAt.get(piece[1]) as number];
+    return [bytesAt.get(piece[0])!, bytesAt.get(piece[1])!];
   };
   return [checksum, pieces.map(convert)];
 }

@@ -72,7 +72,7 @@ export async function lookUp(
   expected: readonly Group[],
 ): ReturnType<ActorService['list']> {
   const prefix = nameOf(type.name, '');
-  const field = fieldPrefix(prefix, filter.where[0] as FieldCondition);
+  const field = fieldPrefix(prefix, filter.where[0]!);
   const prefixes = expected.map(({ summary }) => field + summary);
   const rows = await query<Row>(LOOKUP, toText(prefix), prefixes, toText(after ?? ''), limit + 1, withRows);
   const groups = (rows[0]?.groups ?? []).map(decodeGroup);

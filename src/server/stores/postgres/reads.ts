@@ -9,7 +9,6 @@ import {
   matchesFilter,
   PAGE_CHARACTERS,
 } from '../../actors/actor-service.ts';
-import type { ActorType } from '../../actors/model/actor-types.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { OwnerHost } from '../../actors/owner/ports.ts';
 import {
@@ -122,7 +121,7 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
         await readGroups(query, type, filter),
         filter,
       ];
-      const actorType = host.types.get(type) as ActorType;
+      const actorType = host.types.get(type)!;
       if (where !== undefined)
         return lookUp(query, actorType, { ...filter, where }, { after, limit, withRows }, groups);
       const [, afterMs = 0, afterId = ''] =

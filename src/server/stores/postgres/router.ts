@@ -252,7 +252,7 @@ export class Router {
   #onAbandoned(inDoubt: ReadonlySet<string>): void {
     this.#copies.abandon();
     for (const request of this.#served.keys()) {
-      if (!inDoubt.has(this.#served.get(request) as string))
+      if (!inDoubt.has(this.#served.get(request)!))
         this.#send(request.from, { type: 'moved', number: request.number });
       this.#served.delete(request);
     }

@@ -159,9 +159,9 @@ function keepState(columns: LoadedColumns): StateColumns {
   return {
     dueMs: columns.due_ms,
     needsRecovery: columns.needs_recovery,
-    view: view as string,
+    view: view!,
     viewBase,
-    details: details as string,
+    details: details!,
     detailsBase,
     longLength: viewBytes + detailsBytes,
   };
@@ -264,9 +264,7 @@ export class Writes {
     }
     if (row === undefined || (row === null && before === null)) return before;
     const after =
-      row === null
-        ? this.#delete(name, index, before as PostgresActor)
-        : this.#advance(change, row, index, before);
+      row === null ? this.#delete(name, index, before!) : this.#advance(change, row, index, before);
     this.#put(name, before, after);
     return after;
   }
@@ -390,7 +388,7 @@ export class Writes {
     const change = {
       field,
       before: before?.[field] ?? '',
-      after: (row as ActorRow)[field],
+      after: row![field],
       delta: delta?.[field],
     };
     const written = writeLongText(stored, change, index);

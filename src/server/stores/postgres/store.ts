@@ -174,7 +174,7 @@ export class PostgresStore implements ActorStore {
   readonly share = {
     holds: (name: string) => this.#partitions.get(partitionOf(name))?.isDraining === false,
     forget: (name: string) => {
-      const entry = this.#open.get(name) as Entry;
+      const entry = this.#open.get(name)!;
       const rowBytes = entry.stored ? measureRow(entry.stored.row) : 0;
       const bytes = ENTRY_BYTES + rowBytes + 8 * (entry.keys?.length ?? 0);
       // lru-cache only updates an entry's size when the value is a new object, so store a copy. Adding `MARGIN_BYTES`
@@ -228,7 +228,7 @@ export class PostgresStore implements ActorStore {
   }
 
   drain(claims: readonly Claim[]): void {
-    for (const [number] of claims) (this.#partitions.get(number) as Partition).isDraining = true;
+    for (const [number] of claims) this.#partitions.get(number)!.isDraining = true;
   }
 
   /**
@@ -243,10 +243,7 @@ export class PostgresStore implements ActorStore {
   load(name: string, key: IdempotencyKey | null, done: (loaded: Loaded) => void): void {
     let entry = this.#open.get(name);
     if (entry === undefined) {
-      const [cached, partition] = [
-        this.#cache.get(name),
-        this.#partitions.get(partitionOf(name)) as Partition,
-      ];
+      const [cached, partition] = [this.#cache.get(name), this.#partitions.get(partitionOf(name))!];
       entry =
         cached?.partition === partition ? cached : { partition, stored: undefined, keys: null, bytes: 0 };
       this.#open.set(name, entry);
@@ -260,7 +257,7 @@ export class PostgresStore implements ActorStore {
 
   commit(changes: readonly ActorChange[], done: (index: number) => void): void {
     for (const change of changes) {
-      const entry = this.#open.get(change.name) as Entry;
+      const entry = this.#open.get(change.name)!;
       const index = ++this.#latestIndex;
       const batch = this.#getOpenBatch(index);
       entry.stored = batch.writes.apply(change, index, entry.stored as PostgresActor | null);
@@ -540,7 +537,7 @@ export class PostgresStore implements ActorStore {
     );
     const rows = await this.#rows<Row>('load_actors', [[...missing.keys()]]);
     for (const row of rows) {
-      const entry = missing.get(row.name) as Entry;
+      const entry = missing.get(row.name)!;
       entry.stored = row.listing === null ? null : decodeActor(row);
       entry.keys = row.has_keys ? null : [];
     }

@@ -214,7 +214,7 @@ export class StepStreams {
     // The result may have been truncated at its size limit. In that case, requeue the actors that come after the last
     // returned row, so that they are read first next time.
     if (mayBeCut(steps.flatMap(({ view, emitted }) => [view, emitted])))
-      for (const [{ name }] of groups.slice((steps.at(-1) as Step).place)) this.#due.add(name);
+      for (const [{ name }] of groups.slice(steps.at(-1)!.place)) this.#due.add(name);
     for (const step of steps) {
       const text =
         step.view === '' ? null : responseText(step.index, fromText(step.view), fromText(step.emitted));

@@ -198,7 +198,7 @@ export class Worker {
         throw unavailable(this.outageReason ?? 'this worker has no lease');
       await pause(LEASE_WAIT.pollMs);
     }
-    return this.#reader as Session;
+    return this.#reader!;
   }
 
   /**
@@ -330,7 +330,7 @@ export class Worker {
   #carryOut(effect: OwnershipEffect): void {
     if (effect.type === 'join') return void this.#join();
     if (effect.type === 'wait') return this.#timers.set('tick', this.#tickMs, () => this.rebalance());
-    const ownership = this.#ownership as Ownership;
+    const ownership = this.#ownership!;
     if (effect.type === 'abandon') this.#abandon(ownership);
     else if (effect.type === 'drain') this.#drain(ownership, effect.claims);
     else if (effect.type === 'renew') ownership.session.run(() => this.#renew(ownership));
@@ -489,7 +489,7 @@ export class Worker {
       this.#isAwake = false;
       // Check the lease explicitly: after a process pause, this callback may run before the lease expiry timer fires.
       if (!this.hasLease) return;
-      const ownership = this.#ownership as Ownership;
+      const ownership = this.#ownership!;
       const obstacle = this.#obstacle;
       if (obstacle !== null) return this.#resign(ownership, obstacle);
       const { owner, store } = ownership;

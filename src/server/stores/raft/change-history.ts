@@ -110,7 +110,7 @@ export class ChangeHistory {
     this.#blocks.push({ last: this.#latest, bytes, changes });
     [this.#open, this.#openBytes] = [[], 0];
     for (this.#bytes += bytes; this.#bytes > this.#limitBytes; ) {
-      const oldest = this.#blocks.shift() as Block;
+      const oldest = this.#blocks.shift()!;
       this.#bytes -= oldest.bytes;
       this.#floor = oldest.last;
     }

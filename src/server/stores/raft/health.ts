@@ -248,7 +248,7 @@ export class HealthMonitor {
   #chooseLimitingDisk(own: DiskUse | undefined): MemberDisk | null {
     const id = this.#findQuorumLimit(own?.headroomBytes, (report) => report.disk?.roomBytes)?.id;
     if (id === undefined) return null;
-    if (id === this.#host.id) return { id, disk: own as DiskUse };
+    if (id === this.#host.id) return { id, disk: own! };
     return { id, disk: decodeDiskUse(this.#reports.get(id)?.report.disk as DiskReport) };
   }
 

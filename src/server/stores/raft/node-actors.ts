@@ -17,7 +17,6 @@ import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { nameOf, responseText } from '../../actors/model/record.ts';
 import { applyDelta } from '../../wire/delta.ts';
-import type { StoredActor } from '../../wire/stored-actors.ts';
 import { DELETED_VIEW } from '../../wire/stored-actors.ts';
 import type { Change, DeferredText, RecordedChange } from './change-history.ts';
 import type { RaftActors } from './raft-actors.ts';
@@ -98,7 +97,7 @@ export class NodeActors {
    * they entered their current state instead, oldest first. The page shows the moment at which the work begins.
    */
   list(type: string, filter: ActorFilter, options: ListOptions): Sliced<Omit<Page<FoundActor>, 'index'>> {
-    return this.#tables.view((view) => listActors(view, this.types.get(type) as ActorType, filter, options));
+    return this.#tables.view((view) => listActors(view, this.types.get(type)!, filter, options));
   }
 
   /**
@@ -138,7 +137,7 @@ function* listActors(
   let characters = 0;
   for (const { id, position } of found) {
     if (items.length === limit || characters > PAGE_CHARACTERS) break;
-    const { row, index, sinceMs } = view.get(nameOf(type.name, id)) as StoredActor;
+    const { row, index, sinceMs } = view.get(nameOf(type.name, id))!;
     const fields = selectCurrentFields(type.indexes, row);
     const actor = { id, ...describeSummary(row.summary, sinceMs), index, fields };
     const length = row.view.length + row.details.length;

@@ -371,7 +371,7 @@ export class RaftActors implements ActorHooks {
     const isNewKey = (key: IdempotencyKey) =>
       isPlainKey(key) && !recording.has(key.clientId) && !state.idempotency.has(key.clientId);
     const propose = (given: ActorChange, done: (index: number) => void) => {
-      const { unappended, callbacks } = this.#ownership as Ownership;
+      const { unappended, callbacks } = this.#ownership!;
       const { name, sent } = given;
       const change = rebasing.has(name) ? given : actorTables.dropHeavyDeltas(given);
       if (change !== given) rebasing.add(name);

@@ -195,7 +195,7 @@ function checkResponse(replay: Replay, operation: Operation): void {
 /** A subscriber sees every state, once and in order. */
 function checkWatch(replay: Replay, { key, completion }: Operation): void {
   const actor = String(key);
-  const { after, through, snapshots: got } = (completion as HistoryEvent).value as Watched;
+  const { after, through, snapshots: got } = completion!.value as Watched;
   const wanted = replay
     .versionsOf(actor)
     .filter(({ index }) => index > after && index <= through)

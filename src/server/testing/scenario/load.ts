@@ -25,7 +25,7 @@ export function scenarioIn(exported: Exports, file: string): Scenario {
       'make one of them the default export',
     );
   }
-  if (name !== undefined) return new Scenario(optionsIn(exported[name]) as ScenarioOptions);
+  if (name !== undefined) return new Scenario(optionsIn(exported[name])!);
   return guessScenario(requireMachines(exported, file));
 }
 

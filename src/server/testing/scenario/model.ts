@@ -118,7 +118,7 @@ export function modelOf(scenario: Scenario): ScenarioModel {
     properties: scenario.properties.map(({ kind, name, holds }) => ({
       kind: kind as Exclude<typeof kind, 'eventuallyAlways'>,
       name,
-      holds: ({ actors }) => holds(...argumentsIn(scenario, actors[CLUSTER] as World, copy)),
+      holds: ({ actors }) => holds(...argumentsIn(scenario, actors[CLUSTER]!, copy)),
     })),
   };
 }

@@ -218,7 +218,7 @@ export class Replay {
       const open = this.#scenario.properties.find((one) => one.kind === 'eventually' && !held.has(one));
       if (open === undefined || actors.some((actor) => waiting.has(actor))) continue;
       const text = `"${open.name}" never happened, and no timer or promise is left`;
-      throw new Finding('property-broken', actors[0] as string, text);
+      throw new Finding('property-broken', actors[0]!, text);
     }
   }
 
@@ -389,7 +389,7 @@ function checkMeaning(
 ): void {
   const due = parseDetails(before).timers?.[0]?.id;
   const isAfter = type === 'timer' && event !== undefined && due?.startsWith('xstate.after.');
-  if (isAfter && ![null, originalTimer(event.type)].includes(originalTimer(due as string)))
+  if (isAfter && ![null, originalTimer(event.type)].includes(originalTimer(due!)))
     throw new Finding(
       'changed-work',
       actor,

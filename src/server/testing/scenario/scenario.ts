@@ -189,7 +189,7 @@ export class Scenario {
     const ids = Object.fromEntries(
       this.#roles.map(({ role, id }) => [role, id ?? (number === null ? role : `${role}-${number}`)]),
     );
-    const names = new Map(this.#roles.map(({ role, type }) => [role, nameOf(type, ids[role] as string)]));
+    const names = new Map(this.#roles.map(({ role, type }) => [role, nameOf(type, ids[role]!)]));
     const given = this.#options.events;
     const events = typeof given === 'function' ? given(ids) : given;
     requireKnown('events', events, [...names.keys()], 'actor');

@@ -34,7 +34,7 @@ export const STILL: StepContext = { nowMs: 0, epoch: '', token: '', log() {}, se
 const MAX_EMITTED = 3;
 
 export function typeOf({ types }: Scenario, name: string): ActorType {
-  return types.get(splitName(name)[0]) as ActorType;
+  return types.get(splitName(name)[0])!;
 }
 
 /** The active states of an actor. */
@@ -76,7 +76,7 @@ const firstStates = new WeakMap<Scenario, Map<string, Observed>>();
 /** An actor that does not exist yet. @throws UsageError when it cannot start */
 export function firstStateOf(scenario: Scenario, name: string): Observed {
   const known = firstStates.get(scenario) ?? new Map<string, Observed>();
-  if (known.has(name)) return known.get(name) as Observed;
+  if (known.has(name)) return known.get(name)!;
   const result = step(scenario.types, name, null, { type: 'create' }, STILL);
   if (result.kind === 'stepped') {
     const { row } = result;
@@ -86,7 +86,7 @@ export function firstStateOf(scenario: Scenario, name: string): Observed {
       scenario,
       known.set(name, { row, visited: pathsOf(nodesIn(scenario, name, row)), emitted: {} }),
     );
-    return known.get(name) as Observed;
+    return known.get(name)!;
   }
   const hint = 'export a scenario that gives it an input: { machine, input } (docs/test-your-actors.md)';
   throw new UsageError(String(result.failure?.text), hint);
@@ -117,7 +117,7 @@ export function snapshotIn(scenario: Scenario, name: string, row: ActorRow): Any
     parseDetails(row).version === (typeOf(scenario, name).version || undefined)
       ? scenario.types
       : scenario.latest;
-  const live = new LiveActor(types, types.get(splitName(name)[0]) as ActorType, name, STILL);
+  const live = new LiveActor(types, types.get(splitName(name)[0])!, name, STILL);
   load(live, row);
   live.phase = 'discarded';
   const snapshot = { ...snapshotOf(live.root), status: row.summary.status } as AnyMachineSnapshot;

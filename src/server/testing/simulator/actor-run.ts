@@ -77,7 +77,7 @@ export class ActorRun extends LogRun {
         const { delta: _, cause, ...written } = change;
         if (cause === undefined || commits.has(index)) return;
         const isOnTime = this.cluster.hosts.every(({ clockOffsetMs }) => clockOffsetMs === 0);
-        const time = isOnTime && { storedMs: (this.cluster.hosts[0] as SimulatedHost).wallMs() };
+        const time = isOnTime && { storedMs: this.cluster.hosts[0]!.wallMs() };
         commits.set(index, { index, ...time, change: { ...written, cause } });
       });
       return node;
@@ -110,7 +110,7 @@ export class ActorRun extends LogRun {
     yield until(this.schedule.nowMs + SETTLE_MS / 2);
     const keys = this.#listStalledCallbacks().filter((key) => stalled.includes(key));
     invariant(keys.length === 0, 'all open work runs again soon after the last fault', () => ({ keys }));
-    const nowMs = (this.cluster.hosts[0] as SimulatedHost).wallMs();
+    const nowMs = this.cluster.hosts[0]!.wallMs();
     yield* super.recover();
     const log: StepLog = { entries: [...this.#commits.values()], nowMs };
     this.clients.observe({ f: 'commits', key: 0 }, log as Json);

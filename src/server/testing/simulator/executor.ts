@@ -32,7 +32,7 @@ export class SimulatedExecutor extends Executor implements FaultyExecutor {
   }
 
   hang(): () => void {
-    return (this.#latest.process as SimulatedProcess).hang();
+    return this.#latest.process!.hang();
   }
 
   kill(): void {

@@ -181,7 +181,7 @@ export class LeaseClient {
 
   /** @param done gets a result, or the verdict that a lease exists or does not. After another error, the client moves */
   #ask(op: ClientOperation, done: (outcome: Outcome, sentMs: number) => void): void {
-    const connection = this.#connection as Connection;
+    const connection = this.#connection!;
     const { schedule, onResponse } = this.#host;
     const sentMs = schedule.nowMs;
     this.askedMs = sentMs;

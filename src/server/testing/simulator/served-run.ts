@@ -134,7 +134,7 @@ export class ServedRun extends LogRun {
 
   #checkResponse(node: NetworkNode, { outcome, index }: StoreResponse): void {
     const { nowMs } = this.schedule;
-    if (outcome.type === 'write_ok') this.#ledger.push({ revision: index as number, acknowledgedMs: nowMs });
+    if (outcome.type === 'write_ok') this.#ledger.push({ revision: index!, acknowledgedMs: nowMs });
     if (outcome.type !== 'error' || outcome.reason !== 'diskFull') return;
     const hasSpace = (name: string) =>
       !this.#findHost(name).isShortOfSpace && nowMs > (this.#fullMs.get(name) ?? -REPORT_MS) + REPORT_MS;
@@ -184,7 +184,7 @@ export class ServedRun extends LogRun {
   }
 
   #findHost(name: string): SimulatedHost {
-    return this.cluster.hosts.find((host) => host.name === name) as SimulatedHost;
+    return this.cluster.hosts.find((host) => host.name === name)!;
   }
 }
 

@@ -76,7 +76,7 @@ export class Subscribers {
   add(key: string, after: number): void {
     if (this.#all.some((one) => one.key === key)) return;
     this.#all.push({ key, after, through: after, snapshots: [], connection: null });
-    if (this.#all.length > MAX_SUBSCRIBERS) this.#close(this.#all.shift() as Subscriber);
+    if (this.#all.length > MAX_SUBSCRIBERS) this.#close(this.#all.shift()!);
   }
 
   /** Ends all subscriptions. */

@@ -50,7 +50,7 @@ export class VirtualNode {
 
   /** The HTTP interface of the latest start. */
   get http(): HttpServer {
-    return (this.#started as Started).http;
+    return this.#started!.http;
   }
 
   /** Starts the node from what its drive has. */
@@ -87,7 +87,7 @@ export class VirtualNode {
 
   /** Stops the node without a handover. Running promises are aborted, and their results are lost. */
   async kill(): Promise<void> {
-    const { node, http } = this.#started as Started;
+    const { node, http } = this.#started!;
     const close = () => Promise.all([node.close(), this.#time.settle()]);
     // Actors in a loop keep the node from draining. A stopped node closes at once.
     const abort = () => {
@@ -104,7 +104,7 @@ export class VirtualNode {
 
   /** Moves the clock to this time, or to the next timer, back-off or timeout before it. */
   async moveClock(untilMs: number): Promise<void> {
-    const { node } = this.#started as Started;
+    const { node } = this.#started!;
     const { idempotency, actorTables } = node.replica.state;
     const fromMs = this.#time.nowMs();
     let nextMs = untilMs;

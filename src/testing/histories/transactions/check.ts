@@ -52,7 +52,7 @@ export function checkTransactions(
     else problems.note(type, () => `${title} (${type})`);
   };
   const table = new Table(events, (operation) => {
-    const label = labelOf(stepsOf(operation.completion as HistoryEvent), true);
+    const label = labelOf(stepsOf(operation.completion!), true);
     const title = `The reply to ${show(operation.invocation.value)} has other operations`;
     flag('changed-transaction', title, (text) => contradiction(text, [], [operation, label]));
   });
@@ -70,7 +70,7 @@ export function checkTransactions(
   const cycles = forbiddenCycles(graph, models);
   const types = cycles.map(typeOf);
   for (const type of new Set(types))
-    problems.add(type, () => explained(cycles[types.indexOf(type)] as Link[], table, inferring));
+    problems.add(type, () => explained(cycles[types.indexOf(type)]!, table, inferring));
   const { committed } = table;
   return { ...problems.result(committed > 0), consistencyModels, committed };
 }
@@ -97,7 +97,7 @@ function explained(links: readonly Link[], table: Table, inferring: readonly Ord
   const after = (position: number): number => (position + 1) % links.length;
   const cycle = links.map((link, position) => {
     const names = [`T${position + 1}`, `T${after(position) + 1}`] as const;
-    const next = (links[after(position)] as Link).from;
+    const next = links[after(position)]!.from;
     return { kind: link.kind, reason: reasonOf(link, versions.get(link.version), next, names, table) };
   });
   const shown = links.map(({ from }) => table.evidenceOf(from));

@@ -117,28 +117,28 @@ class Search {
     const close = (state: number, component: number): void => {
       const from = open.lastIndexOf(state, opened - 1);
       for (let position = from; position < opened; position += 1) {
-        numbers[open[position] as number] = finished;
-        if (opened - from > 1) components[open[position] as number] = component;
+        numbers[open[position]!] = finished;
+        if (opened - from > 1) components[open[position]!] = component;
       }
       opened = from;
     };
     for (const root of roots) {
       if (numbers[root] === 0) enter(root);
       while (top >= 0) {
-        const state = path[top] as number;
-        const edge = path[top + 1] as number;
-        const low = path[top + 2] as number;
+        const state = path[top]!;
+        const edge = path[top + 1]!;
+        const low = path[top + 2]!;
         if (edge === NONE) {
           top -= 3;
           if (low === numbers[state]) close(state, low);
-          else path[top + 2] = Math.min(path[top + 2] as number, low);
+          else path[top + 2] = Math.min(path[top + 2]!, low);
           continue;
         }
         path[top + 1] = next.get(edge);
         const target = follow(state, edge);
         if (target === NONE) continue;
         if (numbers[target] === 0) enter(target);
-        else path[top + 2] = Math.min(low, numbers[target] as number);
+        else path[top + 2] = Math.min(low, numbers[target]!);
       }
     }
   }
@@ -171,7 +171,7 @@ class Search {
     };
     let shortest: Link[] = [];
     for (let position = 0; position < 2 * suspects.length; position += 1) {
-      const start = (suspects[position >> 1] as number) + (position & 1);
+      const start = suspects[position >> 1]! + (position & 1);
       if (components[start] === 0) continue;
       const path = cycleThrough(start, shortest.length === 0 ? components.length : shortest.length - 1);
       if (path !== undefined) shortest = linksOf(path, this.#graph);
@@ -184,7 +184,7 @@ class Search {
 function linksOf(end: Path, graph: Graph): Link[] {
   const links: Link[] = [];
   for (let path = end; path.before !== undefined; path = path.before) {
-    const edge = path.edge as number;
+    const edge = path.edge!;
     const { kind, order } = graph.labelOf(edge);
     if (kind !== null)
       links.push({ from: path.before.state >> 1, kind, order, version: graph.version.get(edge) });

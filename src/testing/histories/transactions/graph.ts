@@ -43,7 +43,7 @@ export class Graph {
   }
 
   labelOf(edge: number): Label {
-    return LABELS[this.#labels.get(edge)] as Label;
+    return LABELS[this.#labels.get(edge)]!;
   }
 
   /**

@@ -115,7 +115,7 @@ export class Table {
     const uses: Use[] = [];
     for (let step = this.#firstUse.get(key); step !== NONE; step = this.#nextUse.get(step)) {
       const value = this.#values.decode(this.#value.get(step));
-      uses.push({ step, by: this.#by.get(step), f: FUNCTIONS[this.#f.get(step)] as Use['f'], value });
+      uses.push({ step, by: this.#by.get(step), f: FUNCTIONS[this.#f.get(step)]!, value });
     }
     return uses;
   }
@@ -125,7 +125,7 @@ export class Table {
     const steps: MicroOperation[] = [];
     for (let step = this.#firstStep.get(id); step < this.stepCount && this.#by.get(step) === id; step += 1) {
       const value = this.#values.decode(this.#value.get(step));
-      steps.push([FUNCTIONS[this.#f.get(step)] as Use['f'], this.keyName(this.keyOf(step)), value]);
+      steps.push([FUNCTIONS[this.#f.get(step)]!, this.keyName(this.keyOf(step)), value]);
     }
     const [f, node, error, client] = [0, 1, 2, 3].map((i) =>
       this.#values.decode(this.#texts.get(4 * id + i)),
@@ -151,7 +151,7 @@ export class Table {
   }
 
   #stateOf(id: Transaction): State {
-    return STATES[this.#state.get(id)] as State;
+    return STATES[this.#state.get(id)]!;
   }
 
   #begin(event: HistoryEvent): void {

@@ -53,7 +53,7 @@ export type Report = (
 /** Whether a reply has the steps of its request. */
 export function repeats(reply: readonly MicroOperation[], request: readonly MicroOperation[]): boolean {
   const isRepeated = ([f, key, value]: MicroOperation, position: number): boolean => {
-    const step = reply[position] as MicroOperation;
+    const step = reply[position]!;
     return f === step[0] && isSame(key, step[1]) && (f === 'r' || isSame(value, step[2]));
   };
   return reply.length === request.length && request.every(isRepeated);

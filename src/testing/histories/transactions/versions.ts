@@ -134,10 +134,7 @@ function orderList(key: Key, report: Report): void {
       odd.reader,
       `has the read ${show(odd.value)}; a key with appends must be a list or null`,
     );
-  const longest = key.reads.reduce(
-    (a, b) => (listOf(b).length > listOf(a).length ? b : a),
-    key.reads[0] as Read,
-  );
+  const longest = key.reads.reduce((a, b) => (listOf(b).length > listOf(a).length ? b : a), key.reads[0]!);
   if (longest === undefined) return;
   const order = listOf(longest);
   const updaters = new Map<Version, Transaction>();
@@ -344,7 +341,7 @@ function byRealTime(versions: readonly Version[], table: Table): void {
   // Of the zones after the current one, the first to be known. A stale read has missed this one if it has missed any.
   let soonest: Zone | undefined;
   for (let position = zones.length - 1; position >= 0; position -= 1) {
-    const zone = zones[position] as Zone;
+    const zone = zones[position]!;
     const precede = ({ version, last }: Zone): void =>
       infer(zone.version, version, 'realtime', zone.first, last);
     let impliedFrom = Number.POSITIVE_INFINITY;

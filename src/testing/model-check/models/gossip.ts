@@ -101,7 +101,7 @@ export function gossipModel(
     const sent: Sent<Event>[] = [];
     const peers = { ...node.peers };
     for (const peer of names) {
-      const { snapshot, effects } = links.step(peers[peer] as Node['peers'][string], event);
+      const { snapshot, effects } = links.step(peers[peer]!, event);
       peers[peer] = snapshot;
       for (const effect of effects) {
         const message = messageOf(id, node, effect);

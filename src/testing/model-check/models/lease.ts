@@ -201,7 +201,7 @@ function electLeader(stepper: LeaseStepper, cluster: Cluster): Cluster {
 }
 
 function ofCluster(holds: (cluster: Cluster) => boolean): Property<Cluster, null, Event>['holds'] {
-  return ({ actors }) => holds(actors[CLUSTER] as Cluster);
+  return ({ actors }) => holds(actors[CLUSTER]!);
 }
 
 const PROPERTIES: readonly Property<Cluster, null, Event>[] = [

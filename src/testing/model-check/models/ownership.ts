@@ -126,7 +126,7 @@ type Rules = Safeguards & {
 };
 
 const DATABASE = 'database';
-const workerOf = (session: string) => session.split('.')[0] as string;
+const workerOf = (session: string) => session.split('.')[0]!;
 
 /** @param planted another version of the chart, or safeguards that are off, for tests that plant a bug */
 export function ownershipModel(
@@ -359,7 +359,7 @@ function execute(
   if (statement.type === 'commit') {
     const { claim, counter } = statement;
     if (isFenced && !isValid(claim)) return [database, { type: 'lost' }];
-    const before = partitions[claim[0]] as Partition;
+    const before = partitions[claim[0]]!;
     const hasOverwritten = database.hasOverwritten || counter !== before.counter + 1;
     return [
       { ...database, partitions: partitions.with(claim[0], { ...before, counter }), hasOverwritten },

@@ -65,7 +65,7 @@ export function checkQuorums(before: RaftContext, after: RaftContext): void {
   // With a plain majority, a run soon shows the harm itself, such as a stale read.
   if (membership.outgoing.length + membership.learners.length === 0) return;
   const demand = (rule: string, agrees: (follower: Progress) => boolean) => {
-    const nodes = [leader, ...peers.filter((peer) => agrees(progress[peer] as Progress))];
+    const nodes = [leader, ...peers.filter((peer) => agrees(progress[peer]!))];
     invariant(decides(membership, nodes), rule, () => ({ nodes, membership }));
   };
   if (commitIndex > before.commitIndex)

@@ -46,7 +46,7 @@ export function startAfter(
   for (const stage of stages) if (!prelude.hasFailed) prelude.run(stage);
   const { nodes, inFlight, shared, sentences, hasFailed } = prelude;
   const start = (id: string) => ({
-    local: nodes[id] as RaftNode,
+    local: nodes[id]!,
     sent: inFlight.filter(({ to }) => to === id),
     note: null,
   });
@@ -106,7 +106,7 @@ class Prelude {
   }
 
   #findPendingWork(to: string): Sent<NodeEvent> | undefined {
-    const timeouts = this.#model.timeouts(to, this.nodes[to] as RaftNode);
+    const timeouts = this.#model.timeouts(to, this.nodes[to]!);
     const event = timeouts.find(({ type }) => type === 'synced' || type === 'batch.timeout');
     return event && { to, event };
   }
@@ -116,7 +116,7 @@ class Prelude {
     if (this.hasFailed) return [];
     const { to, event } = message;
     try {
-      const [outcome] = this.#model.step(to, this.nodes[to] as RaftNode, event);
+      const [outcome] = this.#model.step(to, this.nodes[to]!, event);
       if (outcome === undefined) return [];
       const actors = { ...this.nodes, [to]: outcome.local };
       const shared = outcome.note === null ? this.shared : this.#model.record(this.shared, to, outcome.note);

@@ -122,7 +122,7 @@ const SAFETY: readonly RaftProperty[] = [
       const completed = operations.filter(({ until }) => until !== null);
       const writes = completed.filter(({ kind }) => kind === 'write');
       return completed.some(
-        ({ kind, since }) => kind === 'read' && writes.some(({ until }) => (until as number) <= since),
+        ({ kind, since }) => kind === 'read' && writes.some(({ until }) => until! <= since),
       );
     },
   }),

@@ -120,7 +120,7 @@ export function record(world: RaftWorld, id: string, { leads, applied, written, 
   for (const { number, value } of read) operations = complete(operations, 'read', number, value);
   if (operations !== world.operations && !isLinearizable(operations)) broken ??= LINEARIZABILITY;
   for (const { number, index } of read) {
-    if (index < (readIndexes[number - 1] as number)) broken ??= READ_INDEX;
+    if (index < readIndexes[number - 1]!) broken ??= READ_INDEX;
     readIndexes = readIndexes.with(number - 1, 0);
   }
   return { left: world.left, leaders, committed, operations, readIndexes, broken };

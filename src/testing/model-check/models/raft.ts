@@ -1,5 +1,5 @@
 import { InvariantViolation, invariant } from '../../../../machines/assert.ts';
-import type { Progress, RaftContext } from '../../../../machines/raft/context.ts';
+import type { RaftContext } from '../../../../machines/raft/context.ts';
 import { defersTo } from '../../../../machines/raft/election.ts';
 import type { Entry, RaftEvent } from '../../../../machines/raft/events.ts';
 import { termAt } from '../../../../machines/raft/log.ts';
@@ -255,7 +255,7 @@ function remainder(context: RaftContext, event: NodeEvent, mayCrash: boolean): N
     return { type, from, term, ...shown, entries: [], round: 0, hasResponses: true } as NodeEvent;
   }
   if (event.type === 'append.response' && event.success && Object.hasOwn(progress, from)) {
-    const { match, ackedRound } = progress[from] as Progress;
+    const { match, ackedRound } = progress[from]!;
     if (event.index <= match && event.round <= ackedRound) return { ...event, index: 0, round: 0 };
   }
   return event;

@@ -218,11 +218,11 @@ function stepLog(nodes: readonly string[], log: Log, event: Event): readonly Out
     return [{ local: { ...log, entries: [...entries, { origin, number }] }, sent: [], note: null }];
   }
   if (event.type === 'commit') {
-    const { origin, number } = entries[applied] as Log['entries'][0];
-    const { node } = origin as Origin;
+    const { origin, number } = entries[applied]!;
+    const { node } = origin!;
     const origins = new Origins();
     for (const [name, requests] of log.origins) origins.restore(name, requests);
-    const isNew = origins.admit(origin as Origin, number);
+    const isNew = origins.admit(origin!, number);
     const changed = new Map([...log.origins, ...origins.takeChanges()]);
     const local = { ...log, applied: applied + 1, origins: [...changed] };
     if (!isNew) return [{ local, sent: [], note: null }];

@@ -216,8 +216,7 @@ export function sessionModel(
         holds: ({ shared }) => !shared.isStale,
         witness: {
           name: 'a read at a node that lacks what the client has seen',
-          holds: ({ actors, shared: { open } }) =>
-            open !== null && (actors[open.at] as Node).applied < open.least,
+          holds: ({ actors, shared: { open } }) => open !== null && actors[open.at]!.applied < open.least,
         },
       },
       { kind: 'sometimes', name: 'a read is served', holds: ({ shared }) => shared.hasRead },

@@ -86,7 +86,7 @@ export class CalmRun {
     this.#states = locals.map(({ state }) => state);
     this.down = Object.freeze(model.reactions.cluster.nodes.filter((_, i) => locals[i]?.isDown));
     this.#verdicts = GoalVerdicts.of(model, goal);
-    const { clock } = locals.at(-1) as Local;
+    const { clock } = locals.at(-1)!;
     this.#timers = locals.map(({ zone }, process) =>
       model.reactions.cluster.protocol.network.synchronous
         ? new Map(listRemaining(clock, process))
@@ -220,7 +220,7 @@ export class CalmRun {
   #describeSituation(): string {
     const parts: (number | string)[] = [this.history.id, ...this.down];
     for (const [process, own] of this.#timers.entries()) {
-      parts.push((this.#states[process] as ProcessState).id, own.size);
+      parts.push(this.#states[process]!.id, own.size);
       for (const [name, dueMs] of own) parts.push(name, dueMs - this.#nowMs);
     }
     for (const { id } of this.#messages) parts.push(id);
@@ -251,7 +251,7 @@ export class CalmRun {
 
   #step(process: number, input: Input): void {
     if (this.#steps.at(-1)?.error) return;
-    const reaction = this.#model.reactions.react(this.#states[process] as ProcessState, input, this.#choose);
+    const reaction = this.#model.reactions.react(this.#states[process]!, input, this.#choose);
     this.#model.reactions.coverage.addPlayed(reaction);
     this.#steps.push(reaction);
     this.#states[process] = reaction.after;
@@ -273,7 +273,7 @@ export class CalmRun {
     this.#prng ??= new Prng(1);
     if (source === 'Math.random()') return (this.#prng.below(RANDOM_VALUES) + 0.5) / RANDOM_VALUES;
     if (source !== 'Date.now()' && source !== 'performance.now()')
-      return this.#staleReadsLeft-- > 0 ? (options[0] as number) : this.#prng.pick(options);
+      return this.#staleReadsLeft-- > 0 ? options[0]! : this.#prng.pick(options);
     this.#lastClockReading = this.#steps.length;
     return Math.max(...READINGS[source]) + this.#nowMs;
   };

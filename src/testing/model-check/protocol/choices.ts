@@ -83,7 +83,7 @@ export class Choices<Reaction extends Outcome> {
       const reactions = branch(spreadOver(items));
       const selectsOnlyItem = (one: Reaction) => {
         const values = one.choices.map(({ value }) => value);
-        const ends = findEnds(values[prefix.length] as number, items);
+        const ends = findEnds(values[prefix.length]!, items);
         return (
           one.choices[prefix.length]?.items === items &&
           ends.every((end) => haveSameOutcome(one, take(values.with(prefix.length, end))))
@@ -125,7 +125,7 @@ function chooseFrom(values: readonly number[]): Choose {
   let draws = 0;
   return (source, options) => {
     if (source === RANDOM) draws += 1;
-    const usual = source === RANDOM && draws > MAX_DRAWS ? scatter(draws) : (options[0] as number);
+    const usual = source === RANDOM && draws > MAX_DRAWS ? scatter(draws) : options[0]!;
     return values[made++] ?? usual;
   };
 }

@@ -38,7 +38,7 @@ export const NO_TIMERS: Clock = { timers: [], isInExtraTime: false, lagsMs: [[0]
 /** Lets any amount of time pass, up to the moment when the first timer is due. */
 export function letTimePass(clock: Clock): Clock {
   const { lagsMs } = clock;
-  return { ...clock, lagsMs: tighten([lagsMs.map(() => 0), ...lagsMs.slice(1)]) as number[][] };
+  return { ...clock, lagsMs: tighten([lagsMs.map(() => 0), ...lagsMs.slice(1)])! };
 }
 
 /** The clock after a step; null if the timer that has caused it cannot be due now. */

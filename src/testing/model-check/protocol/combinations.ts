@@ -40,7 +40,7 @@ export class Combinations {
     /** Chooses for the processes from `process` on. The hash is that of the remaining product. */
     const complete = (process: number, high: number, low: number): boolean => {
       if (process === partitions.length) return test(combination);
-      const { classes, samples } = partitions[process] as Partition;
+      const { classes, samples } = partitions[process]!;
       return samples.some((sample) => {
         combination[process] = sample.local;
         const nextHigh = (high - classes.high + sample.high) | 0;

@@ -40,7 +40,7 @@ export class Constraint {
   }
 
   holdsIn(locals: readonly Observable[]): boolean {
-    const snapshots = this.#nodes.map((name, i) => [name, rootOf((locals[i] as Observable).state)]);
+    const snapshots = this.#nodes.map((name, i) => [name, rootOf(locals[i]!.state)]);
     const down = this.#nodes.filter((_, i) => locals[i]?.isDown);
     return this.holdsFor(Object.fromEntries(snapshots), down);
   }

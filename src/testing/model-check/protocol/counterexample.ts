@@ -93,10 +93,10 @@ function follow(model: ProtocolModel, beginning: Beginning, steps: readonly Prot
   const worlds = [beginning.world];
   if (beginning.starts.some(({ effect }) => effect?.error)) return { beginning, transitions, worlds };
   for (const step of steps) {
-    const world = worlds.at(-1) as World;
+    const world = worlds.at(-1)!;
     if (model.limits.constraint?.holdsIn(world.locals) === false) break;
     const inbox = [...world.duplicable].filter(({ dest }) => dest === step.actor);
-    const possible = model.listTransitions(world.locals[model.indexOf(step.actor)] as Local, inbox);
+    const possible = model.listTransitions(world.locals[model.indexOf(step.actor)]!, inbox);
     const transition = possible.find((one) => matches(model, one, step));
     const next = transition && model.apply(world, transition);
     if (!next) continue;
@@ -182,7 +182,7 @@ export function recordTrace(
   for (const start of run.beginning.starts) recorder.play(happeningOf(start));
   let { world } = run.beginning;
   for (const [index, transition] of run.transitions.entries()) {
-    world = run.worlds[index + 1] as World;
+    world = run.worlds[index + 1]!;
     recorder.play(happeningOf(transition));
     recorder.lose((message) => !isQueued(message, world) && !world.duplicable.has(message));
   }

@@ -36,7 +36,7 @@ export class SearchCoverage {
   /** @param timeoutsLeft those of the node after this step */
   addSearched({ before, input, after, taken }: Step, timeoutsLeft: number): void {
     for (const transition of taken) this.#searched.add(transition);
-    if (input.type === 'timer') this.#firedEvents.add(before.timerEvents.get(input.name) as string);
+    if (input.type === 'timer') this.#firedEvents.add(before.timerEvents.get(input.name)!);
     if (after.timerEvents.size === 0) return;
     this.#waiting.within.add(after);
     if (timeoutsLeft === 0) this.#waiting.timeouts.add(after);

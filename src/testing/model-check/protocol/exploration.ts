@@ -186,13 +186,13 @@ export class Exploration {
    * @returns the search from whose states recovery should start
    */
   #finishForRecovery(search: ProtocolSearch): ProtocolSearch {
-    const isSmall = (this.#reachableCount as number) <= FOR_RECOVERY.states;
+    const isSmall = this.#reachableCount! <= FOR_RECOVERY.states;
     const end = search.work + (this.recoveryChecker !== null && isSmall ? FOR_RECOVERY.work : 0);
     while (!search.isComplete && search.work < end) {
       this.#budget.spend(COSTS.move);
       search.advance();
     }
-    return search.states.length > 0 ? search : (this.#search as ProtocolSearch);
+    return search.states.length > 0 ? search : this.#search!;
   }
 
   /** @param isLast whether the search will add no further states */
@@ -290,7 +290,7 @@ export class Exploration {
   #explainViolation(path: Path): Counterexample {
     this.#budget.isEnforced = false;
     const run = shrink(this.model, path, (one) => this.findSafetyFailure(one) !== null);
-    return { ...(this.findSafetyFailure(run) as Violation), run, miss: null };
+    return { ...this.findSafetyFailure(run)!, run, miss: null };
   }
 
   findSafetyFailure({ beginning, transitions, worlds }: Run): Violation | null {
@@ -349,13 +349,13 @@ export class Exploration {
   #explainMiss(path: Path, play: (last: World, run: Run) => MissedGoal | null): Counterexample {
     this.#budget.isEnforced = false;
     const findMiss = (run: Run) => {
-      const last = run.worlds.at(-1) as World;
+      const last = run.worlds.at(-1)!;
       return last.locals.every((local) => mayBeCalm(this.model, local)) ? play(last, run) : null;
     };
     const run = shrink(this.model, path, (one) => findMiss(one) !== null);
     const dropped = findDroppedCopy(this.model, run);
     if (dropped !== null) throw new TooManyCopies(dropped);
-    return { ...(findMiss(run) as MissedGoal), run };
+    return { ...findMiss(run)!, run };
   }
 
   #createGoal(property: ProtocolProperty): Goal {
@@ -365,5 +365,5 @@ export class Exploration {
 }
 
 function anyCombination({ leaves }: SearchState): Local[] {
-  return leaves.map(({ locals }) => locals.items[0] as Local);
+  return leaves.map(({ locals }) => locals.items[0]!);
 }

@@ -36,8 +36,8 @@ export class GoalVerdicts {
     const { nodes } = this.#model.reactions.cluster;
     let { high, low } = hashOf(~history.id);
     for (let index = 0; index < nodes.length; index += 1) {
-      const isDown = down.includes(nodes[index] as string);
-      const hash = hashOf(2 * (states[index] as ProcessState).id + Number(isDown));
+      const isDown = down.includes(nodes[index]!);
+      const hash = hashOf(2 * states[index]!.id + Number(isDown));
       high = (high + hash.high) | 0;
       low = (low + hash.low) | 0;
     }
@@ -46,13 +46,13 @@ export class GoalVerdicts {
       index = this.#evaluate(states, down, history);
       this.#known.add(high, low, index);
     }
-    return VERDICTS[index] as Verdict;
+    return VERDICTS[index]!;
   }
 
   #evaluate(states: readonly ProcessState[], down: readonly string[], history: History): number {
     const { reactions, histories, limits } = this.#model;
     const snapshots = Object.fromEntries(
-      reactions.cluster.nodes.map((name, index) => [name, rootOf(states[index] as ProcessState)]),
+      reactions.cluster.nodes.map((name, index) => [name, rootOf(states[index]!)]),
     );
     const holds = evaluate(this.#goal, snapshots, {
       down,

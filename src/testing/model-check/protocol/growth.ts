@@ -2,7 +2,7 @@ import { greatest } from 'd3-array';
 import { ROOT } from '../../../maelstrom/protocol/node-actor.ts';
 import { counted } from '../../../util/format.ts';
 import { Prng } from '../../../util/prng.ts';
-import { ProtocolModel, type World } from './model.ts';
+import { ProtocolModel } from './model.ts';
 import { createCluster } from './processes.ts';
 import { takeRandomStep } from './random-step.ts';
 import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
@@ -94,7 +94,7 @@ function playLongRun(model: ProtocolModel, shouldStop: () => boolean): void {
   for (let tried = 0; tried < LONG_RUN.stepsTried && run.length < LONG_RUN.steps; tried += 1) {
     if (run.length > longest.length) grewAt = tried;
     if (shouldStop() || tried > grewAt + LONG_RUN.stepsInVain) return;
-    const next = takeRandomStep(model, run.at(-1) as World, prng)?.world ?? null;
+    const next = takeRandomStep(model, run.at(-1)!, prng)?.world ?? null;
     if (next !== null) {
       run.push(next);
       continue;

@@ -208,7 +208,7 @@ export class ProtocolModel {
     const shared = this.#internShared(this.histories.empty, this.limits.crashes, this.limits.losses ?? 0);
     for (const starts of product(options)) {
       const locals = starts.map(({ to }) =>
-        starts.reduce((local, { effect }) => this.receive(local, effect) as Local, to),
+        starts.reduce((local, { effect }) => this.receive(local, effect)!, to),
       );
       yield {
         starts,
@@ -480,7 +480,7 @@ export class ProtocolModel {
       : null;
     if (queued.length + calls.length + crashes + losses === 0 && error === null && timing === null)
       return { from, cause, reaction, choices, to, duplicable, effect: null, isCovered: false };
-    const crashed = crashes > 0 && !this.isLossy ? (this.#nodes[from.state.process] as string) : null;
+    const crashed = crashes > 0 && !this.isLossy ? this.#nodes[from.state.process]! : null;
     const key = [idsOf(queued), idsOf(calls), crashes, losses, timing && fingerprint(timing), crashed, error];
     const create = () => ({ queued, calls, crashes, losses, timing, crashed, error });
     return {

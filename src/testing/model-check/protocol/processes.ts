@@ -5,7 +5,7 @@ import { listClients, type ProtocolDefinition } from '../../../maelstrom/protoco
 import { type Cause, isClient, NodeActor, ROOT, type Step } from '../../../maelstrom/protocol/node-actor.ts';
 import { fmix32 } from '../../../util/hash.ts';
 import type { ConsistencyModel } from '../../histories/index.ts';
-import { createServices, type Service } from '../../workloads/services.ts';
+import { createServices } from '../../workloads/services.ts';
 import { nextRequest, withoutIds, workloadOf } from '../../workloads/user-protocol.ts';
 import { type Capture, capture, identify } from './capture.ts';
 import { fingerprint, type Interned } from './tables.ts';
@@ -68,7 +68,7 @@ export function indexOfClient(name: string): number {
 }
 
 export function rootOf({ snapshots }: Observation): AnyMachineSnapshot {
-  return snapshots.get(ROOT) as AnyMachineSnapshot;
+  return snapshots.get(ROOT)!;
 }
 
 export type Cluster = {
@@ -105,7 +105,7 @@ export class NodeProcess implements Process {
     this.#actor = new NodeActor(protocol, { isStrict: true, passedThrough });
     this.#index = index;
     this.#draws = draws;
-    const input = { id: nodes[index] as string, nodes, stored: JSON.parse(stored) };
+    const input = { id: nodes[index]!, nodes, stored: JSON.parse(stored) };
     this.#startup = [{ type: 'start', input, lastCallId: FIRST_CALL_ID + calls }];
     const setup = protocol.workload && (workloadOf(protocol).setup?.(nodes) as JsonEvent | undefined);
     if (setup) this.#startup.push({ type: 'message', src: 'c0', body: { ...setup, msg_id: 1 } });
@@ -213,7 +213,7 @@ export class ServicesProcess implements Process {
     const { src, dest, body } = input;
     if (isClient(dest)) return { ...step, sent: this.#continueClient(indexOfClient(dest), body) };
     this.#choose = (options) => (options === 1 ? 0 : choose(dest, [...Array(options).keys()]));
-    const reply = (this.#services.get(dest) as Service)(src, body) as JsonEvent;
+    const reply = this.#services.get(dest)!(src, body) as JsonEvent;
     const id = body.msg_id === undefined ? {} : { in_reply_to: body.msg_id };
     step.sent.push({ type: 'send', dest: src, body: { ...reply, ...id } });
     return step;

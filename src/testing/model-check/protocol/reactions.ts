@@ -142,7 +142,7 @@ export class Reactions {
     let known = state.reactions.get(input);
     while (known !== undefined && 'branches' in known) {
       made.push(choose(known.source, known.options));
-      known = known.branches.get(made.at(-1) as number);
+      known = known.branches.get(made.at(-1)!);
     }
     this.#onStep(known === undefined);
     if (known !== undefined) return known;
@@ -166,7 +166,7 @@ export class Reactions {
   verify(reactions: readonly Reaction[]): void {
     // A real random number changes a step only by chance, so a type of input with few steps repeats them more often.
     const samples = [...this.#samples.values()].flatMap((own) =>
-      Array.from({ length: SAMPLES }, (_, index) => own[index % own.length] as Reaction),
+      Array.from({ length: SAMPLES }, (_, index) => own[index % own.length]!),
     );
     for (const expected of [...samples, ...reactions]) {
       const { after, sent, error } = this.#run(
@@ -287,7 +287,7 @@ function recordChoices(process: Process, input: Input, choose: Choose, choices: 
 /** Makes the choices of a reaction once more. */
 export function repeatChoices({ choices }: Reaction): Choose {
   let made = 0;
-  return (_, options) => choices[made++]?.value ?? (options[0] as number);
+  return (_, options) => choices[made++]?.value ?? options[0]!;
 }
 
 function nameOf(input: Input): string {

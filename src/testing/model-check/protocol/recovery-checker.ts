@@ -19,7 +19,7 @@ import { Combinations } from './combinations.ts';
 import type { Beginning, Local, ProtocolModel, Transition } from './model.ts';
 import { takeRandomStep } from './random-step.ts';
 import type { ProcessState } from './reactions.ts';
-import type { Path, ProtocolSearch, SearchState } from './search.ts';
+import type { Path, ProtocolSearch } from './search.ts';
 import { fingerprint, type IdSet, IdSets, memoize } from './tables.ts';
 import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
 
@@ -146,7 +146,7 @@ export class RecoveryChecker {
 
   #scan(search: ProtocolSearch, combinations: Combinations, limit: number): Path | null {
     for (let index = search.states.length - 1; index >= 0 && this.#budget.spent <= limit; index -= 1) {
-      const state = search.states[index] as SearchState;
+      const state = search.states[index]!;
       if (state.isOutside) continue;
       const sets = state.leaves.map(({ locals }) => locals);
       const stuck = this.#findStuck(combinations, sets, state.shared.history, limit);

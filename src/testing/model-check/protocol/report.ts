@@ -25,7 +25,7 @@ import {
   toStep,
 } from './counterexample.ts';
 import { findGrowth } from './growth.ts';
-import type { ProtocolModel, World } from './model.ts';
+import type { ProtocolModel } from './model.ts';
 import { type Message, READINGS } from './processes.ts';
 import type { ProcessState } from './reactions.ts';
 
@@ -318,7 +318,7 @@ function formatCounterexample(check: ProtocolCheck, found: Counterexample): stri
   const kind = [...rules, ...protocol.properties].find(({ name }) => name === property)?.kind;
   const { history, calm, loop } = listHappenings(found);
   const { duplicates, undelivered } = tallyMessages(run);
-  const { locals, shared } = run.worlds.at(-1) as World;
+  const { locals, shared } = run.worlds.at(-1)!;
   const rows = formatSteps([...history, ...calm, ...loop].map((one) => describeHappening(model, one)));
   const lines = rows.splice(0, history.length);
   const note = (text: string) => lines.push(`      ${text}`);

@@ -136,7 +136,7 @@ export class ProtocolSearch {
     if (this.states.length === 0) return this.#begin();
     this.#turns += 1;
     const preferred = this.#turns % OLDEST_EVERY === 0 ? undefined : this.#preferred.pop();
-    const state = preferred ?? (this.states[this.expanded++] as SearchState);
+    const state = preferred ?? this.states[this.expanded++]!;
     if (!state.isOpen) return;
     state.isOpen = false;
     for (const leaf of state.leaves)
@@ -157,7 +157,7 @@ export class ProtocolSearch {
     const reversed: Transition[] = [];
     /** Undoes the silent transitions of a process, and returns the index of the seed at which they began. */
     const undoSilent = ({ process, inbox, outbox }: Leaf, seeds: readonly (Local | null)[]) => {
-      let local = wanted[process] as Local;
+      let local = wanted[process]!;
       if (seeds.includes(local)) return seeds.indexOf(local);
       const origins = this.#close(seeds, inbox, outbox);
       for (let step = origins.get(local); step; step = origins.get(local)) {
@@ -168,18 +168,18 @@ export class ProtocolSearch {
     };
     let state = last;
     for (; 'leaves' in state.parent; state = state.parent) {
-      const { leaf: mover, label, transitions } = state.move as Move;
+      const { leaf: mover, label, transitions } = state.move!;
       let taken: Transition | undefined;
       for (const leaf of state.parent.leaves) {
         const before = leaf === mover ? transitions.map(({ to }) => to) : leaf.locals.items;
         const seeds = before.map((local) => this.#model.receive(local, label.effect));
-        const index = undoSilent(state.leaves[leaf.process] as Leaf, seeds);
+        const index = undoSilent(state.leaves[leaf.process]!, seeds);
         if (leaf === mover) taken = transitions[index];
         wanted[leaf.process] = (leaf === mover ? taken?.from : before[index]) as Local;
       }
-      reversed.push(taken as Transition);
+      reversed.push(taken!);
     }
-    for (const leaf of state.leaves) undoSilent(leaf, [state.parent.world.locals[leaf.process] as Local]);
+    for (const leaf of state.leaves) undoSilent(leaf, [state.parent.world.locals[leaf.process]!]);
     return { beginning: state.parent, transitions: reversed.reverse() };
   }
 
@@ -189,15 +189,15 @@ export class ProtocolSearch {
       const { parts } = this.#labelOf([...duplicable], null);
       const isOutside = this.#constraint?.holdsInClasses(locals) === false;
       const leaves = beginning.starts.map((start, process) => {
-        const inbox = parts[process] as IdSet<Message>;
+        const inbox = parts[process]!;
         const outbox = this.#messageSets.of(start.duplicable);
-        const seeds = [locals[process] as Local];
+        const seeds = [locals[process]!];
         return this.#leafOf(
           process,
           isOutside ? seeds : this.#close(seeds, inbox, outbox).keys(),
           inbox,
           outbox,
-        ) as Leaf;
+        )!;
       });
       this.#visit({
         leaves,
@@ -216,11 +216,11 @@ export class ProtocolSearch {
     if (found === null) return;
     if (errorOf(found) !== null) return void this.states.push(found);
     let state = found;
-    if (state.isOutside) (this.#constraint as Constraint).wasReached = true;
+    if (state.isOutside) this.#constraint!.wasReached = true;
     for (let count = 0; count < MAX_EAGER_MOVES && !state.isOutside; count += 1) {
       const move = this.#findEagerMove(state);
       if (move === null) break;
-      state = this.#take(state, move, state.depth) as SearchState;
+      state = this.#take(state, move, state.depth)!;
     }
     for (const antichains of this.#antichains) if (!antichains.add(state)) return;
     this.states.push(state);
@@ -254,9 +254,9 @@ export class ProtocolSearch {
   }
 
   #leadsOutside({ leaves }: SearchState, { leaf: mover, transitions }: Move): boolean {
-    const first = transitions[0] as Transition;
+    const first = transitions[0]!;
     if (this.#constraint === null || this.#looksAlike(first.from, first.to)) return false;
-    const samples = leaves.map((leaf) => (leaf === mover ? first.to : (leaf.locals.items[0] as Local)));
+    const samples = leaves.map((leaf) => (leaf === mover ? first.to : leaf.locals.items[0]!));
     return !this.#constraint.holdsInClasses(samples);
   }
 
@@ -280,7 +280,7 @@ export class ProtocolSearch {
   #applyMove(leaf: Leaf, { leaf: mover, label, transitions }: Move, closes: boolean): Leaf | null {
     const locals = leaf === mover ? transitions.map(({ to }) => to) : leaf.locals.items;
     const seeds = locals.map((local) => this.#model.receive(local, label.effect));
-    const inbox = this.#messageSets.union(leaf.inbox, label.parts[leaf.process] as IdSet<Message>);
+    const inbox = this.#messageSets.union(leaf.inbox, label.parts[leaf.process]!);
     const outbox = leaf === mover ? this.#messageSets.union(leaf.outbox, label.sent) : leaf.outbox;
     const members = closes ? this.#close(seeds, inbox, outbox).keys() : seeds.filter((seed) => seed !== null);
     return this.#leafOf(leaf.process, members, inbox, outbox);
@@ -352,7 +352,7 @@ export class ProtocolSearch {
   #losesNothing(move: Move): boolean {
     const { leaf, label, transitions } = move;
     if (label.effect !== null || !leaf.locals.items.includes(transitions[0]?.to as Local)) return false;
-    return isSubset(leaf.locals, (this.#follow(leaf, move) as Leaf).locals);
+    return isSubset(leaf.locals, this.#follow(leaf, move)!.locals);
   }
 
   #labelOf(messages: readonly Message[], effect: Effect | null): Label {
@@ -406,8 +406,8 @@ class Antichains {
       this.#index.add(high, low, this.#groups.push([state]) - 1);
       return true;
     }
-    const group = this.#groups[index] as SearchState[];
-    for (let i = group.length - 1; i >= 0; i -= 1) if (subsumes(group[i] as SearchState, state)) return false;
+    const group = this.#groups[index]!;
+    for (let i = group.length - 1; i >= 0; i -= 1) if (subsumes(group[i]!, state)) return false;
     const kept: SearchState[] = [];
     for (const known of group) {
       if (subsumes(state, known)) known.isOpen = false;
@@ -421,7 +421,7 @@ class Antichains {
 
 function subsumes(larger: SearchState, smaller: SearchState): boolean {
   for (const small of smaller.leaves) {
-    const large = larger.leaves[small.process] as Leaf;
+    const large = larger.leaves[small.process]!;
     if (small !== large && !(isSubset(small.inbox, large.inbox) && isSubset(small.locals, large.locals)))
       return false;
   }

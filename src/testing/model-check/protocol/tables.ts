@@ -53,9 +53,7 @@ export class IdSets<T extends Interned> {
   union(set: IdSet<T>, added: IdSet<T>): IdSet<T> {
     if (added.items.length === 0) return set;
     this.#unions[added.id] ??= new Map();
-    return memoize(this.#unions[added.id] as Map<IdSet<T>, IdSet<T>>, set, () =>
-      this.of([...set.items, ...added.items]),
-    );
+    return memoize(this.#unions[added.id]!, set, () => this.of([...set.items, ...added.items]));
   }
 }
 

@@ -31,7 +31,7 @@ export class View {
   showSnapshots(locals: readonly Observable[]): NodeSnapshots {
     const snapshots: Record<string, AnyMachineSnapshot> = {};
     this.#nodes.forEach((name, i) => {
-      const { state } = locals[i] as Observable;
+      const { state } = locals[i]!;
       snapshots[name] = memoize(this.#watched, state, () => this.#watch(rootOf(state)));
     });
     return snapshots;

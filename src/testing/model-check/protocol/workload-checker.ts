@@ -88,7 +88,7 @@ export class WorkloadChecker {
   ): MissedGoal | null {
     if (!history.calls.some((call) => this.workload.toOperations(call, history.calls).length > 0))
       return null;
-    const run = new CalmRun(model, this.settling as ProtocolProperty, locals, history);
+    const run = new CalmRun(model, this.settling!, locals, history);
     const failure = run.settle(passed);
     if (failure !== null) return { property: run.error ?? this.workload.rule, miss: failure };
     if (run.hasJoinedPassed || run.hasLeft) return null;
@@ -118,7 +118,7 @@ export class WorkloadChecker {
         const reply = response && withoutIds(response);
         const start = 2 * calls.length + 1;
         calls.push({ client, node, request, reply, start, end: start + 1 });
-        const property = this.findMalformed(calls.at(-1) as ClientCall);
+        const property = this.findMalformed(calls.at(-1)!);
         if (property !== null) return { property, calls };
         const outcome = clients.ended(-1, call, reply ?? 'no reply');
         if (isServed(outcome)) {

@@ -17,17 +17,15 @@ export type Zone = readonly {
 /** The zone at the moment when a timer fires; null if another one must fire first. */
 export function fireTimer(zone: Zone, fired: number): Zone | null {
   const marginOf = (other: number) => (other < fired ? 1 : 0);
-  if (zone.some(({ lagsMs }, i) => (lagsMs[fired] as number) < marginOf(i))) return null;
+  if (zone.some(({ lagsMs }, i) => lagsMs[fired]! < marginOf(i))) return null;
   // The fired timer is due first, so each bound on another timer also bounds it.
-  const ownLagsMs = zone.map(
-    (_, j) => min(zone, ({ lagsMs }, i) => (lagsMs[j] as number) - marginOf(i)) as number,
-  );
+  const ownLagsMs = zone.map((_, j) => min(zone, ({ lagsMs }, i) => lagsMs[j]! - marginOf(i))!);
   return zone.map(({ name, remainingMs, lagsMs }) => {
-    const behindMs = lagsMs[fired] as number;
+    const behindMs = lagsMs[fired]!;
     return {
       name,
       remainingMs: Math.min(remainingMs, behindMs),
-      lagsMs: lagsMs.map((lagMs, j) => Math.min(lagMs, behindMs + (ownLagsMs[j] as number))),
+      lagsMs: lagsMs.map((lagMs, j) => Math.min(lagMs, behindMs + ownLagsMs[j]!)),
     };
   });
 }
@@ -62,6 +60,6 @@ export function includesZone(outer: Zone, inner: Zone): boolean {
   return inner.every(({ name, remainingMs, lagsMs }, i) => {
     const wider = outer[i];
     if (wider?.name !== name || wider.remainingMs < remainingMs) return false;
-    return lagsMs.every((lagMs, j) => lagMs <= (wider.lagsMs[j] as number));
+    return lagsMs.every((lagMs, j) => lagMs <= wider.lagsMs[j]!);
   });
 }

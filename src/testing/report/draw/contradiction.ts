@@ -64,7 +64,7 @@ export function drawContradiction({ title, operations, culprits, labels }: Contr
   const content = [
     ...processes.map((process, row) => {
       const y = TOP + (row + 0.5) * ROW;
-      const name = clientOf(shown.find((one) => one.process === process) as Operation);
+      const name = clientOf(shown.find((one) => one.process === process)!);
       return line(NAME, y, width, y, { class: 'lane' }) + text(0, y + 5, name, 'lane-name');
     }),
     ...[...places.values()].map((x) => line(x, 4, x, height - FOOT, { class: 'grid' })),

@@ -109,7 +109,7 @@ const latency: Draw = (run, view) => {
       ((run.operations.length * widthMs) / endMs >= MIN_OPERATIONS ||
         (view.toMs - view.fromMs) / widthMs <= FEW),
   );
-  const { widthMs, latency: all } = level ?? (levels.at(-1) as RunData['levels'][number]);
+  const { widthMs, latency: all } = level ?? levels.at(-1)!;
   const first = Math.max(0, Math.floor(view.fromMs / widthMs) - 1);
   const shown = all.slice(first, Math.ceil(view.toMs / widthMs) + 1);
   const exponent = (ms: number) => Math.log10(Math.max(MIN_MS, ms));
@@ -181,7 +181,7 @@ const service: Draw = (run, view) => {
   rows.forEach(({ states }, row) => {
     // Draws consecutive windows with the same state as one.
     for (let from = 0, to = 0; from < states.length; from = to) {
-      const state = states[from] as (typeof states)[number];
+      const state = states[from]!;
       while (states[to] === state) to += 1;
       paths[state] += box(x(from * widthMs), row * ROW + 5, x(to * widthMs) - x(from * widthMs), ROW - 6);
     }

@@ -41,7 +41,7 @@ export function compactOf(chart: ChartModel, maxSkipped = MAX_SKIPPED): ChartMod
       const { targets, targetIds } = transition;
       const target = targetIds.length === 1 ? all.find(({ id }) => id === targetIds[0]) : undefined;
       const ends = target && findEnds(listOuter(source), listOuter(target), maxSkipped);
-      const own = transitions.get(source) as TransitionModel[];
+      const own = transitions.get(source)!;
       if (ends?.from === source) {
         const rest = ends.to === target ? {} : { leadsTo: target?.path.slice(ends.to.path.length) };
         own.push({ ...transition, ...aimAt(ends.to), ...rest });
@@ -54,7 +54,7 @@ export function compactOf(chart: ChartModel, maxSkipped = MAX_SKIPPED): ChartMod
     }
   }
   for (const [from, arrow] of lifted) {
-    const own = transitions.get(from) as TransitionModel[];
+    const own = transitions.get(from)!;
     const isDrawn = own.some(
       ({ label, targetIds }) => label === arrow.label && targetIds[0] === arrow.targetIds[0],
     );

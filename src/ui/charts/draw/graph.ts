@@ -142,7 +142,7 @@ export function graphOf(part: Part, direction: Direction): ElkNode {
   const edges: ElkExtendedEdge[] = [
     ...beginnings
       .filter((state) => inner.includes(state))
-      .map((state) => ({ id: dotOf(state), sources: [dotOf(state)], targets: [state.initialId as string] })),
+      .map((state) => ({ id: dotOf(state), sources: [dotOf(state)], targets: [state.initialId!] })),
     ...arrows.flatMap(edgesOf),
   ];
   return {

@@ -108,7 +108,7 @@ async function layoutPart(layOut: LayOut, chart: ChartModel, top: StateModel): P
   for (const state of outermost(top.children, (child) => isSealed(chart, child))) {
     // Regions in rows may have empty space around their frame, where arrows must not end.
     const scene = await layoutPart(layOut, chart, state);
-    const { width, height } = scene.rects.get(state.id) as Rect;
+    const { width, height } = scene.rects.get(state.id)!;
     inner.push([state, { ...scene, width, height }]);
   }
   const scenes = [];
@@ -135,15 +135,12 @@ async function layoutInOneWay(
   done: ReadonlyMap<string, Scene>,
   way: number,
 ): Promise<Scene> {
-  const [direction, limits] = planOf(chart).ways[way] as Plan['ways'][number];
+  const [direction, limits] = planOf(chart).ways[way]!;
   const write = writer(chart);
   const all = arrowsOf(chart, (transitions) => write.label(transitions, limits.label));
   const arrows = all.filter((arrow) => belongs(arrow, top, done));
   const area = [...done.values()].reduce((sum, { width, height }) => sum + width * height, 0);
-  const rowWidth = Math.max(
-    widestOf(chart, top),
-    isLarge(chart) ? Math.sqrt((ROW_SHAPES[way] as number) * area) : 0,
-  );
+  const rowWidth = Math.max(widestOf(chart, top), isLarge(chart) ? Math.sqrt(ROW_SHAPES[way]! * area) : 0);
   const wraps = isLarge(chart) && direction === 'RIGHT' && isLong(top);
   const wrapRatio = wraps ? SCREEN_RATIO : null;
   const contentsWith = (widths: ReadonlyMap<string, number>) =>
@@ -154,7 +151,7 @@ async function layoutInOneWay(
       }),
     );
   const run = async (contents: ReadonlyMap<string, Content>, widths: ReadonlyMap<string, number>) => {
-    const textOf = (state: StateModel) => contents.get(state.id) as Content;
+    const textOf = (state: StateModel) => contents.get(state.id)!;
     const leastWidth = (state: StateModel) => widths.get(state.id) ?? textOf(state).width;
     const graph = await layOut(
       graphOf(
@@ -178,8 +175,7 @@ async function layoutInOneWay(
 /** Whether each arrow reaches its target. The library can lose a part of a wrapped arrow that skips states. */
 function isConnected({ arrows, lines, rects }: Scene): boolean {
   const touches = (point: Point | undefined, id: string) =>
-    point !== undefined &&
-    overlap({ x: point.x - 1, y: point.y - 1, width: 2, height: 2 }, rects.get(id) as Rect);
+    point !== undefined && overlap({ x: point.x - 1, y: point.y - 1, width: 2, height: 2 }, rects.get(id)!);
   return arrows.every(({ from, lines: own }) =>
     own.every(({ id, to }) => touches(lines.get(id)?.[0], from) && touches(lines.get(id)?.at(-1), to)),
   );

@@ -87,7 +87,7 @@ function depthOf({ path }: StateModel): string {
 }
 
 function stateOf({ rects }: Scene, state: StateModel, inner: readonly string[]): string {
-  const at = rects.get(state.id) as Rect;
+  const at = rects.get(state.id)!;
   const kinds = ['state', hasInner(state) ? depthOf(state) : 'leaf', ...(state.isRegion ? ['region'] : [])];
   const border = [`<rect class="box" ${rectOf(at)} rx="${state.type === 'history' ? n(at.width / 2) : 8}"/>`];
   if (state.type === 'final') {
@@ -104,8 +104,8 @@ function stateOf({ rects }: Scene, state: StateModel, inner: readonly string[]):
 
 /** The text of a state. If an arrow crosses it, a rectangle behind the text keeps it readable. */
 function textOf({ rects, contents, lines }: Scene, { id, children }: StateModel): string {
-  const at = rects.get(id) as Rect;
-  const content = contents.get(id) as Content;
+  const at = rects.get(id)!;
+  const content = contents.get(id)!;
   const plates = content.placed
     .map(({ block, ...place }) => {
       const { x, y } = moved(place, at);
@@ -122,7 +122,7 @@ function textOf({ rects, contents, lines }: Scene, { id, children }: StateModel)
 
 function isCrossed(plate: Rect, lines: Scene['lines']): boolean {
   return [...lines.values()].some((line) =>
-    line.slice(1).some((to, index) => overlap(plate, spanned(line[index] as Point, to))),
+    line.slice(1).some((to, index) => overlap(plate, spanned(line[index]!, to))),
   );
 }
 
@@ -149,7 +149,7 @@ function beginningOf({ rects, lines }: Scene, state: StateModel): string {
 }
 
 function arrowOf(scene: Scene, { source, lines, transitions, label }: Arrow): string {
-  const at = scene.labels.get(lines[0]?.id ?? '') as Point;
+  const at = scene.labels.get(lines[0]?.id ?? '')!;
   const targets = lines.map(({ to }) => to).join(' ');
   return [
     `<g class="arrow" data-from="${escaped(source.id)}" data-to="${escaped(targets)}" data-event="${eventsOf(transitions)}">`,
@@ -203,7 +203,7 @@ function wayOf(points: readonly Point[]): string {
   const [start, ...rest] = points;
   const end = rest.at(-1);
   if (start === undefined || end === undefined) return '';
-  const before = points.at(-2) as Point;
+  const before = points.at(-2)!;
   const direction = directionOf(before, end);
   const parts = [`M${n(start.x)} ${n(start.y)}`];
   for (const [index, here] of points.entries()) {

@@ -47,8 +47,7 @@ export function drawingOf(chart: string, definition: string | undefined): Drawin
     drawings.set(key, drawing);
     return drawing;
   };
-  if (definition === undefined && Object.hasOwn(CHART_DRAWINGS, chart))
-    return keep(CHART_DRAWINGS[chart] as string);
+  if (definition === undefined && Object.hasOwn(CHART_DRAWINGS, chart)) return keep(CHART_DRAWINGS[chart]!);
   drawings.set(key, null);
   if (definition !== undefined) {
     unfinished.add(definition);

@@ -1,6 +1,6 @@
 import { groups } from 'd3-array';
 import { useLayoutEffect } from 'preact/hooks';
-import { isProtocolActor, type StepRecord, type TraceRecord } from '../../../trace/format.ts';
+import { isProtocolActor, type StepRecord } from '../../../trace/format.ts';
 import { reveal } from './chart.tsx';
 import { useSize } from './frames.tsx';
 import { fieldsText, stateText, tint, valueText } from './labels.ts';
@@ -42,7 +42,7 @@ export function Events({ recording, player, view, setView }: Props) {
       </header>
       <ol class="scroller" ref={list}>
         {found.map((at) => {
-          const record = recording.recordAt(at) as TraceRecord;
+          const record = recording.recordAt(at)!;
           const [who, what, more, appearance] = describe(record, recording.picture);
           const go = () => {
             player.show(at);

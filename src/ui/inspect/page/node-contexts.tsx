@@ -45,7 +45,7 @@ export function NodeContexts({
           </p>
         ) : null}
         {names.map((name) => {
-          const actor = actors.get(name) as ActorView;
+          const actor = actors.get(name)!;
           const isChosen = node === chosen.node && name === chosen.name;
           return (
             <div key={name} class={isChosen ? 'chosen' : ''} data-actor={name}>
@@ -72,8 +72,7 @@ function ActorContext({ actor: { context, edits = [] } }: { readonly actor: Acto
   const written = edits.filter(({ to }) => to !== undefined).map(({ path }) => path);
   const list = useRef<HTMLDListElement>(null);
   useLayoutEffect(() => {
-    for (const mark of list.current?.querySelectorAll('dd mark') ?? [])
-      reveal(mark.closest('dd') as HTMLElement, mark);
+    for (const mark of list.current?.querySelectorAll('dd mark') ?? []) reveal(mark.closest('dd')!, mark);
   }, [JSON.stringify(written)]);
   return (
     <dl ref={list}>

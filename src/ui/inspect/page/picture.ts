@@ -152,7 +152,7 @@ export class Picture {
   #sample(): Arrow[] {
     const every = Math.max(1, this.arrows.length / SAMPLE);
     const count = Math.min(SAMPLE, this.arrows.length);
-    return Array.from({ length: count }, (_, index) => this.arrows[Math.floor(index * every)] as Arrow);
+    return Array.from({ length: count }, (_, index) => this.arrows[Math.floor(index * every)]!);
   }
 
   columnOf(name: string): string {
@@ -183,7 +183,7 @@ export class Picture {
       lost: null,
     });
     this.families.add(family);
-    this.#byId.set(id, this.arrows.at(-1) as Arrow);
+    this.#byId.set(id, this.arrows.at(-1)!);
   }
 
   #addFault({ fault, text }: Extract<TraceRecord, { kind: 'fault' }>, t: number): void {

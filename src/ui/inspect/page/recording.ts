@@ -121,14 +121,14 @@ export class Recording {
     if (count === this.records.length) return this.#world;
     const frame = Math.floor(count / KEYFRAME_EVERY);
     let from = frame * KEYFRAME_EVERY;
-    let world = this.#keyframes[frame] as World;
+    let world = this.#keyframes[frame]!;
     const near = this.#near;
     if (near !== null && near.moment - this.before <= count && near.moment - this.before > from) {
       from = near.moment - this.before;
       world = near.world;
     }
     world = copyOf(world);
-    for (let index = from; index < count; index += 1) apply(world, this.records[index] as TraceRecord);
+    for (let index = from; index < count; index += 1) apply(world, this.records[index]!);
     this.#near = { moment: this.before + count, world };
     return world;
   }

@@ -85,7 +85,7 @@ function actionsAt(
 function actionsOn({ hosts, leader, run, options, nowMs }: Session): Action[] {
   const { moves = [] } = options;
   // The leader is on the smaller side.
-  const from = Math.max(0, hosts.indexOf(leader as SimulatedHost));
+  const from = Math.max(0, hosts.indexOf(leader!));
   const names = [...hosts.slice(from), ...hosts.slice(0, from)].map(({ name }) => name);
   const few = names.splice(0, Math.floor(names.length / 2));
   const isBroken =

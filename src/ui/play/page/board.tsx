@@ -62,7 +62,7 @@ export function Board(props: Props) {
         ))}
         <Client ring={ring} {...clientOf(session)} />
         {statusesOf(world, names).map((status, at) => {
-          const host = session.hosts[at] as SimulatedHost;
+          const host = session.hosts[at]!;
           const values = valuesOf(host).map(({ text }) => ({ text, isCommitted: true }));
           const hasClock = host.isRunning && host.node?.storeReplica;
           return (
@@ -234,7 +234,7 @@ function useStroke(done: (places: readonly Place[]) => void) {
 function crosses(stroke: readonly Place[], a: Place, b: Place): boolean {
   const isLeft = (p: Place, q: Place, r: Place) => (q.x - p.x) * (r.y - p.y) > (q.y - p.y) * (r.x - p.x);
   return stroke.slice(1).some((to, at) => {
-    const from = stroke[at] as Place;
+    const from = stroke[at]!;
     return isLeft(a, b, from) !== isLeft(a, b, to) && isLeft(from, to, a) !== isLeft(from, to, b);
   });
 }

@@ -11,7 +11,7 @@ const OPENING_MS = 695;
 /** A longer pause between two frames, as in a hidden tab, does not pass in the run. */
 const LONGEST_FRAME_MS = 100;
 
-const root = document.getElementById('root') as HTMLElement;
+const root = document.getElementById('root')!;
 let game: Game | null = null;
 /** The options that the address of the page stands for. */
 let addressed: unknown = null;

@@ -13,5 +13,5 @@ export const STORIES: readonly Story[] = [election, survival, minority, staleRea
 /** @throws UsageError that lists the stories, if none has this id */
 export function storyNamed(text: string): Story {
   const ids = STORIES.map(({ id }) => id);
-  return STORIES[ids.indexOf(oneOf('--story', text, ids))] as Story;
+  return STORIES[ids.indexOf(oneOf('--story', text, ids))]!;
 }

@@ -27,7 +27,7 @@ describe('Paper 5.2: leader election', () => {
     const waits = Array.from({ length: 200 }, (_, seed) => {
       const chart = new RaftChart({ seed, settings: { electionTimeoutMs: 100 } });
       expect(chart.state).toBe('follower.waiting');
-      return chart.timers.get('election') as number;
+      return chart.timers.get('election')!;
     });
     expect(Math.min(...waits)).toBeGreaterThanOrEqual(100);
     expect(Math.max(...waits)).toBeLessThanOrEqual(200);
@@ -48,7 +48,7 @@ describe('Paper 5.2: leader election', () => {
   it('the timeout doubles after the second term without a leader, up to eightfold, and a new leader resets it', () => {
     const chart = candidate({ restored: restored(4, logOfTerms(1, 4)) });
     const timeouts = Array.from({ length: 7 }, () => {
-      const timeout = (chart.timers.get('election') as number) / 400;
+      const timeout = chart.timers.get('election')! / 400;
       chart.step({ type: 'election.timeout' });
       chart.hear(preVoteResponse({ from: 'b', term: chart.context.term }));
       return timeout;

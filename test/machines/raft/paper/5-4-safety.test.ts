@@ -126,7 +126,7 @@ describe('Paper 5.4.2: entries of earlier terms are not committed by counting re
     const own = (terms: readonly number[]) => terms.includes(4);
     network.step('s1', { type: 'election.timeout' });
     for (let i = 0; i < 50 && network.wire.length > 0; i += 1) {
-      const { to, message } = network.wire.shift() as (typeof network.wire)[number];
+      const { to, message } = network.wire.shift()!;
       if (to === 's5' || message.from === 's5') continue;
       const cut =
         message.type === 'append.request'

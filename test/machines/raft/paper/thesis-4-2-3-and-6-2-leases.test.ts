@@ -86,7 +86,7 @@ describe('Paper 5.2, thesis 4.2.3: a follower campaigns one to two election time
       const effects = chart.step({ type: 'election.timeout' });
       expect(chart.state).toBe('follower.waiting');
       expect(effects).toContainEqual({ type: 'leader.changed', leader: null, term: 1 });
-      const restMs = chart.timers.get('election') as number;
+      const restMs = chart.timers.get('election')!;
       chart.step({ type: 'election.timeout' });
       expect(chart.state).toBe('candidate.preVote');
       return restMs;

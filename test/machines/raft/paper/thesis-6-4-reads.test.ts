@@ -226,7 +226,7 @@ describe('Thesis 6.4: a new leader does not know what is committed', () => {
     expect(network.node('a').state).toBe('leader.serving');
     const effects = [...network.step('a', proposal({ from: 'a', term }, READ))];
     while (network.wire.length > 0) {
-      const next = network.wire.shift() as (typeof network.wire)[number];
+      const next = network.wire.shift()!;
       if (!cut(next.message.from, next.to)) effects.push(...network.deliver(next));
     }
     expect(effectsOf(effects, 'reads.confirmed')).toEqual([]);

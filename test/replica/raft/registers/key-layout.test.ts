@@ -55,7 +55,7 @@ class Replica {
     this.#disk.sync(() => {});
     this.#disk.checkpoint({ index, term: 1, membership }, this.state.takeChanges(), () => {});
     this.#commitAll();
-    const reader = this.#disk.openSnapshot() as SnapshotReader;
+    const reader = this.#disk.openSnapshot()!;
     if (restarts) {
       this.state = new ReplicatedState(undefined, undefined, this.#historyBytes);
       this.state.restore(reader);

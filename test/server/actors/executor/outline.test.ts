@@ -52,7 +52,7 @@ it.each([odd, order, ...catalogue.map(({ machine }) => machine)])(
   (machine) => {
     const real = new ActorTypes([{ name: 't', machine }]);
     const [before, after] = [real, outline(real)].map((types) => {
-      const type = types.get('t') as NonNullable<ReturnType<ActorTypes['get']>>;
+      const type = types.get('t')!;
       const { machine, exported: _, chain: __, schemas, ...settings } = type;
       const config = { ...machine.config, context: undefined };
       const { states, events } = modelOf({

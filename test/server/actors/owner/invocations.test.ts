@@ -34,7 +34,7 @@ function services(
             call.isOpen = false;
             return error === undefined ? resolve(null) : reject(error);
           };
-          const id = self.id.split('/')[1] as string;
+          const id = self.id.split('/')[1]!;
           const call = { key: self.id, source, id, signal, atMs: owner.wallMs, isOpen: true, end };
           signal.addEventListener('abort', () => end(signal.reason));
           calls.push(call);

@@ -151,7 +151,7 @@ class Run {
       ...stored,
       shown: show(types, name, stored.row, STILL),
     }));
-    const isHarmless = !this.#hasClosures && edits.length === 1 && mustGoOn(edits[0] as string, before);
+    const isHarmless = !this.#hasClosures && edits.length === 1 && mustGoOn(edits[0]!, before);
     this.#code = code;
     this.#deployed.push(code);
     await owner.restart(machine, sender);
@@ -203,13 +203,13 @@ class Run {
       if (row == null || emitted === undefined) continue;
       const [fired] = JSON.parse(emitted) as { uid: number }[];
       const due = before && parseDetails(before.row).timers?.[0];
-      if (fired !== undefined) this.#followTimer(due?.key as string, findWork(code, fired.uid) as Work);
+      if (fired !== undefined) this.#followTimer(due?.key as string, findWork(code, fired.uid)!);
       const { afters = [] } = code.states.find((state) => state.name === JSON.parse(row.view).value) ?? {};
       for (const { key, id } of parseDetails(row).timers ?? [])
         this.#followTimer(key, afters.find(({ delay }) => id?.startsWith(`xstate.after.${delay}.`)) as Work);
     }
     for (const { uid, key, code: by } of this.#calls.slice(this.#checked.calls)) {
-      const [old, work] = [this.#origins.get(key), findWork(by, uid) as Work];
+      const [old, work] = [this.#origins.get(key), findWork(by, uid)!];
       if (old !== undefined && !isHeir(old, work, by))
         expect(uid, `the logic under the key ${key}`).toBe(old.work.uid);
       this.seen.movedCalls += old !== undefined && old.code !== by ? 1 : 0;

@@ -4,7 +4,7 @@ import * as newest from 'xstate';
 import * as oldest from 'xstate-oldest';
 import { withoutTypes } from '../../../../machines/json.ts';
 import { revive } from '../../../../src/client/wire/rich-json.ts';
-import { type ActorType, knowsEvent } from '../../../../src/server/actors/model/actor-types.ts';
+import { knowsEvent } from '../../../../src/server/actors/model/actor-types.ts';
 import { machineOf, saveHistory } from '../../../../src/server/actors/model/xstate-internals.ts';
 import { exportActor } from '../../../../src/server/actors/step/export.ts';
 import { packImport } from '../../../../src/server/actors/step/import.ts';
@@ -328,10 +328,7 @@ class Comparison {
 
   #open(): Parameters<typeof load> {
     const { types, rows } = this.#owner;
-    return [
-      new LiveActor(types, types.get('m0') as ActorType, this.#name, STILL),
-      rows.get(this.#name)?.[1] as never,
-    ];
+    return [new LiveActor(types, types.get('m0')!, this.#name, STILL), rows.get(this.#name)?.[1] as never];
   }
 
   #ask(type: string) {

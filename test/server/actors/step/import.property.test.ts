@@ -2,7 +2,6 @@ import { expect, it } from 'vitest';
 import * as newest from 'xstate';
 import * as oldest from 'xstate-oldest';
 import { revive } from '../../../../src/client/wire/rich-json.ts';
-import type { ActorType } from '../../../../src/server/actors/model/actor-types.ts';
 import { exportActor } from '../../../../src/server/actors/step/export.ts';
 import { LiveActor } from '../../../../src/server/actors/step/live-actor.ts';
 import { step } from '../../../../src/server/actors/step/step.ts';
@@ -25,7 +24,7 @@ it.each([
     const tape = new Tape(Uint8Array.from({ length: 8000 }, () => prng.below(256)));
     const owner = new MemoryOwner([randomSystem(x, tape, new World())]);
     const { types } = owner;
-    const begin = () => new LiveActor(types, types.get('m0') as ActorType, NAME, STILL);
+    const begin = () => new LiveActor(types, types.get('m0')!, NAME, STILL);
     for (let move = 0; move < 6; move += 1) {
       await owner.send(NAME, { type: prng.pick(EVENTS) });
       await owner.advance(prng.pick([0, 10]));

@@ -53,7 +53,7 @@ async function expectUnreadable(owner: MemoryOwner, code: AnyStateMachine[], rea
     text: expect.stringContaining(reason),
   });
   expect([owner.rows.get('t/a'), owner.notices]).toEqual([before, [expect.stringContaining(reason)]]);
-  await owner.failover(first as AnyStateMachine);
+  await owner.failover(first!);
   expect(owner.readActor('t/a')).toEqual(view);
 }
 

@@ -43,9 +43,9 @@ class Workers {
       '--id',
       `w${position}`,
       '--http',
-      new URL(this.urls[position] as string).host,
+      new URL(this.urls[position]!).host,
       '--store',
-      this.#stores[position] as string,
+      this.#stores[position]!,
     ];
     const limits = ['--lease-ms', String(LEASE_MS), '--step-timeout-ms', String(LEASE_MS / 2)];
     const child = spawn(process.execPath, [
@@ -67,7 +67,7 @@ class Workers {
   }
 
   async stop(position: number, signal: NodeJS.Signals): Promise<number | null> {
-    const exited = once(this.#processes[position] as ChildProcess, 'exit');
+    const exited = once(this.#processes[position]!, 'exit');
     this.signal(position, signal);
     return (await exited)[0];
   }
@@ -75,7 +75,7 @@ class Workers {
   /** Waits until exactly these workers share the partitions evenly. */
   async share(...places: number[]): Promise<void> {
     const shares = async () => {
-      const answer = await fetch(`${this.urls[places[0] as number]}/members`).catch(() => null);
+      const answer = await fetch(`${this.urls[places[0]!]}/members`).catch(() => null);
       const { workers = [] } = ((await answer?.json()) ?? {}) as {
         workers?: { id: string; partitions: number }[];
       };
@@ -182,7 +182,7 @@ class Load {
   }
 
   async #operate(number: number, key: number, f: 'read' | 'write' | 'cas'): Promise<void> {
-    const from = this.#seen[key] as number;
+    const from = this.#seen[key]!;
     const value = { read: null, write: number, cas: [from, number] }[f];
     const note = (type: HistoryEvent['type'], more: object = {}) =>
       this.history.push({

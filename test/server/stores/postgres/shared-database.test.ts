@@ -3,7 +3,6 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { createLogger } from '../../../../src/host/log.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { checkOptions } from '../../../../src/server/options.ts';
-import type { Serving } from '../../../../src/server/running-node.ts';
 import { serve } from '../../../../src/server/serving.ts';
 import { OldTransactions } from '../../../../src/server/stores/postgres/old-transactions.ts';
 import { hasPostgres, newSchema } from '../../../support/postgres.ts';
@@ -69,7 +68,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
         actors: { register },
       });
       const types = new ActorTypes([{ name: 'register', machine: register }]);
-      const serving = (await serve(options, codeOf(types), log)) as Serving;
+      const serving = (await serve(options, codeOf(types), log))!;
       onTestFinished(() => serving.close().then(() => proxy.end()));
       const startDatabase = () => {
         proxy.target = server.port;

@@ -124,9 +124,9 @@ it('runs no copy of a forwarded request after its refusal, so the client gets th
   events.next({ type: 'topology', topology: topology as never });
   const answer = sender.request({ type: 'create', actor: 'slow', id: '1' });
   await expect.poll(() => copies.length, PATIENT).toBeGreaterThan(1);
-  deliver(receiver, 'a', copies[0] as string);
+  deliver(receiver, 'a', copies[0]!);
   replies[0]?.({ type: 'error', code: ERROR.temporarilyUnavailable, text: 'send fewer', isBusy: true }, 1);
-  deliver(receiver, 'a', copies[1] as string);
+  deliver(receiver, 'a', copies[1]!);
   expect(replies).toHaveLength(1);
   expect((await answer).outcome).toMatchObject({ code: ERROR.temporarilyUnavailable, isBusy: true });
 });
@@ -249,7 +249,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     const values = [editText('', { kind: 'replace', at: 0, length: 3000, seed: 1 })];
     for (const edit of fc.sample(textEdit, { seed: 1, numRuns: 60 }))
       values.push(
-        editText(values.at(-1) as string, {
+        editText(values.at(-1)!, {
           ...edit,
           kind: edit.kind === 'replace' ? 'move' : edit.kind,
           length: 30,
@@ -750,8 +750,8 @@ it.skipIf(!hasPostgres)(
     const [file, errors] = [join(directory, 'backup.jsonl'), captured()];
     captured(process.stdout as never);
     const move = async (from: typeof first, to: typeof first, ...options: string[]) => [
-      await backupCommand([from.urls[0] as string, file]),
-      await restoreCommand([to.urls[0] as string, file, ...options]),
+      await backupCommand([from.urls[0]!, file]),
+      await restoreCommand([to.urls[0]!, file, ...options]),
     ];
 
     expect([await move(first, second), errors.join()]).toEqual([

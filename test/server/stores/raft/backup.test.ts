@@ -29,7 +29,7 @@ async function backup(): Promise<BackupRecord[]> {
   const source = await started();
   await source.send('x', 'GO');
   const keys = Array.from({ length: 2500 }, (_, i) => ({ key: `k${1e4 + i}`, value: i, index: 1 }));
-  return [...keys, ...(contents(source)[0] as BackupRecord[])];
+  return [...keys, ...contents(source)[0]!];
 }
 
 async function ask(cluster: RaftCluster, op: Partial<RestoreOperation>) {
@@ -59,7 +59,7 @@ it('a restore survives a restart of all nodes and repeated parts, shows nothing 
 it('the leader that has applied a restore starts its timers, without an election or a request', async () => {
   const [source, cluster] = [await started(), await started()];
   await source.send('x', 'GO');
-  await ask(cluster, { action: 'load', part: 0, records: contents(source)[0] as BackupRecord[] });
+  await ask(cluster, { action: 'load', part: 0, records: contents(source)[0]! });
   await ask(cluster, { action: 'end', parts: 1, floor: 1e6 });
   expect(cluster.stored('x')).toMatchObject([{ value: 'b' }, { value: 'b' }, { value: 'b' }]);
   await cluster.run(11_000);

@@ -67,9 +67,9 @@ async function startCluster() {
   const nodes = new Map<string, NetworkNode>();
   for (const id of IDS) startNode(id, nodes);
   await vi.advanceTimersByTimeAsync(30_000);
-  const leader = [...nodes.values()].find((node) => node.status().role === 'leader') as NetworkNode;
+  const leader = [...nodes.values()].find((node) => node.status().role === 'leader')!;
   const write = async () =>
-    (await promptly(leader.request({ type: 'write', key: 'a', value: 1 }, 100))).index as number;
+    (await promptly(leader.request({ type: 'write', key: 'a', value: 1 }, 100))).index!;
   return { followers: [...nodes.values()].filter((node) => node !== leader), write };
 }
 

@@ -28,7 +28,7 @@ async function startCluster() {
   await vi.advanceTimersByTimeAsync(2 * WAIT_MS);
   const leader = members.find(({ node }) => node.status().role === 'leader');
   if (leader === undefined) throw new Error('no leader was elected');
-  blocked.add(VOTERS.find((id) => id !== leader.node.id) as string);
+  blocked.add(VOTERS.find((id) => id !== leader.node.id)!);
   return { ...leader, blocked, disconnect: () => nodes.clear() };
 }
 

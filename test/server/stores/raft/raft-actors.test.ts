@@ -203,7 +203,7 @@ describe('a wrong clock', () => {
     const cluster = await started(offer);
     await cluster.send('a', 'OPEN');
     await cluster.send('b', 'ACCEPT');
-    const wrong = cluster.hosts.find((host) => host.leads === leads) as SimulatedHost;
+    const wrong = cluster.hosts.find((host) => host.leads === leads)!;
     wrong.clockOffsetMs = hours * HOUR_MS;
     if (!leads) cluster.begin({ type: 'transfer_leadership', to: wrong.name });
     await cluster.run(100);

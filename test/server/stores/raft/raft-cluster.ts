@@ -65,7 +65,7 @@ export class RaftCluster {
   }
 
   get leader(): SimulatedHost {
-    return this.hosts.find((host) => host.leads && host !== this.isolated) as SimulatedHost;
+    return this.hosts.find((host) => host.leads && host !== this.isolated)!;
   }
 
   /** Lets virtual time pass. Promises run in between. */

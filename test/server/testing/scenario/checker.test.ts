@@ -19,9 +19,9 @@ const logIn = ({ f, type, value }: HistoryEvent) =>
 const stepLogIn = (events: readonly HistoryEvent[]) => events.flatMap((event) => logIn(event)?.entries ?? []);
 const stepLog = stepLogIn(history);
 const causeOf = ({ change: { cause } }: StepLogEntry) => JSON.parse(cause) as RecordedCause;
-const timer = stepLog.findLast((entry) => causeOf(entry).type === 'timer') as StepLogEntry;
-const result = stepLog.find((entry) => causeOf(entry).type === 'invocation') as StepLogEntry;
-const sent = stepLog.find(({ change: { row, request } }) => row && request) as StepLogEntry;
+const timer = stepLog.findLast((entry) => causeOf(entry).type === 'timer')!;
+const result = stepLog.find((entry) => causeOf(entry).type === 'invocation')!;
+const sent = stepLog.find(({ change: { row, request } }) => row && request)!;
 const request = { idempotencyKey: { clientId: 'k', number: 0, ackedBelow: 0 }, hash: 0 };
 const { row: _, emitted: __, ...unchanged } = sent.change;
 const refusalUnderPlainKey = { ...sent, change: { ...unchanged, request } };
@@ -46,7 +46,7 @@ function withAnswer(
   const index = history.findIndex(
     (event) => event.f === f && event.type === 'ok' && fits(event.value as never),
   );
-  const event = history[index] as HistoryEvent;
+  const event = history[index]!;
   return history.with(index, { ...event, ...change(event.value as never) });
 }
 
@@ -143,10 +143,10 @@ describe('events between actors', () => {
   const run = simulateActors(seats, 1, CALM);
   const all = stepLogIn(run.history);
   const marks = (spoiled: readonly HistoryEvent[]) => checkActors(run.scenario, spoiled).headlines[0]?.mark;
-  const message = all.find((entry) => causeOf(entry).type === 'message') as StepLogEntry;
+  const message = all.find((entry) => causeOf(entry).type === 'message')!;
   const { index, change } = all.find(({ change: { sent } }) =>
     sent?.some(({ id }) => id === causeOf(message).key),
-  ) as StepLogEntry;
+  )!;
   const [first] = change.sent ?? [];
   const withSent = (sent: unknown[]) =>
     withStepLog(

@@ -133,7 +133,7 @@ export class KeyRun extends LogRun {
   override onStep(host: SimulatedHost, step: ActorStep): void {
     super.onStep(host, step);
     if (step.event.type !== 'expire' || step.effects.length === 0) return;
-    const lease = this.#leases.find(({ id }) => step.actor === `lease ${id}`) as HeldLease;
+    const lease = this.#leases.find(({ id }) => step.actor === `lease ${id}`)!;
     lease.expiredMs ??= this.schedule.nowMs;
   }
 
@@ -141,7 +141,7 @@ export class KeyRun extends LogRun {
   #watchPauses(id: string, timers: Timers): Timers {
     const set: Timers['set'] = (name, delayMs, fire) => {
       if (name !== 'apply') return timers.set(name, delayMs, fire);
-      const host = this.cluster.hosts.find((one) => one.name === id) as SimulatedHost;
+      const host = this.cluster.hosts.find((one) => one.name === id)!;
       if (this.#isActive && this.#random.chance(PAUSES.faultShare))
         this.schedule.after(0, () => this.#interrupt(host));
       timers.set(name, this.#isActive ? this.#random.between(1, PAUSES.maxMs) : delayMs, () => {

@@ -94,7 +94,7 @@ class Host {
         transport: {
           ...NO_PEERS,
           peers: () => voters.map((id) => ({ id, isConnected: true }) as never),
-          send: (to, message) => this.#send(this.#hosts.get(to) as Host, message),
+          send: (to, message) => this.#send(this.#hosts.get(to)!, message),
         },
         types: TYPES,
         executor: new SimulatedExecutor(TYPES, clock),
@@ -130,7 +130,7 @@ async function ask(node: NetworkNode, op: ClientOperation): Promise<StoreRespons
   const answers: StoreResponse[] = [];
   void node.request(op, REQUEST_BYTES).then((answer) => answers.push(answer));
   await until('a response arrives', () => answers.length > 0);
-  return (answers[0] as StoreResponse).outcome;
+  return answers[0]!.outcome;
 }
 
 async function performEveryOperation(node: NetworkNode, id: string): Promise<void> {
@@ -289,7 +289,7 @@ it('a deletion that only a full minority prevents fails as unavailable', async (
 
 it('a member that receives a snapshot after the loss of its disk does not count as removed', async () => {
   const hosts = await startCluster(3, new Prng(1), 0);
-  const emptied = hosts.find(({ node }) => node.status().role === 'follower') as Host;
+  const emptied = hosts.find(({ node }) => node.status().role === 'follower')!;
   for (let i = 0; i < 30; i += 1) await ask(emptied.node, { type: 'write', key: `jobs/${i}`, value: 1 });
   emptied.condition = { ...HEALTHY, linkMs: 50 };
   await emptied.restartWithEmptyDisk(0);

@@ -59,7 +59,7 @@ it.each(BUGS)(
     const seed = seeds.find((one) => new ServedRun(optionsOf(one)).run().failure?.includes(rule));
     planted.mockRestore();
     expect(seed).toBeDefined();
-    expect(new ServedRun(optionsOf(seed as number)).run().failure).toBeNull();
+    expect(new ServedRun(optionsOf(seed!)).run().failure).toBeNull();
   },
 );
 

@@ -189,7 +189,7 @@ function* staleHistories(
     const step = (): MicroOperation => {
       if (prng.chance(0.45)) return ['r', prng.pick(keys), null];
       written.push(['w', prng.pick(keys), written.length + 1]);
-      return written.at(-1) as MicroOperation;
+      return written.at(-1)!;
     };
     const answer = ([f, key, value]: MicroOperation): MicroOperation => {
       const values = written.flatMap((one) => (one[1] === key ? [one[2]] : []));

@@ -1,4 +1,3 @@
-import type { AnyEventObject } from 'xstate';
 import { type ClientCall, listClients } from '../../../../src/maelstrom/protocol/definition.ts';
 import { type Cause, NodeActor } from '../../../../src/maelstrom/protocol/node-actor.ts';
 import { type generateProtocol, viewOf, viewOfHistory } from './random-protocol.ts';
@@ -99,7 +98,7 @@ class System {
   }
 
   #nextRequest(client: string, history: State['history']): Packet[] {
-    const replies = history.flatMap((call) => (call.client === client ? (call.reply as AnyEventObject) : []));
+    const replies = history.flatMap((call) => (call.client === client ? call.reply! : []));
     const next = listClients(this.#definition)[Number(client.slice(1)) - 1]?.[replies.length];
     if (next === undefined) return [];
     const [dest, request] = next;
@@ -169,7 +168,7 @@ class System {
         .filter(([name]) => !chart.step.timers.has(name))
         .map(([name, ms, isAwaited]) => [name, ms, isAwaited && mayAwait]);
       const timers = [...kept, ...started].sort((a, b) => a[1] - b[1]);
-      const src = this.#names[index] as string;
+      const src = this.#names[index]!;
       const sent = chart.step.sent
         .filter(({ dest }) => !dest.startsWith('c'))
         .map(({ dest, body }) => ({ src, dest, body: JSON.stringify(body) }));
@@ -231,7 +230,7 @@ class System {
   }
 
   #crashOrRestart(state: State, node: Node, index: number): State[] {
-    const id = this.#names[index] as string;
+    const id = this.#names[index]!;
     const recovers = this.#definition.failures === 'crash-recovery';
     if (node.isDown) {
       const input = { id, nodes: this.#names, stored: node.chart.stored };
@@ -295,7 +294,7 @@ function replay(definition: Definition, history: History) {
     snapshot: actor.snapshot,
     view,
     key,
-    step: steps.at(-1) as (typeof steps)[number],
+    step: steps.at(-1)!,
     stored: Object.fromEntries(definition.durable.map((field) => [field, context[field]])),
   };
 }

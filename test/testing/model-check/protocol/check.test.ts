@@ -31,7 +31,7 @@ function listValues(
 ) {
   const values = new Set<string>();
   const properties: Options['properties'] = [
-    always('collect', ({ n1 }) => values.add(String(read(n1 as AnyMachineSnapshot))) !== null),
+    always('collect', ({ n1 }) => values.add(String(read(n1!))) !== null),
   ];
   expect(check(define(config, { ...options, properties }), { nodes: 2, ...bounds })).toMatchObject({
     property: null,

@@ -70,7 +70,7 @@ export function compareSafety(generated: Generated): boolean {
       assert.equal(property, reference.repeatsValue ? 'the ids are unique' : null);
     }
 
-    const isLast = isView(generated, expected.at(-1) as string);
+    const isLast = isView(generated, expected.at(-1)!);
     const unsafe = having(
       generated,
       always('not the last view', (nodes, status) => !isLast(nodes, status)),

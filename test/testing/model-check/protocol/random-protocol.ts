@@ -133,7 +133,7 @@ export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number
     const sends = enqueueActions(({ context, enqueue }) => {
       if (context.budget === 0) return;
       enqueue.assign({ budget: context.budget - cost });
-      const dest = nodes[(context.index + distance) % nodes.length] as string;
+      const dest = nodes[(context.index + distance) % nodes.length]!;
       enqueue(send(dest, { type, value: context[field] }));
       if ('ordered' in network && network.ordered)
         enqueue(send(dest, { type: type === 'p' ? 'q' : 'p', value: 1 - context[field] }));
@@ -176,7 +176,7 @@ export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number
   // A message after a restart arrives behind those that the crash has not lost.
   const reportRestart = enqueueActions(({ context, event, enqueue }) => {
     if (variant !== 'crash of a sender' || !('budget' in Object(event).input.stored)) return;
-    enqueue(send(nodes[(context.index + 1) % nodes.length] as string, { type: 'q', value: context.x }));
+    enqueue(send(nodes[(context.index + 1) % nodes.length]!, { type: 'q', value: context.x }));
   });
   const node = createMachine({
     entry: reportRestart,

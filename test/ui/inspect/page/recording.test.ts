@@ -36,7 +36,7 @@ describe('the page reconstructs the state of the cluster', () => {
   it('finds the last record at a time', () => {
     const recording = filled();
     for (const moment of [1, 100, 500, RECORDS.length]) {
-      const { t } = recording.recordAt(moment) as (typeof RECORDS)[number];
+      const { t } = recording.recordAt(moment)!;
       const found = recording.momentAt(t);
       expect(recording.recordAt(found)?.t).toBe(t);
       expect(recording.recordAt(found + 1)?.t ?? Number.POSITIVE_INFINITY).toBeGreaterThan(t);

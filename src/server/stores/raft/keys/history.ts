@@ -132,7 +132,7 @@ export class KeyHistory {
         isStored: true,
       };
       for (const [position, key] of keys.entries())
-        this.#appendChange(block, revisions[position] as number, key, growths[position] as number);
+        this.#appendChange(block, revisions[position]!, key, growths[position]!);
       this.#blocks.push(block);
       this.#bytes += bytes;
     }
@@ -312,7 +312,7 @@ export class KeyHistory {
       yield null;
     }
     for (let list = lists.pop(); list !== undefined; list = lists.pop()) {
-      yield list.pop() as LinkedChange;
+      yield list.pop()!;
       if (list.length > 0) lists.push(list);
     }
   }
@@ -325,8 +325,7 @@ export class KeyHistory {
   /** Yields the large values that only the history refers to, each with its size. */
   *listReplacedValues(): Iterable<readonly [id: ValueId, bytes: number]> {
     for (const { replacedValues } of this.#blocks)
-      for (let i = 0; i < replacedValues.length; i += 2)
-        yield [replacedValues[i] as ValueId, replacedValues[i + 1] as number];
+      for (let i = 0; i < replacedValues.length; i += 2) yield [replacedValues[i]!, replacedValues[i + 1]!];
   }
 
   /** Writes the buffered changes to the replicated state. Call it before a checkpoint. */
@@ -440,14 +439,14 @@ export class KeyHistory {
   }
 
   #dropOldestBlock(): void {
-    const block = this.#blocks.shift() as HistoryBlock;
+    const block = this.#blocks.shift()!;
     for (const { key, later } of block.links) {
       if (later !== null) later.earlier = null;
       else this.#latestByKey.delete(key);
     }
     const { replacedValues } = block;
     for (let i = 0; i < replacedValues.length; i += 2)
-      this.#host.releaseValue(replacedValues[i] as ValueId, replacedValues[i + 1] as number);
+      this.#host.releaseValue(replacedValues[i]!, replacedValues[i + 1]!);
     this.#bytes -= block.bytes;
     this.#floorRevision = Math.max(this.#floorRevision, lastRevisionOf(block));
     if (!block.isStored) return;
@@ -469,7 +468,7 @@ function compareKeys(a: LinkedChange, b: LinkedChange): number {
 }
 
 function lastOf(links: readonly LinkedChange[]): LinkedChange {
-  return links.at(-1) as LinkedChange;
+  return links.at(-1)!;
 }
 
 /** Returns the position of the first item that is not below a bound, by binary search. */
@@ -477,7 +476,7 @@ export function partitionPoint<T>(sortedItems: readonly T[], isBelow: (item: T) 
   let [low, high] = [0, sortedItems.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (isBelow(sortedItems[middle] as T)) low = middle + 1;
+    if (isBelow(sortedItems[middle]!)) low = middle + 1;
     else high = middle;
   }
   return low;

@@ -366,7 +366,7 @@ export class KeyStore {
     for (let first = 0; first < writes.length; ) {
       const end = findEndOfRun(writes, first);
       let cost = 0;
-      for (; first < end; first += 1) cost += this.#write(writes[first] as KeyWrite);
+      for (; first < end; first += 1) cost += this.#write(writes[first]!);
       this.#removeDeletedKeys();
       yield cost;
     }
@@ -416,7 +416,7 @@ export class KeyStore {
     if (outcome.type === 'error' || (before === undefined && state === null)) return outcome;
     const after = state === null ? undefined : encodeKey(state);
     if (name.startsWith(STRING_KEY_PREFIX)) this.#store(keyOf(name), before, after);
-    else if (before === undefined) this.#items.add(name, after as KeyItem, { isCached: true });
+    else if (before === undefined) this.#items.add(name, after!, { isCached: true });
     else this.#items.set(name, after);
     this.#removeDeletedKeys();
     return outcome;

@@ -374,7 +374,7 @@ class TransactionDraft {
       };
       maxHeap.push(ranked);
       hasMore = maxHeap.length > limit;
-      this.#addToResultLength(ranked.length - (hasMore ? (maxHeap.pop() as RankedKey).length : 0));
+      this.#addToResultLength(ranked.length - (hasMore ? maxHeap.pop()!.length : 0));
     }
     const sorted: RankedKey[] = [];
     for (let last = maxHeap.pop(); last !== undefined; last = maxHeap.pop()) {

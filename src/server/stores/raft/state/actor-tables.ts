@@ -337,9 +337,7 @@ export class ActorTables {
         : items.get<BlockItem>(stepItemName(BLOCKS_PREFIX, name, start))?.[1];
     const shortStep = block?.find(([stepNumber]) => stepNumber === number);
     if (shortStep !== undefined) return shortStep;
-    const [revision, fields] = items.get<HistoryItem>(
-      stepItemName(HISTORY_PREFIX, name, number),
-    ) as HistoryItem;
+    const [revision, fields] = items.get<HistoryItem>(stepItemName(HISTORY_PREFIX, name, number))!;
     return [number, revision, ...fields];
   }
 
@@ -400,7 +398,7 @@ export class ActorTables {
     const items = this.#items;
     const actor = this.#readActor(name);
     const { index = 0, firstStep = 0, nextStep = 0 } = actor ?? {};
-    const readStep = (number: number) => this.#readStep(name, actor as ActorWithLayout, number);
+    const readStep = (number: number) => this.#readStep(name, actor!, number);
     let [low, high] = [index <= after ? nextStep : firstStep, nextStep];
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
@@ -615,7 +613,7 @@ export class ActorView {
     const suffixes: string[] = [];
     for (let suffix = sourcesBySuffix.minKey(); suffix !== undefined; suffix = sourcesBySuffix.minKey()) {
       if (suffixes.push(fromSortable(suffix)) >= limit) break;
-      const source = sourcesBySuffix.get(suffix) as Source;
+      const source = sourcesBySuffix.get(suffix)!;
       sourcesBySuffix.delete(suffix);
       yield* advanceSource(source);
     }

@@ -184,12 +184,12 @@ export class IdempotencyRecords {
       });
     }
     const dropResult = (earlierNumber: number) => {
-      if (isOverflowed(results.get(earlierNumber) as EncodedResult))
+      if (isOverflowed(results.get(earlierNumber)!))
         this.#items.set(REQUESTS_PREFIX + overflowName(clientId, earlierNumber), undefined);
       results.delete(earlierNumber);
     };
     if (results.size > MAX_RESULTS) {
-      const oldestNumber = results.keys().next().value as number;
+      const oldestNumber = results.keys().next().value!;
       dropResult(oldestNumber);
       client.ackedBelow = Math.max(client.ackedBelow, oldestNumber + 1);
     }

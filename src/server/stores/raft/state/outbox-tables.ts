@@ -204,7 +204,7 @@ export class OutboxView {
     let totalCharacters = 0;
     for (const [, [, id]] of page) {
       if (totalCharacters >= characters) break;
-      const [revision, [, message]] = this.#items.get<MessageItem>(OUTBOX_PREFIX + id) as MessageItem;
+      const [revision, [, message]] = this.#items.get<MessageItem>(OUTBOX_PREFIX + id)!;
       const [, sentMs = message.sentMs] = reversals.find(([later]) => later > revision) ?? [];
       messages.push(sentMs < message.sentMs ? { ...message, sentMs } : message);
       totalCharacters += message.event.length;

@@ -37,15 +37,15 @@ export class Diagrams {
 
   /** The offset after the last edge of a node. */
   endOf(node: number): number {
-    return this.#words[node] as number;
+    return this.#words[node]!;
   }
 
   valueAt(edge: number): number {
-    return this.#words[edge] as number;
+    return this.#words[edge]!;
   }
 
   childAt(edge: number): number {
-    return this.#words[edge + 1] as number;
+    return this.#words[edge + 1]!;
   }
 
   /** The edges of a node, for code that need not be fast. */
@@ -70,16 +70,16 @@ export class Diagrams {
   addEdge(begun: number, value: number, child: number): void {
     if (child === EMPTY) return;
     let at = this.#height;
-    while (at > begun && (this.#stack[at - EDGE] as number) > value) at -= EDGE;
+    while (at > begun && this.#stack[at - EDGE]! > value) at -= EDGE;
     if (at > begun && this.#stack[at - EDGE] === value) {
       // The union may replace the stack, so it comes before the assignment.
-      const united = this.unite(this.#stack[at - 1] as number, child);
+      const united = this.unite(this.#stack[at - 1]!, child);
       this.#stack[at - 1] = united;
       return;
     }
     if (this.#height === this.#stack.length) this.#stack = enlarge(this.#stack, this.#height);
     const stack = this.#stack;
-    for (let index = this.#height - 1; index >= at; index -= 1) stack[index + EDGE] = stack[index] as number;
+    for (let index = this.#height - 1; index >= at; index -= 1) stack[index + EDGE] = stack[index]!;
     stack[at] = value;
     stack[at + 1] = child;
     this.#height += EDGE;
@@ -94,7 +94,7 @@ export class Diagrams {
     const mask = table.length - 1;
     let slot = hashWords(this.#stack, begun, length) & mask;
     for (; table[slot] !== EMPTY; slot = (slot + 1) & mask)
-      if (this.#hasEdges(table[slot] as number, begun, length)) return table[slot] as number;
+      if (this.#hasEdges(table[slot]!, begun, length)) return table[slot]!;
     const node = this.#store(begun, length);
     table[slot] = node;
     if (2 * this.nodeCount > mask) this.#rehash();
@@ -158,8 +158,7 @@ export class Diagrams {
     if (this.#usedWords > this.#words.length) this.#words = enlarge(this.#words, this.#usedWords);
     const words = this.#words;
     words[node] = this.#usedWords;
-    for (let index = 0; index < length; index += 1)
-      words[node + 1 + index] = this.#stack[begun + index] as number;
+    for (let index = 0; index < length; index += 1) words[node + 1 + index] = this.#stack[begun + index]!;
     this.nodeCount += 1;
     return node;
   }
@@ -179,7 +178,7 @@ export class Diagrams {
 function hashWords(words: Int32Array, start: number, length: number): number {
   let hash = length;
   for (let index = start; index < start + length; index += 1) {
-    hash = Math.imul(hash ^ (words[index] as number), 0x9e3779b1);
+    hash = Math.imul(hash ^ words[index]!, 0x9e3779b1);
     hash ^= hash >>> 15;
   }
   return hash;

@@ -84,9 +84,9 @@ export class Encoding {
     const sentLevels = sent.map((message) => this.#findLevel(message));
     return this.levels.map((level, index) => {
       if (level.type === 'shared') return this.#encodeShared(world.shared);
-      if (level.type === 'process') return this.#encodeLocal((starts[level.process] as Transition).to);
+      if (level.type === 'process') return this.#encodeLocal(starts[level.process]!.to);
       const queue = sent.filter((_, position) => sentLevels[position] === index);
-      return this.#encodeLink(this.model.enqueue(NONE, queue) as Message[]);
+      return this.#encodeLink(this.model.enqueue(NONE, queue)!);
     });
   }
 
@@ -101,7 +101,7 @@ export class Encoding {
   }
 
   readLink(id: number): Link {
-    return this.#links[id] as Link;
+    return this.#links[id]!;
   }
 
   /** The steps from a local state that the search has needed so far. */
@@ -111,7 +111,7 @@ export class Encoding {
 
   #computeSteps(from: number, message: Message | null): Step[] {
     this.work += 1;
-    const local = this.locals[from] as Local;
+    const local = this.locals[from]!;
     const transitions =
       message === null ? this.model.listTransitions(local, NONE) : this.model.listArrivals(local, message);
     return transitions.map((transition) => {
@@ -148,7 +148,7 @@ export class Encoding {
   #createSharedChange(effect: Effect): Change | undefined {
     if (effect.calls.length + effect.crashes + effect.losses === 0) return undefined;
     return cache((id) => {
-      const next = this.model.record(this.shared.get(id) as Shared, effect);
+      const next = this.model.record(this.shared.get(id)!, effect);
       return next === null ? NONE : [this.#encodeShared(next)];
     });
   }
@@ -167,7 +167,7 @@ export class Encoding {
     if (model.enqueue(left, sent) === null) return [];
     const isTruncated = hasCrashed && left.some((message) => model.isOrdered(message));
     const survivors = [left, ...(isTruncated ? left.map((_, length) => left.slice(0, length)) : NONE)];
-    return survivors.map((messages) => this.#encodeLink(model.enqueue(messages, sent) as Message[]));
+    return survivors.map((messages) => this.#encodeLink(model.enqueue(messages, sent)!));
   }
 
   #encodeLink(queue: readonly Message[]): number {

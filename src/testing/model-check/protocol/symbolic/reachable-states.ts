@@ -1,5 +1,5 @@
 import TinyQueue from 'tinyqueue';
-import type { Beginning, Local, Shared, Transition, World } from '../model.ts';
+import type { Beginning, Local, Shared, Transition } from '../model.ts';
 import type { Message } from '../processes.ts';
 import type { Path } from '../search.ts';
 import { memoize } from '../tables.ts';
@@ -67,18 +67,16 @@ export class ReachableStates {
     const samples = new Map<string, number>();
     const samplesByValue = levels.map(() => new Map<number, number>());
     const findSample = (depth: number, value: number) =>
-      memoize(samplesByValue[depth] as Map<number, number>, value, () => {
+      memoize(samplesByValue[depth]!, value, () => {
         const isShared = levels[depth]?.type === 'shared';
-        const name = isShared
-          ? classify.shared(shared.get(value) as Shared)
-          : classify.local(locals[value] as Local);
+        const name = isShared ? classify.shared(shared.get(value)!) : classify.local(locals[value]!);
         return memoize(samples, `${depth} ${name}`, () => value);
       });
     const chosen: number[] = [];
     const complete = (node: number): boolean => {
       if (node === UNIT) {
-        const combination = chosen.slice(0, -1).map((id) => locals[id] as Local);
-        return test(combination, shared.get(chosen.at(-1) as number) as Shared);
+        const combination = chosen.slice(0, -1).map((id) => locals[id]!);
+        return test(combination, shared.get(chosen.at(-1)!)!);
       }
       for (const [value, child] of diagrams.listEdges(node)) {
         chosen.push(value);
@@ -105,14 +103,14 @@ export class ReachableStates {
     const seen = new Set([last.join()]);
     const open = new TinyQueue<Trail>([{ vector: last, rank: 0, next: null }], (a, b) => a.rank - b.rank);
     for (;;) {
-      const trail = open.pop() as Trail;
+      const trail = open.pop()!;
       const beginning = beginnings.get(trail.vector.join());
       if (beginning !== undefined) return this.#retrace(beginning, trail, lastStep);
       for (const step of listLocals(trail.vector).flatMap((id) => stepsTo.get(id) ?? [])) {
         for (const vector of this.#listVectors(this.#selectSources(step, trail.vector))) {
           if (seen.has(vector.join())) continue;
           seen.add(vector.join());
-          const rank = listLocals(vector).reduce((sum, id) => sum + (ranks.get(id) as number), 0);
+          const rank = listLocals(vector).reduce((sum, id) => sum + ranks.get(id)!, 0);
           open.push({ vector, rank, next: { step, trail } });
         }
       }
@@ -156,7 +154,7 @@ export class ReachableStates {
     const top = this.#findDepth(step);
     return (depth, value) => {
       if (depth === top) return value === step.from;
-      return step.label.changes[depth]?.(value).includes(target[depth] as number) ?? value === target[depth];
+      return step.label.changes[depth]?.(value).includes(target[depth]!) ?? value === target[depth];
     };
   }
 
@@ -191,11 +189,9 @@ export class ReachableStates {
     const transitions: Transition[] = [];
     let { world } = beginning;
     const take = (process: number, isWanted: (transition: Transition) => boolean) => {
-      const transition = model
-        .listTransitions(world.locals[process] as Local, [])
-        .find(isWanted) as Transition;
+      const transition = model.listTransitions(world.locals[process]!, []).find(isWanted)!;
       transitions.push(transition);
-      world = model.apply(world, transition) as World;
+      world = model.apply(world, transition)!;
     };
     const takeStep = ({ transition }: Step) =>
       take(transition.to.state.process, (one) => isSameStep(one, transition));
@@ -205,7 +201,7 @@ export class ReachableStates {
       const isOnLink = (message: Message) =>
         findEnds(model, message).src === level.src && model.isOrdered(message);
       const kept = this.#encoding.readLink(value).queue.filter(isOnLink).length;
-      while ((world.locals[level.dest] as Local).queue.filter(isOnLink).length > kept)
+      while (world.locals[level.dest]!.queue.filter(isOnLink).length > kept)
         take(
           level.dest,
           ({ cause }) => cause.type === 'loss' && cause.by === 'crash' && isOnLink(cause.message),
@@ -214,7 +210,7 @@ export class ReachableStates {
     for (let { next } = first; next !== null; { next } = next.trail) {
       takeStep(next.step);
       if (next.step.transition.effect?.crashed)
-        for (const [depth, value] of next.trail.vector.entries()) truncate(levels[depth] as Level, value);
+        for (const [depth, value] of next.trail.vector.entries()) truncate(levels[depth]!, value);
     }
     if (lastStep !== undefined) takeStep(lastStep);
     return { beginning, transitions };

@@ -1,10 +1,9 @@
 import TinyQueue from 'tinyqueue';
 import { PairMap } from '../../tables.ts';
-import type { Local } from '../model.ts';
 import type { Message } from '../processes.ts';
 import type { IdSet } from '../tables.ts';
 import { Diagrams, EDGE, EMPTY, UNIT } from './diagrams.ts';
-import type { Encoding, Label, Level, Step } from './encoding.ts';
+import type { Encoding, Label, Step } from './encoding.ts';
 
 /**
  * Computes all reachable states as one decision diagram (Ciardo, Lüttgen and Siminiceanu, "Saturation: An Efficient
@@ -65,7 +64,7 @@ export class Saturation {
 
   /** Saturates a node whose children are saturated. */
   #saturate(depth: number, node: number): number {
-    const level = this.encoding.levels[depth] as Level;
+    const level = this.encoding.levels[depth]!;
     if (level.type !== 'process' || node === EMPTY) return node;
     const known = this.#images.get(node, SATURATED);
     if (known >= 0) return known;
@@ -74,7 +73,7 @@ export class Saturation {
     this.#fireSteps(depth, level.process, children);
     const begun = diagrams.beginNode();
     for (const value of Int32Array.from(children.keys()).sort())
-      diagrams.addEdge(begun, value, children.get(value) as number);
+      diagrams.addEdge(begun, value, children.get(value)!);
     const saturated = diagrams.finishNode(begun);
     this.#images.add(node, SATURATED, saturated);
     if (this.#images.get(saturated, SATURATED) < 0) this.#images.add(saturated, SATURATED, saturated);
@@ -90,7 +89,7 @@ export class Saturation {
     // Older local states come first, because their steps mostly lead to newer ones.
     const queue = new TinyQueue([...waiting]);
     const fire = (step: Step) => {
-      const image = this.#applyLabel(depth + 1, children.get(step.from) as number, step.label);
+      const image = this.#applyLabel(depth + 1, children.get(step.from)!, step.label);
       if (image === EMPTY) return;
       this.encoding.model.cover(step.transition);
       if (step.transition.effect?.error) {
@@ -108,8 +107,8 @@ export class Saturation {
     for (let from = queue.pop(); from !== undefined; from = queue.pop()) {
       waiting.delete(from);
       this.#onWork();
-      if ((this.encoding.locals[from] as Local).state.depth > MAX_DEPTH) throw new TooDeep();
-      const inbox = this.#findInbox(process, depth + 1, children.get(from) as number);
+      if (this.encoding.locals[from]!.state.depth > MAX_DEPTH) throw new TooDeep();
+      const inbox = this.#findInbox(process, depth + 1, children.get(from)!);
       for (const step of this.encoding.listSteps(from, null)) fire(step);
       for (const message of inbox.items)
         for (const step of this.encoding.listSteps(from, message)) fire(step);
@@ -139,10 +138,10 @@ export class Saturation {
   /** The messages that a process can get in some state of a set. */
   #findInbox(process: number, depth: number, node: number): IdSet<Message> {
     const { diagrams, encoding } = this;
-    if (depth > (this.#lastInputs[process] as number)) return encoding.noMessages;
+    if (depth > this.#lastInputs[process]!) return encoding.noMessages;
     const known = this.#inboxIds.get(node, process);
-    if (known >= 0) return this.#inboxes[known] as IdSet<Message>;
-    const level = encoding.levels[depth] as Level;
+    if (known >= 0) return this.#inboxes[known]!;
+    const level = encoding.levels[depth]!;
     const isInput = level.type === 'link' && level.dest === process;
     let inbox = this.#findInbox(process, depth + 1, diagrams.childAt(diagrams.firstEdge(node)));
     for (let edge = diagrams.firstEdge(node); edge < diagrams.endOf(node); edge += EDGE) {

@@ -5,7 +5,6 @@ import { isInRange, type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../..
 import { membershipOf } from '../../../../../machines/raft/membership.ts';
 import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-items.ts';
 import { StateItems } from '../../../../../src/replica/raft/state-items.ts';
-import type { SnapshotReader } from '../../../../../src/runtime/ports.ts';
 import { HISTORY_BYTES } from '../../../../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../../../../src/server/stores/raft/keys/key-store.ts';
 import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
@@ -50,7 +49,7 @@ class Store {
     const checkpoint = { index: ++this.#index, term: 1, membership: membershipOf([]) };
     this.keys.flush();
     this.#disk.checkpoint(checkpoint, this.items.takeChanges(), () => {});
-    const reader = this.#disk.openSnapshot() as SnapshotReader;
+    const reader = this.#disk.openSnapshot()!;
     const { namesRead } = this;
     this.items.reset({
       ...reader,
@@ -140,7 +139,7 @@ it('a read returns the state at its revision, whatever is written between its sl
     const past = before.map(apply);
     const cases = asked.map(([step, n]) => ({
       step,
-      ...(past.at(n % 2 ? -1 : n % past.length) as (typeof past)[0]),
+      ...past.at(n % 2 ? -1 : n % past.length)!,
     }));
     const work = store.keys.query(
       transactionOf(...cases.map(({ step, revision }) => ({ ...step, revision }))),

@@ -7,7 +7,6 @@ import { planRecovery } from '../../../../../src/replica/raft/disaster-recovery.
 import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-items.ts';
 import { keyOfName, nameOfKey } from '../../../../../src/replica/raft/registers/key-registers.ts';
 import { ReplicatedState } from '../../../../../src/replica/raft/replicated-state.ts';
-import type { SnapshotReader } from '../../../../../src/runtime/ports.ts';
 import type { KeyChange } from '../../../../../src/server/stores/raft/keys/history.ts';
 import { isStateItem } from '../../../../../src/server/wire/state-items.ts';
 import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
@@ -91,7 +90,7 @@ it('the key history keeps all recent changes within its size limit, and is uncha
       const { appliedIndex: index, membership } = restarted;
       disk.checkpoint({ index, term: 1, membership }, restarted.takeChanges(), () => {});
       restarted = create();
-      restarted.restore(disk.openSnapshot() as SnapshotReader);
+      restarted.restore(disk.openSnapshot()!);
     }
     const { keys, items } = restarted;
     const last = states.at(-1) ?? [];

@@ -217,7 +217,7 @@ it('a state that is rebuilt from a wrong base is reported as corruption', () => 
   const reported: string[] = [];
   node.items.onCorruption = ({ text }) => reported.push(text);
   growOrder(node, 2, 100);
-  const [revision, base] = node.items.get<[number, string]>('bases/t/a/0') as [number, string];
+  const [revision, base] = node.items.get<[number, string]>('bases/t/a/0')!;
   node.items.set('bases/t/a/0', [revision, base.replace('active', 'paused')]);
   expect(() => node.tables.get('t/a')).toThrow('wrong checksum');
   expect(() => [...node.tables.history('t/a', 1).steps()]).toThrow('wrong checksum');
