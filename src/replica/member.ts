@@ -5,6 +5,8 @@ import { ClusterIdentity, hashMembers } from './cluster-identity.ts';
 import { ConflictStoreReplica } from './gossip/conflict-store-replica.ts';
 import { foreignMessageNotice } from './notices.ts';
 import { RaftReplica } from './raft/raft-replica.ts';
+import { RegisterStore } from './raft/registers/register-store.ts';
+import type { StateMachine } from './raft/state-machine.ts';
 import type { NodeCore, NodeOptions, NodeStreams, OpenedDisk, Replica, ReplicaOptions } from './replica.ts';
 
 /** Creates the core of a node that runs one of the key-value stores. */
@@ -26,6 +28,7 @@ export class Member implements NodeCore {
   /**
    * Creates the member, with the kind of replica that `options.workload` needs.
    * @param initialMembers the names of the cluster's initial members
+   * @param stateMachine what Raft replicates. Default: one register for each key
    */
   constructor(
     id: string,
@@ -34,6 +37,7 @@ export class Member implements NodeCore {
     ports: Omit<Ports, 'disk'>,
     options: NodeOptions,
     streams: NodeStreams,
+    stateMachine?: StateMachine,
   ) {
     const { joins, store } = options;
     const identity = new ClusterIdentity(
@@ -49,7 +53,11 @@ export class Member implements NodeCore {
       ...(restored.raft === null ? {} : { restored: restored.raft }),
       store: isDurable ? { ...store, restored: restored.store } : store,
     };
-    this.replica = createReplica(id, initialMembers, { ...ports, disk, wire }, replicaOptions, streams);
+    const parts = [id, initialMembers, { ...ports, disk, wire }, replicaOptions, streams] as const;
+    this.replica =
+      options.workload === 'lww-kv'
+        ? new ConflictStoreReplica(...parts)
+        : new RaftReplica(...parts, stateMachine ?? new RegisterStore(streams.steps));
     this.#identity = identity;
     this.#streams = streams;
     listen(streams.applied, ({ index, entries }) => {
@@ -95,16 +103,4 @@ export class Member implements NodeCore {
     }
     return false;
   }
-}
-
-function createReplica(
-  id: string,
-  initialMembers: readonly string[],
-  ports: Ports,
-  options: ReplicaOptions,
-  streams: NodeStreams,
-) {
-  if (options.workload === 'lww-kv')
-    return new ConflictStoreReplica(id, initialMembers, ports, options, streams);
-  return new RaftReplica(id, initialMembers, ports, options, streams);
 }

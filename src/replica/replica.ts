@@ -51,18 +51,12 @@ export type ReplicaOptions = {
    * requires. After that, the follower forwards the read to the leader.
    */
   readonly rywWaitMs: number;
-  /**
-   * The size limit of the key history, the same on all nodes. Default: none, because Maelstrom's clients cannot watch.
-   */
-  readonly historyBytes?: number;
   /** Whether the disk has space for a checkpoint of the present state. Default: always. */
   readonly hasSpaceForCheckpoint?: () => boolean;
-  /** The limit of the heap, which bounds the read cache and the changes between two checkpoints. Default: none. */
+  /** The limit of the heap, which bounds the changes between two checkpoints. Default: none. */
   readonly heapBytes?: number | undefined;
   /** Returns the disk space that the log may use for lagging followers. Default: unlimited. */
   readonly measureFreeBytes?: () => number;
-  /** Returns the total of `DeletedBytes` that a majority has capacity for. Default, or undefined: no limit. */
-  readonly findDeletionLimit?: () => number | undefined;
   /**
    * The amount of work on the replicated state that one turn may do, in the units of `Sliced`. Tests choose small
    * values.

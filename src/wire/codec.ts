@@ -62,7 +62,7 @@ export type Decoded =
 type Body = Fields & { readonly type: string };
 
 /** The messages between its nodes are also those of ryw-kv. */
-export const LIN_KV = keyValueProtocol('lin-kv');
+const LIN_KV = keyValueProtocol('lin-kv');
 const MSG_ID_RULE = `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`;
 
 /**

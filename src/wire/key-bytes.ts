@@ -1,4 +1,4 @@
-import type { Bytes, Content } from '../../machines/keys/values.ts';
+import type { Bytes } from '../../machines/keys/values.ts';
 
 /**
  * Keys are bytes, and JSON has only text. The text of a key is its UTF-8. If the bytes are not UTF-8, each byte from
@@ -36,24 +36,6 @@ export function bytesToText(bytes: Bytes): string {
 /** Reports whether `bytesToText` can return this text. Only text with lone surrogates can fail that. */
 export function isTextOfBytes(text: string): boolean {
   return !/\p{Surrogate}/u.test(text) || bytesToText(textToBytes(text)) === text;
-}
-
-/** Returns the bytes of a value. One that was written as JSON has those of its compact text. */
-export function contentToBytes({ value, encoding }: Content): Bytes {
-  if (encoding === null) return textToBytes(JSON.stringify(value));
-  if (encoding === 'binary') return value as Bytes;
-  return encoding === 'base64' ? atob(value as string) : textToBytes(value as string);
-}
-
-/** Converts a binary value to Base64. JSON would need up to six characters for each of its bytes. */
-export function toPrintable<T extends Content>(content: T): T {
-  if (content.encoding !== 'binary') return content;
-  return { ...content, value: btoa(content.value as Bytes), encoding: 'base64' };
-}
-
-export function fromPrintable<T extends Content>(content: T): T {
-  if (content.encoding !== 'base64') return content;
-  return { ...content, value: atob(content.value as string), encoding: 'binary' };
 }
 
 /** Whether each code unit fits into a byte. V8 decides this at once for a string that it stores in bytes. */

@@ -1,12 +1,14 @@
 import { parseJson } from '../../machines/json.ts';
-import { COUNTERS, OPERATORS } from '../../machines/keys/transactions.ts';
 import { ENCODINGS } from '../../machines/keys/values.ts';
+import type { CasOperation, WriteOperation } from '../../machines/operations.ts';
 import { isBytes } from './key-bytes.ts';
 import { encodeRecord, PageReader } from './key-page.ts';
-import { type Fields, isCount, isFields, isListOf, isStorable, MAX_LEVELS, storageFault } from './values.ts';
+import { type Fields, isCount, isStorable } from './values.ts';
 
-/** The shapes of keys, transactions and leases in log entries, snapshots and backups. Each follower checks every
- * entry, so this needs no schemas: see peer-messages.ts. */
+/**
+ * The shapes of keys in log entries and snapshots. Each follower checks every entry, so they are checked by hand: see
+ * peer-messages.ts.
+ */
 
 /** Whether this is a 64-bit integer other than 0, in decimal. */
 export function isLeaseId(id: unknown): id is string {
@@ -55,113 +57,17 @@ export function isKeyPage(page: unknown, start: string): boolean {
   }
 }
 
-const SORT_FIELDS = ['key', 'value', ...COUNTERS];
-const RETURNS = ['values', 'keys', 'count'];
-
-function isStep(step: unknown): boolean {
-  if (!isFields(step)) return false;
-  switch (step.type) {
-    case 'txn':
-      return (
-        isListOf(step.compare, isComparison) &&
-        isListOf(step.success, isStep) &&
-        isListOf(step.failure, isStep)
-      );
-    case 'put':
-      return (
-        typeof step.key === 'string' &&
-        (step.content === 'keep' || isContent(step.content)) &&
-        (step.lease === 'keep' || step.lease === null || isLeaseId(step.lease)) &&
-        typeof step.returnsPrevious === 'boolean'
-      );
-    case 'delete':
-      return isRange(step.range) && typeof step.returnsPrevious === 'boolean';
-    case 'get':
-      return isRange(step.range) && isOneOf(step.returns, RETURNS) && hasValidReadOptions(step);
-    default:
-      return false;
-  }
+/** Whether this is a `write` or a `cas` as Maelstrom's clients send it, without the options that only a server knows. */
+export function isPlainWrite(op: Fields): op is WriteOperation | CasOperation {
+  if (op.type !== 'write') return op.type === 'cas';
+  return (op.ifIndex ?? op.idempotencyKey ?? op.lease ?? op.encoding ?? null) === null;
 }
 
-function hasValidReadOptions({
-  revision = 0,
-  limit = 0,
-  sort,
-  written,
-  created,
-  contenders = false,
-}: Fields) {
-  const isSort = isFields(sort) && isOneOf(sort.field, SORT_FIELDS) && typeof sort.isDescending === 'boolean';
+/** Whether this is a valid `write` or `cas`. */
+export function isRegisterWrite(op: Fields): boolean {
+  if (!isStorable(op.key)) return false;
+  if (op.type === 'write') return isWritable(op);
   return (
-    isCount(revision) &&
-    isCount(limit) &&
-    (sort === undefined || isSort) &&
-    (written === undefined || isBounds(written)) &&
-    (created === undefined || isBounds(created)) &&
-    typeof contenders === 'boolean'
+    op.type === 'cas' && isStorable(op.from) && isStorable(op.to) && typeof op.createIfNotExists === 'boolean'
   );
-}
-
-function isComparison(comparison: unknown): boolean {
-  if (!isFields(comparison)) return false;
-  const { range, operator, field, operand } = comparison;
-  if (!isRange(range) || !isOneOf(operator, OPERATORS)) return false;
-  if (field === 'value') return isContent(operand);
-  if (field === 'lease') return operand === null || isLeaseId(operand);
-  return isOneOf(field, COUNTERS) && typeof operand === 'number';
-}
-
-function isContent(content: unknown): boolean {
-  return isFields(content) && content.encoding !== undefined && isWritable(content);
-}
-
-function isRange(range: unknown): boolean {
-  return (
-    isFields(range) && typeof range.from === 'string' && (range.to === null || typeof range.to === 'string')
-  );
-}
-
-function isBounds(bounds: unknown): boolean {
-  return Array.isArray(bounds) && typeof bounds[0] === 'number' && typeof bounds[1] === 'number';
-}
-
-function isOneOf(value: unknown, allowed: readonly unknown[]): boolean {
-  return allowed.includes(value);
-}
-
-/** Whether this is an operation on keys or leases that goes through the log. */
-export function isKeyOperation(op: Fields): boolean {
-  if (!isCount(op.nowMs ?? 0) || !isCount(op.leaderDueMs ?? 0) || !isCount(op.deletionLimit ?? 0))
-    return false;
-  switch (op.type) {
-    case 'write':
-      return isStorable(op.key) && isWritable(op);
-    case 'cas':
-      return (
-        isStorable(op.key) &&
-        isStorable(op.from) &&
-        isStorable(op.to) &&
-        typeof op.createIfNotExists === 'boolean'
-      );
-    case 'delete':
-      return isStorable(op.key);
-    case 'txn':
-      // The check is recursive, so the depth is checked first.
-      return storageFault(op, MAX_LEVELS + 8) === null && isStep(op);
-    case 'compact':
-      return op.revision === 'all' || Number.isSafeInteger(op.revision);
-    case 'purge':
-      return isCount(op.from);
-    case 'lease':
-      return isLeaseId(op.id) && isLeaseAction(op);
-    case 'renew_leases':
-      return Array.isArray(op.ids) && op.ids.every(isLeaseId);
-    default:
-      return false;
-  }
-}
-
-function isLeaseAction({ action, ttlMs, owner = '' }: Fields): boolean {
-  if (action === 'grant') return isCount(ttlMs) && typeof owner === 'string';
-  return action === 'expire' || action === 'revoke';
 }

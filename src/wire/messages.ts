@@ -16,6 +16,7 @@ import {
 import { quoted } from '../util/format.ts';
 import { inWords } from '../util/usage.ts';
 import { LESSON_REQUESTS } from './lesson-requests.ts';
+import { REGISTER_SHAPES, type StateMachineShapes } from './state-machine-shapes.ts';
 import {
   type Fields,
   inBrief,
@@ -287,12 +288,19 @@ const LOG_OPERATIONS: Operations = new Map<string, v.GenericSchema<unknown, Clie
   ...ADMIN_OPERATIONS,
 ]);
 
-/** A workload, and the operations that its clients may request. */
-export type Protocol = { readonly workload: Workload; readonly operations: Operations };
+/** What a node accepts from its clients and from its peers. */
+export type Protocol = {
+  readonly workload: Workload;
+  /** The operations that clients may request. */
+  readonly operations: Operations;
+  /** The content of Raft's messages. A workload without a log ignores it. */
+  readonly shapes: StateMachineShapes;
+};
 
 /** The protocol of a key-value store. */
 export function keyValueProtocol(workload: Workload): Protocol {
-  return { workload, operations: workload === 'lww-kv' ? STORE_OPERATIONS : LOG_OPERATIONS };
+  const operations = workload === 'lww-kv' ? STORE_OPERATIONS : LOG_OPERATIONS;
+  return { workload, operations, shapes: REGISTER_SHAPES };
 }
 
 /** The workloads that take a type of request. */
@@ -305,7 +313,7 @@ function workloadsTaking(type: string): Workload[] {
 }
 
 /** The text of error 10. If another workload takes the request, the text names it. */
-export function unknownType(type: string, { workload, operations }: Protocol): string {
+export function unknownType(type: string, { workload, operations }: Omit<Protocol, 'shapes'>): string {
   const known = [
     ...new Set(['init', 'echo', ...operations.keys(), ...Object.keys(LESSON_REQUESTS[workload] ?? {})]),
   ].join(', ');

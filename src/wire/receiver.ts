@@ -12,7 +12,6 @@ import {
   type JsonEvent,
   type Workload,
 } from '../../machines/operations.ts';
-import { actorProtocol } from '../server/wire/actor-messages.ts';
 import { quoted } from '../util/format.ts';
 import {
   type Decoded,
@@ -87,17 +86,16 @@ type Batch = {
  *
  * @param warn called with one sentence for each line that cannot get a reply
  * @param workload selects the requests that clients may send
- * @param hasActors whether the node runs the user's machines in place of a workload
+ * @param protocol replaces the protocol of the workload, for a node with another state machine
  */
 export function createReceiver(
   warn: (text: string) => void,
   workload: Workload = 'lin-kv',
-  hasActors = false,
+  protocol = keyValueProtocol(workload),
 ): Receiver {
   let peers: ReadonlySet<string> | null = null;
   let self = '';
   const isStore = !hasLog(workload);
-  const protocol = hasActors ? actorProtocol() : keyValueProtocol(workload);
 
   function take(batch: Batch, decoded: Decoded): void {
     switch (decoded.type) {

@@ -13,6 +13,22 @@ export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
+export function isOptionalCount(value: unknown): boolean {
+  return value === undefined || isCount(value);
+}
+
+export function isFlag(value: unknown): boolean {
+  return typeof value === 'boolean';
+}
+
+export function isText(value: unknown): boolean {
+  return typeof value === 'string';
+}
+
+export function isNullOr(value: unknown, check: (value: unknown) => boolean): boolean {
+  return value === null || check(value);
+}
+
 export function isListOf(value: unknown, check: (element: unknown) => boolean): boolean {
   return Array.isArray(value) && value.every(check);
 }

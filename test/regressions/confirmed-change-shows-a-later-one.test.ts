@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
 import { ReplicatedState } from '../../src/replica/raft/replicated-state.ts';
 import { changeRequest, formatMembership } from '../support/memberships.ts';
 import { accepted } from '../support/messages.ts';
@@ -27,7 +28,7 @@ it('a change without effect is confirmed with the committed membership, not with
   );
   expect(chart.context.commitIndex).toBe(committed);
 
-  const registers = new ReplicatedState();
+  const registers = new ReplicatedState(new RegisterStore());
   registers.apply(1, chart.entries.slice(0, committed));
   const [confirmed] = effectsOf(effects, 'reads.confirmed');
   const answers = registers.read(confirmed?.index ?? 0, confirmed?.reads ?? [], chart.context);

@@ -3,6 +3,7 @@ import { lengthOf } from '../../machines/json.ts';
 import type { Operation } from '../../machines/operations.ts';
 import type { AppendRequest, ForwardResponse, PeerMessage } from '../../machines/raft/events.ts';
 import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
+import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
 import { NodeStreams } from '../../src/replica/replica.ts';
 import { listen } from '../../src/runtime/chart-actor.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
@@ -54,7 +55,7 @@ class SlowPipes {
     const ports = { nowMs, wallMs: nowMs, timers, disk: new VolatileDisk(), wire: { send } };
     const store = { mode: 'lww', incarnationId: 'a', gossipIntervalMs: 500, tombstoneGraceMs: 1000 } as const;
     const options = { workload: 'lin-kv', store, rywWaitMs: 100, seed: 1, incarnation: 1 } as const;
-    const node = new RaftReplica(name, NAMES, ports, options, new NodeStreams());
+    const node = new RaftReplica(name, NAMES, ports, options, new NodeStreams(), new RegisterStore());
     listen(node.responses, (responses) => {
       for (const { client, outcome } of responses) this.#waiting.get(client)?.(outcome.type.endsWith('_ok'));
     });

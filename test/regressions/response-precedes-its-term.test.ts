@@ -2,6 +2,7 @@
 
 import { expect, it, vi } from 'vitest';
 import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
+import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
 import { NodeStreams, type ReplicaOptions } from '../../src/replica/replica.ts';
 import type { Ports } from '../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
@@ -17,7 +18,7 @@ it('a leader responds to a forwarded request only once its term is durable', () 
     nowMs: () => 0,
   } as unknown as Ports;
   const options = { workload: 'lin-kv', seed: 1, incarnation: 1, isNew: true } as ReplicaOptions;
-  const replica = new RaftReplica('n1', ['n1'], ports, options, new NodeStreams());
+  const replica = new RaftReplica('n1', ['n1'], ports, options, new NodeStreams(), new RegisterStore());
   const origin = { node: 'n2', incarnation: 1, floor: 1 };
   const result = { origin, number: 1, index: 1, outcome: { type: 'write_ok' } } as const;
   replica.start();

@@ -1,6 +1,7 @@
 import type { ClientOutcome } from '../../machines/operations.ts';
 import type { RaftMessage } from '../../machines/raft/events.ts';
 import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
+import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
 import { NodeStreams } from '../../src/replica/replica.ts';
 import { listen } from '../../src/runtime/chart-actor.ts';
 import type { Disk, Timers } from '../../src/runtime/ports.ts';
@@ -153,7 +154,14 @@ export class SlowDiskCluster {
       },
     };
     const options = { workload: 'lin-kv', rywWaitMs: 100, seed, incarnation: 1 } as const;
-    const replica = new RaftReplica(name, this.names, ports, options as never, streams);
+    const replica = new RaftReplica(
+      name,
+      this.names,
+      ports,
+      options as never,
+      streams,
+      new RegisterStore(streams.steps),
+    );
     listen(replica.responses, (answers) => {
       for (const { msgId, outcome } of answers) {
         const write = this.writes[msgId!]!;

@@ -38,11 +38,8 @@ export type SnapshotProgress = {
 type AppliedEntries = {
   readonly entries: Entry[];
   readonly results: Result[];
-  /**
-   * The part of the cost that watches have caused. A restart does not repeat it, so it does not count towards the next
-   * checkpoint.
-   */
-  watchCost: number;
+  /** The part of the cost that does not count towards the next checkpoint: see `StateMachine.takeNotificationCost`. */
+  notificationCost: number;
 };
 type SnapshotChunk = Pick<SnapshotRequest, 'after' | 'items' | 'next'>;
 
@@ -93,7 +90,7 @@ export class AppliedState {
   >();
   /** The index of the checkpoint that the state was last restored from; 0 for none. */
   #restoredIndex = 0;
-  #unreportedEntries: AppliedEntries = { entries: [], results: [], watchCost: 0 };
+  #unreportedEntries: AppliedEntries = { entries: [], results: [], notificationCost: 0 };
 
   constructor(state: ReplicatedState, disk: Disk, host: AppliedStateHost) {
     this.state = state;
@@ -116,9 +113,9 @@ export class AppliedState {
     if (firstIndex + entries.length - 1 <= this.#restoredIndex) return;
     let index = firstIndex;
     for (const entry of entries) {
-      const watchCost = this.state.keys.watches.takeCost();
-      this.#unreportedEntries.watchCost += watchCost;
-      yield 1 + watchCost;
+      const notificationCost = this.state.stateMachine.takeNotificationCost?.() ?? 0;
+      this.#unreportedEntries.notificationCost += notificationCost;
+      yield 1 + notificationCost;
       while (mayApply?.(entry) === false) yield BLOCKED;
       this.currentEntry = entry;
       const result = yield* this.#applyAtomically(index, entry);
@@ -131,14 +128,12 @@ export class AppliedState {
   }
 
   *#applyAtomically(index: number, entry: Entry): Sliced<Result | null> {
-    const { items, keys } = this.state;
+    const { items } = this.state;
     const { publicationCount } = items;
-    const { revision } = keys.history;
     const work = this.state.applyEntry(index, entry);
     for (let step = work.next(); ; step = work.next()) {
       if (step.done) return step.value;
-      const areWritesHidden =
-        items.publicationCount === publicationCount && keys.history.revision === revision;
+      const areWritesHidden = items.publicationCount === publicationCount;
       invariant(areWritesHidden, 'an entry never pauses once its writes are visible', () => ({ index }));
       yield step.value;
     }
@@ -147,7 +142,7 @@ export class AppliedState {
   /** Returns the entries that were applied since the last call, and the results of their requests. */
   takeApplied(): AppliedEntries {
     const applied = this.#unreportedEntries;
-    this.#unreportedEntries = { entries: [], results: [], watchCost: 0 };
+    this.#unreportedEntries = { entries: [], results: [], notificationCost: 0 };
     return applied;
   }
 
@@ -170,7 +165,7 @@ export class AppliedState {
       // snapshot.
       if (reader?.checkpoint.index === checkpoint.index) this.state.items.switchToCheckpoint(reader);
       else reader?.close();
-      this.state.keys.deletedBytes.markSaved();
+      this.state.stateMachine.onCheckpoint?.();
       this.isCheckpointing = false;
       this.#host.onCheckpoint(checkpoint.index, this.#weigh(reader));
       if (isAsyncCallback) this.#host.endTurn();
@@ -180,7 +175,7 @@ export class AppliedState {
 
   /** Counts the items of a checkpoint, and the keys as well, because dozens of them share an item. */
   #weigh(reader: SnapshotReader | null): number {
-    return (reader?.count ?? 0) + this.state.keys.count;
+    return (reader?.count ?? 0) + this.state.stateMachine.footprint.keyCount;
   }
 
   #limitPinnedMemory(changes: readonly StateChange[]): void {

@@ -1,11 +1,11 @@
 import { Subject } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
-import { listSteps } from '../../../machines/keys/transactions.ts';
 import type { ClientRequest, ClientResponse } from '../../../machines/maelstrom/events.ts';
-import { isLeaders, type Stamps } from '../../../machines/operations.ts';
+import { isLeaders } from '../../../machines/operations.ts';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type {
   Entry,
+  ForwardRequest,
   OwnerRequest,
   PeerMessage,
   RaftEffect,
@@ -35,6 +35,7 @@ import { ReplicatedState } from './replicated-state.ts';
 import { Requests, type RequestsHost } from './requests.ts';
 import { Sessions } from './sessions.ts';
 import { unlessCorrupt } from './state-items.ts';
+import type { StateMachine } from './state-machine.ts';
 
 /** The maximum number of client sessions per node (about 100 bytes each). The least recently used is evicted. */
 const MAX_SESSIONS = 100_000;
@@ -52,19 +53,23 @@ const MAX_UNSAVED_HEAP_SHARE = 1 / 64;
 const MAX_PINNED_HEAP_SHARE = 1 / 16;
 
 /**
- * A replica that uses Raft. It connects the Raft statechart to pending client requests, waiting reads, and the
- * replicated state machine.
+ * A replica that uses Raft. It connects the Raft statechart to pending client requests, waiting reads, and a
+ * `StateMachine`.
  */
-export class RaftReplica {
+export class RaftReplica<Machine extends StateMachine = StateMachine> {
   readonly kind = 'raft';
   readonly responses = new Subject<readonly ClientResponse[]>();
   readonly failures = new Subject<DiskFailure>();
-  /** Emits the durable-actor requests that were forwarded to this node as the leader of `term`. */
+  /**
+   * Emits the forwarded requests that are neither logged nor reads. The application executes them as the leader of
+   * `term`, logs their effects with `append`, and responds with `reportResults`. A Maelstrom node has none.
+   */
   readonly ownerRequests = new Subject<{
     readonly term: number;
     readonly requests: readonly OwnerRequest[];
   }>();
-  readonly state: ReplicatedState;
+  readonly stateMachine: Machine;
+  readonly state: ReplicatedState<Machine>;
   readonly sessions: Sessions;
   readonly readGate: ReadGate;
   readonly readers: Readers;
@@ -75,7 +80,6 @@ export class RaftReplica {
   readonly #raftCore: RaftCore;
   readonly #appliedState: AppliedState;
   readonly #applyQueue: ApplyQueue;
-  readonly #findDeletionLimit: ReplicaOptions['findDeletionLimit'];
   readonly #hasSpaceForCheckpoint: () => boolean;
   readonly #measureFreeBytes: () => number;
   readonly #heapBytes: number;
@@ -107,6 +111,7 @@ export class RaftReplica {
     ports: Ports,
     options: ReplicaOptions,
     streams: NodeStreams,
+    stateMachine: Machine,
   ) {
     this.#nodeId = id;
     const { steps } = streams;
@@ -118,12 +123,8 @@ export class RaftReplica {
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
     // Only `ryw-kv` needs sessions. A `lin-kv` reply contains no log index, so there is nothing to remember.
     this.sessions = new Sessions(options.workload === 'ryw-kv' ? MAX_SESSIONS : 0, steps);
-    this.state = new ReplicatedState(
-      steps,
-      membershipOf(this.#raftInput.voters),
-      options.historyBytes,
-      options.heapBytes,
-    );
+    this.stateMachine = stateMachine;
+    this.state = new ReplicatedState(stateMachine, membershipOf(this.#raftInput.voters));
     this.#heapBytes = options.heapBytes ?? Number.POSITIVE_INFINITY;
     this.#hasSpaceForCheckpoint = options.hasSpaceForCheckpoint ?? (() => true);
     this.#measureFreeBytes = options.measureFreeBytes ?? (() => Number.MAX_SAFE_INTEGER);
@@ -133,7 +134,6 @@ export class RaftReplica {
       endTurn: () => this.endTurn(),
       onFailure: (failure) => this.#raftCore.fail(failure),
     });
-    this.#findDeletionLimit = options.findDeletionLimit;
     this.#applyQueue = new ApplyQueue(
       {
         timers: ports.timers,
@@ -151,7 +151,7 @@ export class RaftReplica {
         maxReaders: MAX_READERS,
         timers: ports.timers,
         nowMs: () => this.#nowMs(),
-        appliedIndex: () => this.state.revision,
+        appliedIndex: () => this.stateMachine.revision,
         isLeader: () => this.raft.snapshot.matches('leader'),
         obstacle: () => this.readGate.obstacle,
         serve: (key) => unlessCorrupt(() => this.state.readLocal(key)),
@@ -183,7 +183,7 @@ export class RaftReplica {
       { ...options.requests, id, incarnation: firstIncarnation(options) },
       steps,
     );
-    listen(streams.applied, () => this.readers.advance(this.state.revision));
+    listen(streams.applied, () => this.readers.advance(this.stateMachine.revision));
     listen(streams.leaderChanges, ({ leader }) => this.readers.changeLeader(leader === id));
   }
 
@@ -371,23 +371,7 @@ export class RaftReplica {
   }
 
   #handleMessage(message: PeerMessage): void {
-    if (message.type === 'forward.request') {
-      const { state } = this;
-      const refusal = checkIncarnation(message, state.incarnationOf(message.from), state.appliedIndex);
-      if (refusal !== null && message.from !== this.#nodeId) this.#send(message.from, refusal);
-      const { term, actors, entries, reads, awaitsCommit } = message;
-      if (actors !== undefined) emit(this.ownerRequests, { term, requests: actors });
-      if (actors !== undefined && entries.length + reads.length === 0) return;
-      const stampedEntries = unlessCorrupt(() => entries.map((entry) => this.#addStamps(entry))) ?? [];
-      return this.#raftCore.send({
-        type: 'requests.proposed',
-        from: message.from,
-        term,
-        entries: stampedEntries,
-        reads,
-        ...(awaitsCommit && { awaitsCommit }),
-      });
-    }
+    if (message.type === 'forward.request') return this.#handleForwarded(message);
     if (message.type === 'forward.refusal') {
       return this.requests.followIncarnation(message.incarnation, message.index, this.#nowMs());
     }
@@ -399,22 +383,34 @@ export class RaftReplica {
     if (message.type !== 'append.request') return;
     const wasGateClosed = this.readGate.obstacle !== null;
     this.readGate.followLeader(message);
-    if (wasGateClosed) this.readers.advance(this.state.revision);
-    if (this.state.keys.watches.size > 0) this.requestCommitIndex();
+    if (wasGateClosed) this.readers.advance(this.stateMachine.revision);
   }
 
-  /** Adds the leader's `Stamps` to an entry that it is about to append. */
-  #addStamps(entry: Entry): Entry {
+  /** Proposes the requests that a node has forwarded to this one as its leader. The node may be this one. */
+  #handleForwarded(message: ForwardRequest): void {
+    const { state } = this;
+    const { from, term, entries, reads, awaitsCommit, actors: ownerRequests } = message;
+    const refusal = checkIncarnation(message, state.incarnationOf(from), state.appliedIndex);
+    if (refusal !== null && from !== this.#nodeId) this.#send(from, refusal);
+    if (ownerRequests !== undefined) {
+      emit(this.ownerRequests, { term, requests: ownerRequests });
+      if (entries.length + reads.length === 0) return;
+    }
+    this.#raftCore.send({
+      type: 'requests.proposed',
+      from,
+      term,
+      entries: unlessCorrupt(() => entries.map((entry) => this.#stamp(entry))) ?? [],
+      reads,
+      ...(awaitsCommit && { awaitsCommit }),
+    });
+  }
+
+  #stamp(entry: Entry): Entry {
     const { op } = entry;
-    if (op === null) return entry;
-    const isAboutLeases = op.type === 'lease' || op.type === 'renew_leases';
-    const deletionLimit = canDelete(op) ? this.#findDeletionLimit?.() : undefined;
-    if (!isAboutLeases && deletionLimit === undefined) return entry;
-    const stamps: Stamps = {
-      ...(isAboutLeases && this.state.keys.leases.createStamps(op, this.raft.snapshot.context.term)),
-      ...(deletionLimit !== undefined && { deletionLimit }),
-    };
-    return { ...entry, op: { ...op, ...stamps } };
+    if (op === null || op.type === 'members') return entry;
+    const stamped = this.stateMachine.stamp?.(op, this.raft.snapshot.context.term) ?? op;
+    return stamped === op ? entry : { ...entry, op: stamped };
   }
 
   /**
@@ -457,10 +453,11 @@ export class RaftReplica {
    * commit index, which may be many large deletions ahead on a node that was down.
    */
   readonly #mayApply = ({ op }: Entry): boolean => {
-    const { keys, appliedIndex: index, appliedTerm: term, membership } = this.state;
-    const unsavedBytes = this.#appliedState.appliedBytes + keys.changedBytes;
+    const { stateMachine, appliedIndex: index, appliedTerm: term, membership } = this.state;
+    const unsavedBytes = this.#appliedState.appliedBytes + stateMachine.footprint.changedBytes;
     const writesFitHeap = unsavedBytes <= MAX_UNSAVED_HEAP_SHARE * this.#heapBytes;
-    if (op === null || (writesFitHeap && keys.deletedBytes.fitsHeap(op as Stamps))) return true;
+    if (op === null) return true;
+    if (writesFitHeap && (op.type === 'members' || stateMachine.fitsHeap?.(op) !== false)) return true;
     if (this.#appliedState.isCheckpointing) return false;
     const hasLaterSnapshot = (this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0) >= index;
     if (hasLaterSnapshot || !this.#hasSpaceForCheckpoint()) return true;
@@ -537,15 +534,15 @@ export class RaftReplica {
    * Reports the results of the entries that the queue has applied, and counts their cost towards the next checkpoint.
    */
   #reportApplied(cost: number): void {
-    const { entries, results, watchCost } = this.#appliedState.takeApplied();
-    this.#extraCost += cost - watchCost - entries.length;
+    const { entries, results, notificationCost } = this.#appliedState.takeApplied();
+    this.#extraCost += cost - notificationCost - entries.length;
     if (entries.length === 0) return;
     const index = this.state.appliedIndex;
     this.reportResults(results);
     this.#followIncarnation();
     emit(this.#streams.applied, { index, entries });
     const { checkpointEntries, checkpointBytes } = this.raft.snapshot.context.settings;
-    if (this.state.keys.changedBytes >= checkpointBytes)
+    if (this.stateMachine.footprint.changedBytes >= checkpointBytes)
       this.#raftCore.send({ type: 'checkpoint.requested' });
     if (this.#extraCost < COST_PER_ENTRY * checkpointEntries) return;
     this.#extraCost = 0;
@@ -605,9 +602,4 @@ export class RaftReplica {
     );
     this.endTurn();
   }
-}
-
-function canDelete(op: NonNullable<Entry['op']>): boolean {
-  if (op.type === 'txn') return listSteps(op).some(({ type }) => type === 'delete');
-  return op.type === 'delete' || op.type === 'purge' || (op.type === 'lease' && op.action !== 'grant');
 }

@@ -53,7 +53,7 @@ export class ReadGate {
     if (target === 'removed' || !isMember(context.membership, context.settings.id)) return 'notMember';
     if (isRecovering(context)) return 'recovering';
     if (target === 'unknown' || !this.#hasApplied(target)) return 'starting';
-    return this.#state.isRestoring ? 'restoring' : null;
+    return this.#state.stateMachine.isRestoring ? 'restoring' : null;
   }
 
   /** Records a leader's position. Call it after Raft has handled an `append.request`, and when this node is elected. */

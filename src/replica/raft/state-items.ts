@@ -90,7 +90,7 @@ function releaseCheckpoint(checkpoint: SharedCheckpoint | null): void {
  */
 export class StateItems {
   onCorruption: (failure: DiskFailure) => void = () => {};
-  /** The number of times that `isolate` has made writes visible. */
+  /** The number of times that `isolate` or `markPublished` has reported visible writes. */
   publicationCount = 0;
   #checkpoint: SharedCheckpoint | null = null;
   /** Increases whenever the items that readers see may have changed. */
@@ -228,6 +228,11 @@ export class StateItems {
       throw error;
     }
     newestLayer.cloneCount -= 1;
+    this.publicationCount += 1;
+  }
+
+  /** Reports that an entry has made writes visible without `isolate`. It must not pause again. */
+  markPublished(): void {
     this.publicationCount += 1;
   }
 

@@ -8,10 +8,10 @@ import { wallMs } from '../../host/clock.ts';
 import { freshSeed } from '../../host/entropy.ts';
 import { hashMembers, withRandomPart } from '../../replica/cluster-identity.ts';
 import { directoryStorage, isStorageError } from '../../replica/open-disk.ts';
-import { planRecovery } from '../../replica/raft/disaster-recovery.ts';
 import type { OpenedDisk } from '../../replica/replica.ts';
 import type { Superblock } from '../../storage/superblock.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
+import { planRecovery } from '../stores/raft/state/recovery-plan.ts';
 
 /**
  * Recovers a cluster that has lost its majority for good, from the data directories of the remaining nodes. As with

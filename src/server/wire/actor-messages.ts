@@ -1,6 +1,7 @@
 import * as v from 'valibot';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { ADMIN_OPERATIONS, INDEX, NAME, type Protocol } from '../../wire/messages.ts';
+import { servedProtocol } from './served-shapes.ts';
 
 const IDEMPOTENCY_KEY = v.object(
   { clientId: NAME, number: INDEX, ackedBelow: INDEX },
@@ -11,7 +12,7 @@ const IDEMPOTENCY_KEY = v.object(
 export function actorProtocol(): Protocol {
   const actor = { actor: NAME, id: NAME };
   return {
-    workload: 'ryw-kv',
+    ...servedProtocol('ryw-kv'),
     operations: new Map<string, v.GenericSchema<unknown, ClientOperation>>([
       [
         'send',

@@ -1,7 +1,8 @@
 import * as v from 'valibot';
 import { parseJson } from '../../../machines/json.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
-import { isKeyItem, isKeyPage, isLeaseId, isWritable } from '../../wire/key-shapes.ts';
+import { isKeyItem, isLeaseId, isWritable } from '../../wire/key-shapes.ts';
+import { type ItemShape, isIndexedValue, REGISTER_ITEMS, shapeOf } from '../../wire/state-items.ts';
 import { isCount, isFields, isListOf, isStorable } from '../../wire/values.ts';
 import { isTextDelta } from './delta.ts';
 
@@ -46,9 +47,8 @@ export function isOutboxMessage(value: unknown): boolean {
   return [id, from, to, event, child, invocation, idempotencyKey].every((field) => typeof field === 'string');
 }
 
-/** The shapes that `ReplicatedState.restore` expects, by the beginning of an item's name. */
-const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
-  ['origin/', v.tuple([count, count, v.array(count)])],
+/** The schemas of the server's items, by the beginning of their names. */
+const SCHEMAS: readonly (readonly [prefix: string, schema: v.GenericSchema])[] = [
   ['lease/', v.tuple([count, count, count, v.optional(v.string())])],
   ['lease-clock', v.tuple([count, count])],
   ['lease-term/', v.tuple([count, count, count])],
@@ -64,10 +64,6 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
       v.array(count),
     ]),
   ],
-  ['values-used/', v.array(count)],
-  ['values-open', v.tuple([count, count])],
-  ['page-index/', v.tuple([v.array(v.string()), v.array(count)])],
-  ['revisions', v.tuple([count, count, v.number(), count])],
   ['once/', v.tuple([count, count, results, count])],
   ['expiry/', v.tuple([count, v.array(v.string())])],
   ['actors/', v.tuple([count, actor])],
@@ -77,7 +73,6 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['history/', v.tuple([count, v.tuple(stepFields)])],
   ['count/', v.tuple([count, v.tuple([count, summary])])],
   ['minutes', v.tuple([count, count])],
-  ['restore', v.tuple([count, v.object({ offset: count, floor: count, after: v.nullable(v.string()) })])],
   ['outbox/', v.tuple([count, v.tuple([count, v.custom(isOutboxMessage)])])],
   ['waiting/', v.tuple([count, v.string()])],
   ['dead-letters/', v.tuple([count, v.string()])],
@@ -85,23 +80,13 @@ const SHAPES: readonly (readonly [prefix: string, shape: v.GenericSchema])[] = [
   ['mailboxes/', v.tuple([count, v.tuple([v.string(), count, count, count, mailboxDates])])],
 ];
 
-/**
- * Whether this is an item of a snapshot: a name, and a value of the shape for that name. A follower writes items to its
- * disk before it uses them, so a malformed one would end the node at every start.
- */
-export function isStateItem(value: unknown): boolean {
-  if (!isPair(value)) return false;
-  const [name, item] = value;
-  if (typeof name !== 'string') return false;
-  if (name.startsWith('key/')) return isKeyItem(item);
-  if (name.startsWith('page/')) return isPair(item) && isKeyPage(item[1], name.slice('page/'.length));
-  if (name.startsWith('values/')) return isListOf(item, isStorable);
-  if (name.startsWith('replaced/')) return isListOf(item, (one) => one === null || isKeyItem(one));
-  // A register is stored with its index around its value, which may use all levels.
-  const isStored = isPair(item) && isCount(item[0]) && isStorable(item[1]);
-  const shape = SHAPES.find(([prefix]) => name.startsWith(prefix))?.[1];
-  return shape === undefined ? isStored : (isStored || isStorable(item)) && v.is(shape, item);
-}
+/** The items of `ServedState`. Those without a shape of their own are entries of indexes. */
+export const SERVED_ITEMS: readonly ItemShape[] = [
+  ...REGISTER_ITEMS,
+  ['replaced/', (item) => isListOf(item, (one) => one === null || isKeyItem(one))],
+  ...SCHEMAS.map(([prefix, schema]) => shapeOf(prefix, schema)),
+  ['', isIndexedValue],
+];
 
 /** The shapes of a `BackupRecord`, by its first field. */
 const RECORDS = new Map<string | undefined, v.GenericSchema>([
@@ -159,8 +144,4 @@ export function isRestoreOperation(op: unknown): op is RestoreOperation {
 function isBackupRecord(record: unknown): boolean {
   const shape = isFields(record) ? RECORDS.get(Object.keys(record)[0]) : undefined;
   return shape !== undefined && v.is(shape, record) && Object.values(record as object).every(isStorable);
-}
-
-function isPair(value: unknown): value is readonly [unknown, unknown] {
-  return Array.isArray(value) && value.length === 2;
 }

@@ -1,15 +1,16 @@
 import { invariant } from '../../../machines/assert.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
-import type { NodeOptions, StoreOptions } from '../../replica/replica.ts';
+import type { StoreOptions } from '../../replica/replica.ts';
 import { SERVICE_NAMES } from '../../trace/format.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Prng } from '../../util/prng.ts';
 import { lacksMessages } from '../faults/deploy.ts';
 import type { FaultyCluster, FaultyNode, MemberChange, WriteOutcome } from '../faults/fault.ts';
-import { isMemberFault, someFault } from '../faults/grammar.ts';
+import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Refusal } from './drive.ts';
+import type { HostEnvironment } from './host.ts';
 import { type HostWatcher, SimulatedHost } from './host.ts';
 import { MembershipTracker } from './membership-tracker.ts';
 import type { Network } from './network.ts';
@@ -27,7 +28,7 @@ export type ClusterWatcher = HostWatcher & {
   mayMaintain?(): boolean;
 };
 
-export type ClusterOptions = Pick<NodeOptions, 'createCore'> & {
+export type ClusterOptions = Pick<HostEnvironment, 'createCore' | 'wireProtocol'> & {
   readonly options: SimulationOptions;
   readonly schedule: Schedule;
   readonly network: Network;
@@ -159,7 +160,7 @@ export class Cluster {
       rywWaitMs,
       settings: { checkpointEntries, trailingEntries, ...(isSmall && SMALL_MESSAGES) },
       joins,
-      isServed: options.nemesis.some(isMemberFault),
+      wireProtocol: this.#options.wireProtocol,
       isUserProtocol: options.protocol !== undefined,
       createCore: this.#options.createCore,
       ...(store === undefined ? {} : { store }),

@@ -226,10 +226,12 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
 }
 
 function hashOf({ node }: SimulatedHost): number | undefined {
-  node?.raftReplica?.state.keys.validate();
-  const items = node?.raftReplica?.state.items.freeze();
-  const hash = items && runToEnd(hashState(items));
-  items?.close();
+  const stateMachine = node?.raftReplica?.stateMachine;
+  if (stateMachine === undefined) return undefined;
+  stateMachine.validate();
+  const items = stateMachine.items.freeze();
+  const hash = runToEnd(hashState(items, stateMachine.hashedPrefixes));
+  items.close();
   return hash;
 }
 
@@ -239,6 +241,6 @@ function viewOf({ node }: SimulatedHost, { context, value }: RaftSnapshot): Raft
     context,
     isLeader: typeof value === 'object' && 'leader' in value,
     appliedIndex: state?.appliedIndex ?? 0,
-    values: () => state?.values() ?? new Map(),
+    values: () => state?.stateMachine.keyTable.listValues() ?? new Map(),
   };
 }

@@ -1,6 +1,5 @@
 import { InvariantViolation } from '../../../machines/assert.ts';
 import { hasLog } from '../../../machines/operations.ts';
-import type { NodeOptions } from '../../replica/replica.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';
@@ -21,7 +20,7 @@ import { Unavailable } from './availability.ts';
 import { Clients, type EndedCall } from './clients.ts';
 import { Cluster, type ClusterWatcher } from './cluster.ts';
 import { Coverage } from './coverage.ts';
-import type { SimulatedHost } from './host.ts';
+import type { HostEnvironment, SimulatedHost } from './host.ts';
 import { MoveRunner } from './move-runner.ts';
 import type { Move } from './moves.ts';
 import { Network } from './network.ts';
@@ -38,7 +37,9 @@ export type Period = { readonly untilMs: number; readonly isDone: () => boolean 
 export type Phase<Result = void> = Generator<Period, Result, undefined>;
 
 /** The user's machines, and the workload that uses them. */
-export type OwnActors = Pick<NodeOptions, 'createCore'> & { readonly workload: Workload };
+export type OwnActors = Pick<HostEnvironment, 'createCore' | 'wireProtocol'> & {
+  readonly workload: Workload;
+};
 
 /** Ends a run with this message as its failure. */
 export class RunFailure extends Error {}
@@ -106,6 +107,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       tracer: this.#tracer,
       ...(hasLog(workload) && !options.protocol ? {} : { store: options }),
       createCore: actors?.createCore,
+      wireProtocol: actors?.wireProtocol,
       watcher: this,
       record: (fault, nodes, text) => this.#recordFault(fault, nodes, text),
       request: (kind, node) => this.clients.single(kind, node),

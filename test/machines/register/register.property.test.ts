@@ -9,8 +9,8 @@ import {
 } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import { nameOfKey } from '../../../src/replica/raft/registers/key-registers.ts';
-import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
+import { createServerState } from '../../server/support/served-state.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 9 });
@@ -119,7 +119,7 @@ describe('the registers', () => {
   it('behave like a map, and apply each request once, however often it is in the log', () => {
     fc.assert(
       fc.property(entries, (log) => {
-        const registers = new ReplicatedState();
+        const registers = createServerState();
         const reference = new Reference();
         const applied = new Set<string>();
         for (const [i, entry] of log.entries()) {
@@ -139,7 +139,7 @@ describe('the registers', () => {
           const expected = stored === undefined ? { value: null } : { value: stored[1], written: stored[0] };
           expect(registers.readLocal(op.key)).toEqual({ type: 'read_ok', ...expected });
         }
-        expect(registers.values()).toEqual(reference.store);
+        expect(registers.stateMachine.keyTable.listValues()).toEqual(reference.store);
       }),
     );
   });
@@ -147,8 +147,8 @@ describe('the registers', () => {
   it('are the same after a checkpoint, however many were taken', () => {
     fc.assert(
       fc.property(entries, fc.integer({ min: 1, max: 7 }), (log, size) => {
-        const registers = new ReplicatedState();
-        let restored = new ReplicatedState();
+        const registers = createServerState();
+        let restored = createServerState();
         const disk = new VolatileDisk();
         for (const [i, entry] of log.entries()) {
           const index = i + 1;
@@ -159,10 +159,12 @@ describe('the registers', () => {
             registers.takeChanges(),
             () => {},
           );
-          restored = new ReplicatedState();
+          restored = createServerState();
           restored.restore(disk.openSnapshot()!);
         }
-        expect(restored.values()).toEqual(registers.values());
+        expect(restored.stateMachine.keyTable.listValues()).toEqual(
+          registers.stateMachine.keyTable.listValues(),
+        );
       }),
     );
   });
@@ -170,14 +172,14 @@ describe('the registers', () => {
   it('reach the same state however the log is split into batches', () => {
     fc.assert(
       fc.property(entries, fc.integer({ min: 1, max: 7 }), (log, size) => {
-        const [whole, pieces] = [new ReplicatedState(), new ReplicatedState()];
+        const [whole, pieces] = [createServerState(), createServerState()];
         const results = whole.apply(1, log);
         const parts = [];
         for (let from = 0; from < log.length; from += size) {
           parts.push(...pieces.apply(from + 1, log.slice(from, from + size)));
         }
         expect(parts).toEqual(results);
-        expect(pieces.values()).toEqual(whole.values());
+        expect(pieces.stateMachine.keyTable.listValues()).toEqual(whole.stateMachine.keyTable.listValues());
       }),
     );
   });

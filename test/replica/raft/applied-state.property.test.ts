@@ -5,6 +5,7 @@ import type { Entry } from '../../../machines/raft/events.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
+import { RegisterStore } from '../../../src/replica/raft/registers/register-store.ts';
 import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import type { Disk, DiskFailure, SnapshotReader, StateChange } from '../../../src/runtime/ports.ts';
 import { DurableDisk } from '../../../src/storage/durable-disk.ts';
@@ -84,7 +85,7 @@ function apply(state: AppliedState, firstIndex: number, entries: readonly Entry[
 
 function stateOn(disk: Disk) {
   const told: (number | DiskFailure)[] = [];
-  const registers = new ReplicatedState(undefined, membership);
+  const registers = new ReplicatedState(new RegisterStore(), membership);
   const state = new AppliedState(registers, disk, {
     onCheckpoint: (index) => told.push(index),
     endTurn: () => {},
@@ -134,7 +135,9 @@ describe('the applied state', () => {
         }
         const second = stateOn(disk);
         runToEnd(second.state.restore(at(index)));
-        expect(second.registers.values()).toEqual(first.registers.values());
+        expect(second.registers.stateMachine.keyTable.listValues()).toEqual(
+          first.registers.stateMachine.keyTable.listValues(),
+        );
         expect(second.registers.appliedIndex).toBe(index);
         // Entries in the checkpoint are not applied again. New entries are applied with the same outcome.
         const next = [...before.flat(), ...after];

@@ -2,6 +2,8 @@ import { expect, it } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
 import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
+import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import { ServedState } from '../../../src/server/stores/raft/state/served-state.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 import { runToEnd, type Sliced } from '../../../src/util/sliced.ts';
 
@@ -18,13 +20,13 @@ it.each([
   { type: 'expire_keys', minute: 1 },
 ] as const)('an entry that pauses after its writes violates an invariant: $type', (op) => {
   const host = { onCheckpoint() {}, endTurn() {}, onFailure() {} };
-  const applied = new AppliedState(new PausingState(), new VolatileDisk(), host);
+  const applied = new AppliedState(new PausingState(new ServedState()), new VolatileDisk(), host);
   const entry = { term: 1, op, origin: { node: 'n1', incarnation: 1, floor: 1 }, number: 1, bytes: 1 };
   expect(() => runToEnd(applied.apply(1, [entry]))).toThrow('never pauses once its writes are visible');
 });
 
 it('a frozen view cannot be closed twice, which would release the checkpoint of another reader', () => {
-  const view = new ReplicatedState().items.freeze();
+  const view = new StateItems().freeze();
   view.close();
   expect(view.close).toThrow('closed once');
 });

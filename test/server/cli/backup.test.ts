@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
+import { chooseUnusedIndex } from '../../../src/replica/raft/restore-status.ts';
 import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';
 import { type EmbeddedNode, startNode } from '../../../src/server/index.ts';
 import { formatBackup } from '../../../src/server/routes/backup-file.ts';
-import { chooseUnusedIndex } from '../../../src/server/stores/raft/state/backup.ts';
 import { FORMAT } from '../../../src/wire/format.ts';
 
 /** The keys under which `call` was started. It ends, and timers fire, only in the restored cluster. */

@@ -18,7 +18,7 @@ import { asBuffer } from '../../../src/server/etcd/requests.ts';
 import { KV } from '../../../src/server/etcd/rpc_pb.ts';
 import type { Limits } from '../../../src/server/http/limits.ts';
 import { startNode } from '../../../src/server/index.ts';
-import { isKeyOperation } from '../../../src/wire/key-shapes.ts';
+import { isKeyOperation } from '../../../src/server/wire/key-operations.ts';
 import { type Certificate, createAuthority } from '../../support/certificates.ts';
 import { runCommand } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';

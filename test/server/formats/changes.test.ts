@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { servedProtocol } from '../../../src/server/wire/served-shapes.ts';
 import { decode } from '../../../src/wire/codec.ts';
 import { FORMAT, OLDEST_FORMAT } from '../../../src/wire/format.ts';
-import { keyValueProtocol } from '../../../src/wire/messages.ts';
 import { listComputedValues } from './computed-values.ts';
 import { listDeclaredFields } from './declared-types.ts';
 import { goldenPath, hashMigrations, listFormats, readManifest } from './golden.ts';
@@ -51,7 +51,7 @@ describe.each(listFormats())('format %i', (format) => {
   it('has messages that a node accepts', () => {
     for (const line of readLines(format, 'messages.jsonl')) {
       const { src, body } = JSON.parse(line);
-      const protocol = keyValueProtocol(body.type.startsWith('gossip.') ? 'lww-kv' : 'lin-kv');
+      const protocol = servedProtocol(body.type.startsWith('gossip.') ? 'lww-kv' : 'lin-kv');
       expect(decode(line, line.length, protocol), line).toMatchObject({
         message: { type: body.type, from: src },
       });

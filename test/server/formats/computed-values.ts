@@ -10,6 +10,7 @@ import { DerivedKeys } from '../../../src/server/actors/step/keys.ts';
 import { encodeClientId } from '../../../src/server/stores/postgres/rows.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { ActorTables } from '../../../src/server/stores/raft/state/actor-tables.ts';
+import { HASHED_PREFIXES } from '../../../src/server/stores/raft/state/served-state.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 
 const ODD_TEXT = 'ä\0\x01/😀\ud800';
@@ -47,7 +48,9 @@ export function listComputedValues(): string[] {
     declaration: describeState(root),
     value: rich.map((value) => new Codec().encode([value], String)),
     item: [...items.scan('')],
-    'state hash': [items, createKeyItems()].map((state) => runToEnd(hashState(state.freeze()))),
+    'state hash': [items, createKeyItems()].map((state) =>
+      runToEnd(hashState(state.freeze(), HASHED_PREFIXES)),
+    ),
   };
   return Object.entries(values).flatMap(([kind, list]) =>
     list.map((one) => `${kind}: ${JSON.stringify(one)}`),

@@ -2,14 +2,11 @@ import { expect, it } from 'vitest';
 import { transactionOf } from '../../../machines/keys/transactions.ts';
 import { rangeOfPrefix } from '../../../machines/keys/values.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
-import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
+import { readRestoreStatus } from '../../../src/replica/raft/restore-status.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
-import {
-  applyRestore,
-  MAX_ITEMS_PER_ABORT,
-  readRestoreStatus,
-} from '../../../src/server/stores/raft/state/backup.ts';
+import { applyRestore, MAX_ITEMS_PER_ABORT } from '../../../src/server/stores/raft/state/backup.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
+import { createServerState } from '../support/served-state.ts';
 
 /**
  * A node stopped with "state item is missing" if it received a transaction while a large restore was being aborted.
@@ -19,7 +16,7 @@ import { runToEnd } from '../../../src/util/sliced.ts';
  */
 
 it('the keys stay readable between the entries that abort a restore', () => {
-  const { items, actorTables } = new ReplicatedState();
+  const { items, actorTables } = createServerState().stateMachine;
   const keys = new KeyStore(items, 0, undefined, 1);
   const apply = (op: Partial<RestoreOperation>, index: number) =>
     runToEnd(applyRestore({ items, actorTables, keys }, { id: 'r', ...op } as RestoreOperation, index));

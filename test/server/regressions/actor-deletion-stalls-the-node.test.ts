@@ -4,8 +4,8 @@ import { expect, it } from 'vitest';
 import type { ActorChange, ActorRow } from '../../../machines/durable/changes.ts';
 import { encodeChange } from '../../../machines/durable/encoding.ts';
 import { toJson } from '../../../machines/json.ts';
-import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { advance, runToEnd } from '../../../src/util/sliced.ts';
+import { createServerState } from '../support/served-state.ts';
 
 const name = 't/a';
 const summary = { value: '"a"', status: 'active', version: '', stamp: '', isRetrying: false };
@@ -18,13 +18,13 @@ it.for<[string, (id: string) => Partial<ActorChange>]>([
     (id) => ({ sent: [{ id, from: name, to: name, sentMs: 0, event: '{}', isDeadLetter: true }] }),
   ],
 ])('an actor with %s is deleted in slices, and stays intact until the last one', ([, grow]) => {
-  const state = new ReplicatedState();
+  const state = createServerState();
   const apply = (change: Partial<ActorChange>) => {
     const op = encodeChange({ name, timeMs: 0, ...change });
     return state.applyEntry(state.appliedIndex + 1, { op, term: 1, origin: null, number: 0, bytes: 0 });
   };
   const observe = () => ({
-    revision: state.revision,
+    revision: state.stateMachine.revision,
     names: Array.from(state.items.scan(''), ([key]) => key),
   });
   for (let id = 0; id < 200; id += 1) runToEnd(apply({ row, ...grow(`${id}`) }));

@@ -48,7 +48,7 @@ it('a node stops permanently if its data differs from a majority, and only warns
   await cluster.stop('n3');
   await cluster.ready('n2');
   await cluster.ask('n2', 'POST', '/compact', {});
-  cluster.node('n1').replica.state.keys.importKey('kv/seat', [index, 'Bob', index, 1]);
+  cluster.node('n1').replica.stateMachine.keys.importKey('kv/seat', [index, 'Bob', index, 1]);
   await cluster.node('n2').request({ type: 'audit' }, 0);
   const readWarnings = async () => (await cluster.ask('n2', 'GET', '/status')).body.warnings.join();
   await expect.poll(readWarnings, PATIENCE).toContain('n1 and n2 have different data');

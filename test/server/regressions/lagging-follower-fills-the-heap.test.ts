@@ -6,13 +6,13 @@ import { createMachine } from 'xstate';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import { emptyLog, isEvicted } from '../../../machines/raft/log.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
-import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { LagMeter } from '../../../src/server/stores/raft/catch-up.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 import { SOAK } from '../../support/more.ts';
 import { askPlainly } from '../plain-request.ts';
 import { ServedCluster } from '../served-cluster.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
+import { createServerState } from '../support/served-state.ts';
 
 const SMALL_HEAP = '--max-old-space-size=256 --max-semi-space-size=64';
 
@@ -33,14 +33,16 @@ it('a backlog stays on disk, also across a restart, and is sent from there', asy
   follower.crash();
   follower.start();
   await cluster.run();
-  expect(follower.node?.raftReplica?.state.values()).toEqual(leader.node?.raftReplica?.state.values());
+  expect(follower.node?.raftReplica?.state.stateMachine.keyTable.listValues()).toEqual(
+    leader.node?.raftReplica?.state.stateMachine.keyTable.listValues(),
+  );
   await cluster.restart();
   expect(leader.restored?.entries.length).toBeGreaterThanOrEqual(60);
   expect(countInMemory()).toBeLessThan(10);
 });
 
 it('a snapshot that pins too many replaced records is aborted', () => {
-  const state = new ReplicatedState();
+  const state = createServerState();
   const host = { maxPinnedBytes: 1000, onCheckpoint() {}, endTurn() {}, onFailure() {} };
   const applied = new AppliedState(state, new VolatileDisk(), host);
   const { membership } = state;

@@ -28,6 +28,7 @@ import { EtcdClient } from '../etcd/etcd-client.ts';
 import { askPlainly } from '../plain-request.ts';
 import { ServedCluster } from '../served-cluster.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
+import { servedStateOf } from '../support/served-state.ts';
 
 ignoreStalls();
 
@@ -132,7 +133,7 @@ it('a follower takes checkpoints between the deletions that it has missed, and t
   const cluster = new RaftCluster(() => createMachine({}), {}, { heapBytes });
   await cluster.run();
   const follower = cluster.hosts.find((host) => !host.leads)!;
-  const keysOf = ({ node }: SimulatedHost) => node?.raftReplica?.state.keys as KeyStore;
+  const keysOf = (host: SimulatedHost) => servedStateOf(host).keys;
   const prefixes = [...'abcdefgh'];
   for (const prefix of prefixes)
     for (let number = 0; number < 40; number += 1)

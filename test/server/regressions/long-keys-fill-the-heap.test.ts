@@ -17,6 +17,6 @@ it('the index of pages holds only what distinguishes long keys', () => {
   for (const [i, key] of names.entries()) runToEnd(keys.apply({ type: 'write', key, value: 1 }, i + 1));
   keys.flush();
   expect(estimateSize([...items.scan('page-index/')])).toBeLessThan(2000);
-  keys.reload(runToEnd(keys.loadIndexes(items)));
+  runToEnd(keys.load(items))();
   expect([...keys.scan(rangeOfPrefix(''))].map(({ key }) => key)).toEqual(names.toSorted());
 });

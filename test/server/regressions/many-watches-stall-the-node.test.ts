@@ -4,14 +4,14 @@ import { expect, it } from 'vitest';
 import { rangeOfPrefix } from '../../../machines/keys/values.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
-import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { HISTORY_BYTES } from '../../../src/server/stores/raft/keys/history.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 import { advance } from '../../../src/util/sliced.ts';
+import { createServerState } from '../support/served-state.ts';
 
 /** Applies one slice of writes to the key `a`, beside 1,000 watches. */
 function applySlice(prefixOf: (user: number) => string) {
-  const state = new ReplicatedState(undefined, undefined, HISTORY_BYTES);
+  const state = createServerState(HISTORY_BYTES);
   const applied = new AppliedState(state, new VolatileDisk(), {
     onCheckpoint() {},
     endTurn() {},
@@ -19,7 +19,7 @@ function applySlice(prefixOf: (user: number) => string) {
   });
   const sink = { isReady: () => true, send() {}, onCompacted: expect.unreachable };
   for (let user = 0; user < 1000; user += 1)
-    state.keys.watches.open(rangeOfPrefix(prefixOf(user)), 0, sink).resume();
+    state.stateMachine.keys.watches.open(rangeOfPrefix(prefixOf(user)), 0, sink).resume();
   const origin = { node: 'n1', incarnation: 1, floor: 1 };
   const writes = Array.from(
     { length: 100 },
@@ -34,8 +34,8 @@ function applySlice(prefixOf: (user: number) => string) {
 
   const { cost } = advance(applied.apply(1, writes), 100);
 
-  const { entries, watchCost } = applied.takeApplied();
-  return { writes: entries.length, ownCost: cost - watchCost, watchCost };
+  const { entries, notificationCost } = applied.takeApplied();
+  return { writes: entries.length, ownCost: cost - notificationCost, notificationCost };
 }
 
 it('a slice applies fewer writes when many watched ranges contain their key', () => {
@@ -45,5 +45,5 @@ it('a slice applies fewer writes when many watched ranges contain their key', ()
 });
 
 it('watches of other ranges add no cost to a write', () => {
-  expect(applySlice((user) => `${user}/`).watchCost).toBe(0);
+  expect(applySlice((user) => `${user}/`).notificationCost).toBe(0);
 });

@@ -2,19 +2,20 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { Outbox } from '../../../src/server/actors/owner/outbox.ts';
 import { DueTimers } from '../../../src/server/stores/due-timers.ts';
 import { applyRestore } from '../../../src/server/stores/raft/state/backup.ts';
+import { ServedState } from '../../../src/server/stores/raft/state/served-state.ts';
 import { timeField } from '../../../src/server/wire/stored-actors.ts';
 import { advance, runToEnd, SLICE_COST } from '../../../src/util/sliced.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
+import { servedStateOf } from '../support/served-state.ts';
 
 const MANY = SLICE_COST + 100;
 
 /** Returns a state in which one item follows many removed ones. */
-function createState(nameOf: (number: number) => string): ReplicatedState {
-  const state = new ReplicatedState();
+function createState(nameOf: (number: number) => string): ServedState {
+  const state = new ServedState();
   for (let number = 0; number < MANY; number += 1) state.items.set(nameOf(1000 + number), undefined);
   state.items.set(nameOf(9000), [0, null]);
   return state;
@@ -68,7 +69,7 @@ it('a new leader takes over its mailboxes in several turns', async () => {
 });
 
 it('a list pauses between the groups of actors that it merges', () => {
-  const { actorTables: tables, items } = new ReplicatedState();
+  const { actorTables: tables, items } = new ServedState();
   for (let id = 1000; id < 1200; id += 1) {
     items.set(`count/t/${3000 - id}`, [0, [1, {}]]);
     items.set(`state/${3000 - id}/${id}`, [0, null]);
@@ -81,7 +82,7 @@ it('a list pauses between the groups of actors that it merges', () => {
 });
 
 it('the expiry of idempotency records pauses while it skips removed ones, and finds the record after them', () => {
-  const { idempotency, items } = new ReplicatedState();
+  const { idempotency, items } = new ServedState();
   runToEnd(idempotency.expireRecords(1, 1));
   for (let number = 0; number < MANY; number += 1)
     for (const prefix of ['once/', 'expiry/000000000/']) items.set(prefix + number, undefined);
@@ -100,8 +101,8 @@ it('messages and dead letters after many removed ones are read in slices, delive
     createMachine({ initial: 'a', states: { a: { on: { GO: 'b' } }, b: {} } }),
   );
   await cluster.run(50);
-  for (const { node } of cluster.hosts) {
-    const { items, actorTables: tables } = node?.raftReplica?.state ?? expect.unreachable();
+  for (const host of cluster.hosts) {
+    const { items, actorTables: tables } = servedStateOf(host);
     for (let number = 0; number < MANY; number += 1)
       for (const index of ['waiting', 'dead-letters'])
         items.set(`${index}/3/t/a/${timeField(0)}${number}`, undefined);

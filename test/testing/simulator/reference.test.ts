@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
+import { RegisterStore } from '../../../src/replica/raft/registers/register-store.ts';
 import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
 import { Reference } from '../../../src/testing/simulator/reference.ts';
 
@@ -61,11 +62,11 @@ describe('the reference and the registers', () => {
       2,
     ],
   ])('agree on %s', (_what, entries, value) => {
-    const [registers, reference] = [new ReplicatedState(), new Reference()];
+    const [registers, reference] = [new ReplicatedState(new RegisterStore()), new Reference()];
     registers.apply(1, entries);
     for (const entry of entries) reference.apply(entry);
     expect(registers.readLocal('x').value).toBe(value ?? null);
-    reference.checkState('n1', entries.length, registers.values());
+    reference.checkState('n1', entries.length, registers.stateMachine.keyTable.listValues());
     expect(() => reference.checkState('n1', entries.length, new Map([['key/"x"', 99]]))).toThrow(
       /the state at/,
     );

@@ -16,6 +16,10 @@ export const JSON_KEY_PREFIX = 'key/';
  */
 export const INLINE_BYTES = 512;
 
+/** The revision of the latest change to a string key, and the bounds of the key history, which only a server keeps. */
+export const BOUNDS_ITEM = 'revisions';
+export type BoundsItem = readonly [revision: number, floor: number, compacted: number, lastBlock: number];
+
 /** One result of a scan. A scan also reports some keys that do not exist, so that it can pause. */
 export type KeyEntry = readonly [key: Bytes, item: KeyItem | undefined];
 

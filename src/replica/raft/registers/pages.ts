@@ -1,6 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
-import { estimateLargePage } from '../../../server/stores/raft/keys/deleted-bytes.ts';
 import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { fmix32, hash } from '../../../util/hash.ts';
 import type { Sliced } from '../../../util/sliced.ts';
@@ -184,10 +183,10 @@ export class KeyPages {
 
   /**
    * Deletes keys that exist. Neighbours in one page cost one change of it.
-   * @returns the space that the remaining pages need, in addition to the estimates for the keys
+   * @returns the length of each page that it has written
    */
-  delete(keys: readonly Bytes[]): number {
-    let bytes = 0;
+  delete(keys: readonly Bytes[]): number[] {
+    const pageLengths: number[] = [];
     for (let next = 0; next < keys.length; ) {
       const entry = this.#view.locate(keys[next]!);
       const reader = this.#view.read(entry);
@@ -196,9 +195,9 @@ export class KeyPages {
       for (; next < keys.length && reader.hasKeyAt(end, keys[next]!); next += 1) end += 1;
       invariant(end > first, 'a deleted key exists', () => keys[next]);
       const page = reader.splice(first, end, '');
-      bytes += estimateLargePage(this.#storeOrMerge(entry, page, entry.count - (end - first)));
+      pageLengths.push(this.#storeOrMerge(entry, page, entry.count - (end - first)));
     }
-    return bytes;
+    return pageLengths;
   }
 
   /**

@@ -13,7 +13,6 @@ import { ConflictStoreReplica } from '../../../replica/gossip/conflict-store-rep
 import { isTombstone } from '../../../replica/gossip/items.ts';
 import type { Readiness } from '../../../replica/gossip/readiness.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';
-import { toSortable } from '../../../replica/raft/registers/key-registers.ts';
 import { NodeStreams, type OpenedDisk, type StoreOptions } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
@@ -23,6 +22,7 @@ import { TransientMap } from '../../../util/transient-map.ts';
 import { keyValueProtocol } from '../../../wire/messages.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import { isForeign, type PeerState, type PeerTransport } from '../../transport/peer-transport.ts';
+import { toSortable } from '../../util/sortable.ts';
 import { DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { timed } from '../timed-disk.ts';

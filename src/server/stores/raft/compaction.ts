@@ -2,11 +2,11 @@ import { ERROR } from '../../../../machines/operations.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import { monotonicMs, pause } from '../../../host/clock.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';
-import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
 import { type DiskUse, spaceForDeletions } from '../../../storage/files/disk-space.ts';
 import { messageOf } from '../../../util/format.ts';
 import { operationFailed, unavailable } from '../../util/http-error.ts';
 import type { DiskWatch } from '../disk-watch.ts';
+import type { ServedReplica } from './state/served-state.ts';
 
 /** The size of a node's files before and after `admin compact`. */
 export type Compaction = { readonly beforeBytes: number; readonly afterBytes: number };
@@ -20,7 +20,7 @@ const POLL_MS = 20;
  * records as garbage, and their space is reusable once the storage engine has dropped them.
  */
 export class Compactor {
-  readonly #replica: RaftReplica;
+  readonly #replica: ServedReplica;
   readonly #space: DirectorySpace;
   readonly #watch: DiskWatch;
   /** The space of all deletions up to this index is reusable. A checkpoint alone can leave them in the journal. */
@@ -28,7 +28,7 @@ export class Compactor {
   #isReclaiming = false;
   #isStopped = false;
 
-  constructor(replica: RaftReplica, space: DirectorySpace, watch: DiskWatch) {
+  constructor(replica: ServedReplica, space: DirectorySpace, watch: DiskWatch) {
     this.#replica = replica;
     this.#space = space;
     this.#watch = watch;
@@ -37,7 +37,8 @@ export class Compactor {
   /** Forces a checkpoint if writes or deletions lack space, because none arrive then to trigger one. Call it every second. */
   tick(heapBytes: number): void {
     const { use } = this.#watch;
-    const { appliedIndex, keys } = this.#replica.state;
+    const { appliedIndex } = this.#replica.state;
+    const { keys } = this.#replica.stateMachine;
     if (appliedIndex === lastIndex(this.#context.log)) keys.deletedBytes.releaseReservations();
     const lacksSpace = use.isFull || keys.deletedBytes.unsavedBytes > limitDeletions(use, heapBytes) / 2;
     if (!lacksSpace || this.#isReclaiming || this.#reclaimedIndex >= this.#context.commitIndex) return;

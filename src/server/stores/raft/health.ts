@@ -5,7 +5,6 @@ import { isQuorum, isVoter, reachedByQuorum } from '../../../../machines/raft/me
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
 import type { Line } from '../../../host/lines.ts';
 import { packageVersion } from '../../../host/package.ts';
-import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
 import { type DiskUse, spaceForDeletions } from '../../../storage/files/disk-space.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
@@ -14,6 +13,7 @@ import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
 import { limitDeletions } from './compaction.ts';
 import type { MemberDisk } from './growth-gate.ts';
 import { differs, type Scrubber, type ScrubResult } from './scrubber.ts';
+import type { ServedReplica } from './state/served-state.ts';
 
 /** `DiskUse` as health reports and `GET /status` encode it. */
 type DiskReport = Omit<DiskUse, 'headroomBytes'> & { readonly roomBytes: number };
@@ -114,7 +114,7 @@ const MAX_UNSAVED = { deletions: 2, log: 1 / 32 } as const;
 
 export type HealthHost = {
   readonly id: string;
-  readonly replica: RaftReplica;
+  readonly replica: ServedReplica;
   readonly transport: PeerTransport;
   /** Tracks how full the disk is. Null if the node has no data directory. */
   readonly disk: DiskWatch | null;
@@ -199,7 +199,9 @@ export class HealthMonitor {
     const { disk, replica } = this.#host;
     // Keys that are deleted before the first checkpoint never reach the database.
     if (disk === null || replica.raft.snapshot.context.snapshots.checkpoint === null) return false;
-    return replica.state.keys.deletedBytes.unsavedBytes > DELETION_MARGIN * spaceForDeletions(disk.use);
+    return (
+      replica.stateMachine.keys.deletedBytes.unsavedBytes > DELETION_MARGIN * spaceForDeletions(disk.use)
+    );
   }
 
   #logLackOfSpace(): void {
@@ -221,7 +223,7 @@ export class HealthMonitor {
    */
   get isPurgeDue(): boolean {
     const { id: self, replica, heapBytes } = this.#host;
-    const { unpurgedBytes, deletedBytes } = replica.state.keys;
+    const { unpurgedBytes, deletedBytes } = replica.stateMachine.keys;
     let isNeeded = false;
     for (const id of [self, ...replica.raft.snapshot.context.peers]) {
       const { disk, deletionLimit = 0, lacksRoomForDeletions } = this.#reportOf(id) ?? {};
@@ -290,7 +292,7 @@ export class HealthMonitor {
     const { disk, replica, heapBytes } = this.#host;
     if (disk !== null)
       this.#deletionLimit ??=
-        replica.state.keys.deletedBytes.savedBytes + limitDeletions(disk.use, heapBytes);
+        replica.stateMachine.keys.deletedBytes.savedBytes + limitDeletions(disk.use, heapBytes);
     return this.#deletionLimit;
   }
 
@@ -310,7 +312,7 @@ export class HealthMonitor {
   #haltIfChangesFillHeap(): void {
     const { id, replica, heapBytes } = this.#host;
     const fits =
-      replica.state.keys.deletedBytes.unsavedBytes <= MAX_UNSAVED.deletions * heapBytes &&
+      replica.stateMachine.keys.deletedBytes.unsavedBytes <= MAX_UNSAVED.deletions * heapBytes &&
       replica.unsavedBytes <= MAX_UNSAVED.log * heapBytes;
     if (fits || !this.lacksSpaceForDeletions) return;
     replica.halt(describeLackOfSpace(id, 'and its changes do not fit in its memory'));

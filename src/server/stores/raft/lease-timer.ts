@@ -3,12 +3,12 @@ import type {
   LeaseOperation,
   RenewLeasesOperation,
 } from '../../../../machines/operations.ts';
-import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
 import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import type { Ports } from '../../../runtime/ports.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import { MAX_LEAD_MS } from './keys/lease-clock.ts';
+import type { ServedReplica } from './state/served-state.ts';
 
 /** How often the leader looks for overdue leases. */
 export const TICK_MS = 100;
@@ -30,7 +30,7 @@ type Propose = (
 
 /** While this node leads, runs the lease clock and proposes the expiry of due leases. */
 export class LeaseTimer {
-  readonly #replica: RaftReplica;
+  readonly #replica: ServedReplica;
   readonly #ports: Pick<Ports, 'nowMs' | 'timers'>;
   readonly #propose: Propose;
   readonly #notify: (notice: Notice) => void;
@@ -46,7 +46,7 @@ export class LeaseTimer {
   #isTicking = false;
 
   constructor(
-    replica: RaftReplica,
+    replica: ServedReplica,
     ports: Pick<Ports, 'nowMs' | 'timers'>,
     propose: Propose,
     notify: (notice: Notice) => void,
@@ -55,16 +55,16 @@ export class LeaseTimer {
     this.#ports = ports;
     this.#propose = propose;
     this.#notify = notify;
-    replica.state.keys.onRefusedExpiry = (id, keys) => this.#noteRefusal(id, keys);
+    replica.stateMachine.keys.onRefusedExpiry = (id, keys) => this.#noteRefusal(id, keys);
   }
 
   /** Call it after entries were applied. A leader starts counting when it has applied all entries of earlier terms. */
   update(): void {
     unlessCorrupt(() => {
-      const { state, raft } = this.#replica;
-      const { leases } = state.keys;
+      const { state, stateMachine, raft } = this.#replica;
+      const { leases } = stateMachine.keys;
       const { leader, term, settings } = raft.snapshot.context;
-      if (leader !== settings.id || state.appliedTerm !== term || state.isRestoring)
+      if (leader !== settings.id || state.appliedTerm !== term || stateMachine.isRestoring)
         return leases.stopAsLeader();
       if (leases.leaderTerm !== term) {
         leases.startAsLeader(term, this.#ports.nowMs);
@@ -92,7 +92,7 @@ export class LeaseTimer {
       this.#expire(id);
     }
     const capacity = MAX_OPEN_EXPIRIES - this.#openExpiries - this.#failed.size;
-    for (const id of this.#replica.state.keys.leases.takeDue(capacity)) this.#expire(id);
+    for (const id of this.#replica.stateMachine.keys.leases.takeDue(capacity)) this.#expire(id);
   }
 
   #expire(id: string): void {
@@ -123,7 +123,7 @@ export class LeaseTimer {
    */
   #confirmTime(): void {
     if (this.#isConfirmingTime) return;
-    const { leases } = this.#replica.state.keys;
+    const { leases } = this.#replica.stateMachine.keys;
     const { appliedMs, confirmedMs } = leases.clock;
     const nowMs = leases.clock.read();
     const needsEntry =

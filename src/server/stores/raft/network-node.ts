@@ -17,7 +17,6 @@ import type { DiskUse } from '../../../storage/files/disk-space.ts';
 import { createDivergenceError } from '../../../storage/storage-error.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
 import { formatBytes } from '../../../util/format.ts';
-import { LIN_KV } from '../../../wire/codec.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
@@ -25,6 +24,7 @@ import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
 import { notSupported, operationFailed, unavailable } from '../../util/http-error.ts';
+import { servedProtocol } from '../../wire/served-shapes.ts';
 import { DiskWatch } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { ProgressRelay } from '../progress-relay.ts';
@@ -126,7 +126,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const syncs = new Subject<number>();
     const { clock = createHostClock((delays) => this.#expectsLateMessages(delays)) } = options;
     const { timers } = clock;
-    const wire = new PeerWire(id, transport, LIN_KV, streams);
+    const wire = new PeerWire(id, transport, servedProtocol(), streams);
     const measurements = new Subject<Measurement>();
     const progress = new ProgressRelay(() => transport);
     super(
@@ -172,8 +172,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const notify = (notice: Notice) => emit(streams.notices, notice);
     const disk = space && new DiskWatch(id, space, notify);
     const scrubber = new Scrubber(clock);
-    const { state } = this.replica;
-    state.onScrub = (index) => scrubber.begin(index, state.items.freeze());
+    const { stateMachine } = this.replica;
+    stateMachine.onScrub = (index) => scrubber.begin(index, stateMachine.items.freeze());
     this.#scrubber = scrubber;
     this.#health = new HealthMonitor({
       id,
@@ -186,7 +186,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       notify,
     });
     this.#gate = new GrowthGate({
-      keys: this.replica.state.keys,
+      keys: this.replica.stateMachine.keys,
       timers,
       nowMs: clock.nowMs,
       isClusterFull: () => this.isFull,
@@ -202,7 +202,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#gate.countApplied(bytes);
       this.#freeHistory();
       this.#freePinnedRecords();
-      const index = this.replica.state.revision;
+      const index = this.replica.stateMachine.revision;
       for (const waiting of this.#waiting)
         if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
     });
@@ -438,7 +438,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   reaches(index: number, timeoutMs: number): Promise<boolean> {
-    if (this.replica.state.revision >= index) return Promise.resolve(true);
+    if (this.replica.stateMachine.revision >= index) return Promise.resolve(true);
     this.replica.requestCommitIndex();
     return new Promise((resolve) => {
       const waiting = { index, resolve };

@@ -6,7 +6,7 @@ import { matchOf } from '../../../../machines/raft/members-reply.ts';
 import { isQuorum, isVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
 import { Member } from '../../../replica/member.ts';
-import { RaftReplica } from '../../../replica/raft/raft-replica.ts';
+import type { RestoreStatus } from '../../../replica/raft/restore-status.ts';
 import { type FrozenItems, unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import type {
   LeaderChange,
@@ -25,15 +25,15 @@ import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { type OwnerHost, STOP_TIMEOUT_MS } from '../../actors/owner/ports.ts';
 import { unavailable } from '../../util/http-error.ts';
 import { ClockSkew } from './clock-skew.ts';
-import { HISTORY_BYTES } from './keys/history.ts';
 import type { KeyStore } from './keys/key-store.ts';
 import { LeaseTimer } from './lease-timer.ts';
 import { NodeActors } from './node-actors.ts';
 import { RaftActors } from './raft-actors.ts';
 import { renewLeases } from './renewals.ts';
 import type { NodeStatus } from './served-node.ts';
-import { MAX_ITEMS_PER_ABORT, RESTORING_ERROR, type RestoreStatus } from './state/backup.ts';
+import { MAX_ITEMS_PER_ABORT, RESTORING_ERROR } from './state/backup.ts';
 import { MAX_SWEPT_CLIENTS } from './state/idempotency.ts';
+import { type ServedReplica, ServedState, type ServedStateOptions } from './state/served-state.ts';
 import { StepDown } from './step-down.ts';
 
 /**
@@ -46,16 +46,17 @@ export type ClusterPorts = Omit<Ports, 'disk'> &
     defer(run: () => void): void;
   };
 
-export type ClusterNodeOptions = NodeOptions & {
-  readonly types: ActorTypes;
-  /**
-   * The random part of this node's epoch ids. Default: `nonce`. Servers pass a separate value, because clients can see
-   * epoch ids, whereas the first leader's `nonce` becomes the secret part of the cluster id.
-   */
-  readonly epochNonce?: number;
-};
+export type ClusterNodeOptions = NodeOptions &
+  ServedStateOptions & {
+    readonly types: ActorTypes;
+    /**
+     * The random part of this node's epoch ids. Default: `nonce`. Servers pass a separate value, because clients can see
+     * epoch ids, whereas the first leader's `nonce` becomes the secret part of the cluster id.
+     */
+    readonly epochNonce?: number;
+  };
 
-type RaftSnapshot = RaftReplica['raft']['snapshot'];
+type RaftSnapshot = ServedReplica['raft']['snapshot'];
 type Standing = Pick<NodeStatus, 'role' | 'match'> & { readonly snapshot: RaftSnapshot };
 
 const MINUTE_MS = 60 * 1000;
@@ -95,7 +96,7 @@ export const CLIENT = 'application';
  */
 export class ClusterNode implements NodeCore {
   readonly id: string;
-  readonly replica: RaftReplica;
+  readonly replica: ServedReplica;
   readonly actors: NodeActors;
   readonly executor: OwnerHost['executor'];
   readonly keys: KeyStore;
@@ -151,16 +152,18 @@ export class ClusterNode implements NodeCore {
     this.#skew = new ClockSkew(ports, notify);
     const send: Ports['wire']['send'] = (src, to, body) =>
       ports.wire.send(src, to, this.#skew.stamp(to, body));
+    const stateMachine = new ServedState(options, streams.steps);
     this.#member = new Member(
       id,
       voters,
       storage,
       { ...ports, wire: { send } },
-      { historyBytes: HISTORY_BYTES, ...options },
+      options,
       streams,
+      stateMachine,
     );
-    const { replica } = this.#member;
-    if (!(replica instanceof RaftReplica)) throw new Error('durable actors need a log');
+    if (this.#member.replica.kind !== 'raft') throw new Error('durable actors need a log');
+    const replica = this.#member.replica as ServedReplica;
     this.replica = replica;
     const observe = (step: ActorStep) => emit(streams.steps, step);
     const observer = () => (streams.steps.observed ? observe : null);
@@ -175,8 +178,9 @@ export class ClusterNode implements NodeCore {
       observer,
       lacksSpace,
       reserveDeletion: (name: string, type: 'remove' | 'discard') =>
-        unlessCorrupt(() => this.reserveDeletion(replica.state.actorTables.estimateDeletion(name, type))) ??
-        false,
+        unlessCorrupt(() =>
+          this.reserveDeletion(replica.stateMachine.actorTables.estimateDeletion(name, type)),
+        ) ?? false,
       hasTrustedClock,
       wake: () => this.#endTurnSoon(),
     };
@@ -192,18 +196,18 @@ export class ClusterNode implements NodeCore {
     this.leaderChanges = streams.leaderChanges.asObservable();
     this.notices = streams.notices.asObservable();
     this.failures = replica.failures.pipe(map(({ text }) => text));
-    this.keys = replica.state.keys;
+    this.keys = replica.stateMachine.keys;
     for (const slicer of this.#slicers) slicer.pace(ports, options.sliceCost);
-    this.actors = new NodeActors(types, replica.state.actorTables, this.#durable, this.#resets);
+    this.actors = new NodeActors(types, replica.stateMachine.actorTables, this.#durable, this.#resets);
     const leaseTimer = new LeaseTimer(
       replica,
       ports,
       (op, done) => this.#submitOne(op, EXPIRY_BYTES, done),
       notify,
     );
-    this.#restore = replica.state.restoreStatus;
+    this.#restore = replica.stateMachine.restoreStatus;
     listen(streams.applied, ({ entries }) => {
-      const [before, restore] = [this.#restore, replica.state.restoreStatus];
+      const [before, restore] = [this.#restore, replica.stateMachine.restoreStatus];
       if (entries.length === 0 || restore.floor !== before.floor) emit(this.#resets, null);
       if (restore !== before) this.#watchRestore();
       leaseTimer.update();
@@ -212,7 +216,7 @@ export class ClusterNode implements NodeCore {
     // A backup restore is aborted if it stalls for too long. Reset that timeout on a leader change, because the
     // restoring client cannot make progress during an election.
     listen(streams.leaderChanges, () => {
-      if (replica.state.isRestoring) this.#watchRestore();
+      if (replica.stateMachine.isRestoring) this.#watchRestore();
     });
     listen(replica.responses, (responses) => this.#respond(responses));
     listen(replica.failures, ({ text }) => {
@@ -264,7 +268,7 @@ export class ClusterNode implements NodeCore {
 
   #submitOne(op: ClientOperation, bytes: number, done: (response: StoreResponse) => void): void {
     if (this.failure !== null) return done(this.#refusal());
-    if (this.replica.state.isRestoring && !DURING_RESTORE.has(op.type))
+    if (this.replica.stateMachine.isRestoring && !DURING_RESTORE.has(op.type))
       return done({ outcome: RESTORING_ERROR, index: null });
     this.#lastId += 1;
     this.#open.set(this.#lastId, done);
@@ -288,7 +292,7 @@ export class ClusterNode implements NodeCore {
   endTurn(): void {}
 
   snapshot(): { readonly index: number; readonly items: FrozenItems } {
-    const { idempotency, items, revision } = this.replica.state;
+    const { idempotency, items, revision } = this.replica.stateMachine;
     idempotency.flush();
     return { index: revision, items: items.freeze() };
   }
@@ -298,7 +302,7 @@ export class ClusterNode implements NodeCore {
   }
 
   status(): NodeStatus {
-    const { state, raft } = this.replica;
+    const { state, stateMachine, raft } = this.replica;
     const { context } = raft.snapshot;
     const { leader, term, membership, log, commitIndex } = context;
     if (this.#standing?.snapshot !== raft.snapshot) this.#standing = describeStanding(this.id, raft.snapshot);
@@ -311,9 +315,9 @@ export class ClusterNode implements NodeCore {
       lastIndex: lastIndex(log),
       commitIndex,
       appliedIndex: state.appliedIndex,
-      revision: state.revision,
-      restoredAt: state.restoreStatus.floor,
-      isRestoring: state.isRestoring,
+      revision: stateMachine.revision,
+      restoredAt: stateMachine.restoreStatus.floor,
+      isRestoring: stateMachine.isRestoring,
       readObstacle: this.replica.readGate.obstacle,
       isRecovering: isRecovering(context),
       isStalled: this.isStalled(),
@@ -372,13 +376,21 @@ export class ClusterNode implements NodeCore {
     this.#durable.commits.complete();
   }
 
+  #deliverQueued(): void {
+    const messages = this.#messages.splice(0);
+    this.#member.deliver(messages);
+    // The watches of a follower should not wait for the leader's next message to learn of a commit.
+    if (this.keys.watches.size > 0 && messages.some(({ type }) => type === 'append.request'))
+      this.replica.requestCommitIndex();
+  }
+
   /** Schedules processing of the queued messages and requests as one batch, so that they share one disk sync. */
   #endTurnSoon(): void {
     if (this.#isTurnDue) return;
     this.#isTurnDue = true;
     this.#ports.defer(() => {
       if (this.#isStopped) return;
-      if (this.#messages.length > 0) this.#member.deliver(this.#messages.splice(0));
+      if (this.#messages.length > 0) this.#deliverQueued();
       const isLingering = this.#lingers();
       if (!isLingering && this.#requests.length > 0) this.replica.submit(this.#requests.splice(0));
       // Clear the flag here rather than at the start of the callback. Work that was scheduled up to this point is
@@ -453,7 +465,7 @@ export class ClusterNode implements NodeCore {
    * restore status changes.
    */
   #watchRestore(): void {
-    this.#restore = this.replica.state.restoreStatus;
+    this.#restore = this.replica.stateMachine.restoreStatus;
     const { id, phase } = this.#restore;
     const { timers } = this.#ports;
     if (phase === 'over') return timers.clear('restore');
@@ -479,7 +491,7 @@ export class ClusterNode implements NodeCore {
 
   *#checkExpiry(): Sliced {
     const { nowMs } = this.#ports;
-    const { idempotency } = this.replica.state;
+    const { idempotency } = this.replica.stateMachine;
     const { minute } = idempotency;
     if (minute !== this.#minute.number) this.#minute = { number: minute, sinceMs: nowMs() };
     if (this.status().role !== 'leader') return;

@@ -11,8 +11,6 @@ import {
 import type { Entry, OwnerRequest } from '../../../../machines/raft/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
-import type { RaftReplica } from '../../../replica/raft/raft-replica.ts';
-import type { ActorHooks } from '../../../replica/raft/replicated-state.ts';
 import { isCorruption, unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import type { NodeStreams } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
@@ -36,6 +34,7 @@ import { scopeToTarget } from '../../wire/idempotency.ts';
 import { DueTimers } from '../due-timers.ts';
 import { ForwardedRequests } from '../forwarded-requests.ts';
 import type { ActorView, AppliedChange } from './state/actor-tables.ts';
+import type { ActorHooks, ServedReplica } from './state/served-state.ts';
 
 /**
  * The maximum number of requests that a new leader buffers until it has applied the entries of earlier terms. Further
@@ -88,7 +87,7 @@ type Ownership = {
 export class RaftActors implements ActorHooks {
   /** Emits each committed actor write with its log index, on followers as well as on the leader. */
   readonly commits = new Subject<{ readonly change: AppliedChange; readonly index: number }>();
-  readonly #replica: RaftReplica;
+  readonly #replica: ServedReplica;
   readonly #host: RaftHost;
   readonly #nonce: string;
   /** The term in which this node is currently the leader, or null if it is not the leader. */
@@ -107,11 +106,11 @@ export class RaftActors implements ActorHooks {
   #inheritedIndex = 0;
 
   /** @param nonce a random string that differs each time the node starts */
-  constructor(id: string, replica: RaftReplica, streams: NodeStreams, host: RaftHost, nonce: string) {
+  constructor(id: string, replica: ServedReplica, streams: NodeStreams, host: RaftHost, nonce: string) {
     this.#replica = replica;
     this.#host = host;
     this.#nonce = nonce;
-    replica.state.actorHooks = this;
+    replica.stateMachine.actorHooks = this;
     listen(streams.leaderChanges, ({ leader, term }) => this.#lead(leader === id ? term : null));
     listen(replica.failures, () => this.#lead(null));
     listen(streams.applied, () => this.#reportResults());
@@ -151,7 +150,8 @@ export class RaftActors implements ActorHooks {
     this.#reportResults();
     if (this.#ledTerm === null) return;
     if (!this.#host.hasTrustedClock()) return this.#interrupt();
-    const { appliedTerm, appliedIndex, isRestoring } = this.#replica.state;
+    const { appliedTerm, appliedIndex } = this.#replica.state;
+    const { isRestoring } = this.#replica.stateMachine;
     if (appliedIndex < this.#inheritedIndex) return;
     if (this.#ownership === null && this.#ledTerm === appliedTerm && !isRestoring)
       this.#takeover ??= this.#takeOver(appliedTerm);
@@ -215,10 +215,10 @@ export class RaftActors implements ActorHooks {
     const outcome = this.readActor(op);
     if (outcome !== null) return outcome;
     const name = nameOf(op.actor, op.id);
-    const { state } = this.#replica;
+    const { stateMachine } = this.#replica;
     function* find(view: ActorView) {
       return {
-        index: state.revision,
+        index: stateMachine.revision,
         stored: view.get(name),
         absent: yield* addDeadLetters(view, name, ABSENT),
       };
@@ -245,14 +245,14 @@ export class RaftActors implements ActorHooks {
    */
   readActor({ actor, id }: ReadActorOperation): Outcome | null {
     const name = nameOf(actor, id);
-    const stored = this.#replica.state.actorTables.get(name);
+    const stored = this.#replica.stateMachine.actorTables.get(name);
     if (stored === null) return this.#addDeadLetters(name, ABSENT);
     const shown = showAsStored(this.#host.types, name, stored.row);
     return shown && this.#addDeadLetters(name, buildReadOutcome(shown, stored, this.#host.wallMs()));
   }
 
   #addDeadLetters(to: string, outcome: Outcome): Outcome | null {
-    const { actorTables } = this.#replica.state;
+    const { actorTables } = this.#replica.stateMachine;
     if (actorTables.outbox.countsOf(to).deadLetters === 0) return outcome;
     const read = actorTables.view((view) => addDeadLetters(view, to, outcome));
     const { value = null } = advance(read, SLICE_COST);
@@ -292,7 +292,7 @@ export class RaftActors implements ActorHooks {
   }
 
   *#takeOver(term: number): Sliced {
-    const { actorTables } = this.#replica.state;
+    const { actorTables } = this.#replica.stateMachine;
     const names = yield* actorTables.listActorsToRecover();
     const mailboxes = yield* actorTables.outbox.listMailboxes();
     const timers = new DueTimers<string>();
@@ -340,10 +340,10 @@ export class RaftActors implements ActorHooks {
    * read's callback is never called.
    */
   #createStore(term: number, timers: DueTimers<string>): { store: ActorStore; report: Report } {
-    const { state } = this.#replica;
-    const { actorTables } = state;
+    const { stateMachine } = this.#replica;
+    const { actorTables } = stateMachine;
     const findResult = (name: string, key: IdempotencyKey | null): Loaded['storedResult'] => {
-      const found = key && state.idempotency.find(key);
+      const found = key && stateMachine.idempotency.find(key);
       if (found === null || found === 'expired') return found;
       const { index, outcome, hash } = found;
       if (outcome.type !== 'send_ok' || outcome.view !== OMITTED) return found;
@@ -369,7 +369,7 @@ export class RaftActors implements ActorHooks {
     };
     // A numbered key does not qualify: writes of keys share its record, and they do not pass through here.
     const isNewKey = (key: IdempotencyKey) =>
-      isPlainKey(key) && !recording.has(key.clientId) && !state.idempotency.has(key.clientId);
+      isPlainKey(key) && !recording.has(key.clientId) && !stateMachine.idempotency.has(key.clientId);
     const propose = (given: ActorChange, done: (index: number) => void) => {
       const { unappended, callbacks } = this.#ownership!;
       const { name, sent } = given;
@@ -418,7 +418,7 @@ export class RaftActors implements ActorHooks {
 
   /** Runs a read in slices. It calls back only if the owner that has asked still runs the actors. */
   #search<T>(done: (found: T) => void, read: (view: ActorView) => Sliced<T>): void {
-    const { actorTables, keys } = this.#replica.state;
+    const { actorTables, keys } = this.#replica.stateMachine;
     const [term, restarts] = [this.#ledTerm, this.#restarts];
     const isWanted = () => term === this.#ledTerm && restarts === this.#restarts;
     function* search(): Sliced {

@@ -3,6 +3,7 @@ import type { Membership } from '../../../../machines/raft/types.ts';
 import { hashState } from '../../../replica/raft/state-hash.ts';
 import { type FrozenItems, unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import type { Ports } from '../../../runtime/ports.ts';
+import { HASHED_PREFIXES } from './state/served-state.ts';
 
 /** The hash of a node's state at the log index of a scrub entry. */
 export type ScrubResult = { readonly index: number; readonly hash: number };
@@ -39,7 +40,7 @@ export class Scrubber {
     if (this.#items !== null) return items.close();
     const { timers, nowMs } = this.#ports;
     const startMs = nowMs();
-    const work = hashState(items);
+    const work = hashState(items, HASHED_PREFIXES);
     const readChunk = () => {
       const step = unlessCorrupt(() => work.next());
       if (step?.done === false) return timers.set('scrub', PAUSE_MS, readChunk);

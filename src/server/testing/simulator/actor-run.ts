@@ -14,6 +14,7 @@ import { runToEnd } from '../../../util/sliced.ts';
 import { listInvocations } from '../../actors/model/record.ts';
 import { ClusterNode } from '../../stores/raft/node.ts';
 import type { RaftActors } from '../../stores/raft/raft-actors.ts';
+import { actorProtocol } from '../../wire/actor-messages.ts';
 import type { StepLog } from '../scenario/checker.ts';
 import { SETTLE_MS, type StepLogEntry } from '../scenario/replay.ts';
 import type { Scenario } from '../scenario/scenario.ts';
@@ -73,7 +74,7 @@ export class ActorRun extends LogRun {
     const commits = new Map<number, StepLogEntry>();
     const createObserved: typeof createCore = (...parts) => {
       const node = createCore(...parts) as ClusterNode;
-      (node.replica.state.actorHooks as RaftActors).commits.subscribe(({ change, index }) => {
+      (node.replica.stateMachine.actorHooks as RaftActors).commits.subscribe(({ change, index }) => {
         const { delta: _, cause, ...written } = change;
         if (cause === undefined || commits.has(index)) return;
         const isOnTime = this.cluster.hosts.every(({ clockOffsetMs }) => clockOffsetMs === 0);
@@ -82,7 +83,11 @@ export class ActorRun extends LogRun {
       });
       return node;
     };
-    super(options, observe, records, { workload: actorsWorkload(scenario), createCore: createObserved });
+    super(options, observe, records, {
+      workload: actorsWorkload(scenario),
+      createCore: createObserved,
+      wireProtocol: actorProtocol(),
+    });
     this.#commits = commits;
     this.#startedIn = startedIn;
     this.#subscribers = new Subscribers(this.schedule, this.prng.fork(), (key, value) =>
@@ -138,7 +143,7 @@ export class ActorRun extends LogRun {
   #listStalledCallbacks(): readonly string[] {
     const leader = this.cluster.hosts.find(({ leads }) => leads)?.node?.core;
     if (!(leader instanceof ClusterNode)) return [];
-    const { actorTables } = leader.replica.state;
+    const { actorTables } = leader.replica.stateMachine;
     return runToEnd(actorTables.listActorsToRecover())
       .flatMap((name) => listInvocations(actorTables.get(name)?.row ?? null))
       .filter(
@@ -151,13 +156,13 @@ export class ActorRun extends LogRun {
   /** The checker sees each commit from one node. All nodes at the same index must have the same actors. */
   #compareNodes(): void {
     const all = this.cluster.hosts.flatMap(({ node, failure }) =>
-      failure === null ? (node?.raftReplica?.state ?? []) : [],
+      failure === null && node?.core instanceof ClusterNode ? node.core.replica.state : [],
     );
     for (const one of all) {
       const first = all.find(({ appliedIndex }) => appliedIndex === one.appliedIndex) ?? one;
       if (one === first) continue;
-      const states = [first, one].map(({ idempotency, items }) => {
-        idempotency.flush();
+      const states = [first, one].map(({ stateMachine, items }) => {
+        stateMachine.idempotency.flush();
         // Origins become items only with a checkpoint.
         return new Map([...items.scan('')].filter(([name]) => !name.startsWith('origin/')));
       });
@@ -175,7 +180,7 @@ function identifyExecutor(node: ClusterNode): string {
 }
 
 function checkCommitted({ id, replica }: ClusterNode, name: string, key: string): void {
-  const row = replica.state.actorTables.get(name)?.row;
+  const row = replica.stateMachine.actorTables.get(name)?.row;
   const isCommitted = row?.details.includes(JSON.stringify(key)) ?? false;
   invariant(isCommitted, 'an invocation starts after its commit', () => ({ node: id, key }));
 }

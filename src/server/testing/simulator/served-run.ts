@@ -15,6 +15,7 @@ import { ActorTypes } from '../../actors/model/actor-types.ts';
 import { NetworkNode } from '../../stores/raft/network-node.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
 import { NO_PEERS } from '../../transport/peer-transport.ts';
+import { servedProtocol } from '../../wire/served-shapes.ts';
 import { deferTurns } from './actor-run.ts';
 import { SimulatedExecutor } from './executor.ts';
 import { LeaseClient, type LeaseClientHost } from './lease-client.ts';
@@ -55,7 +56,11 @@ export class ServedRun extends LogRun {
     records: TraceSink | null = null,
   ) {
     const createCore: CreateCore = (...parts) => this.#createNode(...parts);
-    super(options, observe, records, { workload: workloadOf(options), createCore });
+    super(options, observe, records, {
+      workload: workloadOf(options),
+      createCore,
+      wireProtocol: servedProtocol(options.workload),
+    });
     const { nemesis, moves = [], crashAt, maxDelayMs, syncMs } = options;
     const hasOtherFaults = !nemesis.every(isMemberFault) || moves.length > 0 || crashAt !== null;
     this.#isMajorityHealthy = !hasOtherFaults && Math.max(maxDelayMs, syncMs) <= USUAL_DELAY_MS;

@@ -105,7 +105,7 @@ export class VirtualNode {
   /** Moves the clock to this time, or to the next timer, back-off or timeout before it. */
   async moveClock(untilMs: number): Promise<void> {
     const { node } = this.#started!;
-    const { idempotency, actorTables } = node.replica.state;
+    const { idempotency, actorTables } = node.replica.stateMachine;
     const fromMs = this.#time.nowMs();
     let nextMs = untilMs;
     for (const { dueMs } of actorTables.timers(null)) {

@@ -5,16 +5,18 @@ import { type Step, transactionOf } from '../../../../machines/keys/transactions
 import { type Content, isInRange, rangeOfKey, rangeOfPrefix } from '../../../../machines/keys/values.ts';
 import type { LoggedOperation, Stamps } from '../../../../machines/operations.ts';
 import type { PageItem } from '../../../../src/replica/raft/registers/pages.ts';
-import { ReplicatedState } from '../../../../src/replica/raft/replicated-state.ts';
 import { hashState } from '../../../../src/replica/raft/state-hash.ts';
 import { estimateSize, StateItems } from '../../../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../../../src/runtime/ports.ts';
 import { KeyStore } from '../../../../src/server/stores/raft/keys/key-store.ts';
-import { isStateItem } from '../../../../src/server/wire/state-items.ts';
+import { HASHED_PREFIXES } from '../../../../src/server/stores/raft/state/served-state.ts';
+import { SERVED_ITEMS } from '../../../../src/server/wire/state-items.ts';
 import type { DurableDisk } from '../../../../src/storage/durable-disk.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 import { runToEnd, SLICE_COST } from '../../../../src/util/sliced.ts';
 import { encodeRecord } from '../../../../src/wire/key-page.ts';
+import { isStateItem } from '../../../../src/wire/state-items.ts';
+import { createServerState, type ServerState } from '../../../server/support/served-state.ts';
 import { CrashEngine } from '../../../support/crash-engine.ts';
 import { start } from '../../../support/disk-model.ts';
 import { MORE } from '../../../support/more.ts';
@@ -26,14 +28,14 @@ const HISTORY_BYTES = 20_000;
 
 /** A state on a disk with real records. */
 class Replica {
-  state: ReplicatedState;
+  state: ServerState;
   readonly #historyBytes: number;
   readonly #engine = new CrashEngine();
   readonly #disk: DurableDisk<Uint8Array>;
 
   constructor(historyBytes = HISTORY_BYTES) {
     this.#historyBytes = historyBytes;
-    this.state = new ReplicatedState(undefined, undefined, historyBytes);
+    this.state = createServerState(historyBytes);
     const result = start(this.#engine);
     this.#commitAll();
     this.#disk = result.opened?.disk as DurableDisk<Uint8Array>;
@@ -57,7 +59,7 @@ class Replica {
     this.#commitAll();
     const reader = this.#disk.openSnapshot()!;
     if (restarts) {
-      this.state = new ReplicatedState(undefined, undefined, this.#historyBytes);
+      this.state = createServerState(this.#historyBytes);
       this.state.restore(reader);
     } else this.state.items.switchToCheckpoint(reader);
     return reader;
@@ -65,7 +67,7 @@ class Replica {
 
   hash(): number {
     const items = this.state.items.freeze();
-    const hash = runToEnd(hashState(items));
+    const hash = runToEnd(hashState(items, HASHED_PREFIXES));
     items.close();
     return hash;
   }
@@ -125,18 +127,20 @@ it.each(Array.from({ length: MORE }, (_, i) => i + 1))(
       }
       if (entry > 1 && prng.chance(0.3)) restarted.checkpoint({ restarts: prng.chance(0.7) });
       for (const replica of [steady, restarted]) replica.apply(transactionOf(...steps));
-      restarted.state.keys.validate();
+      restarted.state.stateMachine.keys.validate();
       const range = rangeOfPrefix(`${prng.below(30)}`);
       const count = [...model.keys()].filter((key) => isInRange(range, key)).length;
-      const query = restarted.state.keys.query(transactionOf({ type: 'get', range, returns: 'count' }));
+      const query = restarted.state.stateMachine.keys.query(
+        transactionOf({ type: 'get', range, returns: 'count' }),
+      );
       expect(runToEnd(query), `entry ${entry}`).toMatchObject({ results: [{ count }] });
     }
     restarted.checkpoint({ restarts: true });
-    const { keys, items } = restarted.state;
+    const { keys, items } = restarted.state.stateMachine;
     const stored = [...keys.scan(ALL)].map(({ key, value, encoding }) => [key, { value, encoding }]);
     expect(JSON.stringify(stored)).toBe(JSON.stringify([...model].sort(([a], [b]) => (a < b ? -1 : 1))));
     expect([keys.count, restarted.hash()]).toEqual([model.size, steady.hash()]);
-    expect([...items.scan('')].filter((item) => !isStateItem(item))).toEqual([]);
+    expect([...items.scan('')].filter((item) => !isStateItem(item, SERVED_ITEMS))).toEqual([]);
 
     restarted.apply({ type: 'compact', revision: 'all' });
     for (let from: number | null = 0; from !== null; )
@@ -183,7 +187,7 @@ it('a few keys with large values return their own values, however often the stor
         model.set(command.key, command.isJson ? { text } : text);
         replica.apply({ type: 'write', key: command.key, value: model.get(command.key) as Json });
       }
-      replica.state.keys.validate();
+      replica.state.stateMachine.keys.validate();
       for (const key of ['a', 'b', 'c'])
         expect(replica.state.readLocal(key).value).toEqual(model.get(key) ?? null);
     }
@@ -200,7 +204,7 @@ it('pages stay a third full while keys are deleted or their values shrink', () =
     replica.apply(
       prng.chance(0.6) ? { type: 'delete', key } : { type: 'write', key, value: 'x'.repeat(100) },
     );
-  replica.state.keys.validate();
+  replica.state.stateMachine.keys.validate();
   const lengths = Array.from(replica.state.items.scan<PageItem>('page/'), ([, [, page]]) => page.length);
   expect(Math.min(...lengths)).toBeGreaterThan(2600);
 });
@@ -210,7 +214,7 @@ it('a checkpoint is loaded in slices, while readers still see the earlier state'
   for (let i = 0; i < 8000; i += 1)
     replica.apply({ type: 'write', key: `key${i}`, value: 'x'.repeat(i % 2 === 0 ? 600 : 400) });
   const reader = replica.checkpoint({ restarts: false });
-  const receiver = new ReplicatedState(undefined, undefined, HISTORY_BYTES * 1000);
+  const receiver = createServerState(HISTORY_BYTES * 1000);
   let scannedCount = 0;
   const work = receiver.load({
     ...reader,
@@ -224,20 +228,20 @@ it('a checkpoint is loaded in slices, while readers still see the earlier state'
   const costs: number[] = [];
   for (const cost of work) {
     costs.push(cost);
-    expect([receiver.appliedIndex, receiver.keys.count, receiver.readLocal('key0').value]).toEqual([
-      0,
-      0,
-      null,
-    ]);
+    expect([
+      receiver.appliedIndex,
+      receiver.stateMachine.keys.count,
+      receiver.readLocal('key0').value,
+    ]).toEqual([0, 0, null]);
   }
   // Each item of the history, of the index and of the usage of blocks has a pause of its own.
   expect(costs.length).toBeGreaterThanOrEqual(scannedCount - 5);
   expect(Math.max(...costs)).toBeLessThan(SLICE_COST / 4);
-  expect([receiver.keys.count, receiver.keys.history.bytes]).toEqual([
+  expect([receiver.stateMachine.keys.count, receiver.stateMachine.keys.history.bytes]).toEqual([
     8000,
-    replica.state.keys.history.bytes,
+    replica.state.stateMachine.keys.history.bytes,
   ]);
-  receiver.keys.validate();
+  receiver.stateMachine.keys.validate();
 });
 
 it('overwritten values take at most about twice the space of the current ones', () => {
@@ -246,7 +250,7 @@ it('overwritten values take at most about twice the space of the current ones', 
   const write = (key: string) => replica.apply({ type: 'write', key, value: 'x'.repeat(2000) });
   // Each block gets a value that is never overwritten, so none becomes empty.
   for (let i = 0; i < 6000; i += 1) write(i % 20 === 0 ? `cold${i}` : `hot${prng.below(300)}`);
-  expect(replica.listStoredValues().length).toBeLessThan(2.1 * replica.state.keys.count);
+  expect(replica.listStoredValues().length).toBeLessThan(2.1 * replica.state.stateMachine.keys.count);
 });
 
 it('a purge gathers the last values of many blocks, each of which would take a page of the database', () => {
@@ -256,8 +260,8 @@ it('a purge gathers the last values of many blocks, each of which would take a p
     replica.apply({ type: 'compact', revision: 'all' });
     replica.apply({ type: 'purge', from: 0 });
     replica.checkpoint({ restarts: true });
-    replica.state.keys.validate();
-    expect(replica.state.keys.unpurgedBytes).toBe(0);
+    replica.state.stateMachine.keys.validate();
+    expect(replica.state.stateMachine.keys.unpurgedBytes).toBe(0);
     return [...replica.state.items.scan<Json[]>('values/')].filter(([, values]) => estimateSize(values) > 600)
       .length;
   };
@@ -285,7 +289,7 @@ it('a value that moves in each purge leaves its new place only in its first bloc
       replica.apply({ type: 'compact', revision: 'all' });
       replica.apply({ type: 'purge', from: 0 });
       if (round % 2 === 0) replica.checkpoint({ restarts: true });
-      replica.state.keys.validate();
+      replica.state.stateMachine.keys.validate();
       expect([...replica.state.items.scan('values/')].length).toBeLessThanOrEqual(i + 2);
     }
   }
@@ -301,7 +305,7 @@ it('a purge stops at the space that the leader allows, and says where to continu
   for (let i = 0; i < 30; i += 1) replica.apply(transactionOf(put(`${i % 3}/${i}`, content)));
   replica.apply(transactionOf({ type: 'delete', range: rangeOfPrefix('0/'), returnsPrevious: false }));
   replica.apply({ type: 'compact', revision: 'all' });
-  const deletionLimit = replica.state.keys.deletedBytes.unsavedBytes + 100_000;
+  const deletionLimit = replica.state.stateMachine.keys.deletedBytes.unsavedBytes + 100_000;
   expect(replica.apply({ type: 'purge', from: 0, deletionLimit })).toMatchObject({ next: 2 });
   expect(replica.listStoredValues()).toHaveLength(28);
   expect(replica.apply({ type: 'purge', from: 2 })).toMatchObject({ next: null });
@@ -314,7 +318,7 @@ it('pages that deletions have thinned out are merged, and count towards the next
   for (const key of keys) replica.apply({ type: 'write', key, value: 'x'.repeat(100) });
   replica.checkpoint({ restarts: true });
   replica.apply({ type: 'write', key: 'key11000', value: 1 });
-  expect(replica.state.keys.changedBytes).toBeGreaterThan(1000);
+  expect(replica.state.stateMachine.keys.changedBytes).toBeGreaterThan(1000);
   for (const [i, key] of keys.entries()) if (i % 30 !== 0) replica.apply({ type: 'delete', key });
   expect([...replica.state.items.scan('page/')].length).toBeLessThan(30);
 });
@@ -328,17 +332,18 @@ it('each page is in one group of the index when a group is removed or added', ()
   const key = name.slice('page-index/'.length).padEnd(4, '0');
   runToEnd(keys.apply({ type: 'delete', key }, 501));
   keys.flush();
-  keys.reload(runToEnd(keys.loadIndexes(items)));
+  runToEnd(keys.load(items))();
   expect([items.get(name), keys.count]).toEqual([undefined, 499]);
   runToEnd(keys.apply({ type: 'write', key, value: 1 }, 502));
   keys.flush();
-  keys.reload(runToEnd(keys.loadIndexes(items)));
+  runToEnd(keys.load(items))();
   expect([items.get(name), keys.count]).toEqual([expect.any(Array), 500]);
 });
 
 it('a follower refuses a page that is cut short, out of order, or has an impossible value', () => {
   const [a, b] = ['a', 'b'].map((key) => encodeRecord(key, [1, { n: 1 }, 1, 1])) as [string, string];
-  const isPage = (page: string, start = '') => isStateItem([`page/${start}`, [0, page] satisfies PageItem]);
+  const isPage = (page: string, start = '') =>
+    isStateItem([`page/${start}`, [0, page] satisfies PageItem], SERVED_ITEMS);
   expect(isPage(a + b)).toBe(true);
   const truncated = Array.from({ length: b.length - 1 }, (_, i) => a + b.slice(0, i + 1));
   const binary = encodeRecord('a', [1, '漢', 1, 1, null, 'binary']);

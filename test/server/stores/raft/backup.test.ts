@@ -4,6 +4,7 @@ import { ERROR, type RestoreOperation } from '../../../../machines/operations.ts
 import { backupPages } from '../../../../src/server/stores/raft/state/backup.ts';
 import type { BackupRecord } from '../../../../src/server/wire/backup.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
+import { servedStateOf } from '../../support/served-state.ts';
 
 const machine = createMachine({
   initial: 'a',
@@ -18,8 +19,8 @@ async function started(): Promise<RaftCluster> {
 
 /** The records of each node. */
 const contents = ({ hosts }: RaftCluster) =>
-  hosts.map(({ node }) => {
-    const { items, idempotency } = node?.raftReplica?.state ?? expect.fail('a node is down');
+  hosts.map((host) => {
+    const { items, idempotency } = servedStateOf(host);
     idempotency.flush();
     return [...backupPages(items.freeze())].flat().map((line) => JSON.parse(line) as BackupRecord);
   });

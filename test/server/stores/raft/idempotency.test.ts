@@ -13,6 +13,7 @@ import {
 } from '../../../../src/server/stores/raft/state/idempotency.ts';
 import { runToEnd } from '../../../../src/util/sliced.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
+import { servedStateOf } from '../../support/served-state.ts';
 
 const once = (clientId: string) => ({ clientId, number: 0, ackedBelow: 0 });
 
@@ -109,7 +110,7 @@ it('the leader advances the retention clock once a minute, and a restart does no
     on: { ADD: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
   });
   const cluster = new RaftCluster(() => counter);
-  const minute = () => cluster.leader.node?.raftReplica?.state.idempotency.minute;
+  const minute = () => servedStateOf(cluster.leader).idempotency.minute;
   await cluster.run();
   await cluster.send('a', 'ADD', once('k'));
   await cluster.send('b', 'ADD', once('k'));

@@ -1,20 +1,20 @@
 import { describe, expect, it, vi } from 'vitest';
 import { ERROR, type LeaseOperation, type RenewLeasesOperation } from '../../../../machines/operations.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
-import { planRecovery } from '../../../../src/replica/raft/disaster-recovery.ts';
-import type { RaftReplica } from '../../../../src/replica/raft/raft-replica.ts';
-import { ReplicatedState } from '../../../../src/replica/raft/replicated-state.ts';
 import { LeaseTimer, MAX_OPEN_EXPIRIES } from '../../../../src/server/stores/raft/lease-timer.ts';
+import { planRecovery } from '../../../../src/server/stores/raft/state/recovery-plan.ts';
+import type { ServedReplica } from '../../../../src/server/stores/raft/state/served-state.ts';
 import { runToEnd } from '../../../../src/util/sliced.ts';
 import { SOAK } from '../../../support/more.ts';
+import { createServerState } from '../../support/served-state.ts';
 
 /** What becomes of a proposal. One that times out may still be applied. */
 type Fate = 'succeeds' | 'is refused' | 'is lost' | 'loses its response';
 
 /** A leader with leases of five seconds, whose clock and timer the test moves. */
 function startLeader(count = 1, decideFate = (): Fate => 'succeeds') {
-  const state = new ReplicatedState();
-  const { leases } = state.keys;
+  const state = createServerState();
+  const { leases } = state.stateMachine.keys;
   const context = { leader: 'n1', term: 1, settings: { id: 'n1' } };
   const uncommitted: ((isStamped: boolean) => void)[] = [];
   const timers: (() => void)[] = [];
@@ -33,7 +33,7 @@ function startLeader(count = 1, decideFate = (): Fate => 'succeeds') {
     ...leases.createStamps(op, context.term),
   });
   const timer: LeaseTimer = new LeaseTimer(
-    { state, raft: { snapshot: { context } } } as RaftReplica,
+    { state, stateMachine: state.stateMachine, raft: { snapshot: { context } } } as ServedReplica,
     { nowMs: () => nowMs, timers: { set: (_name, _ms, fire) => timers.push(fire), clear() {} } },
     (op, done) => {
       const fate = decideFate();
@@ -42,7 +42,7 @@ function startLeader(count = 1, decideFate = (): Fate => 'succeeds') {
       if (fate === 'is refused') return fail(ERROR.temporarilyUnavailable);
       if (op.type === 'keep_alive') {
         uncommitted.push(() => {
-          const outcome = fate === 'is lost' ? null : state.keys.read(op, 0);
+          const outcome = fate === 'is lost' ? null : state.stateMachine.keys.read(op, 0);
           if (fate === 'succeeds' && outcome !== null) done({ outcome, index: 0 });
           else fail(ERROR.timeout);
         });
@@ -138,7 +138,7 @@ it('a lease that is kept alive adds one entry after an election, and ends a TTL 
   for (let i = 0; i < 100; i += 1) expect([pass(4000), renew()]).toEqual([1, 'memory']);
   expect(state.appliedIndex).toBe(appliedIndex);
   pass(1000);
-  expect(state.keys.leases.measure('1')).toEqual({ ttlMs: 5000, remainingMs: 4000 });
+  expect(state.stateMachine.keys.leases.measure('1')).toEqual({ ttlMs: 5000, remainingMs: 4000 });
   expect([pass(4000), pass(100)]).toEqual([1, 0]);
 });
 
@@ -163,11 +163,11 @@ it('a lease whose expiry is in the log is not renewed in memory', () => {
   const { state, pass } = startLeader();
   pass(5000);
   pass(100, { commits: false });
-  expect([state.keys.leases.keepAlive(['1']), pass(100), state.keys.leases.keepAlive(['1'])]).toEqual([
-    [null],
-    0,
-    [0],
-  ]);
+  expect([
+    state.stateMachine.keys.leases.keepAlive(['1']),
+    pass(100),
+    state.stateMachine.keys.leases.keepAlive(['1']),
+  ]).toEqual([[null], 0, [0]]);
 });
 
 it('a lease that is granted again under the same id has none of its earlier renewals', () => {
@@ -184,7 +184,7 @@ it('a lease expires although its grant took longer than its TTL to be applied', 
   const grant = { type: 'lease', action: 'grant', id: '2', ttlMs: 2000, nowMs: 0 } as const;
   pass(3000);
   apply(grant);
-  expect([state.keys.leases.count, pass(100)]).toEqual([2, 1]);
+  expect([state.stateMachine.keys.leases.count, pass(100)]).toEqual([2, 1]);
 });
 
 it('an inherited lease that is never renewed adds few entries', () => {
@@ -199,7 +199,7 @@ it('the leader lists leases in the order in which they expire, and stores nothin
   const { state, elect, pass, renew } = startLeader(3);
   pass(1000);
   renew('1');
-  expect(runToEnd(state.keys.leases.list(() => true)).names).toEqual(['2', '3', '1']);
+  expect(runToEnd(state.stateMachine.keys.leases.list(() => true)).names).toEqual(['2', '3', '1']);
   elect();
   renew('2');
   pass(5100);
@@ -241,7 +241,7 @@ it('an expiry for which a disk has no space delays no other, and is proposed aga
 
 it('a lease with too many keys is logged once, and counted again only after minutes', () => {
   const { state, notices, pass } = startLeader();
-  const scans = vi.spyOn(state.keys.leases, 'listKeys').mockImplementation(function* () {
+  const scans = vi.spyOn(state.stateMachine.keys.leases, 'listKeys').mockImplementation(function* () {
     yield 1;
     return { names: new Array(1_000_000), hasMore: true };
   });

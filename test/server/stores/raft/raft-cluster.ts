@@ -6,9 +6,11 @@ import type { StoreResponse } from '../../../../src/server/actors/actor-service.
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
 import { simulatedCore } from '../../../../src/server/testing/simulator/actor-run.ts';
+import { actorProtocol } from '../../../../src/server/wire/actor-messages.ts';
 import { SimulatedHost } from '../../../../src/testing/simulator/host.ts';
 import { Schedule } from '../../../../src/testing/simulator/schedule.ts';
 import { Prng } from '../../../../src/util/prng.ts';
+import { servedStateOf } from '../../support/served-state.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 
@@ -41,6 +43,7 @@ export class RaftCluster {
           settings,
           rywWaitMs: 100,
           syncMs: () => 2,
+          wireProtocol: actorProtocol(),
           createCore: (id, ids, disk, ports, options, streams) => {
             const create = simulatedCore(() => new ActorTypes([{ name: 't', machine: machineAt(name) }]));
             const set: typeof ports.timers.set = (timer, ms, fire) =>
@@ -103,7 +106,8 @@ export class RaftCluster {
 
   /** The view of an actor that each node has stored. */
   stored(id: string): unknown[] {
-    const rowOf = ({ node }: SimulatedHost) => node?.raftReplica?.state.actorTables.get(`t/${id}`)?.row;
+    const rowOf = (host: SimulatedHost) =>
+      host.node === null ? undefined : servedStateOf(host).actorTables.get(`t/${id}`)?.row;
     return this.hosts.map((host) => JSON.parse(rowOf(host)?.view ?? 'null'));
   }
 

@@ -21,6 +21,7 @@ import { TICK_MS as LEASE_TICK_MS } from '../../../../src/server/stores/raft/lea
 import type { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
 import { simulatedCore } from '../../../../src/server/testing/simulator/actor-run.ts';
 import { HttpError } from '../../../../src/server/util/http-error.ts';
+import { actorProtocol } from '../../../../src/server/wire/actor-messages.ts';
 import type { EventType, HistoryEvent } from '../../../../src/testing/histories/history.ts';
 import { checkTransactions } from '../../../../src/testing/histories/transactions/check.ts';
 import type { SimulatedHost } from '../../../../src/testing/simulator/host.ts';
@@ -69,15 +70,17 @@ export class KeyRun extends LogRun {
     const historyBytes = seed % 3 === 0 ? 4000 : 40_000;
     // With a tiny heap, entries wait for checkpoints that Raft has not planned.
     const heapBytes = seed % 5 < 2 ? 50_000 : undefined;
+    const limits = { historyBytes, heapBytes, sliceCost: 1 + (seed % 4) };
     super({ ...drawOptions(seed, 'lin-kv'), seconds, opsPerSecond: 0, keys: 1 }, () => {}, null, {
       workload: WORKLOADS.find(({ name }) => name === 'lin-kv') as Workload,
+      wireProtocol: actorProtocol(),
       createCore: (id, ids, disk, ports, options, streams) =>
         create(
           id,
           ids,
           disk,
           { ...ports, timers: this.#watchPauses(id, ports.timers) },
-          { ...options, historyBytes, heapBytes, sliceCost: 1 + (seed % 4) },
+          { ...options, ...limits },
           streams,
         ),
     });
@@ -317,7 +320,8 @@ export class KeyRun extends LogRun {
       do {
         isReady = true;
         watch?.resume();
-        if (watch?.isSynced) watched.through = Math.max(watched.through, node?.replica.state.revision ?? 0);
+        if (watch?.isSynced)
+          watched.through = Math.max(watched.through, node?.replica.stateMachine.revision ?? 0);
         await this.#sleep(400);
       } while (nodeOf(host) === node && this.#random.chance(0.8));
       watch?.cancel();

@@ -14,6 +14,7 @@ import { hashState } from '../../../../src/replica/raft/state-hash.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { NetworkNode } from '../../../../src/server/stores/raft/network-node.ts';
+import { HASHED_PREFIXES } from '../../../../src/server/stores/raft/state/served-state.ts';
 import { SimulatedExecutor } from '../../../../src/server/testing/simulator/executor.ts';
 import type { Message } from '../../../../src/server/transport/peer-transport.ts';
 import { NO_PEERS } from '../../../../src/server/transport/peer-transport.ts';
@@ -218,7 +219,9 @@ it.each(RUNS)(
       () => new Set(hosts.map(({ node }) => node.status().revision)).size === 1,
     );
     expect(
-      new Set(hosts.map(({ node }) => runToEnd(hashState(node.replica.state.items.freeze())))).size,
+      new Set(
+        hosts.map(({ node }) => runToEnd(hashState(node.replica.state.items.freeze(), HASHED_PREFIXES))),
+      ).size,
     ).toBe(1);
   },
 );

@@ -7,6 +7,8 @@ import {
   type KeyValue,
 } from '../../../../../machines/keys/values.ts';
 import {
+  BOUNDS_ITEM,
+  type BoundsItem,
   type KeyWrite,
   loadKey,
   valueIdOf,
@@ -29,7 +31,6 @@ const DROP_COST = 10;
 /** Each block is two items. Only the first, with revisions and keys, is read at startup. */
 const CHANGES_PREFIX = 'changes/';
 const REPLACED_PREFIX = 'replaced/';
-const BOUNDS_ITEM = 'revisions';
 type ChangesItem = readonly [
   bytes: number,
   revisions: readonly number[],
@@ -38,7 +39,6 @@ type ChangesItem = readonly [
   replacedValues: readonly number[],
 ];
 type ReplacedItem = readonly (KeyItem | null)[];
-type BoundsItem = readonly [revision: number, floor: number, compacted: number, lastBlock: number];
 
 /** A write or a deletion. Null stands for a key that does not exist. */
 export type KeyChange = {

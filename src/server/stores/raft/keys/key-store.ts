@@ -19,24 +19,16 @@ import type {
   ReadOperation,
   Stamps,
 } from '../../../../../machines/operations.ts';
-import {
-  encodeKey,
-  INLINE_BYTES,
-  type KeyWrite,
-  leaseOf,
-  STRING_KEY_PREFIX,
-  valueIdOf,
-  valueSizeOf,
-} from '../../../../replica/raft/registers/key-items.ts';
+import { encodeKey, type KeyWrite, leaseOf } from '../../../../replica/raft/registers/key-items.ts';
 import { KeyRegisters, nameOfKey } from '../../../../replica/raft/registers/key-registers.ts';
-import { KeyPages, LONG_PAGE, MAX_KEYS_PER_PAGE } from '../../../../replica/raft/registers/pages.ts';
-import { ValueBlocks } from '../../../../replica/raft/registers/value-blocks.ts';
+import { KeyTable, stringKeyOf } from '../../../../replica/raft/registers/key-table.ts';
+import { LONG_PAGE } from '../../../../replica/raft/registers/pages.ts';
 import type { ItemReader, StateItems } from '../../../../replica/raft/state-items.ts';
 import type { ActorStep } from '../../../../runtime/chart-actor.ts';
 import { costOf, runToEnd, type Sliced, Slicer } from '../../../../util/sliced.ts';
 import { bytesToText } from '../../../../wire/key-bytes.ts';
 import type { KeyItem } from '../../../../wire/key-page.ts';
-import { DeletedBytes } from './deleted-bytes.ts';
+import { DeletedBytes, estimateLargePage } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';
 import { CompactedError, KeyView } from './key-view.ts';
 import { moveKeyToLease, NO_TERM } from './lease-items.ts';
@@ -70,18 +62,12 @@ const SCATTERED_PUTS_REFUSAL = refuse(
   `the puts of the transaction change more than ${MAX_REWRITTEN_BYTES} bytes of stored keys; split it into parts of at most ${MAX_STEPS} puts`,
 );
 
-/** What memory holds of the keys of one state. */
-export type KeyIndexes = {
-  readonly history: KeyHistory;
-  readonly pages: KeyPages;
-  readonly values: ValueBlocks;
-};
-
 type KeyRead = ReadOperation | ReadLeaseOperation | KeepAliveOperation;
 type KeyMutation = Exclude<KeyOperation, KeyRead> & Stamps;
 
-/** The keys of the replicated state, with their history, leases and watches. Every write goes through a register. */
+/** Adds a history, leases, transactions and watches to a `KeyTable`. Every write goes through a register. */
 export class KeyStore {
+  readonly table: KeyTable;
   readonly leases: Leases;
   readonly deletedBytes: DeletedBytes;
   readonly #getHistory = () => this.#history;
@@ -95,10 +81,7 @@ export class KeyStore {
   readonly #items: StateItems;
   readonly #registers: KeyRegisters;
   readonly #historyBytes: number;
-  readonly #keysPerPage: number;
   #history: KeyHistory;
-  #pages: KeyPages;
-  #values: ValueBlocks;
   /** The revision of the operation in progress. */
   #writeRevision = 0;
   /** The keys that the operation in progress has written or deleted. They may be more than the history holds. */
@@ -107,16 +90,11 @@ export class KeyStore {
   readonly #deletedKeys: Bytes[] = [];
 
   /** @param historyBytes the size of the history; 0 for none */
-  constructor(
-    items: StateItems,
-    historyBytes: number,
-    steps?: Subject<ActorStep>,
-    keysPerPage = MAX_KEYS_PER_PAGE,
-  ) {
-    this.#keysPerPage = keysPerPage;
+  constructor(items: StateItems, historyBytes: number, steps?: Subject<ActorStep>, keysPerPage?: number) {
+    this.table = new KeyTable(items, keysPerPage);
     this.#items = items;
     this.#historyBytes = historyBytes;
-    ({ history: this.#history, pages: this.#pages, values: this.#values } = this.#createIndexes());
+    this.#history = this.#createHistory();
     this.#registers = new KeyRegisters(items, steps);
     this.leases = new Leases(items, steps);
     this.deletedBytes = new DeletedBytes(items);
@@ -133,22 +111,23 @@ export class KeyStore {
 
   /** The number of string keys. */
   get count(): number {
-    return this.#pages.keyCount;
+    return this.table.keyCount;
   }
 
   /** The size of the pages and blocks that the next checkpoint will write again. */
   get changedBytes(): number {
-    return this.#pages.changedBytes + this.#values.changedBytes;
+    return this.table.changedBytes;
   }
 
   /** About the space that a `purge` would free. */
   get unpurgedBytes(): number {
-    return this.#values.wastedBytes;
+    return this.table.values.wastedBytes;
   }
 
   /** Serves a read at this revision, which is the latest. */
   read(op: KeyRead, index: number): Outcome {
-    if (op.type === 'read') return this.#registers.perform(op, index, this.#find(nameOfKey(op.key))).outcome;
+    if (op.type === 'read')
+      return this.#registers.perform(op, index, this.table.find(nameOfKey(op.key))).outcome;
     if (op.type === 'keep_alive') return { type: 'keep_alive_ok', ttlsMs: this.leases.keepAlive(op.ids) };
     return this.leases.has(op.id)
       ? { type: 'read_lease_ok', ...this.leases.measure(op.id) }
@@ -167,7 +146,7 @@ export class KeyStore {
   *view<T>(work: (keys: KeyView) => Sliced<T>): Sliced<T | Refusal> {
     const items = this.#items.freeze();
     try {
-      return yield* work(new KeyView(items, this.#pages.freeze(items), this.#getHistory));
+      return yield* work(new KeyView(items, this.table.pages.freeze(items), this.#getHistory));
     } catch (error) {
       if (error instanceof CompactedError) return refuse('compacted', error.message);
       throw error;
@@ -208,67 +187,51 @@ export class KeyStore {
 
   /** Stores a key of a backup. */
   importKey(name: string, item: KeyItem): void {
-    const before = this.#find(name);
-    const replacedId = valueIdOf(before);
-    if (replacedId !== undefined) this.#values.release(replacedId, valueSizeOf(before));
-    if (name.startsWith(STRING_KEY_PREFIX)) this.#replaceItem(keyOf(name), before, item);
-    else this.#items.set(name, item);
-  }
-
-  /** Changes the revisions of a register, if it exists. The history does not record that. */
-  renumber(name: string, change: (item: KeyItem) => KeyItem): void {
-    const item = this.#find(name);
-    if (item === undefined) return;
-    if (name.startsWith(STRING_KEY_PREFIX)) this.#pages.set(keyOf(name), change(item));
-    else this.#items.set(name, change(item));
+    const before = this.table.find(name);
+    const key = stringKeyOf(name);
+    this.table.releaseValue(before);
+    if (key === null) this.table.put(name, item);
+    else this.#replaceItem(key, before, item);
   }
 
   /** Writes all buffered changes to the replicated state. Call it before a checkpoint. */
   flush(): void {
     this.flushedBytes = this.changedBytes;
-    this.#pages.flush();
-    this.#values.flush();
+    this.table.flush();
     this.#history.flush();
     this.deletedBytes.flush();
   }
 
-  /** Reads the indexes of a checkpoint for `reload`. Meanwhile, this store still serves its present state. */
-  *loadIndexes(source: ItemReader): Sliced<KeyIndexes> {
-    const indexes = this.#createIndexes();
-    for (const index of Object.values(indexes)) yield* index.load(source);
-    return indexes;
-  }
-
-  /** Continues after a checkpoint has replaced the items. The checkpoint contains the history, so watches continue. */
-  reload(indexes: KeyIndexes): void {
-    this.leases.stopAsLeader();
-    this.deletedBytes.reload();
-    ({ history: this.#history, pages: this.#pages, values: this.#values } = indexes);
-    this.watches.resynchronize();
-  }
-
   /**
-   * Checks the invariants of pages and blocks. It reads all of them, so only tests and the simulator call it.
-   * @throws InvariantViolation
+   * Reads the indexes of a checkpoint, and returns a function that switches to them (see `StateMachine.load`). The
+   * checkpoint contains the history, so watches continue.
    */
+  *load(checkpoint: ItemReader): Sliced<() => void> {
+    const history = this.#createHistory();
+    yield* history.load(checkpoint);
+    const switchTable = yield* this.table.load(checkpoint);
+    return () => {
+      this.leases.stopAsLeader();
+      this.deletedBytes.reload();
+      this.#history = history;
+      switchTable();
+      this.watches.resynchronize();
+    };
+  }
+
+  /** Checks the invariants of the stored keys, with the values that only the history refers to. */
   validate(): void {
-    this.#pages.validate();
-    const references = [...this.#history.listReplacedValues()];
-    for (const [, item] of this.#pages.liveView.walk({ from: '', to: null })) {
-      const id = valueIdOf(item);
-      if (id !== undefined) references.push([id, valueSizeOf(item)]);
-    }
-    this.#values.validate(references);
+    this.table.validate(this.#history.listReplacedValues());
   }
 
   /** Removes a page of an aborted restore. Its large values stay until `clearValues`. */
   removePage(name: string): void {
-    this.#pages.removePage(name);
+    this.table.pages.removePage(name);
   }
 
   /** Removes all large values, once an aborted restore has removed its pages. */
   clearValues(): Sliced {
-    return this.#values.clear();
+    return this.table.values.clear();
   }
 
   /**
@@ -335,7 +298,7 @@ export class KeyStore {
   }
 
   *#changesTooManyPages(writes: TransactionPlan['writes']): Sliced<boolean> {
-    const measurePage = this.#pages.createPageMeter();
+    const measurePage = this.table.pages.createPageMeter();
     let bytes = 0;
     for (const [key, state] of writes) {
       if (state === null) continue;
@@ -347,7 +310,7 @@ export class KeyStore {
   }
 
   #createDeletionBudget(stamps: Stamps): (key: Bytes) => boolean {
-    return this.deletedBytes.createBudget(stamps, this.#pages.createPageMeter());
+    return this.deletedBytes.createBudget(stamps, this.table.pages.createPageMeter());
   }
 
   /** The writes are visible once this returns, so the entry must not pause again. */
@@ -358,8 +321,9 @@ export class KeyStore {
       yield* this.#history.isolate(
         this.#writeRevision,
         writes,
-        this.#items.isolate(this.#pages.isolate(work)),
+        this.#items.isolate(this.table.pages.isolate(work)),
       );
+    this.#items.markPublished();
   }
 
   *#writeAll(writes: TransactionPlan['writes']): Sliced {
@@ -384,41 +348,34 @@ export class KeyStore {
   }
 
   *#purge(op: PurgeOperation & Stamps): Sliced<Outcome> {
-    const next = yield* this.#values.purge(op.from, (bytes) => this.deletedBytes.addIfFits(bytes, op));
+    const next = yield* this.table.values.purge(op.from, (bytes) => this.deletedBytes.addIfFits(bytes, op));
     return { type: 'purge_ok', next };
   }
 
-  #createIndexes(): KeyIndexes {
-    const history = new KeyHistory(this.#items, this.#historyBytes, {
+  #createHistory(): KeyHistory {
+    return new KeyHistory(this.#items, this.#historyBytes, {
       findKey: (key) => this.#findKey(key),
-      releaseValue: (id, bytes) => this.#values.release(id, bytes),
+      releaseValue: (id, bytes) => this.table.values.release(id, bytes),
     });
-    return {
-      history,
-      pages: new KeyPages(this.#items, this.#keysPerPage),
-      values: new ValueBlocks(this.#items),
-    };
   }
 
   #findKey(key: Bytes): KeyItem | undefined {
-    return this.#pages.liveView.find(key);
-  }
-
-  #find(name: string): KeyItem | undefined {
-    return name.startsWith(STRING_KEY_PREFIX) ? this.#findKey(keyOf(name)) : this.#items.get<KeyItem>(name);
+    return this.table.pages.liveView.find(key);
   }
 
   /** Sends a client's operation to its register, and stores the new state. */
   #perform(op: Operation): Outcome {
     const name = nameOfKey(op.key);
-    const before = this.#find(name);
+    const before = this.table.find(name);
     const { outcome, state } = this.#registers.perform(op, this.#writeRevision, before);
     if (outcome.type === 'error' || (before === undefined && state === null)) return outcome;
     const after = state === null ? undefined : encodeKey(state);
-    if (name.startsWith(STRING_KEY_PREFIX)) this.#store(keyOf(name), before, after);
-    else if (before === undefined) this.#items.add(name, after!, { isCached: true });
-    else this.#items.set(name, after);
+    const key = stringKeyOf(name);
+    if (key !== null) this.#store(key, before, after);
+    else if (after === undefined) this.#items.set(name, undefined);
+    else this.table.put(name, after, before === undefined);
     this.#removeDeletedKeys();
+    this.#items.markPublished();
     return outcome;
   }
 
@@ -438,7 +395,8 @@ export class KeyStore {
 
   #removeDeletedKeys(): void {
     if (this.#deletedKeys.length === 0) return;
-    this.deletedBytes.addBytes(this.#pages.delete(this.#deletedKeys.splice(0)));
+    for (const pageLength of this.table.pages.delete(this.#deletedKeys.splice(0)))
+      this.deletedBytes.addBytes(estimateLargePage(pageLength));
   }
 
   /** Writes or deletes a string key, and records the change. Call `#removeDeletedKeys` after deletions. */
@@ -459,21 +417,13 @@ export class KeyStore {
 
   #replaceItem(key: Bytes, before: KeyItem | undefined, after: KeyItem | undefined): void {
     if (after === undefined) this.#deletedKeys.push(key);
-    else this.#pages.set(key, this.#storeLargeValue(after));
+    else this.table.putStringKey(key, after);
     moveKeyToLease(this.#items, key, leaseOf(before), leaseOf(after));
-  }
-
-  /** Moves a large value to a block. */
-  #storeLargeValue(item: KeyItem): KeyItem {
-    const bytes = valueSizeOf(item);
-    if (bytes <= INLINE_BYTES) return item;
-    const [written, value, created, version, lease = null, encoding = null] = item;
-    return [written, null, created, version, lease, encoding, this.#values.add(value, bytes), bytes];
   }
 
   /** Returns a view that is valid until the next write. */
   #createLiveView(): KeyView {
-    return new KeyView(this.#items, this.#pages.liveView, this.#getHistory);
+    return new KeyView(this.#items, this.table.pages.liveView, this.#getHistory);
   }
 }
 
@@ -483,11 +433,6 @@ function findEndOfRun(writes: readonly KeyWrite[], first: number): number {
   let end = first + 1;
   while (end < limit && writes[first]?.[1] === null && writes[end]?.[1] === null) end += 1;
   return end;
-}
-
-/** Returns the key in a register's name. `join` copies it, because V8 compares a slice of a string much more slowly. */
-function keyOf(name: string): Bytes {
-  return [name.charAt(STRING_KEY_PREFIX.length), name.slice(STRING_KEY_PREFIX.length + 1)].join('');
 }
 
 /** A register keeps the same value that it is given, so no value needs a deep comparison. */

@@ -39,8 +39,8 @@ import { isObject } from '../../../../util/containers.ts';
 import { counted } from '../../../../util/format.ts';
 import { costOf, type Sliced } from '../../../../util/sliced.ts';
 import { merged, sortedMap } from '../../../../util/sorted-map.ts';
-import { contentToBytes, toPrintable } from '../../../../wire/key-bytes.ts';
 import type { KeyItem } from '../../../../wire/key-page.ts';
+import { contentToBytes, toPrintable } from '../../../wire/content.ts';
 import type { KeyView } from './key-view.ts';
 
 /** The maximum length of a transaction's result. The result of a logged one must fit into a message between nodes. */

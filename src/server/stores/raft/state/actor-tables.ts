@@ -11,7 +11,6 @@ import {
   encodeStep,
 } from '../../../../../machines/durable/encoding.ts';
 import type { Json, JsonText } from '../../../../../machines/json.ts';
-import { fromSortable, toSortable } from '../../../../replica/raft/registers/key-registers.ts';
 import {
   type FrozenItems,
   type ItemReader,
@@ -22,6 +21,7 @@ import type { ScannedItem } from '../../../../runtime/ports.ts';
 import { hash } from '../../../../util/hash.ts';
 import { SLICE_COST, type Sliced } from '../../../../util/sliced.ts';
 import { sortedMap } from '../../../../util/sorted-map.ts';
+import { fromSortable, toSortable } from '../../../util/sortable.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { measureDelta } from '../../../wire/delta.ts';
 import { diffEntries, type FieldCondition, fieldPrefix } from '../../../wire/index-entries.ts';

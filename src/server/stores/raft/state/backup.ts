@@ -9,6 +9,11 @@ import {
 import { keyOfName, nameOfKey } from '../../../../replica/raft/registers/key-registers.ts';
 import { PAGE_PREFIX, type PageItem } from '../../../../replica/raft/registers/pages.ts';
 import {
+  type RestoreStatus,
+  readRestoreStatus,
+  storeRestoreStatus,
+} from '../../../../replica/raft/restore-status.ts';
+import {
   type FrozenItems,
   hasItem,
   type StateItems,
@@ -16,9 +21,9 @@ import {
   walkItems,
 } from '../../../../replica/raft/state-items.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
-import { fromPrintable, toPrintable } from '../../../../wire/key-bytes.ts';
 import { type KeyItem, PageReader } from '../../../../wire/key-page.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
+import { fromPrintable, toPrintable } from '../../../wire/content.ts';
 import type { KeyStore } from '../keys/key-store.ts';
 import { LEASE_INDEXES, LEASE_PREFIX, type LeaseItem, loadLease } from '../keys/lease-items.ts';
 import { ACTOR_PREFIXES, ACTORS_PREFIX, type ActorTables, toBackupRecords } from './actor-tables.ts';
@@ -116,35 +121,6 @@ function toKeyRecord(name: string, item: KeyItem, items: FrozenItems): BackupRec
   };
 }
 
-/** The progress of the most recent restore from a backup. It is stored in the replicated state. */
-export type RestoreStatus = {
-  /**
-   * Added to a log index to get the revision that clients see. A restore raises the offset so that new revisions are
-   * higher than all revisions in the backup.
-   */
-  readonly offset: number;
-  readonly id: string;
-  readonly phase: 'loading' | 'aborting' | 'over';
-  /** The number of backup parts loaded so far; -1 if the restore was aborted. */
-  readonly parts: number;
-  /** The revision at which the restore began. */
-  readonly began: number;
-  /** The revision at which the last restore or recovery ended. Lower revisions come from an earlier cluster. */
-  readonly floor: number;
-  /** While aborting: the name of the last item that was cleaned up. The next `abort` operation resumes after it. */
-  readonly after: string | null;
-};
-
-const RESTORE_STATUS_ITEM = 'restore';
-const INITIAL_RESTORE_STATUS: RestoreStatus = {
-  offset: 0,
-  id: '',
-  phase: 'over',
-  parts: -1,
-  began: 0,
-  floor: 0,
-  after: null,
-};
 const RESTORE_OK = { type: 'restore_ok' } as const;
 
 /** The error returned to ordinary requests while a backup is being restored. */
@@ -153,41 +129,6 @@ export const RESTORING_ERROR = {
   code: ERROR.temporarilyUnavailable,
   text: 'the cluster is restoring a backup',
 } as const;
-
-export function readRestoreStatus(items: StateItems): RestoreStatus {
-  return items.get<readonly [number, RestoreStatus]>(RESTORE_STATUS_ITEM)?.[1] ?? INITIAL_RESTORE_STATUS;
-}
-
-const INDEX_GAP = 2 ** 32;
-/** The start of 2026. */
-const EPOCH_MS = 1_767_225_600_000;
-const TICKS_PER_MS = 100;
-/** Lua clients round numbers of more than 14 digits. This allows for 10^13 writes, and is reached in 2054. */
-const MAX_TICKS = 9e13;
-
-/**
- * Chooses the index at which a cluster continues after a restore or a recovery. Its data ends at `lastUsedIndex`, but
- * earlier clusters may have continued from there, or from the same backup, and have left no record of it.
- *
- * Normally the result is the time since 2026 in ticks of 10 µs: over its life, a cluster uses fewer than one index per
- * tick, so no earlier one has reached this number. If the time is not between `lastUsedIndex` and `MAX_TICKS`, the
- * result is at least `lastUsedIndex + INDEX_GAP`. The SQL function `join_cluster` of the PostgreSQL store applies the
- * same rule.
- */
-export function chooseUnusedIndex(lastUsedIndex: number, wallMs: number): number {
-  const ticks = Math.floor(wallMs - EPOCH_MS) * TICKS_PER_MS;
-  if (ticks > lastUsedIndex && ticks < MAX_TICKS) return ticks;
-  // The remainder is negative before 2026.
-  return lastUsedIndex + 2 * INDEX_GAP + (ticks % INDEX_GAP);
-}
-
-/** Raises the current revision to an unused one, as the end of a restore does. Returns the new revision. */
-export function skipRevisions(items: StateItems, revision: number, wallMs: number): number {
-  const status = readRestoreStatus(items);
-  const floor = chooseUnusedIndex(revision, wallMs);
-  items.set(RESTORE_STATUS_ITEM, [revision, { ...status, floor, offset: status.offset + floor - revision }]);
-  return floor;
-}
 
 export type RestorableState = {
   readonly items: StateItems;
@@ -234,7 +175,7 @@ export function* applyRestore(
     const floor = Math.max(op.floor, revision);
     status = { ...status, phase: 'over', floor, offset: floor - logIndex };
   }
-  items.set(RESTORE_STATUS_ITEM, [revision, status]);
+  storeRestoreStatus(items, revision, status);
   return RESTORE_OK;
 }
 

@@ -5,7 +5,6 @@ import type {
   OutboxMessage,
 } from '../../../../../machines/durable/changes.ts';
 import type { Json } from '../../../../../machines/json.ts';
-import { toSortable } from '../../../../replica/raft/registers/key-registers.ts';
 import {
   hasItem,
   type ItemReader,
@@ -14,6 +13,7 @@ import {
   walkItems,
 } from '../../../../replica/raft/state-items.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
+import { toSortable } from '../../../util/sortable.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { keyOfMessage } from '../../../wire/idempotency.ts';
 import { timeField } from '../../../wire/stored-actors.ts';

@@ -68,7 +68,7 @@ class Store {
         }
       },
     });
-    this.keys.reload(runToEnd(this.keys.loadIndexes(this.items)));
+    runToEnd(this.keys.load(this.items))();
     namesRead.length = 0;
   }
 

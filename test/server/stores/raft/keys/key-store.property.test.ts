@@ -3,17 +3,18 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { type Step, transactionOf } from '../../../../../machines/keys/transactions.ts';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../../machines/keys/values.ts';
 import type { LoggedOperation } from '../../../../../machines/operations.ts';
-import { planRecovery } from '../../../../../src/replica/raft/disaster-recovery.ts';
 import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-items.ts';
 import { keyOfName, nameOfKey } from '../../../../../src/replica/raft/registers/key-registers.ts';
-import { ReplicatedState } from '../../../../../src/replica/raft/replicated-state.ts';
 import type { KeyChange } from '../../../../../src/server/stores/raft/keys/history.ts';
-import { isStateItem } from '../../../../../src/server/wire/state-items.ts';
+import { planRecovery } from '../../../../../src/server/stores/raft/state/recovery-plan.ts';
+import { isKeyOperation } from '../../../../../src/server/wire/key-operations.ts';
+import { SERVED_ITEMS } from '../../../../../src/server/wire/state-items.ts';
 import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
 import { runToEnd } from '../../../../../src/util/sliced.ts';
 import { bytesToText, textToBytes } from '../../../../../src/wire/key-bytes.ts';
-import { isKeyOperation } from '../../../../../src/wire/key-shapes.ts';
+import { isStateItem } from '../../../../../src/wire/state-items.ts';
 import { MORE } from '../../../../support/more.ts';
+import { createServerState, type ServerState } from '../../../support/served-state.ts';
 
 const ALL = rangeOfPrefix('');
 const LIMIT_BYTES = 8000;
@@ -22,7 +23,7 @@ function put(key: string, value: number | string, lease: string | null = null): 
   return { type: 'put', key, content: { value, encoding: null }, lease, returnsPrevious: false };
 }
 
-function apply(state: ReplicatedState, op: LoggedOperation) {
+function apply(state: ServerState, op: LoggedOperation) {
   const number = state.appliedIndex + 1;
   const origin = { node: 'n1', incarnation: 1, floor: number };
   return state.apply(number, [{ term: 1, op, origin, number, bytes: 0 }])[0]?.outcome;
@@ -70,21 +71,21 @@ function replay(before: readonly KeyValue[], changes: Iterable<KeyChange>): KeyV
 it('the key history keeps all recent changes within its size limit, and is unchanged by restarts', () => {
   const script = fc.array(fc.tuple(operation, fc.boolean()), { maxLength: 50, size: 'max' });
   const property = fc.property(script, (entries) => {
-    const create = () => new ReplicatedState(undefined, undefined, LIMIT_BYTES);
+    const create = () => createServerState(LIMIT_BYTES);
     const [steady, disk] = [create(), new VolatileDisk()];
     let restarted = create();
     const states: KeyValue[][] = [[]];
     const watched: KeyChange[] = [];
     const send = (changes: readonly KeyChange[]) => watched.push(...changes);
-    steady.keys.watches
+    steady.stateMachine.keys.watches
       .open(ALL, 0, { needsPrevious: true, isReady: () => true, send, onCompacted: expect.unreachable })
       .resume();
     for (const [op, restarts] of entries) {
       expect(isKeyOperation(op)).toBe(true);
       const outcome = apply(steady, op);
       expect(apply(restarted, op)).toEqual(outcome);
-      restarted.keys.validate();
-      states.push([...steady.keys.scan(ALL)]);
+      restarted.stateMachine.keys.validate();
+      states.push([...steady.stateMachine.keys.scan(ALL)]);
       if (outcome?.type === 'error') expect(states.at(-1)).toEqual(states.at(-2));
       if (!restarts) continue;
       const { appliedIndex: index, membership } = restarted;
@@ -92,13 +93,13 @@ it('the key history keeps all recent changes within its size limit, and is uncha
       restarted = create();
       restarted.restore(disk.openSnapshot()!);
     }
-    const { keys, items } = restarted;
+    const { keys, items } = restarted.stateMachine;
     const last = states.at(-1) ?? [];
     expect(replay([], watched)).toEqual(last);
-    expect(keys.history.floor).toBe(steady.keys.history.floor);
+    expect(keys.history.floor).toBe(steady.stateMachine.keys.history.floor);
     expect(keys.history.bytes).toBeLessThanOrEqual(LIMIT_BYTES);
     expect([...items.scan('replaced/')].length).toBeLessThanOrEqual(8);
-    expect([...items.scan('')].filter((item) => !isStateItem(item))).toEqual([]);
+    expect([...items.scan('')].filter((item) => !isStateItem(item, SERVED_ITEMS))).toEqual([]);
     for (const [revision, state] of [...states.entries()].slice(keys.history.floor)) {
       if (revision >= keys.history.oldestReadable) expect([...keys.scan(ALL, revision)]).toEqual(state);
       const changes = Array.from(keys.history.changesBetween(revision, keys.revision), (link) =>
@@ -123,26 +124,26 @@ it('the key history keeps all recent changes within its size limit, and is uncha
 });
 
 it('a deletion that overflows the key history leaks no stored values', () => {
-  const state = new ReplicatedState(undefined, undefined, LIMIT_BYTES);
+  const state = createServerState(LIMIT_BYTES);
   const value = 'x'.repeat(2 * INLINE_BYTES);
   apply(state, transactionOf(...Array.from({ length: 30 }, (_, i) => put(`k${i}`, value))));
   apply(state, transactionOf({ type: 'delete', range: ALL, returnsPrevious: false }));
-  expect([state.keys.revision, state.keys.history.floor]).toEqual([2, 2]);
+  expect([state.stateMachine.keys.revision, state.stateMachine.keys.history.floor]).toEqual([2, 2]);
   apply(state, { type: 'compact', revision: 'all' });
   expect(['page/', 'values/'].flatMap((prefix) => [...state.items.scan(prefix)])).toEqual([]);
 });
 
 it('a transaction whose result would not fit into a message changes nothing', () => {
-  const state = new ReplicatedState();
+  const state = createServerState();
   const reads = Array<Step>(5).fill({ type: 'get', range: ALL, returns: 'values' });
   expect(apply(state, transactionOf(put('a', 'x'.repeat(1e6)), ...reads))).toMatchObject({
     reason: 'tooLarge',
   });
-  expect([...state.keys.scan(ALL)]).toEqual([]);
+  expect([...state.stateMachine.keys.scan(ALL)]).toEqual([]);
 });
 
 it('a recovery renumbers the keys of a transaction, keeps their leases, and discards the history', () => {
-  const state = new ReplicatedState(undefined, undefined, LIMIT_BYTES);
+  const state = createServerState(LIMIT_BYTES);
   const entry = { term: 1, op: transactionOf(put('a', 1, '7')), origin: null, number: 0, bytes: 0 };
   apply(state, { type: 'lease', action: 'grant', id: '7', ttlMs: 2000 });
   apply(state, entry.op);
@@ -150,27 +151,29 @@ it('a recovery renumbers the keys of a transaction, keeps their leases, and disc
     3,
     planRecovery([entry], 1000).map((op) => ({ ...entry, op })),
   );
-  expect([...state.keys.scan(ALL)]).toMatchObject([{ written: state.revision, version: 1, lease: '7' }]);
-  expect(state.keys.history.floor).toBe(state.revision - 1);
+  expect([...state.stateMachine.keys.scan(ALL)]).toMatchObject([
+    { written: state.stateMachine.revision, version: 1, lease: '7' },
+  ]);
+  expect(state.stateMachine.keys.history.floor).toBe(state.stateMachine.revision - 1);
 });
 
 it("the estimated size of a result includes reads, previous values and the transaction's own writes", () => {
-  const state = new ReplicatedState();
+  const state = createServerState();
   const value = 'x'.repeat(1e5);
   apply(state, transactionOf(put('a', value), put('b', value)));
   const read = { type: 'get', range: ALL, returns: 'values' } as const;
   const countValues = (...steps: Step[]) =>
-    Math.round(state.keys.estimateResult(transactionOf(...steps)) / 1e5);
+    Math.round(state.stateMachine.keys.estimateResult(transactionOf(...steps)) / 1e5);
   expect(countValues(put('c', value), read, read)).toBe(6);
   expect(countValues({ ...read, limit: 1 }, { ...read, returns: 'count' })).toBe(1);
   expect(countValues({ type: 'delete', range: ALL, returnsPrevious: true })).toBe(2);
   expect(countValues(put('a', 1), { type: 'delete', range: ALL, returnsPrevious: false })).toBe(0);
   const writeOrRead = { ...transactionOf(put('c', value)), failure: [read] };
-  expect(Math.round(state.keys.estimateResult(writeOrRead) / 1e5)).toBe(2);
+  expect(Math.round(state.stateMachine.keys.estimateResult(writeOrRead) / 1e5)).toBe(2);
 });
 
 it('a transaction may scan a range of any size, but not repeatedly', () => {
-  const state = new ReplicatedState();
+  const state = createServerState();
   const value = 'x'.repeat(1e6);
   for (let i = 0; i < 300; i += 1) apply(state, { type: 'write', key: `k${i}`, value, encoding: 'binary' });
   const sort = { field: 'value', isDescending: false } as const;
@@ -187,7 +190,7 @@ it('a transaction may scan a range of any size, but not repeatedly', () => {
     { ...transactionOf(write), compare: [differs, differs] },
   ])
     expect(apply(state, op)).toMatchObject({ reason: 'tooLarge' });
-  expect(state.keys.revision).toBe(300);
+  expect(state.stateMachine.keys.revision).toBe(300);
   expect(apply(state, transactionOf(least, write))?.type).toBe('txn_ok');
 });
 

@@ -9,9 +9,10 @@ import { ActorTables } from '../../../../../src/server/stores/raft/state/actor-t
 import { backupPages } from '../../../../../src/server/stores/raft/state/backup.ts';
 import type { BackupRecord } from '../../../../../src/server/wire/backup.ts';
 import { diffRows } from '../../../../../src/server/wire/delta.ts';
-import { isStateItem } from '../../../../../src/server/wire/state-items.ts';
+import { SERVED_ITEMS } from '../../../../../src/server/wire/state-items.ts';
 import type { HistoryEntry } from '../../../../../src/server/wire/stored-actors.ts';
 import { runToEnd } from '../../../../../src/util/sliced.ts';
+import { isStateItem } from '../../../../../src/wire/state-items.ts';
 import { MORE, SOAK } from '../../../../support/more.ts';
 import { editText, textEdit } from '../../../../support/text-edits.ts';
 
@@ -95,7 +96,7 @@ class Node {
   /** Continues as a follower that has received the state as a snapshot. */
   snapshot(): void {
     const items = copy([...this.items.scan('')]);
-    expect(items.filter((item) => !isStateItem(item))).toEqual([]);
+    expect(items.filter((item) => !isStateItem(item, SERVED_ITEMS))).toEqual([]);
     this.#disk = new Map(items);
     this.#start();
   }

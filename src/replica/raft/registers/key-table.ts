@@ -1,0 +1,135 @@
+import type { Json } from '../../../../machines/json.ts';
+import type { Bytes } from '../../../../machines/keys/values.ts';
+import type { Sliced } from '../../../util/sliced.ts';
+import type { KeyItem } from '../../../wire/key-page.ts';
+import type { ItemReader, StateItems } from '../state-items.ts';
+import {
+  INLINE_BYTES,
+  JSON_KEY_PREFIX,
+  loadValue,
+  STRING_KEY_PREFIX,
+  valueIdOf,
+  valueSizeOf,
+} from './key-items.ts';
+import { KeyPages, MAX_KEYS_PER_PAGE, PAGE_PREFIX } from './pages.ts';
+import { BLOCK_PREFIX, ValueBlocks, type ValueId } from './value-blocks.ts';
+
+/** The prefixes of the items that hold keys and their values. */
+export const KEY_TABLE_PREFIXES = [PAGE_PREFIX, BLOCK_PREFIX, JSON_KEY_PREFIX];
+
+/**
+ * Stores the state of each register by its name (see `nameOfKey`). A string key is in a page, and its value in a block
+ * if that is large. Any other JSON key is an item of its own.
+ */
+export class KeyTable {
+  readonly #items: StateItems;
+  readonly #keysPerPage: number;
+  #pages: KeyPages;
+  #values: ValueBlocks;
+
+  constructor(items: StateItems, keysPerPage = MAX_KEYS_PER_PAGE) {
+    this.#items = items;
+    this.#keysPerPage = keysPerPage;
+    this.#pages = new KeyPages(items, keysPerPage);
+    this.#values = new ValueBlocks(items);
+  }
+
+  get pages(): KeyPages {
+    return this.#pages;
+  }
+
+  get values(): ValueBlocks {
+    return this.#values;
+  }
+
+  /** The number of string keys. */
+  get keyCount(): number {
+    return this.#pages.keyCount;
+  }
+
+  /** The size of the pages and blocks that the next checkpoint will write again. */
+  get changedBytes(): number {
+    return this.#pages.changedBytes + this.#values.changedBytes;
+  }
+
+  find(name: string): KeyItem | undefined {
+    const key = stringKeyOf(name);
+    return key === null ? this.#items.get<KeyItem>(name) : this.#pages.liveView.find(key);
+  }
+
+  /** Stores a register. A large value of the item that it replaces stays in its block until `releaseValue`. */
+  put(name: string, item: KeyItem, isNew = false): void {
+    const key = stringKeyOf(name);
+    if (key !== null) this.putStringKey(key, item);
+    else if (isNew) this.#items.add(name, item, { isCached: true });
+    else this.#items.set(name, item);
+  }
+
+  /** Like `put`, for the bytes of a string key. */
+  putStringKey(key: Bytes, item: KeyItem): void {
+    const needsBlock = valueIdOf(item) === undefined && valueSizeOf(item) > INLINE_BYTES;
+    this.#pages.set(key, needsBlock ? this.#moveValueToBlock(item) : item);
+  }
+
+  /** Frees the large value of a replaced item, if it has one. */
+  releaseValue(item: KeyItem | undefined): void {
+    const id = valueIdOf(item);
+    if (id !== undefined) this.#values.release(id, valueSizeOf(item));
+  }
+
+  /** Writes all buffered changes to the items. Call it before a checkpoint. */
+  flush(): void {
+    this.#pages.flush();
+    this.#values.flush();
+  }
+
+  /** Reads the indexes of a checkpoint, and returns a function that switches to them. See `StateMachine.load`. */
+  *load(checkpoint: ItemReader): Sliced<() => void> {
+    const pages = new KeyPages(this.#items, this.#keysPerPage);
+    const values = new ValueBlocks(this.#items);
+    yield* pages.load(checkpoint);
+    yield* values.load(checkpoint);
+    return () => {
+      this.#pages = pages;
+      this.#values = values;
+    };
+  }
+
+  /** Returns all registers by their names. It loads them into memory, so only tests and the simulator call it. */
+  listValues(): ReadonlyMap<string, readonly [written: number, value: Json]> {
+    const values = new Map<string, readonly [number, Json]>();
+    for (const [key, item] of this.#pages.liveView.walk({ from: '', to: null }))
+      if (item !== undefined) values.set(STRING_KEY_PREFIX + key, [item[0], loadValue(this.#items, item)]);
+    for (const [name, [written, value]] of this.#items.scan<KeyItem>(JSON_KEY_PREFIX))
+      values.set(name, [written, value]);
+    return values;
+  }
+
+  /**
+   * Checks the invariants of pages and blocks. It reads all of them, so only tests and the simulator call it.
+   * @param replacedValues the large values that no key has any more, and that are not released yet
+   * @throws InvariantViolation
+   */
+  validate(replacedValues: Iterable<readonly [id: ValueId, bytes: number]> = []): void {
+    this.#pages.validate();
+    const references = [...replacedValues];
+    for (const [, item] of this.#pages.liveView.walk({ from: '', to: null })) {
+      const id = valueIdOf(item);
+      if (id !== undefined) references.push([id, valueSizeOf(item)]);
+    }
+    this.#values.validate(references);
+  }
+
+  #moveValueToBlock(item: KeyItem): KeyItem {
+    const bytes = valueSizeOf(item);
+    const [written, value, created, version, lease = null, encoding = null] = item;
+    return [written, null, created, version, lease, encoding, this.#values.add(value, bytes), bytes];
+  }
+}
+
+/** Returns the bytes of the key in a register's name; null unless that is a string key. */
+export function stringKeyOf(name: string): Bytes | null {
+  if (!name.startsWith(STRING_KEY_PREFIX)) return null;
+  // `join` copies the key, because V8 compares a slice of a string much more slowly.
+  return [name.charAt(STRING_KEY_PREFIX.length), name.slice(STRING_KEY_PREFIX.length + 1)].join('');
+}

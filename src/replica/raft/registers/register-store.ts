@@ -1,0 +1,120 @@
+import type { Subject } from 'rxjs';
+import { invariant } from '../../../../machines/assert.ts';
+import type { CasOperation, Outcome, WriteOperation } from '../../../../machines/operations.ts';
+import type { ActorStep } from '../../../runtime/chart-actor.ts';
+import { StorageError } from '../../../storage/storage-error.ts';
+import type { Sliced } from '../../../util/sliced.ts';
+import { isPlainWrite } from '../../../wire/key-shapes.ts';
+import { REGISTER_ITEMS } from '../../../wire/state-items.ts';
+import { applyRecovery } from '../disaster-recovery.ts';
+import { readRestoreStatus } from '../restore-status.ts';
+import { type ItemReader, StateItems, takeExisting, walkItems } from '../state-items.ts';
+import type { Command, CommandResult, Footprint, Query, StateMachine } from '../state-machine.ts';
+import { BOUNDS_ITEM, type BoundsItem, encodeKey, STRING_KEY_PREFIX } from './key-items.ts';
+import { KeyRegisters, nameOfKey } from './key-registers.ts';
+import { KEY_TABLE_PREFIXES, KeyTable } from './key-table.ts';
+
+/** A state machine whose keys are in a `KeyTable`. The simulator checks all of them in the same way. */
+export interface KeyValueStateMachine extends StateMachine {
+  readonly keyTable: KeyTable;
+  /** The prefixes of the items that are equal on all nodes after each entry. See `hashState`. */
+  readonly hashedPrefixes: readonly string[];
+  /** Checks the invariants of the stored keys. @throws InvariantViolation */
+  validate(): void;
+}
+
+/**
+ * The state machine of `lin-kv` and `ryw-kv`: one linearizable register for each key. A register is kept as plain data,
+ * and its statechart runs only for the duration of an operation.
+ */
+export class RegisterStore implements KeyValueStateMachine {
+  readonly items = new StateItems();
+  readonly keyTable = new KeyTable(this.items);
+  readonly footprint: Footprint = this.keyTable;
+  readonly hashedPrefixes = KEY_TABLE_PREFIXES;
+  readonly isRestoring = false;
+  revision = 0;
+  readonly #registers: KeyRegisters;
+  /** The distance of revisions from log indexes. It is 0 until a disaster recovery. */
+  #revisionOffset = 0;
+  /** Tells a server that opens this data that no earlier change was recorded. Null if it is in `items` already. */
+  #unflushedBounds: BoundsItem | null = null;
+
+  /** @param steps receives every statechart transition, for tracing */
+  constructor(steps?: Subject<ActorStep>) {
+    this.#registers = new KeyRegisters(this.items, steps);
+  }
+
+  // biome-ignore lint/correctness/useYield: a command changes one key, so it needs no pause.
+  *apply(command: Command | null, index: number): Sliced<CommandResult | null> {
+    this.revision = index + this.#revisionOffset;
+    if (command === null) return null;
+    if (isPlainWrite(command)) return { index: this.revision, outcome: this.#write(command) };
+    if (command.type !== 'recovery' || command.action === 'renumberActor')
+      throw this.#refuseServerData(`log entry ${index}`);
+    applyRecovery(this.items, this.keyTable, command, this.revision);
+    this.#revisionOffset = readRestoreStatus(this.items).offset;
+    this.revision = index + this.#revisionOffset;
+    this.#unflushedBounds = [this.revision, this.revision - 1, -1, 0];
+    return null;
+  }
+
+  read(query: Query): Outcome {
+    invariant(query.type === 'read', 'a node accepts only operations of its workload', () => query.type);
+    return this.#registers.perform(query, this.revision, this.keyTable.find(nameOfKey(query.key))).outcome;
+  }
+
+  flush(): void {
+    this.keyTable.flush();
+    if (this.#unflushedBounds !== null) this.items.set(BOUNDS_ITEM, this.#unflushedBounds);
+    this.#unflushedBounds = null;
+  }
+
+  *load(checkpoint: ItemReader, index: number): Sliced<() => void> {
+    const switchKeyTable = yield* this.keyTable.load(checkpoint);
+    const { offset, phase } = readRestoreStatus(checkpoint);
+    const foreignItem = yield* findForeignItem(checkpoint);
+    if (foreignItem !== null || phase !== 'over') throw this.#refuseServerData('the checkpoint');
+    return () => {
+      switchKeyTable();
+      this.#revisionOffset = offset;
+      this.revision = index + offset;
+      this.#unflushedBounds = null;
+    };
+  }
+
+  validate(): void {
+    this.keyTable.validate();
+  }
+
+  /** Sends an operation to its register, and stores the new state. */
+  #write(op: WriteOperation | CasOperation): Outcome {
+    const name = nameOfKey(op.key);
+    const before = this.keyTable.find(name);
+    const { outcome, state } = this.#registers.perform(op, this.revision, before);
+    if (outcome.type === 'error' || state === null) return outcome;
+    this.keyTable.put(name, encodeKey(state), before === undefined);
+    this.keyTable.releaseValue(before);
+    if (name.startsWith(STRING_KEY_PREFIX)) this.#unflushedBounds = [this.revision, this.revision, -1, 0];
+    return outcome;
+  }
+
+  /** Stops the node. If it skipped what it does not know, its next checkpoint would lose that data for good. */
+  #refuseServerData(place: string): unknown {
+    const fault = `${place} has data that only "actorum serve" can apply`;
+    const advice = 'start "actorum serve" with this data directory, or give this node its own';
+    return this.items.reportCorruption(new StorageError('identity', fault, advice));
+  }
+}
+
+/** Returns the name of an item that no `RegisterStore` writes, or null. It reads a few items for each known prefix. */
+function* findForeignItem(checkpoint: ItemReader): Sliced<string | null> {
+  for (let from = ''; ; ) {
+    const [[name] = []] = yield* takeExisting(walkItems(checkpoint, '', from), 1);
+    if (name === undefined) return null;
+    const [prefix] = REGISTER_ITEMS.find(([known]) => name.startsWith(known)) ?? [];
+    if (prefix === undefined) return name;
+    // The first name after all those with this prefix.
+    from = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
+  }
+}

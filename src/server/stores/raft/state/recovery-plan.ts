@@ -1,0 +1,28 @@
+import { listSteps } from '../../../../../machines/keys/transactions.ts';
+import type { RecoveryOperation } from '../../../../../machines/operations.ts';
+import type { Entry } from '../../../../../machines/raft/events.ts';
+import { STRING_KEY_PREFIX } from '../../../../replica/raft/registers/key-items.ts';
+import { nameOfKey } from '../../../../replica/raft/registers/key-registers.ts';
+
+/**
+ * Returns the operations with which `admin recover` keeps a new cluster from repeating an index of the lost one.
+ *
+ * The lost nodes may have had a longer log, so the indexes jump. They may also have had other entries in place of the
+ * survivor's uncommitted ones, so the keys and actors that those have changed get new indexes.
+ * @param unconfirmedEntries the survivor's entries after its checkpoint. Some may not be committed
+ */
+export function planRecovery(unconfirmedEntries: readonly Entry[], wallMs: number): RecoveryOperation[] {
+  const keys = new Set<string>();
+  const actors = new Set<string>();
+  for (const { op } of unconfirmedEntries) {
+    if (op?.type === 'write' || op?.type === 'cas') keys.add(nameOfKey(op.key));
+    if (op?.type === 'txn')
+      for (const step of listSteps(op)) if (step.type === 'put') keys.add(STRING_KEY_PREFIX + step.key);
+    if (op?.type === 'commit') actors.add(op.name);
+  }
+  return [
+    { type: 'recovery', action: 'skip', wallMs: Math.floor(wallMs), unconfirmed: unconfirmedEntries.length },
+    ...Array.from(keys, (name) => ({ type: 'recovery', action: 'renumberKey', name }) as const),
+    ...Array.from(actors, (name) => ({ type: 'recovery', action: 'renumberActor', name }) as const),
+  ];
+}

@@ -1,0 +1,272 @@
+import type { Subject } from 'rxjs';
+import { invariant } from '../../../../../machines/assert.ts';
+import { outcomeOf } from '../../../../../machines/durable/changes.ts';
+import { type CommitOperation, decodeChange } from '../../../../../machines/durable/encoding.ts';
+import { listSteps } from '../../../../../machines/keys/transactions.ts';
+import {
+  ERROR,
+  type LoggedOperation,
+  type Outcome,
+  type ReadActorOperation,
+  type RecoveryOperation,
+  type RestoreOperation,
+  SCRUB,
+  SCRUB_OK,
+  type Stamps,
+} from '../../../../../machines/operations.ts';
+import type { QueuedRead } from '../../../../../machines/raft/events.ts';
+import type { Result } from '../../../../../machines/requests/events.ts';
+import { applyRecovery } from '../../../../replica/raft/disaster-recovery.ts';
+import type { RaftReplica } from '../../../../replica/raft/raft-replica.ts';
+import { KEY_TABLE_PREFIXES, type KeyTable } from '../../../../replica/raft/registers/key-table.ts';
+import type { KeyValueStateMachine } from '../../../../replica/raft/registers/register-store.ts';
+import { type RestoreStatus, readRestoreStatus } from '../../../../replica/raft/restore-status.ts';
+import { CACHE_CHARACTERS, type ItemReader, StateItems } from '../../../../replica/raft/state-items.ts';
+import type { Command, CommandResult, Footprint, Query } from '../../../../replica/raft/state-machine.ts';
+import type { ActorStep } from '../../../../runtime/chart-actor.ts';
+import type { Sliced } from '../../../../util/sliced.ts';
+import { hasActorData } from '../../../wire/idempotency.ts';
+import { HISTORY_BYTES } from '../keys/history.ts';
+import { KeyStore } from '../keys/key-store.ts';
+import { LEASE_INDEXES, LEASE_PREFIX } from '../keys/lease-items.ts';
+import { ACTOR_PREFIXES, ActorTables, type AppliedChange, isDeletedSince } from './actor-tables.ts';
+import { applyRestore, RESTORING_ERROR } from './backup.ts';
+import { IdempotencyRecords } from './idempotency.ts';
+
+/**
+ * The hash of the state covers keys, leases and actors, with their indexes. The other items are buffered until a
+ * checkpoint, or contain error messages, which may differ between versions.
+ */
+export const HASHED_PREFIXES = [...KEY_TABLE_PREFIXES, LEASE_PREFIX, ...LEASE_INDEXES, ...ACTOR_PREFIXES];
+
+/** The read cache's share of a small heap. Parsed values can take eight times the size that it counts. */
+const CACHE_HEAP_SHARE = 1 / 32;
+
+const NO_ACTORS_ERROR = {
+  type: 'error',
+  code: ERROR.notSupported,
+  text: 'the leader runs no durable actors',
+} as const;
+
+/** The callbacks through which `ServedState` talks to the runtime that executes durable actors. */
+export type ActorHooks = {
+  /** Called before the first entry of each term is applied. */
+  onTerm(term: number): void;
+  /** Called after a committed change to an actor has been applied. */
+  onCommit(change: AppliedChange, index: number, term: number): void;
+  /** Called when a restore from a backup begins, starts to abort, or ends. */
+  onRestore(): void;
+  /** Reads an actor. Returns null if the read is asynchronous; its result is then reported later. */
+  read(op: ReadActorOperation, result: Omit<Result, 'outcome'>): Outcome | null;
+};
+
+export type ServedStateOptions = {
+  /** The size limit of the key history, the same on all nodes. Default: `HISTORY_BYTES`. */
+  readonly historyBytes?: number;
+  /** The limit of the heap, which bounds the read cache and deletions. Default: none. */
+  readonly heapBytes?: number | undefined;
+  /** Returns the total of `DeletedBytes` that a majority has capacity for. Default, or undefined: no limit. */
+  readonly findDeletionLimit?: () => number | undefined;
+};
+
+export type ServedReplica = RaftReplica<ServedState>;
+
+/**
+ * The state machine of `actorum serve`. It has the same registers as a Maelstrom node, and adds their history, leases,
+ * transactions, idempotency records, durable actors and restores.
+ */
+export class ServedState implements KeyValueStateMachine {
+  readonly items: StateItems;
+  readonly keys: KeyStore;
+  readonly keyTable: KeyTable;
+  readonly footprint: Footprint;
+  readonly hashedPrefixes = HASHED_PREFIXES;
+  readonly actorTables: ActorTables;
+  idempotency: IdempotencyRecords;
+  /** The hooks into the durable-actor runtime; null if this node runs no durable actors. */
+  actorHooks: ActorHooks | null = null;
+  /** Called with the log index of a scrub entry, while `items` are as of that entry. */
+  onScrub: (index: number) => void = () => {};
+  readonly #findDeletionLimit: ServedStateOptions['findDeletionLimit'];
+  #appliedIndex = 0;
+  #term = 0;
+  #restoreStatus: RestoreStatus;
+
+  /** @param steps receives every statechart transition, for tracing */
+  constructor(options: ServedStateOptions = {}, steps?: Subject<ActorStep>) {
+    const { historyBytes = HISTORY_BYTES, heapBytes = Number.POSITIVE_INFINITY } = options;
+    this.items = new StateItems(Math.min(CACHE_CHARACTERS, Math.ceil(CACHE_HEAP_SHARE * heapBytes)));
+    this.#restoreStatus = readRestoreStatus(this.items);
+    this.actorTables = new ActorTables(this.items);
+    this.idempotency = new IdempotencyRecords(this.items);
+    this.keys = new KeyStore(this.items, historyBytes, steps);
+    this.keys.deletedBytes.heapBytes = heapBytes;
+    this.keyTable = this.keys.table;
+    this.footprint = this.keys.table;
+    this.#findDeletionLimit = options.findDeletionLimit;
+  }
+
+  get revision(): number {
+    return this.#appliedIndex + this.#restoreStatus.offset;
+  }
+
+  get restoreStatus(): RestoreStatus {
+    return this.#restoreStatus;
+  }
+
+  /** True while a backup is being restored. The state is then incomplete and must not be shown to clients. */
+  get isRestoring(): boolean {
+    return this.#restoreStatus.phase !== 'over';
+  }
+
+  *apply(command: Command | null, index: number, term: number): Sliced<CommandResult | null> {
+    if (term !== this.#term) {
+      this.#term = term;
+      this.actorHooks?.onTerm(term);
+    }
+    let result: CommandResult | null = null;
+    if (command?.type === 'commit') yield* this.#applyActorCommit(command, index, term);
+    else if (command?.type === 'recovery') yield* this.#applyRecovery(command, index);
+    else if (command?.type === 'restore') result = yield* this.#applyRestore(command, index);
+    else if (command !== null) result = yield* this.#applyRequest(command, index, term);
+    this.#appliedIndex = index;
+    return result;
+  }
+
+  read(query: Query, source?: QueuedRead): Outcome | null {
+    if (this.isRestoring) return RESTORING_ERROR;
+    if (query.type !== 'read_actor') return this.keys.read(query, this.revision);
+    if (this.actorHooks === null) return NO_ACTORS_ERROR;
+    invariant(source !== undefined, 'a session reads only keys');
+    const { origin, number, bytes } = source;
+    return this.actorHooks.read(query, { origin, number, index: this.revision, capacity: bytes });
+  }
+
+  flush(): void {
+    this.idempotency.flush();
+    this.keys.flush();
+  }
+
+  *load(checkpoint: ItemReader, index: number): Sliced<() => void> {
+    const switchKeys = yield* this.keys.load(checkpoint);
+    return () => {
+      this.#restoreStatus = readRestoreStatus(this.items);
+      this.idempotency = new IdempotencyRecords(this.items);
+      this.#appliedIndex = index;
+      switchKeys();
+    };
+  }
+
+  /** Adds the time of the lease clock to a command about leases, and the cluster's free space to one that can delete. */
+  stamp(command: Command, term: number): Command {
+    const isAboutLeases = command.type === 'lease' || command.type === 'renew_leases';
+    const deletionLimit = canDelete(command) ? this.#findDeletionLimit?.() : undefined;
+    if (!isAboutLeases && deletionLimit === undefined) return command;
+    const stamps: Stamps = {
+      ...(isAboutLeases && this.keys.leases.createStamps(command, term)),
+      ...(deletionLimit !== undefined && { deletionLimit }),
+    };
+    return { ...command, ...stamps };
+  }
+
+  fitsHeap(command: Command): boolean {
+    return this.keys.deletedBytes.fitsHeap(command as Stamps);
+  }
+
+  onCheckpoint(): void {
+    this.keys.deletedBytes.markSaved();
+  }
+
+  takeNotificationCost(): number {
+    return this.keys.watches.takeCost();
+  }
+
+  validate(): void {
+    this.keys.validate();
+  }
+
+  *#applyRequest(
+    op: Exclude<LoggedOperation, RestoreOperation>,
+    logIndex: number,
+    term: number,
+  ): Sliced<CommandResult> {
+    const index = logIndex + this.#restoreStatus.offset;
+    if (this.isRestoring) return { index, outcome: RESTORING_ERROR };
+    if (op.type === SCRUB) {
+      this.onScrub(logIndex);
+      return { index, outcome: { type: SCRUB_OK } };
+    }
+    if (op.type === 'expire_keys') {
+      yield* this.idempotency.expireRecords(op.minute, index);
+      return { index, outcome: { type: 'expire_keys_ok' } };
+    }
+    const work = this.keys.apply(op, index, term);
+    if (!('idempotencyKey' in op) || op.idempotencyKey === undefined) return { index, outcome: yield* work };
+    // Each attempt of a grant proposes another random id.
+    const hashedOp = op.type === 'lease' && op.action === 'grant' ? { ...op, id: null } : op;
+    // Do not change how the request is serialized here: idempotency records on disk store a hash of this string.
+    const request = JSON.stringify({
+      ...hashedOp,
+      nowMs: undefined,
+      deletionLimit: undefined,
+      idempotencyKey: null,
+    });
+    return yield* this.idempotency.apply(op.idempotencyKey, request, index, work);
+  }
+
+  *#applyRestore(op: RestoreOperation, logIndex: number): Sliced<CommandResult> {
+    if (op.action === 'load') yield op.records.length;
+    const { phase, floor } = this.#restoreStatus;
+    this.idempotency.flush();
+    const outcome = yield* applyRestore(this, op, logIndex);
+    this.#appliedIndex = logIndex;
+    this.#restoreStatus = readRestoreStatus(this.items);
+    if (this.#restoreStatus.floor !== floor || this.#restoreStatus.phase !== phase)
+      this.keys.restartHistory(this.revision);
+    if (this.#restoreStatus.phase !== phase) this.actorHooks?.onRestore();
+    return { index: this.revision, outcome };
+  }
+
+  *#applyRecovery(op: RecoveryOperation, logIndex: number): Sliced {
+    if (op.action === 'skip') yield* this.keys.leases.renewAll();
+    this.#appliedIndex = logIndex;
+    if (op.action === 'renumberActor') this.actorTables.renumber(op.name, this.revision);
+    else applyRecovery(this.items, this.keyTable, op, this.revision);
+    this.#restoreStatus = readRestoreStatus(this.items);
+    this.keys.restartHistory(this.revision);
+  }
+
+  /**
+   * Stores the result of an actor's step, which the leader has already computed. No user code runs here, so the outcome
+   * is the same whichever version of the application is deployed.
+   */
+  *#applyActorCommit(op: CommitOperation, logIndex: number, term: number): Sliced {
+    // The actor runtime stopped when the restore began, so no client has seen the result.
+    if (this.isRestoring) return;
+    const index = logIndex + this.#restoreStatus.offset;
+    const decodedChange = decodeChange(op);
+    if (decodedChange.row === null || decodedChange.discarded !== undefined)
+      this.keys.deletedBytes.addBytes(
+        this.actorTables.estimateDeletion(
+          decodedChange.name,
+          decodedChange.row === null ? 'remove' : 'discard',
+        ),
+      );
+    const change = yield* this.actorTables.apply(decodedChange, index);
+    this.#appliedIndex = logIndex;
+    const { name, request } = change;
+    if (request !== undefined) {
+      const { idempotencyKey, hash, retentionMs } = request;
+      const options = { retentionMs, isNewKey: op.isNewKey };
+      const outcome = outcomeOf(change);
+      const actor = hasActorData(outcome, () => !isDeletedSince(this.items, name, index)) ? name : undefined;
+      this.idempotency.record(idempotencyKey, { index, outcome, hash, actor }, options);
+    }
+    this.actorHooks?.onCommit(change, index, term);
+  }
+}
+
+function canDelete(op: Command): boolean {
+  if (op.type === 'txn') return listSteps(op).some(({ type }) => type === 'delete');
+  return op.type === 'delete' || op.type === 'purge' || (op.type === 'lease' && op.action !== 'grant');
+}

@@ -1,0 +1,49 @@
+import * as v from 'valibot';
+import { isKeyItem, isKeyPage } from './key-shapes.ts';
+import { isCount, isListOf, isStorable } from './values.ts';
+
+/** Checks the items whose names begin with a prefix. */
+export type ItemShape = readonly [prefix: string, isValid: (item: unknown, name: string) => boolean];
+
+const count = v.custom<number>(isCount);
+
+/** All items of a Maelstrom node. */
+export const REGISTER_ITEMS: readonly ItemShape[] = [
+  ['key/', isKeyItem],
+  ['page/', (item, name) => isPair(item) && isKeyPage(item[1], name.slice('page/'.length))],
+  ['values/', (item) => isListOf(item, isStorable)],
+  ['recovery', isIndexedValue],
+  shapeOf('origin/', v.tuple([count, count, v.array(count)])),
+  shapeOf('values-used/', v.array(count)),
+  shapeOf('values-open', v.tuple([count, count])),
+  shapeOf('page-index/', v.tuple([v.array(v.string()), v.array(count)])),
+  shapeOf('revisions', v.tuple([count, count, v.number(), count])),
+  shapeOf(
+    'restore',
+    v.tuple([count, v.object({ offset: count, floor: count, after: v.nullable(v.string()) })]),
+  ),
+];
+
+export function shapeOf(prefix: string, schema: v.GenericSchema): ItemShape {
+  return [prefix, (item) => (isIndexedValue(item) || isStorable(item)) && v.is(schema, item)];
+}
+
+/** Whether this is an index and a value. The value may use all levels, although the pair adds one. */
+export function isIndexedValue(item: unknown): boolean {
+  return isPair(item) && isCount(item[0]) && isStorable(item[1]);
+}
+
+/**
+ * Whether this is an item of a snapshot: a name, and a value of the first shape for that name. A follower writes items to
+ * its disk before it uses them, so a malformed one would end the node at every start.
+ */
+export function isStateItem(value: unknown, shapes: readonly ItemShape[]): boolean {
+  if (!isPair(value)) return false;
+  const [name, item] = value;
+  if (typeof name !== 'string') return false;
+  return shapes.find(([prefix]) => name.startsWith(prefix))?.[1](item, name) ?? false;
+}
+
+function isPair(value: unknown): value is readonly [unknown, unknown] {
+  return Array.isArray(value) && value.length === 2;
+}
