@@ -186,7 +186,7 @@ const module = { exports: {} };`;
 // The executable contains the Maelstrom node with its packages, so that it starts fast and runs when it is copied.
 await build({
   ...common,
-  entryPoints: { actorum: 'src/cli/main.ts' },
+  entryPoints: { actorum: 'src/main/actorum.ts' },
   plugins: [onDemand, latePino],
   format: 'cjs',
   // V8 reads less text at each start. Stack traces keep their names.

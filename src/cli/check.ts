@@ -20,6 +20,7 @@ import { counted, formatNumber } from '../util/format.ts';
 import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
 import { choices, command, fullHelpList, integer, parse } from './command.ts';
 import { inspectOption, openObservers, readObservers, type Watched } from './observers.ts';
+import { type LoadServerTools, NO_SERVER } from './server-tools.ts';
 import { Progress, warnAs } from './terminal.ts';
 
 const warn = warnAs('check');
@@ -118,7 +119,7 @@ type RunOptions = {
  * Checks a protocol or the scenarios of a module.
  * @returns the exit code
  */
-export async function checkCommand(args: readonly string[]): Promise<number> {
+export async function checkCommand(args: readonly string[], loadServerTools = NO_SERVER): Promise<number> {
   const given = parse(CHECK, args);
   if (given === null) return 0;
   const [names] = given.operands;
@@ -143,7 +144,7 @@ export async function checkCommand(args: readonly string[]): Promise<number> {
     throw new UsageError(`${option} needs a file that exports a protocol`, 'leave it out');
   }
   const subjects = loaded
-    ? await subjectsIn(name, loaded, bounds)
+    ? await subjectsIn(name, loaded, bounds, loadServerTools)
     : [{ name, searches: listSearches(name, known, bounds) }];
   const all: FinishedSearch[] = [];
   const reports: { readonly verdict: string; readonly text: string }[] = [];
@@ -361,12 +362,13 @@ async function subjectsIn(
   path: string,
   loaded: Exports,
   bounds: ReadonlyMap<string, string>,
+  loadServerTools: LoadServerTools,
 ): Promise<readonly Subject[]> {
   const [limit] = bounds.keys();
   if (limit !== undefined) {
     throw new UsageError(`--${limit} applies only to protocols`, `leave it out; ${path} sets its own limits`);
   }
-  const { guessModel, loadPolyfills } = await import('../server/cli/scenarios.ts');
+  const { guessModel, loadPolyfills } = await loadServerTools();
   await loadPolyfills(path);
   const exported = Object.entries(loaded).filter(([, value]) => isModel(value));
   if (exported.length === 0) {

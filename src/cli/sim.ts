@@ -37,6 +37,7 @@ import { counted, formatNumber } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
 import { flagOf } from './command.ts';
 import { type Observers, openObservers } from './observers.ts';
+import { type LoadServerTools, NO_SERVER } from './server-tools.ts';
 import { readArguments, type SimArguments } from './sim-options.ts';
 import { Progress, print, showStatus, warnAs } from './terminal.ts';
 import { inOrder, mostAhead, processPool, type WorkerPool } from './worker-pool.ts';
@@ -48,12 +49,16 @@ const warn = warnAs('sim');
  * @param openPool opens the pool of worker processes
  * @throws UsageError if the command line is wrong, or no process can be started
  */
-export async function simCommand(args: readonly string[], openPool = processPool): Promise<number> {
+export async function simCommand(
+  args: readonly string[],
+  loadServerTools = NO_SERVER,
+  openPool = processPool,
+): Promise<number> {
   const given = readArguments(args);
   if (given === null) return 0;
   const { actors } = given.fixed;
-  if (actors !== undefined) await registerActors(actors, warn);
-  await registerServedNodes(given.fixed.nemesis);
+  if (actors !== undefined) await registerActors(actors, loadServerTools, warn);
+  await registerServedNodes(given.fixed.nemesis ?? [], loadServerTools);
   if (given.report !== null) openReport(given.report);
   const seed = given.seed ?? freshSeed();
   if (given.protocol !== undefined) await useProtocol(given, given.protocol, seed);
@@ -95,16 +100,20 @@ function printDetail({ json, quiet }: SimArguments, line: string): void {
 /** Lets this process perform runs with the machines of a module. */
 export async function registerActors(
   file: string,
+  loadServerTools: LoadServerTools,
   onGuess: (note: string) => void = () => {},
 ): Promise<void> {
-  const { loadActorRuns } = await import('../server/cli/scenarios.ts');
+  const { loadActorRuns } = await loadServerTools();
   MODULE_RUNS.set(file, await loadActorRuns(file, onGuess));
 }
 
 /** Lets this process perform runs with these faults, if they need the nodes of `actorum serve`. */
-export async function registerServedNodes(nemesis: readonly Injection[] = []): Promise<void> {
+export async function registerServedNodes(
+  nemesis: readonly Injection[],
+  loadServerTools: LoadServerTools,
+): Promise<void> {
   if (!nemesis.some(isMemberFault)) return;
-  const { createServedRun } = await import('../server/cli/scenarios.ts');
+  const { createServedRun } = await loadServerTools();
   MODULE_RUNS.set(SERVED_NODES, createServedRun);
 }
 

@@ -14,17 +14,19 @@ const end = () => process.kill(process.pid, 'SIGKILL');
 new Socket({ fd: 0 }).on('error', () => {}).on('close', end).resume();
 `;
 
+const loadServerTools = () => import('../server/cli/scenarios.ts');
+
 // Without the Node flags of this process: the thread needs no loader for TypeScript.
 new Worker(WATCH, { eval: true, execArgv: [] }).unref();
 // Ctrl-C reaches the whole process group. The parent decides what becomes of the task.
 process.on('SIGINT', () => {});
 // The parent's stdout has the results in order. What the user's machines print must not come between them.
 process.stdout.write = () => true;
-if (process.argv[2]) await registerActors(process.argv[2]);
+if (process.argv[2]) await registerActors(process.argv[2], loadServerTools);
 
 export default async (task: Task) => {
   const file = task.options.protocol?.file;
   if (file !== undefined && !MODULE_RUNS.has(file)) await registerProtocol(file);
-  await registerServedNodes(task.options.nemesis);
+  await registerServedNodes(task.options.nemesis, loadServerTools);
   return replyTo(task);
 };

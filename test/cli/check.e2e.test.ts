@@ -7,6 +7,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { checkCommand } from '../../src/cli/check.ts';
 import { PROTOCOLS } from '../../src/testing/model-check/models/index.ts';
 import { RAFT_SEARCHES } from '../../src/testing/model-check/models/raft-searches.ts';
+import { withServer } from '../support/command.ts';
 import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -42,7 +43,7 @@ async function run(...args: string[]): Promise<{ readonly code: number; readonly
     return true;
   });
   try {
-    return { code: await checkCommand(args), text };
+    return { code: await withServer(checkCommand)(args), text };
   } finally {
     written.mockRestore();
   }

@@ -1,4 +1,5 @@
 import { vi } from 'vitest';
+import type { LoadServerTools } from '../../src/cli/server-tools.ts';
 import { isUsageError } from '../../src/util/usage.ts';
 
 export type Printed = { readonly status: number; readonly stdout: string; readonly stderr: string };
@@ -30,4 +31,9 @@ export async function runCommand(
     process.chdir(home);
     for (const spy of spies) spy.mockRestore();
   }
+}
+
+/** Gives `check` or `sim` the tools of the server, as the executable does. */
+export function withServer(command: (args: readonly string[], load: LoadServerTools) => Promise<number>) {
+  return (args: readonly string[]) => command(args, () => import('../../src/server/cli/scenarios.ts'));
 }

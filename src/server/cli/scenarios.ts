@@ -7,7 +7,7 @@ import { requestsOf } from '../testing/scenario/world.ts';
 import { ActorRun } from '../testing/simulator/actor-run.ts';
 import { ServedRun } from '../testing/simulator/served-run.ts';
 
-/** What `actorum check` and `actorum sim` load for a module of durable actors, or for the faults of a member. */
+/** Implements `ServerTools` for `actorum check` and `actorum sim`. */
 
 export { loadPolyfills } from '../load-machines.ts';
 

@@ -1,20 +1,13 @@
 import type { IForbiddenRuleType } from 'dependency-cruiser';
 
 /**
- * The folders of src/: the Maelstrom node, its tools, and the server with its client. Each imports only earlier
- * ones, and machines/.
+ * The folders of src/: the Maelstrom node, its tools, the server with its client, and the entry points that combine
+ * them. Each imports only earlier ones, and machines/.
  */
 const LAYERS = [
   ...['util', 'runtime', 'wire', 'host', 'storage', 'replica', 'trace', 'maelstrom'],
   ...['testing', 'lab', 'ui', 'cli'],
   ...['client', 'server', 'main'],
-];
-
-/** The only files below src/server/ that import it. They register its commands, its tables and its formats. */
-const REGISTRIES = [
-  '^src/cli/(main|check|sim)\\.ts$',
-  '^src/replica/raft/(disaster-recovery|replicated-state|state-hash|registers/pages)\\.ts$',
-  '^src/wire/(peer-messages|receiver)\\.ts$',
 ];
 
 /** The folders of src/server/actors/, in the same kind of order. */
@@ -71,9 +64,9 @@ const NODE_ONLY = [
 
 /** The files of commands that test or show something. All others belong to commands for production. */
 const TOOLS =
-  '^src/(server/)?cli/(check\\.|scenarios\\.|(inspect|lab|observers|play|sim|test|verify|worker-pool)[.-])';
-/** This file loads a tool only when the command line names it. */
-const LOADERS = '^src/cli/main\\.ts$';
+  '^src/(server/)?cli/(check\\.|scenarios\\.|server-tools\\.|(inspect|lab|observers|play|sim|test|verify|worker-pool)[.-])';
+/** These files load a tool only when the command line names it. */
+const LOADERS = '^src/(cli/(main|program)|main/actorum)\\.ts$';
 
 /** The client, and the files that it shares with the nodes. */
 const CLIENT = ['^src/client/', '^src/util/(abort|hash)\\.ts$'];
@@ -88,7 +81,7 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
     ...folders.slice(0, -1).map((folder, i) => ({
       name,
       comment,
-      from: { path: within([folder]), pathNot: parent === 'src' ? REGISTRIES : [] },
+      from: { path: within([folder]) },
       to: { path: within(folders.slice(i + 1)) },
     })),
     {
@@ -109,17 +102,9 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   ...ordered('layers', 'src', LAYERS),
   {
     name: 'server-on-demand',
-    comment:
-      'the CLI loads a file of src/server/cli/ with import(), and nothing else of the server or its client',
-    from: { path: '^src/cli/(main|check|sim)\\.ts$' },
+    comment: 'load the server with import(), so that the executable and the workers start without it',
+    from: { path: '^src/main/', pathNot: '^src/main/testing\\.ts$' },
     to: { path: '^src/(server|client)/', dependencyTypesNot: ['dynamic-import'] },
-  },
-  {
-    name: 'server-on-demand',
-    comment:
-      'the CLI loads a file of src/server/cli/ with import(), and nothing else of the server or its client',
-    from: { path: '^src/cli/(main|check|sim)\\.ts$' },
-    to: { path: '^src/(server|client)/', pathNot: '^src/server/cli/' },
   },
   ...ordered('actors-layers', 'src/server/actors', ACTORS),
   ...ordered('server-layers', 'src/server', SERVER),

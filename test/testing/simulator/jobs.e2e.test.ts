@@ -29,7 +29,7 @@ async function run(args: readonly string[], openPool = built) {
     warned += String(text);
     return true;
   });
-  const code = await simCommand(args, openPool);
+  const code = await simCommand(args, () => import('../../../src/server/cli/scenarios.ts'), openPool);
   vi.restoreAllMocks();
   // Progress in a log depends on the speed of the machine.
   return { code, printed, warned: warned.replace(/^\d+ of \d+ seeds\n/gm, '') };

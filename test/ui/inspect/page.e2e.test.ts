@@ -9,7 +9,7 @@ import { inspectCommand } from '../../../src/cli/inspect.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { openLiveView } from '../../../src/ui/inspect/index.ts';
 import { findBrowser, startBrowser, watch } from '../../support/browser.ts';
-import { runCommand } from '../../support/command.ts';
+import { runCommand, withServer } from '../../support/command.ts';
 import { SOAK } from '../../support/more.ts';
 import { PLANTED } from '../play/planted.ts';
 import { HEADER, RECORDS } from './run.ts';
@@ -318,7 +318,11 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
   it('opens a failed run at its failure, with the chart, the conflicting entries and the steps, on a phone', async () => {
     const { bug, link, property, step } = PLANTED[0];
     const options = [...link.split('&').map((pair) => `--${pair}`), '--bug', bug];
-    await runCommand(simCommand, [...options, '--trace', 'failed.jsonl', '--report', 'report.html'], folder);
+    await runCommand(
+      withServer(simCommand),
+      [...options, '--trace', 'failed.jsonl', '--report', 'report.html'],
+      folder,
+    );
     expect(readFileSync(join(folder, 'report.html'), 'utf8')).toMatch(step);
     await runCommand(inspectCommand, ['failed.jsonl', '--out', 'failed.html'], folder);
 

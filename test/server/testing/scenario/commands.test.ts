@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, expect, it } from 'vitest';
 import { simCommand } from '../../../../src/cli/sim.ts';
 import { BUNDLE } from '../../../end-to-end/node-process.ts';
-import { runCommand } from '../../../support/command.ts';
+import { runCommand, withServer } from '../../../support/command.ts';
 import { SOAK } from '../../../support/more.ts';
 
 /** The commands that take a module of machines, as users run them. */
@@ -48,7 +48,7 @@ it('the output of a guard does not mix with the result of --json', () => {
 
 it('sim finds the bug, and shows the events that led there', async () => {
   const args = '--actors seats.ts --seed 7 --nodes 1 --time-limit 5 --nemesis none'.split(' ');
-  expect(await runCommand(simCommand, args, cwd)).toMatchObject({
+  expect(await runCommand(withServer(simCommand), args, cwd)).toMatchObject({
     status: 1,
     stdout: expect.stringMatching(/events that led there:.*"no seat is booked twice" does not hold/s),
   });
@@ -75,7 +75,7 @@ it.runIf(SOAK)('sim finds the same bug in its worker processes, and prints a com
 
 it('a trace has the chart of the machine, and the steps of its actors', async () => {
   const options = '--seed 1 --nodes 1 --time-limit 2 --nemesis none --trace run.jsonl'.split(' ');
-  await runCommand(simCommand, ['--actors', ORDER, ...options], cwd);
+  await runCommand(withServer(simCommand), ['--actors', ORDER, ...options], cwd);
   const trace = readFileSync(join(cwd, 'run.jsonl'), 'utf8');
   expect(trace).toMatch(/"kind":"chart".*"chart":"order actor".*refunding/);
   expect(trace).toMatch(/"actor":"order order-\d+","chart":"order actor".*"state":"paid"/);
@@ -85,7 +85,7 @@ it.each([
   [['--actors', 'nothing.ts'], 'there is no file "nothing.ts"'],
   [['--actors', ORDER, '--workload', 'lin-kv'], '--actors does not work with --workload'],
 ])('wrong usage exits with 2 (%#)', async (args, text) => {
-  expect(await runCommand(simCommand, args, cwd)).toMatchObject({
+  expect(await runCommand(withServer(simCommand), args, cwd)).toMatchObject({
     status: 2,
     stderr: expect.stringContaining(text),
   });

@@ -5,7 +5,7 @@ import { HealthMonitor } from '../../../../src/server/stores/raft/health.ts';
 import { ServedRun } from '../../../../src/server/testing/simulator/served-run.ts';
 import { givenOf } from '../../../../src/testing/simulator/options.ts';
 import { optionsFor, readFixed } from '../../../../src/testing/simulator/read-options.ts';
-import { runCommand } from '../../../support/command.ts';
+import { runCommand, withServer } from '../../../support/command.ts';
 import { MORE, soakOnly } from '../../../support/more.ts';
 
 const ALL = 'frozen-member,removed-member,full-member';
@@ -20,7 +20,7 @@ afterEach(() => {
 
 it('"actorum sim" runs served nodes with leases, watches and locks for the faults of a member', async () => {
   const args = ['--seed', '2', '--time-limit', '5', '--nemesis', ALL];
-  const { status, stdout } = await runCommand(simCommand, args);
+  const { status, stdout } = await runCommand(withServer(simCommand), args);
   expect(stdout).toMatch(/lease clients +[1-9]\d* acknowledged writes, [1-9]\d* lock/);
   expect(status).toBe(0);
 });
