@@ -1,8 +1,8 @@
 import { Option } from 'commander';
-import { catalogue } from '../../machines/index.ts';
 import { createLineFile, type LineOutput, openLinePipe } from '../host/line-output.ts';
 import { packageVersion, partOfPackage } from '../host/package.ts';
 import {
+  CHART_IDS,
   TRACE_FORMAT,
   TRACE_VERSION,
   type TraceHeader,
@@ -95,7 +95,7 @@ export async function openObservers(
     version: TRACE_VERSION,
     program: `actorum ${packageVersion()}`,
     ...run,
-    charts: catalogue.map(({ machine }) => machine.id),
+    charts: CHART_IDS,
   };
   const output = trace === null ? null : await openTrace(trace, tell);
   output?.write(JSON.stringify(header));
@@ -144,8 +144,7 @@ export async function openView(option: string, port: number, header: TraceHeader
 async function openStately(url: string, header: TraceHeader, warn: (text: string) => void) {
   // Loaded only when it is needed, so that nodes start faster.
   const { StatelySender } = await partOfPackage(() => import('../ui/inspect/stately.ts'));
-  const machines = catalogue.map(({ machine }) => machine);
-  return new StatelySender(url, header, machines, warn);
+  return new StatelySender(url, header, warn);
 }
 
 /** The error for a port at which a page cannot be served. */

@@ -9,6 +9,24 @@ export const TRACE_FORMAT = 'actorum-trace';
 /** Increases when older readers would misunderstand the format. */
 export const TRACE_VERSION = 2;
 
+/** The ids of our charts. Taking them from the catalogue would make each node build all charts at its start. */
+export const CHART_IDS = [
+  'raft',
+  'request',
+  'maelstrom-io',
+  'linear-register',
+  'lease',
+  'lww-register',
+  'siblings-register',
+  'session',
+  'ryw-read',
+  'gossip',
+  'tombstone',
+  'durable-actor',
+  'executor',
+  'ownership',
+];
+
 export type TraceHeader = {
   readonly format: typeof TRACE_FORMAT;
   readonly version: typeof TRACE_VERSION;

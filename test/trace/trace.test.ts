@@ -1,8 +1,15 @@
 import { describe, expect, it } from 'vitest';
+import { catalogue } from '../../machines/index.ts';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
 import { simulate } from '../../src/testing/simulator/log-run.ts';
 import { drawOptions, simulatedNodes } from '../../src/testing/simulator/options.ts';
-import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../../src/trace/format.ts';
+import {
+  CHART_IDS,
+  TRACE_FORMAT,
+  TRACE_VERSION,
+  type TraceHeader,
+  type TraceRecord,
+} from '../../src/trace/format.ts';
 import { parseHeader, parseRecord } from '../../src/trace/reader.ts';
 import { recordsOf } from './records.ts';
 
@@ -120,4 +127,8 @@ describe('the reader', () => {
   ])('explains what is wrong with the line %s', (line, problem) => {
     expect(parseRecord(line)).toEqual({ problem });
   });
+});
+
+it('the header of a trace lists the charts of the catalogue', () => {
+  expect(CHART_IDS).toEqual(catalogue.map(({ machine }) => machine.id));
 });

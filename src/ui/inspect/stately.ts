@@ -1,6 +1,6 @@
 import { createInspector } from '@statelyai/inspect';
 import { WebSocket } from 'ws';
-import type { AnyStateMachine } from 'xstate';
+import { catalogue } from '../../../machines/index.ts';
 import { afterThisTurn, monotonicMs, pause, sleep } from '../../host/clock.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import { definitionOf } from '../../runtime/introspection/model.ts';
@@ -58,19 +58,14 @@ export class StatelySender {
   #onCaughtUp = () => {};
 
   /** @param warn called once when the receiver cannot be reached */
-  constructor(
-    url: string,
-    header: TraceHeader,
-    machines: readonly AnyStateMachine[],
-    warn: (text: string) => void,
-  ) {
+  constructor(url: string, header: TraceHeader, warn: (text: string) => void) {
     this.#url = url;
     this.#warn = warn;
     this.#isVirtual = header.time === 'virtual';
     // A simulation never yields to the event loop, so all its steps wait until it ends.
     this.#ring = new Ring(header, this.#isVirtual ? undefined : REAL_TIME_LIMITS);
     this.#definitions = new Map(
-      machines.map((machine) => [machine.id, JSON.stringify(definitionOf(machine))]),
+      catalogue.map(({ machine }) => [machine.id, JSON.stringify(definitionOf(machine))]),
     );
     this.#connect();
   }

@@ -10,7 +10,6 @@ import { createInspectorServer } from '@statelyai/inspect/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { createMachine, type StateValue } from 'xstate';
-import { linearRegisterMachine } from '../../../machines/index.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { testCommand } from '../../../src/cli/test.ts';
 import { sleep } from '../../../src/host/clock.ts';
@@ -187,7 +186,7 @@ describe('the sender', () => {
   const STEPS = 15_000;
 
   function openSender(url: string): StatelySender {
-    const sender = new StatelySender(url, { ...HEADER, time: 'real' }, [linearRegisterMachine], () => {});
+    const sender = new StatelySender(url, { ...HEADER, time: 'real' }, () => {});
     onTestFinished(() => sender.close());
     return sender;
   }

@@ -1,0 +1,14 @@
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+
+/** The server's folders, and the charts that only the server runs. */
+const SERVER_CODE = /^(src\/(server|client)\/|machines\/(durable|keys)\/.*\.machine\.ts$)/;
+
+it('the executable contains the Maelstrom node, and no code of the server', () => {
+  // A source map lists each file from which the bundle has any code.
+  const map = readFileSync(new URL('../../dist/actorum.js.map', import.meta.url), 'utf8');
+  const files = (JSON.parse(map) as { sources: string[] }).sources.map((path) => path.replace('../', ''));
+  expect(files).toContain('src/replica/raft/registers/register-store.ts');
+  expect(files).toContain('machines/register/linear.machine.ts');
+  expect(files.filter((file) => SERVER_CODE.test(file))).toEqual([]);
+});
