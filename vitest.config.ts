@@ -81,12 +81,14 @@ const SHARED = {
 // Each process has to optimize the same code again, so files that compute get few processes. The one beyond the cores
 // covers the files that wait.
 const CPU_BOUND = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 1 } };
+// A project's setup runs only if one of its files does, so `npm test` installs nothing.
+const WITH_AGENT = { globalSetup: ['scripts/install-agent.mjs'] };
 const PROJECTS = {
   core: { ...SHARED, ...CPU_BOUND },
   isolated: { ...COMMON, ...CPU_BOUND },
-  server: { ...SHARED, maxWorkers: availableParallelism(), sequence: { groupOrder: 2 } },
+  server: { ...SHARED, ...WITH_AGENT, maxWorkers: availableParallelism(), sequence: { groupOrder: 2 } },
   // Files that wait need more processes than cores. Those of the soak start more processes of their own.
-  e2e: { ...SHARED, maxWorkers: SOAK ? 5 : 7, sequence: { groupOrder: 3 } },
+  e2e: { ...SHARED, ...WITH_AGENT, maxWorkers: SOAK ? 5 : 7, sequence: { groupOrder: 3 } },
 };
 
 export default defineConfig({

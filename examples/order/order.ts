@@ -9,10 +9,7 @@ import { assign, emit, fromPromise, setup } from 'xstate';
  */
 
 type OrderEvent =
-  | { type: 'PAY'; amount: number }
-  | { type: 'SHIP' }
-  | { type: 'CANCEL' }
-  | { type: 'RETURN' };
+  { type: 'PAY'; amount: number } | { type: 'SHIP' } | { type: 'CANCEL' } | { type: 'RETURN' };
 
 /** Stands for a payment provider. `key` is the same when the call is repeated, so a real one would pay once. */
 async function pay(key: string, amount: number): Promise<{ receipt: string }> {

@@ -335,8 +335,7 @@ export const INIT = v.pipe(
 
 /** The result of parsing a body: the parsed value, or the text of error 12. */
 export type Read<T> =
-  | { readonly ok: true; readonly value: T }
-  | { readonly ok: false; readonly text: string };
+  { readonly ok: true; readonly value: T } | { readonly ok: false; readonly text: string };
 
 /** Parses a body with a schema. An error text names the first wrong field. */
 export function read<T>(schema: v.GenericSchema<unknown, T>, body: object): Read<T> {

@@ -59,7 +59,8 @@ describe('the commands of the README', () => {
     etcdAddress = `127.0.0.1:${(await freePorts(1))[0]}`;
     symlinkSync(join(ROOT, 'node_modules'), join(clone, 'node_modules'));
     // The bundle is copied last, so it is newer than its sources and is not built again.
-    for (const name of COPIED) cpSync(join(ROOT, name), join(clone, name), { recursive: true });
+    const filter = (path: string) => !path.endsWith('node_modules');
+    for (const name of COPIED) cpSync(join(ROOT, name), join(clone, name), { recursive: true, filter });
   });
   afterAll(async () => {
     await killServers();

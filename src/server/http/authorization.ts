@@ -144,12 +144,7 @@ export type Limited = Partial<Identified> & {
  * part of the actor. Any other value denies it. The snapshot in a write's response is authorized separately, as a `read`.
  */
 export type Verdict =
-  | boolean
-  | undefined
-  | null
-  | Identified
-  | Limited
-  | { readonly deny: string; readonly status?: 401 | 403 };
+  boolean | undefined | null | Identified | Limited | { readonly deny: string; readonly status?: 401 | 403 };
 
 /**
  * A hook that allows or denies each HTTP request. Pass it to `startNode`, or export it as `authorize` from one of
@@ -193,9 +188,7 @@ export type HookCall = Pick<AccessRequest, 'headers' | 'token'> & {
 
 /** The result of the `authorize` hook as plain data: a grant, a denial, or the `stack` of an error that it threw. */
 export type HookResult =
-  | Grant
-  | { readonly deny: string; readonly status: 401 | 403 }
-  | { readonly stack: string };
+  Grant | { readonly deny: string; readonly status: 401 | 403 } | { readonly stack: string };
 
 /** The non-serializable inputs of the `authorize` hook: the HTTP request, and a way to read actors. */
 type HookHost = Pick<AccessRequest, 'request'> & {

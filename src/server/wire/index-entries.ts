@@ -1,5 +1,5 @@
 import { sha256 } from '@noble/hashes/sha2.js';
-import { bytesToHex } from '@noble/hashes/utils.js';
+import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js';
 import type { ActorRow, IndexedFields } from '../../../machines/durable/changes.ts';
 import { groupKey, isSameSummary } from './stored-actors.ts';
 
@@ -22,7 +22,7 @@ export function matchesField(fields: IndexedFields, { name, text }: FieldConditi
  * @param type the type's name followed by a slash
  */
 export function fieldPrefix(type: string, { name, text }: FieldCondition): string {
-  return `${bytesToHex(sha256(JSON.stringify([type, name, text])).subarray(0, 12))}/`;
+  return `${bytesToHex(sha256(utf8ToBytes(JSON.stringify([type, name, text]))).subarray(0, 12))}/`;
 }
 
 /** Returns the entries to remove and to add when an actor's row changes. A row is null if the actor does not exist. */

@@ -5,7 +5,6 @@ import { context } from 'esbuild';
 import type { Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
 import { waitFor } from 'xstate';
-import { HELP } from '../../../examples/agent/fake-model.ts';
 import { connect } from '../../../src/client/index.ts';
 import { findBrowser, NO_BROWSER, startBrowser } from '../../support/browser.ts';
 import { SOAK } from '../../support/more.ts';
@@ -16,6 +15,11 @@ import { ServedCluster } from '../served-cluster.ts';
 /** Kills the process of a node while examples/agent is in the middle of an answer. */
 
 const FIRST_WORDS = 'I am a ';
+/** The fake model's answer to "Hello". Importing it would make the root type check depend on the example's packages. */
+const HELP =
+  'I am a fake model, so I know only a few things. Ask me where order 17 is, and I will look it up. Ask me to ' +
+  'refund order 17, and I will wait for your approval. Attach an image, and I will tell you its size. While I write, ' +
+  'you can stop me, reload the page, or kill the node.';
 
 async function serveAgent(...options: string[]) {
   const cluster = await ServedCluster.plan(['n1']);

@@ -6,10 +6,7 @@ import type { Model } from '../../../src/testing/paths/index.ts';
  * and a final state.
  */
 export type LampEvent =
-  | { type: 'press' }
-  | { type: 'dim'; by: number }
-  | { type: 'look' }
-  | { type: 'break' };
+  { type: 'press' } | { type: 'dim'; by: number } | { type: 'look' } | { type: 'break' };
 
 const lampSetup = setup({
   types: { context: {} as { light: number }, events: {} as LampEvent, emitted: {} as { type: 'click' } },

@@ -22,8 +22,7 @@ export type Issue = { readonly path: readonly (string | number)[]; readonly mess
 
 /** The result of validation: either the parsed value to pass to the machine, or a list of issues. */
 export type Validated =
-  | { readonly value: unknown; readonly issues?: undefined }
-  | { readonly issues: readonly Issue[] };
+  { readonly value: unknown; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
 /** At most this many violations are reported. Each repeats the field names in its path. */
 const MAX_ISSUES = 20;

@@ -13,8 +13,7 @@ import { createSimulatedEnvironment } from './environment.ts';
  * The default input is `{ id }`.
  */
 export type Role =
-  | AnyStateMachine
-  | { readonly machine: AnyStateMachine; readonly id?: string; readonly input?: unknown };
+  AnyStateMachine | { readonly machine: AnyStateMachine; readonly id?: string; readonly input?: unknown };
 export type Roles = { readonly [name: string]: Role };
 /** The machine that plays a role in a scenario. */
 export type RoleMachine<R> = R extends AnyStateMachine
