@@ -45,20 +45,20 @@ type Guard<TContext, TEvent> = (args: { context: TContext; event: TEvent }) => b
  * itself as `pureUpdate`, `pureEffects` or `pureGuard`, which the accelerator calls directly (decision 0009).
  */
 export function chartActions<TContext, TEvent extends EventObject, TEffect extends EventObject>() {
-  type Types = readonly TEvent['type'][];
-  type Given<T extends Types> = T extends readonly [] ? TEvent : EventOf<TEvent, T[number]>;
+  type EventTypes = readonly TEvent['type'][];
+  type NarrowedEvent<T extends EventTypes> = T extends readonly [] ? TEvent : EventOf<TEvent, T[number]>;
 
-  function narrow<T extends Types>(types: T, event: TEvent): Given<T> {
+  function narrow<T extends EventTypes>(types: T, event: TEvent): NarrowedEvent<T> {
     if (types.length > 0 && !types.includes(event.type)) {
       throw new Error(`an action for ${types.join(' or ')} was called with the event ${event.type}`);
     }
-    return event as Given<T>;
+    return event as NarrowedEvent<T>;
   }
 
-  /** The function with a check of its events. */
-  function pure<T extends Types, R>(
+  /** Wraps a function so that it throws for any event whose type is not in `types`. */
+  function withEventCheck<T extends EventTypes, R>(
     types: T,
-    fn: (context: TContext, event: Given<T>) => R,
+    fn: (context: TContext, event: NarrowedEvent<T>) => R,
   ): (context: TContext, event: TEvent) => R {
     if (types.length === 0) return fn as (context: TContext, event: TEvent) => R;
     return (context, event) => fn(context, narrow(types, event));
@@ -66,37 +66,43 @@ export function chartActions<TContext, TEvent extends EventObject, TEffect exten
 
   return {
     /** An action that changes the context. A transition has at most one. */
-    update<const T extends Types>(
-      ...args: [...types: T, fn: (context: TContext, event: Given<T>) => Partial<TContext>]
+    update<const T extends EventTypes>(
+      ...args: [...types: T, fn: (context: TContext, event: NarrowedEvent<T>) => Partial<TContext>]
     ): Action<TContext, TEvent, TEffect> {
-      const [types, fn] = split<T, (context: TContext, event: Given<T>) => Partial<TContext>>(args);
-      const pureUpdate = pure(types, fn);
+      const [types, fn] = splitArguments<
+        T,
+        (context: TContext, event: NarrowedEvent<T>) => Partial<TContext>
+      >(args);
+      const pureUpdate = withEventCheck(types, fn);
       return Object.assign(assign((({ context, event }: Any) => pureUpdate(context, event)) as Any), {
         pureUpdate,
       }) as Any;
     },
     /** An action that emits effects. It sees the context after the actions before it. */
-    effects<const T extends Types>(
-      ...args: [...types: T, fn: (context: TContext, event: Given<T>) => readonly TEffect[]]
+    effects<const T extends EventTypes>(
+      ...args: [...types: T, fn: (context: TContext, event: NarrowedEvent<T>) => readonly TEffect[]]
     ): Action<TContext, TEvent, TEffect> {
-      const [types, fn] = split<T, (context: TContext, event: Given<T>) => readonly TEffect[]>(args);
-      const pureEffects = pure(types, fn);
+      const [types, fn] = splitArguments<
+        T,
+        (context: TContext, event: NarrowedEvent<T>) => readonly TEffect[]
+      >(args);
+      const pureEffects = withEventCheck(types, fn);
       const emitAll = ({ context, event, enqueue }: Any) => {
         for (const effect of pureEffects(context, event)) enqueue.emit(effect);
       };
       return Object.assign(enqueueActions(emitAll as Any), { pureEffects }) as Any;
     },
     /** A condition on the context and the event. */
-    guard<const T extends Types>(
-      ...args: [...types: T, fn: (context: TContext, event: Given<T>) => boolean]
+    guard<const T extends EventTypes>(
+      ...args: [...types: T, fn: (context: TContext, event: NarrowedEvent<T>) => boolean]
     ): Guard<TContext, TEvent> {
-      const [types, fn] = split<T, (context: TContext, event: Given<T>) => boolean>(args);
-      const pureGuard = pure(types, fn);
+      const [types, fn] = splitArguments<T, (context: TContext, event: NarrowedEvent<T>) => boolean>(args);
+      const pureGuard = withEventCheck(types, fn);
       return Object.assign(({ context, event }: Any) => pureGuard(context, event), { pureGuard });
     },
   };
 }
 
-function split<T, F>(args: readonly unknown[]): [T, F] {
+function splitArguments<T, F>(args: readonly unknown[]): [T, F] {
   return [args.slice(0, -1) as T, args.at(-1) as F];
 }

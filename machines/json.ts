@@ -45,16 +45,16 @@ export function sameJson(a: Json, b: Json): boolean {
     return true;
   }
   if (Array.isArray(b)) return false;
-  const [one, other] = [a as Members, b as Members];
-  const names = Object.keys(one);
-  if (names.length !== Object.keys(other).length) return false;
+  const [left, right] = [a as JsonObject, b as JsonObject];
+  const names = Object.keys(left);
+  if (names.length !== Object.keys(right).length) return false;
   for (const name of names) {
-    if (!Object.hasOwn(other, name) || !sameJson(one[name] as Json, other[name] as Json)) return false;
+    if (!Object.hasOwn(right, name) || !sameJson(left[name] as Json, right[name] as Json)) return false;
   }
   return true;
 }
 
-type Members = { readonly [name: string]: Json };
+type JsonObject = { readonly [name: string]: Json };
 
 /** The value of a JSON text; undefined if the text is not JSON. */
 export function parseJson(text: string): Json | undefined {
@@ -108,8 +108,9 @@ export function excerpt(value: unknown, length = 300): string {
 }
 
 /**
- * Stands before and after each field `$types`, which names the dates and maps in the JSON of an actor or an event. It is
- * white space to a parser, and `JSON.stringify` never writes it.
+ * The character that encloses each `$types` field, so that `withoutTypes` can remove the field without parsing. That
+ * field names the dates and maps in the JSON of an actor or an event. A tab is white space to a parser, and
+ * `JSON.stringify` never writes one.
  */
 export const TYPES_MARK = '\t';
 

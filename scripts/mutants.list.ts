@@ -37,8 +37,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'commit beyond the verified prefix',
     file: 'machines/raft/following.ts',
-    search: 'const newCommit = Math.max(commitIndex, Math.min(event.commitIndex, verified));',
-    replace: 'const newCommit = Math.max(commitIndex, Math.min(event.commitIndex, lastIndex(newLog)));',
+    search: 'const newCommitIndex = Math.max(commitIndex, Math.min(event.commitIndex, lastVerifiedIndex));',
+    replace: 'const newCommitIndex = Math.max(commitIndex, Math.min(event.commitIndex, lastIndex(newLog)));',
     test: 'test/machines/models/models.test.ts',
     title: 'follows its reference on every path and on long random walks, which cover the whole chart',
   },
@@ -73,8 +73,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'read without confirmation',
     file: 'machines/raft/reads.ts',
-    search: 'return first !== undefined && first.round <= confirmedRound(context);',
-    replace: 'return first !== undefined && first.round <= confirmedRound(context) + 1;',
+    search: 'return oldestRound !== undefined && oldestRound.round <= confirmedRound(context);',
+    replace: 'return oldestRound !== undefined && oldestRound.round <= confirmedRound(context) + 1;',
     test: 'test/machines/models/models.test.ts',
     title: 'follows its reference on every path and on long random walks, which cover the whole chart',
   },
@@ -128,8 +128,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'members: a second change before the first is complete',
     file: 'machines/raft/change-validation.ts',
-    search: 'if (index > commitIndex) return refuseForNow(',
-    replace: 'if (index < 0) return refuseForNow(',
+    search: 'if (index > commitIndex) return refuseTemporarily(',
+    replace: 'if (index < 0) return refuseTemporarily(',
     test: 'test/machines/raft/paper/thesis-4-1-safety.test.ts',
     title: 'one change at a time',
   },
@@ -155,8 +155,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'entries truncated that follow a snapshot which is being sent',
     file: 'machines/raft/checkpoints.ts',
-    search: 'if (firstMissing >= earliest) from = firstMissing;',
-    replace: 'if (firstMissing < earliest) from = firstMissing;',
+    search: 'if (firstMissing >= lowestRetainable) firstRetained = firstMissing;',
+    replace: 'if (firstMissing < lowestRetainable) firstRetained = firstMissing;',
     test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title: 'keeps the log after the snapshot that is being sent, so that the follower can continue from it',
   },
@@ -280,7 +280,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a quorum kept through a recovering follower',
     file: 'machines/raft/replication.ts',
-    search: 'followerProgress.active && counts(commitIndex, followerProgress)',
+    search: 'followerProgress.active && countsForQuorum(commitIndex, followerProgress)',
     replace: 'followerProgress.active',
     test: 'test/machines/raft/recovery.property.test.ts',
     title: '',
@@ -288,8 +288,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a round of reads confirmed by a recovering follower',
     file: 'machines/raft/reads.ts',
-    search: 'counts(commitIndex, known) ? known.ackedRound : 0',
-    replace: 'known.ackedRound',
+    search: 'countsForQuorum(commitIndex, follower) ? follower.ackedRound : 0',
+    replace: 'follower.ackedRound',
     test: 'test/machines/raft/recovery.property.test.ts',
     title: '',
   },
@@ -312,7 +312,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a recovering follower readmitted at once',
     file: 'machines/raft/recovery.ts',
-    search: 'counts(commitIndex, progress) ? { readmits: incarnation } : null',
+    search: 'countsForQuorum(commitIndex, progress) ? { readmits: incarnation } : null',
     replace: '{ readmits: incarnation }',
     test: 'test/machines/raft/recovery.property.test.ts',
     title: '',

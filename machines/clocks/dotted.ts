@@ -41,10 +41,10 @@ export function valuesOf<V>(set: DottedSet<V>): readonly V[] {
 export function sync<V>(a: DottedSet<V>, b: DottedSet<V>): DottedSet<V> {
   const entries = new Map(a.map((entry) => [entry.replica, entry]));
   for (const entry of b) {
-    const known = entries.get(entry.replica);
-    entries.set(entry.replica, known === undefined ? entry : joined(known, entry));
+    const existing = entries.get(entry.replica);
+    entries.set(entry.replica, existing === undefined ? entry : mergeEntries(existing, entry));
   }
-  return inOrder(entries.values());
+  return sortByReplica(entries.values());
 }
 
 /**
@@ -59,11 +59,16 @@ export function update<V>(
   replica: string,
   value: V,
 ): DottedSet<V> {
-  const past = context.map(([name, count]): DottedEntry<V> => ({ replica: name, count, values: [] }));
-  const kept = sync(set, past);
-  const own = kept.find((entry) => entry.replica === replica) ?? { replica, count: 0, values: [] };
-  const others = kept.filter((entry) => entry !== own);
-  return inOrder([...others, { replica, count: own.count + 1, values: [value, ...own.values] }]);
+  const contextEntries = context.map(
+    ([name, count]): DottedEntry<V> => ({ replica: name, count, values: [] }),
+  );
+  const kept = sync(set, contextEntries);
+  const ownEntry = kept.find((entry) => entry.replica === replica) ?? { replica, count: 0, values: [] };
+  const others = kept.filter((entry) => entry !== ownEntry);
+  return sortByReplica([
+    ...others,
+    { replica, count: ownEntry.count + 1, values: [value, ...ownEntry.values] },
+  ]);
 }
 
 /** Whether `b` contains everything in `a`: the paper's order of clocks. */
@@ -74,12 +79,12 @@ export function isKnownTo<V>(a: DottedSet<V>, b: DottedSet<V>): boolean {
   });
 }
 
-function joined<V>(a: DottedEntry<V>, b: DottedEntry<V>): DottedEntry<V> {
+function mergeEntries<V>(a: DottedEntry<V>, b: DottedEntry<V>): DottedEntry<V> {
   const longer = a.count >= b.count ? a : b;
-  const replaced = Math.max(a.count - a.values.length, b.count - b.values.length);
-  return { ...longer, values: longer.values.slice(0, Math.max(longer.count - replaced, 0)) };
+  const replacedCount = Math.max(a.count - a.values.length, b.count - b.values.length);
+  return { ...longer, values: longer.values.slice(0, Math.max(longer.count - replacedCount, 0)) };
 }
 
-function inOrder<V>(entries: Iterable<DottedEntry<V>>): DottedSet<V> {
+function sortByReplica<V>(entries: Iterable<DottedEntry<V>>): DottedSet<V> {
   return [...entries].sort((a, b) => (a.replica < b.replica ? -1 : 1));
 }

@@ -7,8 +7,8 @@
  *     n2 has seen it       {n1: 1, n2: 1}    after the first
  *     n3 has seen nothing  {n3: 1}           concurrent with both
  *
- * This requires that each event has its own number, and that each actor's events build on its earlier ones. dotted.ts
- * needs only the first.
+ * This requires that each event has its own number, and that each actor's events build on its earlier ones. The sets of
+ * dotted.ts need only the first of these conditions.
  */
 
 /** An actor, and the number of its latest event. */

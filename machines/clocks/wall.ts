@@ -19,12 +19,12 @@ const STEP_SECONDS = 1e-6;
  */
 export function nextTimestamp(nowMs: number, last: number | null): number {
   const now = nowMs / 1000;
-  const next = last === null ? now : Math.max(now, following(last));
+  const next = last === null ? now : Math.max(now, timestampAfter(last));
   return Math.min(Math.max(next, 0), MAX_TIMESTAMP_SECONDS);
 }
 
 /** A microsecond after `ts`. For large numbers, where rounding would lose that, the next higher double. */
-function following(ts: number): number {
+function timestampAfter(ts: number): number {
   const next = ts + STEP_SECONDS;
   return next > ts ? next : nextDouble(ts);
 }

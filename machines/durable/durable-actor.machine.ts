@@ -9,7 +9,7 @@ import { isRequestType, type RequestType } from './requests.ts';
 
 /** Why an actor takes a step. */
 export type CauseType =
-  /** Requests of clients. They can be refused. */
+  /** A request of a client. Unlike the other causes, it can be refused, because its client gets a response. */
   | RequestType
   /** An event of another actor. It stays in the outbox until this actor can take it. */
   | 'message'
@@ -75,14 +75,14 @@ export type DurableActorEffect =
   | { readonly type: 'refuse' }
   /** Leave the message in the outbox, and all later ones for this actor. */
   | { readonly type: 'hold' }
-  /** Keep the message as a dead letter, until a retry or a new owner offers it again. Later messages pass it. */
+  /** Keep the message as a dead letter, until a retry or a new owner offers it again. Later messages overtake it. */
   | { readonly type: 'keep' }
   /** Commit the deletion of the dead letters. */
   | { readonly type: 'discard' };
 
 const { update, effects, guard } = chartActions<DurableActorContext, DurableActorEvent, DurableActorEffect>();
 
-const begin = (from: Resting) =>
+const beginStepFrom = (from: Resting) =>
   update((_context, { type }) => ({ step: { cause: type as CauseType, from } }));
 const cameFrom = (from: Resting) => guard(({ step }) => step?.from === from);
 
@@ -94,11 +94,11 @@ export const durableActorMachine = setup({
     input: {} as { readonly isExplicit: boolean },
   },
   actions: {
-    beginFirstStep: begin('absent'),
-    beginStep: begin('active'),
-    beginRetry: begin('suspended'),
-    beginPausedStep: begin('paused'),
-    beginDoneStep: begin('done'),
+    beginFirstStep: beginStepFrom('absent'),
+    beginStep: beginStepFrom('active'),
+    beginRetry: beginStepFrom('suspended'),
+    beginPausedStep: beginStepFrom('paused'),
+    beginDoneStep: beginStepFrom('done'),
     endStep: update(() => ({ step: null })),
     run: effects(() => [{ type: 'run' }]),
     write: effects(() => [{ type: 'write' }]),

@@ -19,12 +19,12 @@ export type Task = {
 
 /** Why an executor has ended. */
 export type Ending = {
-  /** Continues a sentence about the code, such as `it has called process.exit(1)`. */
+  /** A clause for error messages, whose subject is the user's code, such as `it has called process.exit(1)`. */
   readonly reason: string;
   readonly stack?: string | undefined;
   /** The task that was running; `module` for code outside of all tasks; null if that is unknown, or if none ran. */
   readonly suspect: Task | 'module' | null;
-  /** The suspect has caused the end. False for a signal or a full heap, which can hit any code. */
+  /** Whether the suspect has certainly caused the exit. False for a signal or a full heap, which can hit any code. */
   readonly isCertain: boolean;
   readonly isOutOfMemory?: boolean;
 };
@@ -63,7 +63,7 @@ export type ExecutorEffect =
   | { readonly type: 'kill' }
   /** All running work is lost. Suspend the culprit, if there is one, and start the other work again. */
   | { readonly type: 'recover'; readonly ending: Ending }
-  /** The user's modules cannot be loaded. */
+  /** Report that the user's modules cannot be loaded. */
   | { readonly type: 'complain'; readonly ending: Ending };
 
 export const TICK_MS = 250;

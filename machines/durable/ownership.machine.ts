@@ -18,7 +18,10 @@ export type Renewal = {
   /** The number of partitions, and how many have no owner. */
   readonly total: number;
   readonly free: number;
-  /** The number of sessions that share them, and how many of those are older than this one. Null if it is leaving. */
+  /**
+   * The number of sessions that share the partitions. `rank` is how many of them are older than this session, or null
+   * if this one is leaving.
+   */
   readonly sessions: number;
   readonly rank: number | null;
   /** The partitions of this session. */
@@ -28,7 +31,7 @@ export type Renewal = {
 export type OwnershipContext = {
   /** The partitions whose actors this worker runs. */
   readonly held: readonly Claim[];
-  /** Those that it is giving up. */
+  /** The held partitions that this worker is giving up. */
   readonly surplus: readonly Claim[];
   /** A tick arrived while a statement was in progress. */
   readonly isDue: boolean;
@@ -42,7 +45,7 @@ export type OwnershipEvent =
   | { readonly type: 'join.failed' }
   /** `busy` lists the partitions whose running promises may still finish before they move. */
   | ({ readonly type: 'renewed'; readonly busy?: readonly number[] } & Renewal)
-  /** `claims` are all that the session has now. */
+  /** The session has acquired partitions. `claims` are all that it owns now, including the earlier ones. */
   | { readonly type: 'acquired'; readonly claims: readonly Claim[] }
   /** All steps in the surplus are committed. */
   | { readonly type: 'drained' }
@@ -90,7 +93,8 @@ export function splitSurplus(
 
 const { update, effects, guard } = chartActions<OwnershipContext, OwnershipEvent, OwnershipEffect>();
 
-const has = (claims: readonly Claim[], [partition]: Claim) => claims.some(([one]) => one === partition);
+const includesClaim = (claims: readonly Claim[], [partition]: Claim) =>
+  claims.some(([claimed]) => claimed === partition);
 
 export const ownershipMachine = setup({
   types: {
@@ -107,14 +111,16 @@ export const ownershipMachine = setup({
       surplus: splitSurplus(held, shareOf(renewal), renewal.busy).idle,
     })),
     chooseAll: update(({ held }) => ({ surplus: held })),
-    forgetSurplus: update(({ held, surplus }) => ({ held: held.filter((one) => !has(surplus, one)) })),
+    forgetSurplus: update(({ held, surplus }) => ({
+      held: held.filter((claim) => !includesClaim(surplus, claim)),
+    })),
     clearSurplus: update(() => ({ surplus: [] })),
     forgetAll: update(() => ({ held: [], surplus: [] })),
     join: effects(() => [{ type: 'join' }]),
     renew: effects(() => [{ type: 'renew' }]),
     acquire: effects('renewed', (_context, renewal) => [{ type: 'acquire', share: shareOf(renewal) }]),
     adopt: effects('acquired', ({ held }, { claims }) => [
-      { type: 'adopt', claims: claims.filter((one) => !has(held, one)) },
+      { type: 'adopt', claims: claims.filter((claim) => !includesClaim(held, claim)) },
     ]),
     drain: effects(({ surplus }) => [{ type: 'drain', claims: surplus }]),
     release: effects(({ surplus }) => [{ type: 'release', claims: surplus, isLast: false }]),
@@ -126,15 +132,26 @@ export const ownershipMachine = setup({
     isDue: guard(({ isDue }) => isDue),
     isStopping: guard(({ isStopping }) => isStopping),
     isLastRelease: guard(({ isStopping, held, surplus }) => isStopping && surplus.length === held.length),
-    /** Only a database that has gone back in time takes a partition from a session that goes on. */
-    lacksHeld: guard('renewed', ({ held }, { owned }) => held.some(([one]) => !owned.includes(one))),
-    /** A late copy of `acquire` can give the session partitions that it has not heard of. */
+    /**
+     * The database no longer lists a partition that this worker holds. A live session loses one only if the database
+     * has gone back in time, as after a restore.
+     */
+    lacksHeld: guard('renewed', ({ held }, { owned }) =>
+      held.some(([partition]) => !owned.includes(partition)),
+    ),
+    /**
+     * The worker is below its share while partitions are free, or the session owns partitions that the worker does not
+     * know of. A late copy of `acquire` can cause the second case.
+     */
     mayAcquire: guard(
       'renewed',
       ({ held }, renewal) =>
         renewal.owned.length > held.length || (renewal.free > 0 && held.length < shareOf(renewal)),
     ),
-    /** A partition above the share moves as soon as no promise runs in it, whatever runs in the others. */
+    /**
+     * The worker holds more than its share, and no promise runs in one of the surplus partitions. That partition can
+     * move even while others are busy.
+     */
     mayRelease: guard(
       'renewed',
       ({ held }, renewal) => splitSurplus(held, shareOf(renewal), renewal.busy).idle.length > 0,

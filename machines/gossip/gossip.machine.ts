@@ -8,7 +8,7 @@ import { type Findings, isNothing } from './messages.ts';
  * How one node keeps the conflict store of another one up to date. It sends each change at once, without an
  * acknowledgement. From time to time the two compare all their items, which repairs lost messages. A comparison is a
  * round of requests and responses (src/replica/gossip/anti-entropy.ts). If a message is lost, the round ends, and the
- * next one starts from the beginning. A responding node keeps no state for them.
+ * next one starts from the beginning. The responding node keeps no state between the requests of a round.
  *
  * A node sends nothing until it has heard from the other one, or has given it time to start.
  */
@@ -22,7 +22,7 @@ export type GossipContext = {
   readonly waitMs: number;
   /** The latest round. Responses to earlier ones are ignored. */
   readonly round: number;
-  /** The latest question of this round. Questions have even numbers. */
+  /** The number of the latest request in this round. Requests have even numbers, and responses odd ones. */
   readonly step: number;
   /** A message in this round was truncated. */
   readonly cut: boolean;
@@ -46,14 +46,17 @@ export type GossipEvent =
   /** This node is catching up or about to stop, and should not wait for its timer. */
   | { readonly type: 'round.requested' }
   | { readonly type: 'items.changed'; readonly items: readonly Item[] }
-  /** A question of the other node, with the response of this node. */
+  /** A request of the other node has arrived. `response` is what this node has found for it. */
   | {
       readonly type: 'step.asked';
       readonly round: number;
       readonly step: number;
       readonly response: Findings;
     }
-  /** A response of the other node, with the next question of this node. */
+  /**
+   * A response of the other node has arrived. `response` is what this node has found for it, and becomes its next
+   * request.
+   */
   | {
       readonly type: 'step.replied';
       readonly round: number;
@@ -72,7 +75,10 @@ export type GossipEffect =
   | { readonly type: 'open'; readonly round: number }
   | { readonly type: 'ask'; readonly round: number; readonly step: number; readonly findings: Findings }
   | { readonly type: 'respond'; readonly round: number; readonly step: number; readonly findings: Findings }
-  /** The round is over. Unless it was `cut`, both nodes have all that either had in its range when it began. */
+  /**
+   * The round is over. Unless a message was truncated (`cut`), both nodes now have every item of the range that either
+   * had when the round began.
+   */
   | { readonly type: 'ended'; readonly cut: boolean }
   /** Send the statements about tombstones. */
   | { readonly type: 'tell' }
@@ -104,7 +110,7 @@ function drawWait({ intervalMs, random }: GossipContext): Partial<GossipContext>
 }
 
 /** The result of the round so far, including this response. */
-function progress(
+function roundResult(
   { cut, repaired }: GossipContext,
   event: ResponseEvent,
 ): Pick<GossipContext, 'cut' | 'repaired'> {
@@ -128,7 +134,7 @@ export const gossipMachine = setup({
     beginRound: update(({ round }) => ({ round: round + 1, step: 0, cut: false, repaired: false })),
     advance: update('step.replied', (context, event) => ({
       step: context.step + 2,
-      ...progress(context, event),
+      ...roundResult(context, event),
     })),
     sendHello: effects(() => [{ type: 'hello' }]),
     push: effects('items.changed', (_context, { items }) => [{ type: 'push', items }]),
@@ -140,7 +146,7 @@ export const gossipMachine = setup({
       { type: 'respond', round, step: step + 1, findings: response },
     ]),
     endRound: effects('step.replied', (context, event) => [
-      { type: 'ended', cut: progress(context, event).cut },
+      { type: 'ended', cut: roundResult(context, event).cut },
     ]),
     tell: effects(() => [{ type: 'tell' }]),
     setStartTimer: effects(({ startDelayMs }) => [{ type: 'timer.set', timer: 'start', ms: startDelayMs }]),
@@ -158,7 +164,7 @@ export const gossipMachine = setup({
       (context, { round, step }) => round !== context.round || step !== context.step + 1,
     ),
     isEndOfPart: guard('step.replied', (context, event) => {
-      const { cut, repaired } = progress(context, event);
+      const { cut, repaired } = roundResult(context, event);
       return isNothing(event.response) && cut && repaired;
     }),
     isEnd: guard('step.replied', (_context, { response }) => isNothing(response)),

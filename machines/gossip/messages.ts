@@ -79,17 +79,20 @@ export function isNothing({ ranges, lists, items, wants }: Findings): boolean {
   return ranges.length + lists.length + items.length + wants.length === 0;
 }
 
-/** A statement about a tombstone: the node agrees to its removal, or knows that all nodes do (tombstone.machine.ts). */
+/**
+ * What a node states about a tombstone. `ripe`: it agrees to the removal. `condemned`: it knows that all nodes agree.
+ * See tombstone.machine.ts.
+ */
 export type Stage = 'ripe' | 'condemned';
 export type Statement = readonly [id: string, hash: string, stage: Stage];
 
 export type GossipMessage = LinkFields &
-  /** With epoch 0, it only asks for the hello of the receiver. */
+  /** Introduces the sender. With epoch 0, it only asks for the hello of the receiver. */
   (
     | { readonly type: 'gossip.hello'; readonly metadata: Metadata }
     /** What has changed at the sender in its last turn. With `span`, the items include all events in it. */
     | { readonly type: 'gossip.push'; readonly items: readonly Item[]; readonly span?: Span }
-    /** A question of the node that has started the round. The first one has step 0. */
+    /** A request of the node that has started the round. The first one has step 0. */
     | ({ readonly type: 'gossip.compare'; readonly round: number; readonly step: number } & Findings)
     /** The response to the step before. `view` has the incarnations of all nodes that the sender knows, by name. */
     | ({

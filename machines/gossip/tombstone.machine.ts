@@ -11,9 +11,10 @@ import type { Stage } from './messages.ts';
  * that they have already accepted (src/replica/gossip/link.ts).
  *
  * 1. `ripe`: "I have this tombstone, it is old enough, and my clock is past it." A node that has this statement from
- * all others condemns the tombstone. It keeps it, but no longer compares or sends it. Otherwise nodes that have
- * removed it would get it back. 2. `condemned`: "All nodes have this tombstone." A node that has this statement from
- * all others removes it.
+ *    all others knows that the tombstone is stable, and calls it condemned. It keeps the tombstone, but no longer
+ *    compares or sends it. Otherwise nodes that have removed it would get it back.
+ *
+ * 2. `condemned`: "All nodes have this tombstone." A node that has this statement from all others removes it.
  *
  * Statements are valid only among the same incarnations of all nodes. A node that restarts without its memory may
  * accept old messages, so then the rounds start again (`doubted`).
@@ -30,11 +31,14 @@ export type TombstoneContext = {
 export type TombstoneInput = { readonly peers: readonly string[] };
 
 export type TombstoneEvent =
-  /** The tombstone is old enough, and new writes of this node have later timestamps. */
+  /** The tombstone's grace period has expired, and new writes of this node have later timestamps. */
   | { readonly type: 'ripened' }
   /** A statement of another node. */
   | { readonly type: 'stated'; readonly from: string; readonly stage: Stage }
-  /** A deleted write has arrived, or a node has restarted. All statements are void. */
+  /**
+   * A deleted write has arrived, or a node has restarted. The statements no longer prove that the removal is safe, so
+   * both rounds start again.
+   */
   | { readonly type: 'doubted' };
 
 export type TombstoneEffect =
@@ -68,8 +72,8 @@ export const tombstoneMachine = setup({
     drop: effects(() => [{ type: 'drop' }]),
   },
   guards: {
-    allAreRipe: guard(({ peers, ripe }) => holdsAll(ripe, peers)),
-    allHaveCondemned: guard(({ peers, condemned }) => holdsAll(condemned, peers)),
+    allAreRipe: guard(({ peers, ripe }) => includesAll(ripe, peers)),
+    allHaveCondemned: guard(({ peers, condemned }) => includesAll(condemned, peers)),
   },
 }).createMachine({
   id: 'tombstone',
@@ -109,6 +113,6 @@ function withName(names: readonly string[], name: string): readonly string[] {
   return names.includes(name) ? names : [...names, name];
 }
 
-function holdsAll(names: readonly string[], all: readonly string[]): boolean {
+function includesAll(names: readonly string[], all: readonly string[]): boolean {
   return all.every((name) => names.includes(name));
 }

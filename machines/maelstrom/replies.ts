@@ -7,7 +7,7 @@ import type { ClientRequest, ClientResponse, MaelstromEffect, MaelstromEvent, Re
 /** The fields of replies, and how messages are counted. */
 
 /** The body of a reply. */
-type Body = { [name: string]: Json };
+type ReplyBody = { [name: string]: Json };
 
 /** The sender of a request. */
 type Sender = { readonly client: string; readonly msgId: ReplyTo };
@@ -77,7 +77,7 @@ export function repliesFor(
 }
 
 /**
- * Only these replies get a `commit_index`. Errors have fixed fields, and other replies have their own index or none.
+ * Whether the reply gets a `commit_index`. Errors have fixed fields, and other replies have their own index or none.
  */
 function isPlainSuccess({ type }: ClientOutcome): boolean {
   return (
@@ -90,7 +90,7 @@ function isPlainSuccess({ type }: ClientOutcome): boolean {
 }
 
 /** The fields that the protocol allows. Maelstrom rejects a reply with any other field. */
-export function outcomeFields(outcome: ClientOutcome): Body {
+export function outcomeFields(outcome: ClientOutcome): ReplyBody {
   switch (outcome.type) {
     case 'read_ok':
       return { type: 'read_ok', value: outcome.value };
@@ -155,16 +155,16 @@ function membersFields({
   index,
   match,
   recovering,
-}: Extract<ClientOutcome, { type: 'members_ok' }>): Body {
+}: Extract<ClientOutcome, { type: 'members_ok' }>): ReplyBody {
   const body = { type, ...membershipFields(membership), leader, index, match };
   return recovering === undefined ? body : { ...body, recovering };
 }
 
-function membershipFields({ voters, outgoing, learners }: Membership): Body {
+function membershipFields({ voters, outgoing, learners }: Membership): ReplyBody {
   return { voters, outgoing, learners };
 }
 
-function siblingsFields({ reply, key, values }: Extract<ClientOutcome, { type: 'siblings' }>): Body {
+function siblingsFields({ reply, key, values }: Extract<ClientOutcome, { type: 'siblings' }>): ReplyBody {
   const siblings = {
     values: values.map(({ value, vc }) => ({ value, vc: vectorFields(vc) })),
     conflict: values.length > 1,
@@ -172,12 +172,12 @@ function siblingsFields({ reply, key, values }: Extract<ClientOutcome, { type: '
   return reply === 'kv_read_ok' ? { type: reply, key, ...siblings } : { type: reply, ...siblings };
 }
 
-/** Unlike an assignment, `fromEntries` also works for an actor named `__proto__`. */
-function vectorFields(vc: VectorPairs): Body {
+/** Converts a vector to an object. Unlike an assignment, `fromEntries` also works for an actor named `__proto__`. */
+function vectorFields(vc: VectorPairs): ReplyBody {
   return Object.fromEntries(vc);
 }
 
-function rywFields({ value, servedBy, index, waitedMs, reason }: RywOutcome): Body {
+function rywFields({ value, servedBy, index, waitedMs, reason }: RywOutcome): ReplyBody {
   const type = 'ryw_read_ok';
   if (reason !== null) return { type, value, served_by: servedBy, reason, commit_index: index };
   return { type, value, served_by: servedBy, follower_applied_index: index, waited_ms: waitedMs };

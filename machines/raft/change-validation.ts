@@ -4,7 +4,7 @@ import type { RaftContext } from './context.ts';
 import { lastIndex, termAt } from './log.ts';
 import { changeMembership, isJoint, isVoter, membersOf } from './membership.ts';
 import { isLost } from './quorum.ts';
-import { isSettled, recoveringMembers } from './recovery.ts';
+import { isRecoverySettled, recoveringMembers } from './recovery.ts';
 import type { Membership, MembershipAt } from './types.ts';
 
 /** The reasons for which a leader refuses a change of members or a leadership transfer, as errors for the client. */
@@ -14,24 +14,24 @@ type Refusal = Extract<Outcome, { type: 'error' }>;
 /** More nodes would make every write slower. A request for more is probably a mistake. */
 export const MAX_MEMBERS = 50;
 
-/** The first reason against a change; null if the leader can make it. */
-export function rejectionOf(context: RaftContext, change: ChangeMembersOperation): Refusal | null {
+/** Checks whether the leader can make a change of members now. Returns the first refusal, or null if it can. */
+export function validateChange(context: RaftContext, change: ChangeMembersOperation): Refusal | null {
   return (
-    temporaryRejection(context) ??
-    ifIndexRejection(context, change) ??
-    changeRejection(context.membership, change) ??
-    learnerRejection(context, change) ??
-    majorityRejection(context, change)
+    checkLeaderIsReady(context) ??
+    checkIfIndex(context, change) ??
+    checkNewMembership(context.membership, change) ??
+    checkLearnersAreCaughtUp(context, change) ??
+    checkNewMajority(context, change)
   );
 }
 
-/** The reason against a leadership transfer to that node. */
-export function rejectionOfTransfer(context: RaftContext, to: string): Refusal {
+/** Explains why the leader cannot transfer its leadership to the node `to`. The chart calls it only to refuse. */
+export function explainTransferRefusal(context: RaftContext, to: string): Refusal {
   const { membership } = context;
   if (isVoter(membership, to)) {
     if (recoveringMembers(context).includes(to))
-      return refuseForNow(`${to} has lost log entries; it can lead when it has all of them again`);
-    const reason = temporaryRejection(context);
+      return refuseTemporarily(`${to} has lost log entries; it can lead when it has all of them again`);
+    const reason = checkLeaderIsReady(context);
     invariant(reason !== null, 'a leader that serves transfers its leadership to any voter', () => to);
     return reason;
   }
@@ -39,40 +39,40 @@ export function rejectionOfTransfer(context: RaftContext, to: string): Refusal {
   return refuse(
     isLearner
       ? `${to} is a learner; only a voter can lead`
-      : `${to} is not a member; the members are ${list(membersOf(membership))}`,
+      : `${to} is not a member; the members are ${formatNodes(membersOf(membership))}`,
   );
 }
 
-/** The reason for which no change is possible at the moment. */
-function temporaryRejection(context: RaftContext): Refusal | null {
+/** Returns a temporary refusal while the leader is new, is handing over, or has not completed an earlier change. */
+function checkLeaderIsReady(context: RaftContext): Refusal | null {
   const { term, log, commitIndex, membership, memberships, transferee, settings } = context;
   if (transferee !== null)
-    return refuseForNow(`${settings.id} is transferring its leadership to ${transferee}`);
+    return refuseTemporarily(`${settings.id} is transferring its leadership to ${transferee}`);
   if (termAt(log, commitIndex) !== term) {
-    return refuseForNow(
+    return refuseTemporarily(
       `${settings.id} has just become the leader and has not committed an entry of its term yet`,
     );
   }
-  const { index } = latest(memberships);
+  const { index } = latestMembership(memberships);
   if (isJoint(membership)) {
     const { voters, outgoing } = membership;
-    return refuseForNow(
-      `a change is in progress, from ${list(outgoing)} to ${list(voters)} (index ${index})`,
+    return refuseTemporarily(
+      `a change is in progress, from ${formatNodes(outgoing)} to ${formatNodes(voters)} (index ${index})`,
     );
   }
-  if (index > commitIndex) return refuseForNow(`a change is in progress (index ${index})`);
+  if (index > commitIndex) return refuseTemporarily(`a change is in progress (index ${index})`);
   const isLeaving = !isVoter(membership, settings.id);
-  return isLeaving ? refuseForNow(`${settings.id} has been removed and is about to step down`) : null;
+  return isLeaving ? refuseTemporarily(`${settings.id} has been removed and is about to step down`) : null;
 }
 
-function ifIndexRejection({ memberships }: RaftContext, { ifIndex }: ChangeMembersOperation): Refusal | null {
-  const { index } = latest(memberships);
+function checkIfIndex({ memberships }: RaftContext, { ifIndex }: ChangeMembersOperation): Refusal | null {
+  const { index } = latestMembership(memberships);
   if (ifIndex === null || index <= ifIndex) return null;
   const text = `"if_index" is ${ifIndex}, but the members have changed at index ${index}`;
   return { type: 'error', code: ERROR.preconditionFailed, text };
 }
 
-function changeRejection(membership: Membership, change: ChangeMembersOperation): Refusal | null {
+function checkNewMembership(membership: Membership, change: ChangeMembersOperation): Refusal | null {
   const { voters, learners } = membership;
   for (const node of change.add) {
     if (voters.includes(node) || learners.includes(node)) continue;
@@ -81,10 +81,10 @@ function changeRejection(membership: Membership, change: ChangeMembersOperation)
   for (const node of change.learners) {
     if (voters.includes(node)) return refuse(`${node} is a voter; remove it before you add it as a learner`);
   }
-  const next = changeMembership(membership, change);
-  if (next.voters.length === 0)
-    return refuse(`the change would remove every voter; at least one of ${list(voters)} must stay`);
-  const size = membersOf({ ...next, outgoing: [] }).length;
+  const newMembership = changeMembership(membership, change);
+  if (newMembership.voters.length === 0)
+    return refuse(`the change would remove every voter; at least one of ${formatNodes(voters)} must stay`);
+  const size = membersOf({ ...newMembership, outgoing: [] }).length;
   return size <= MAX_MEMBERS
     ? null
     : refuse(`the change would make ${size} members; a cluster has at most ${MAX_MEMBERS}`);
@@ -94,51 +94,58 @@ function changeRejection(membership: Membership, change: ChangeMembersOperation)
  * A voter that is far behind delays the cluster: commits may have to wait until it has caught up (thesis section
  * 4.2.1).
  */
-function learnerRejection(context: RaftContext, { add }: ChangeMembersOperation): Refusal | null {
+function checkLearnersAreCaughtUp(context: RaftContext, { add }: ChangeMembersOperation): Refusal | null {
   const { membership, memberships, progress, log, commitIndex, settings } = context;
   for (const node of add) {
-    const known = progress[node];
-    if (!membership.learners.includes(node) || known === undefined) continue;
-    if (!known.active)
-      return refuseForNow(`${node} does not respond to the leader, so it cannot become a voter now`);
+    const learner = progress[node];
+    if (!membership.learners.includes(node) || learner === undefined) continue;
+    if (!learner.active)
+      return refuseTemporarily(`${node} does not respond to the leader, so it cannot become a voter now`);
     // A voter that may not vote could leave the cluster without a majority.
-    if (!isSettled(known.recovery))
-      return refuseForNow(`${node} cannot vote yet; it does not have the whole log of its cluster`);
-    const needed = Math.max(commitIndex - settings.promotionLagEntries, latest(memberships).index);
-    if (known.match >= needed) continue;
-    return refuseForNow(
-      `${node} is too far behind to vote; it has the log up to index ${known.match} of ${lastIndex(log)}`,
+    if (!isRecoverySettled(learner.recovery))
+      return refuseTemporarily(`${node} cannot vote yet; it does not have the whole log of its cluster`);
+    const requiredIndex = Math.max(
+      commitIndex - settings.promotionLagEntries,
+      latestMembership(memberships).index,
+    );
+    if (learner.match >= requiredIndex) continue;
+    return refuseTemporarily(
+      `${node} is too far behind to vote; it has the log up to index ${learner.match} of ${lastIndex(log)}`,
     );
   }
   return null;
 }
 
 /**
- * New voters decide as soon as the leader appends them. Without a majority they could not even undo the change, and a
- * recovering voter could never be readmitted. etcd has the same rule (`--strict-reconfig-check`).
+ * New voters take effect as soon as the leader appends their entry. If no majority of them were available, the cluster
+ * could commit nothing, not even a change that undoes this one, and a recovering voter could never be readmitted. etcd
+ * has the same rule (`--strict-reconfig-check`).
  */
-function majorityRejection(context: RaftContext, change: ChangeMembersOperation): Refusal | null {
-  const next = changeMembership(context.membership, change);
-  if (!isJoint(next)) return null;
-  const absent = next.voters.filter((node) => !canVote(context, node));
-  if (!isLost(absent.length, next.voters.length)) return null;
-  return refuseForNow(
-    `the voters ${list(next.voters)} would have no majority without ${list(absent)}, which must first respond to the leader and catch up`,
+function checkNewMajority(context: RaftContext, change: ChangeMembersOperation): Refusal | null {
+  const newMembership = changeMembership(context.membership, change);
+  if (!isJoint(newMembership)) return null;
+  const unavailableVoters = newMembership.voters.filter((node) => !canVote(context, node));
+  if (!isLost(unavailableVoters.length, newMembership.voters.length)) return null;
+  return refuseTemporarily(
+    `the voters ${formatNodes(newMembership.voters)} would have no majority without ${formatNodes(unavailableVoters)}, which must first respond to the leader and catch up`,
   );
 }
 
-/** Whether the leader knows that the node runs and has lost no entries. A `match` of 0 means that it knows nothing. */
+/**
+ * Whether the leader knows that the node runs and has lost no entries. A `match` of 0 means that the node has not
+ * acknowledged an entry to this leader yet.
+ */
 function canVote({ settings, progress }: RaftContext, node: string): boolean {
   if (node === settings.id) return true;
   const { active, wasActive, match, recovery } = progress[node]!;
-  return (active || wasActive) && match > 0 && isSettled(recovery);
+  return (active || wasActive) && match > 0 && isRecoverySettled(recovery);
 }
 
-function latest(memberships: readonly MembershipAt[]): MembershipAt {
+function latestMembership(memberships: readonly MembershipAt[]): MembershipAt {
   return memberships[memberships.length - 1]!;
 }
 
-function refuseForNow(text: string): Refusal {
+function refuseTemporarily(text: string): Refusal {
   return { type: 'error', code: ERROR.temporarilyUnavailable, text };
 }
 
@@ -146,6 +153,6 @@ function refuse(text: string): Refusal {
   return { type: 'error', code: ERROR.abort, text };
 }
 
-function list(nodes: readonly string[]): string {
+function formatNodes(nodes: readonly string[]): string {
   return nodes.join(', ');
 }

@@ -1,11 +1,11 @@
 import type { EventOf } from '../chart.ts';
 import type { ChangeMembersOperation, Outcome } from '../operations.ts';
-import { rejectionOf, rejectionOfTransfer } from './change-validation.ts';
+import { explainTransferRefusal, validateChange } from './change-validation.ts';
 import { decide, NOTHING_DECIDED, type Progress, type RaftContext } from './context.ts';
 import type { Entry, Origin, QueuedRead, RaftEffect, RaftEvent } from './events.ts';
 import { append, lastIndex } from './log.ts';
 import { type Cluster, changeMembership, followLog, isJoint, isQuorum, isVoter } from './membership.ts';
-import { freshProgress } from './progress.ts';
+import { createProgress } from './progress.ts';
 import { countedMatch, recoveringMembers } from './recovery.ts';
 import { markHeartbeat, planTurn } from './replication.ts';
 import { endedSnapshots } from './snapshot-sender.ts';
@@ -19,29 +19,32 @@ import type { Membership, Requester } from './types.ts';
  * The end of the file has the transfer of the leadership (section 3.10).
  */
 
-type Patch = Partial<RaftContext>;
-type Change = EventOf<RaftEvent, 'change.requested'>;
-type Transfer = EventOf<RaftEvent, 'transfer.requested'>;
+type ContextPatch = Partial<RaftContext>;
+type ChangeEvent = EventOf<RaftEvent, 'change.requested'>;
+type TransferEvent = EventOf<RaftEvent, 'transfer.requested'>;
 
-/** Whether the request is for this term, and no copy of an earlier one. */
-export function isNewRequest({ term, adminRequests }: RaftContext, { by }: Change | Transfer): boolean {
+/** Whether the request is for this term, and is not a duplicate of one that the leader has already handled. */
+export function isNewRequest(
+  { term, adminRequests }: RaftContext,
+  { by }: ChangeEvent | TransferEvent,
+): boolean {
   if (by === undefined || by.term !== term) return false;
-  const latest = adminRequests[keyOf(by)];
-  return latest === undefined || by.number > latest;
+  const latestNumber = adminRequests[requesterKey(by)];
+  return latestNumber === undefined || by.number > latestNumber;
 }
 
-/** A new request that changes the membership, and that the leader does not refuse. */
-export function mayChange(context: RaftContext, event: Change): boolean {
+/** Whether the request is new and valid, and asks for a different membership. */
+export function mayChange(context: RaftContext, event: ChangeEvent): boolean {
   return isAcceptable(context, event) && !isUnchanged(context.membership, event.change);
 }
 
-/** A new request for the current membership. */
-export function changesNothing(context: RaftContext, event: Change): boolean {
+/** Whether the request is new and valid, and asks for the membership that the cluster already has. */
+export function changesNothing(context: RaftContext, event: ChangeEvent): boolean {
   return isAcceptable(context, event) && isUnchanged(context.membership, event.change);
 }
 
-function isAcceptable(context: RaftContext, event: Change): boolean {
-  return isNewRequest(context, event) && rejectionOf(context, event.change) === null;
+function isAcceptable(context: RaftContext, event: ChangeEvent): boolean {
+  return isNewRequest(context, event) && validateChange(context, event.change) === null;
 }
 
 function isUnchanged(membership: Membership, change: ChangeMembersOperation): boolean {
@@ -49,21 +52,24 @@ function isUnchanged(membership: Membership, change: ChangeMembersOperation): bo
 }
 
 /** Records the request, so that copies of it are ignored. */
-export function recordRequest(context: RaftContext, { by }: Change | Transfer): Patch {
-  return { adminRequests: by === undefined ? context.adminRequests : withRequest(context, by) };
+export function recordRequest(context: RaftContext, { by }: ChangeEvent | TransferEvent): ContextPatch {
+  return { adminRequests: by === undefined ? context.adminRequests : withAdminRequest(context, by) };
 }
 
-function withRequest({ adminRequests }: RaftContext, by: Requester): RaftContext['adminRequests'] {
-  return { ...adminRequests, [keyOf(by)]: by.number };
+function withAdminRequest({ adminRequests }: RaftContext, by: Requester): RaftContext['adminRequests'] {
+  return { ...adminRequests, [requesterKey(by)]: by.number };
 }
 
-/** Each incarnation of a node numbers its requests itself. */
-function keyOf({ node, incarnation }: Requester): string {
+/**
+ * The key of a node in `adminRequests`. It includes the incarnation, because request numbers start again at each
+ * restart.
+ */
+function requesterKey({ node, incarnation }: Requester): string {
   return `${incarnation} ${node}`;
 }
 
 /** Starts a change. The new membership takes effect at once; if voters change, jointly with the old one. */
-export function appendChange(context: RaftContext, event: Change): Patch {
+export function appendChange(context: RaftContext, event: ChangeEvent): ContextPatch {
   const { by, floor, change } = event;
   const { node, incarnation, number } = by;
   const next = appendMembership(
@@ -77,16 +83,16 @@ export function appendChange(context: RaftContext, event: Change): Patch {
     ...next.cluster,
     log: next.log,
     progress,
-    adminRequests: withRequest(context, by),
+    adminRequests: withAdminRequest(context, by),
     decided: decide({ ended: endedSnapshots(context.progress, progress) }),
   };
 }
 
 /**
- * The members or the leader are as requested already. The leader responds after a round of reads, which confirms that it
- * still leads.
+ * Queues a request that needs no change, because the members or the leader are already as requested. A deposed leader
+ * could be wrong about that, so the response waits for a round of reads, which confirms that this node still leads.
  */
-export function queueConfirmation(context: RaftContext, event: Change | Transfer): Patch {
+export function queueConfirmation(context: RaftContext, event: ChangeEvent | TransferEvent): ContextPatch {
   const by = event.by!;
   const { node, incarnation, number } = by;
   const { reads } = context;
@@ -95,7 +101,11 @@ export function queueConfirmation(context: RaftContext, event: Change | Transfer
   // The floor matters only for entries of the log.
   const read: QueuedRead = { origin: { node, incarnation, floor: 0 }, number, op, needsRound: true };
   const waiting = [...reads.waiting, read];
-  return { reads: { ...reads, waiting }, adminRequests: withRequest(context, by), decided: NOTHING_DECIDED };
+  return {
+    reads: { ...reads, waiting },
+    adminRequests: withAdminRequest(context, by),
+    decided: NOTHING_DECIDED,
+  };
 }
 
 /** Whether the joint membership is committed, so that the new voters can decide alone (thesis section 4.3). */
@@ -125,7 +135,7 @@ function isMembershipCommitted({ memberships, commitIndex }: RaftContext): boole
  * Appends the membership without the outgoing voters, and ends the turn. The outgoing voters get this entry, too. So
  * they learn that they were removed, and do not start elections. The leader does not wait for them.
  */
-export function leaveJoint(context: RaftContext): Patch {
+export function leaveJoint(context: RaftContext): ContextPatch {
   const { voters, learners } = context.membership;
   const { log, cluster } = appendMembership(context, { voters, outgoing: [], learners }, null, 0);
   const plan = planTurn({ ...context, ...markHeartbeat(context), log }, true);
@@ -139,36 +149,36 @@ export function leaveJoint(context: RaftContext): Patch {
  * The last turn of a removed leader: it sends the commit index to all, and asks the voter with the longest log to
  * start an election (thesis section 4.2.2).
  */
-export function planResignation(context: RaftContext): Patch {
-  const transferee = withLongestLog(context, context.membership.voters);
+export function planResignation(context: RaftContext): ContextPatch {
+  const transferee = findLongestLog(context, context.membership.voters);
   return { ...planTurn({ ...context, ...markHeartbeat(context) }, false), transferee };
 }
 
 /** Responds with the reason for the refusal. */
-export function refuseChange(context: RaftContext, { by, change }: Change): readonly RaftEffect[] {
-  const rejection = rejectionOf(context, change);
-  return rejection === null ? [] : [respondTo(context, by, rejection)];
+export function refuseChange(context: RaftContext, { by, change }: ChangeEvent): readonly RaftEffect[] {
+  const refusal = validateChange(context, change);
+  return refusal === null ? [] : [respondTo(context, by, refusal)];
 }
 
 /** Whether the request is new, and names this leader. */
-export function isTransferToSelf(context: RaftContext, event: Transfer): boolean {
+export function isTransferToSelf(context: RaftContext, event: TransferEvent): boolean {
   return event.to === context.settings.id && isNewRequest(context, event);
 }
 
 /** Responds with the reason for the refusal. */
-export function respondToTransfer(context: RaftContext, { by, to }: Transfer): readonly RaftEffect[] {
-  return by === undefined ? [] : [respondTo(context, by, rejectionOfTransfer(context, to))];
+export function respondToTransfer(context: RaftContext, { by, to }: TransferEvent): readonly RaftEffect[] {
+  return by === undefined ? [] : [respondTo(context, by, explainTransferRefusal(context, to))];
 }
 
 /** Whether the request is new, and for another voter. A recovering voter would not start the election. */
-export function isTransferable(context: RaftContext, event: Transfer): boolean {
+export function isTransferable(context: RaftContext, event: TransferEvent): boolean {
   const { to, by } = event;
   if (by !== undefined && !isNewRequest(context, event)) return false;
   if (to === context.settings.id || recoveringMembers(context).includes(to)) return false;
   return isVoter(context.membership, to);
 }
 
-export function chooseTransferee(context: RaftContext, event: Transfer): Patch {
+export function chooseTransferee(context: RaftContext, event: TransferEvent): ContextPatch {
   return { ...recordRequest(context, event), transferee: event.to };
 }
 
@@ -186,22 +196,22 @@ export function hasStalledDisk(context: RaftContext): boolean {
 }
 
 /** Transfers the leadership to the voter with the longest log among those that keep up. */
-export function chooseSuccessor(context: RaftContext): Patch {
+export function chooseSuccessor(context: RaftContext): ContextPatch {
   const keepingUp = context.membership.voters.filter((node) => isKeepingUp(context, node));
-  return { transferee: withLongestLog(context, keepingUp) };
+  return { transferee: findLongestLog(context, keepingUp) };
 }
 
 /** Whether a follower has responded since the last check of the quorum, and has everything that was written by then. */
 function isKeepingUp({ progress, commitIndex, ownLog: { unconfirmed } }: RaftContext, node: string): boolean {
-  const known = Object.hasOwn(progress, node) ? progress[node] : undefined;
-  if (known?.active !== true || unconfirmed === null) return false;
-  return countedMatch(commitIndex, known) >= unconfirmed.writtenIndex;
+  const follower = Object.hasOwn(progress, node) ? progress[node] : undefined;
+  if (follower?.active !== true || unconfirmed === null) return false;
+  return countedMatch(commitIndex, follower) >= unconfirmed.writtenIndex;
 }
 
-function withLongestLog({ progress, commitIndex }: RaftContext, nodes: readonly string[]): string {
+function findLongestLog({ progress, commitIndex }: RaftContext, nodes: readonly string[]): string {
   const match = (node: string) => {
-    const known = progress[node];
-    return known === undefined ? 0 : countedMatch(commitIndex, known);
+    const follower = progress[node];
+    return follower === undefined ? 0 : countedMatch(commitIndex, follower);
   };
   return nodes.reduce((best, node) => (match(node) > match(best) ? node : best));
 }
@@ -225,9 +235,9 @@ function appendMembership(
   return { log: append(log, [entry]), cluster: cluster! };
 }
 
-/** The progress of known followers stays. New ones start from the beginning. */
+/** Returns the progress for a new list of peers. Existing followers keep theirs, and new ones start in `probing`. */
 function progressOfPeers({ peers }: Cluster, { progress, log }: RaftContext): RaftContext['progress'] {
-  const known = (peer: string): Progress =>
-    Object.hasOwn(progress, peer) ? progress[peer]! : freshProgress(log);
-  return Object.fromEntries(peers.map((peer) => [peer, known(peer)]));
+  const keepOrCreateProgress = (peer: string): Progress =>
+    Object.hasOwn(progress, peer) ? progress[peer]! : createProgress(log);
+  return Object.fromEntries(peers.map((peer) => [peer, keepOrCreateProgress(peer)]));
 }

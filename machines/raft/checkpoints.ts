@@ -11,20 +11,21 @@ import type { Checkpoint } from './types.ts';
  * log.
  */
 
-type Patch = Partial<RaftContext>;
-const NOTHING: readonly RaftEffect[] = [];
+type ContextPatch = Partial<RaftContext>;
+const NO_EFFECTS: readonly RaftEffect[] = [];
 
 /**
- * For a follower that is down, a leader keeps one entry for so many items of the state, and at most this share of
- * `retainedBytes`. That log is much cheaper to send than a snapshot, and a small state needs no long log.
+ * How much log a leader keeps for a follower that is down: one entry for every `itemsPerEntry` items of the state, and
+ * at most `retainedShare` of `retainedBytes`. Sending that log is much cheaper than sending a snapshot. The limit grows
+ * with the state, because the snapshot of a small state is cheap anyway.
  */
-const DOWNTIME = { itemsPerEntry: 20, retainedShare: 1 / 4 } as const;
+const OFFLINE_FOLLOWER_RETENTION = { itemsPerEntry: 20, retainedShare: 1 / 4 } as const;
 
-/** Even an evicted entry takes a few bytes of memory. */
+/** Limits the number of retained entries, because each one takes a few bytes of memory even after it is evicted. */
 const MAX_RETAINED_ENTRIES = 1_000_000;
 
 /** Whether enough was applied since the latest checkpoint. Only one checkpoint is written at a time. */
-function isDue(
+function isCheckpointDue(
   settings: RaftContext['settings'],
   { checkpoint, checkpointing, appliedBytes }: Snapshots,
   commitIndex: number,
@@ -56,14 +57,15 @@ export function planCheckpoint(
   memberships: RaftContext['memberships'],
   commitIndex: number,
 ): { readonly snapshots: Snapshots; readonly due: Checkpoint | null } {
-  const grown = withApplied(context, commitIndex, log);
-  if (!isDue(context.settings, grown, commitIndex)) return { snapshots: grown, due: null };
+  const snapshotsAfterApply = addAppliedBytes(context, commitIndex, log);
+  if (!isCheckpointDue(context.settings, snapshotsAfterApply, commitIndex))
+    return { snapshots: snapshotsAfterApply, due: null };
   const due = checkpointAt(log, memberships, commitIndex);
-  return { snapshots: beginCheckpoint(grown, due), due };
+  return { snapshots: beginCheckpoint(snapshotsAfterApply, due), due };
 }
 
 /** Counts the bytes of the entries that are applied next, up to `through`. */
-export function withApplied(context: RaftContext, through: number, log = context.log): Snapshots {
+export function addAppliedBytes(context: RaftContext, through: number, log = context.log): Snapshots {
   const { snapshots, commitIndex } = context;
   let bytes = 0;
   for (let index = commitIndex + 1; index <= through; index += 1) bytes += entryAt(log, index).bytes;
@@ -73,18 +75,18 @@ export function withApplied(context: RaftContext, through: number, log = context
 }
 
 /** Makes the next checkpoint due, however little was applied since the last one. */
-export function hastenCheckpoint({ settings, snapshots }: RaftContext): Patch {
+export function hastenCheckpoint({ settings, snapshots }: RaftContext): ContextPatch {
   const appliedBytes = Math.max(snapshots.appliedBytes, settings.checkpointBytes);
   return { snapshots: { ...snapshots, appliedBytes } };
 }
 
 /** Gives up the pending checkpoint, and makes the next one due. */
-export function retryCheckpoint(context: RaftContext): Patch {
+export function retryCheckpoint(context: RaftContext): ContextPatch {
   return hastenCheckpoint({ ...context, snapshots: { ...context.snapshots, checkpointing: null } });
 }
 
 export function takeCheckpoint({ decided: { checkpoint } }: RaftContext): readonly RaftEffect[] {
-  return checkpoint === null ? NOTHING : [{ type: 'checkpoint', checkpoint }];
+  return checkpoint === null ? NO_EFFECTS : [{ type: 'checkpoint', checkpoint }];
 }
 
 /** Whether this is the checkpoint that is being written. */
@@ -95,19 +97,22 @@ export function isAwaited(
   return checkpointing !== null && checkpointing.index === event.index;
 }
 
-/** The checkpoint is durable and replaces the log before it, except for a tail. */
-export function compactLog(context: RaftContext, event: EventOf<RaftEvent, 'checkpoint.durable'>): Patch {
+/** Truncates the log before a checkpoint that has become durable, except for the entries that followers may need. */
+export function compactLog(
+  context: RaftContext,
+  event: EventOf<RaftEvent, 'checkpoint.durable'>,
+): ContextPatch {
   const { log, memberships, snapshots, settings } = context;
   const { checkpointing } = snapshots;
-  const tail = tailOf(log, event.index, settings.trailingEntries, settings.checkpointBytes);
-  const through = compactionPoint(context, event, tail);
+  const tailStart = findTailStart(log, event.index, settings.trailingEntries, settings.checkpointBytes);
+  const through = compactionPoint(context, event, tailStart);
   const retained = compact(log, through);
-  const compacts = through > log.base.index;
+  const isCompacted = through > log.base.index;
   return {
     snapshots: { ...snapshots, checkpoint: checkpointing, checkpointing: null },
-    log: event.freeBytes === undefined ? retained : evict(retained, tail - 1),
-    memberships: compacts ? sinceBase(memberships, through) : memberships,
-    decided: decide({ compactThrough: compacts ? through : 0 }),
+    log: event.freeBytes === undefined ? retained : evict(retained, tailStart - 1),
+    memberships: isCompacted ? sinceBase(memberships, through) : memberships,
+    decided: decide({ compactThrough: isCompacted ? through : 0 }),
   };
 }
 
@@ -129,25 +134,25 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
 function compactionPoint(
   { log, settings, progress }: RaftContext,
   { index, items = 0, freeBytes = settings.retainedBytes }: EventOf<RaftEvent, 'checkpoint.durable'>,
-  tail: number,
+  tailStart: number,
 ): number {
   const retainedBytes = Math.min(settings.retainedBytes, freeBytes);
-  let from = tail;
+  let firstRetained = tailStart;
   for (const { active, grace, match, snapshot } of Object.values(progress)) {
     const firstMissing = (snapshot === null ? match : snapshot.checkpoint.index) + 1;
-    if (firstMissing >= from) continue;
-    const earliest =
+    if (firstMissing >= firstRetained) continue;
+    const lowestRetainable =
       active || grace > 0
-        ? tailOf(log, index, MAX_RETAINED_ENTRIES, retainedBytes)
-        : tailOf(
+        ? findTailStart(log, index, MAX_RETAINED_ENTRIES, retainedBytes)
+        : findTailStart(
             log,
             index,
-            Math.floor(items / DOWNTIME.itemsPerEntry),
-            DOWNTIME.retainedShare * retainedBytes,
+            Math.floor(items / OFFLINE_FOLLOWER_RETENTION.itemsPerEntry),
+            OFFLINE_FOLLOWER_RETENTION.retainedShare * retainedBytes,
           );
-    if (firstMissing >= earliest) from = firstMissing;
+    if (firstMissing >= lowestRetainable) firstRetained = firstMissing;
   }
-  return from - 1;
+  return firstRetained - 1;
 }
 
 /**
@@ -161,11 +166,11 @@ export function graceAfterCheck({ settings, snapshots }: RaftContext, progress: 
 }
 
 /** The first entry of the longest tail that ends at `through` within both limits. */
-function tailOf(log: Log, through: number, maxEntries: number, maxBytes: number): number {
-  const least = Math.max(log.base.index, through - maxEntries) + 1;
+function findTailStart(log: Log, through: number, maxEntries: number, maxBytes: number): number {
+  const lowestIndex = Math.max(log.base.index, through - maxEntries) + 1;
   let from = Math.min(through, lastIndex(log)) + 1;
   let bytes = 0;
-  while (from > least) {
+  while (from > lowestIndex) {
     const entry = entryAt(log, from - 1);
     bytes += entry.bytes;
     if (bytes > maxBytes) break;

@@ -59,7 +59,10 @@ export type Progress = {
   readonly due: Due;
   /** The follower was in the latest majority, so it gets entries and rounds of reads at once: see `planAppends`. */
   readonly quick: boolean;
-  /** For so many more checks of the quorum, the follower gets each commit index at once, because its clients wait for it. */
+  /**
+   * The number of remaining quorum checks during which the follower gets each commit index at once. The follower asks
+   * for this while its clients wait for the commit index.
+   */
   readonly eagerChecks: number;
   /** The latest round of reads that the follower has acknowledged. */
   readonly ackedRound: number;
@@ -133,7 +136,7 @@ export type Decision = {
   readonly ended: readonly string[];
   /** The checkpoint to take, after the entries above are applied; null for none. */
   readonly checkpoint: Checkpoint | null;
-  /** A follower now lacks something that may wait for the batch timer. */
+  /** The leader has postponed a message to a follower, so it must start the batch timer. */
   readonly startsBatch: boolean;
   /** The last entry that was truncated from the beginning of the log; 0 for none. */
   readonly compactThrough: number;
@@ -143,16 +146,16 @@ export type Decision = {
   readonly recovery: { readonly node: string; readonly isOver: boolean } | null;
 };
 
-const NONE: readonly never[] = [];
+const EMPTY_LIST: readonly never[] = [];
 
-/** A decision with these parts only. */
+/** Creates a decision with the given fields, and empty values for all others. */
 export function decide({
-  appends = NONE,
+  appends = EMPTY_LIST,
   persistFrom = 0,
   applyFrom = 0,
-  confirmed = NONE,
-  chunks = NONE,
-  ended = NONE,
+  confirmed = EMPTY_LIST,
+  chunks = EMPTY_LIST,
+  ended = EMPTY_LIST,
   checkpoint = null,
   startsBatch = false,
   compactThrough = 0,
@@ -179,7 +182,7 @@ export const NOTHING_DECIDED = decide({});
 /** Why the node ignored a message. */
 export type DropReason = 'stale' | 'disruptive' | 'unexpected';
 
-/** The node's own checkpoints, and what it is receiving in place of a lost or old log. */
+/** The node's own checkpoints, the snapshot that it is receiving, and whether it is recovering from a lost log. */
 export type Snapshots = {
   /** The latest durable checkpoint, between the log's base and the commit index; null for none. */
   readonly checkpoint: Checkpoint | null;
@@ -189,7 +192,10 @@ export type Snapshots = {
   readonly appliedBytes: number;
   /** The snapshot that this node is receiving; null for none. */
   readonly incoming: Incoming | null;
-  /** The incarnation of this node that lacks entries which an earlier one had acknowledged; 0 if it has them all. */
+  /**
+   * While this node is recovering, its incarnation; otherwise 0. A node recovers if it may lack entries that an earlier
+   * incarnation had acknowledged.
+   */
   readonly recovering: number;
 };
 
@@ -199,7 +205,9 @@ export type RaftContext = {
   readonly electionTimeout: ElectionTimeout;
   /** The latest known term. It never decreases, and is durable before other nodes can learn of it. */
   readonly term: number;
-  /** The candidate that got this node's vote in `term`. Also durable before that. */
+  /**
+   * The candidate that got this node's vote in `term`. Like the term, it is durable before other nodes can learn of it.
+   */
   readonly votedFor: string | null;
   /** The leader of `term`; null while this node does not know it. */
   readonly leader: string | null;
@@ -288,8 +296,10 @@ export function createRaftContext({ input }: { input: RaftInput }): RaftContext 
     'a restored checkpoint lies within the log',
     () => ({ base: log.base.index, checkpoint: index, lastIndex: lastIndex(log) }),
   );
-  const known = clusterAt(id, index, membership);
-  const cluster = followLog(id, known.memberships, index, slice(log, index + 1, lastIndex(log))) ?? known;
+  const clusterAtCheckpoint = clusterAt(id, index, membership);
+  const cluster =
+    followLog(id, clusterAtCheckpoint.memberships, index, slice(log, index + 1, lastIndex(log))) ??
+    clusterAtCheckpoint;
   return {
     settings,
     electionTimeout: drawElectionTimeout({ settings, membership: cluster.membership, term, log }, seed >>> 0),
@@ -321,7 +331,10 @@ export function createRaftContext({ input }: { input: RaftInput }): RaftContext 
   };
 }
 
-/** The only voter of a new cluster can have lost nothing that another node knows of. */
+/**
+ * Whether the node starts as recovering. An empty disk may be a lost one, so a node without restored state does. The
+ * only voter of a new cluster is exempt, because no other node could have the entries that it has lost.
+ */
 function mayLackEntries({ incarnation, voters, restored }: RaftInput): boolean {
   if (restored !== undefined) return restored.recovering === true;
   return incarnation !== undefined && voters.length !== 1;

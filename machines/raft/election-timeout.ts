@@ -19,7 +19,9 @@ type Voter = {
   readonly log: Log;
 };
 
-/** Enough for syncs of a second: a vote takes two to four of them. */
+/**
+ * The timeout doubles at most this often. A vote takes two to four disk syncs, so this allows for syncs of a second.
+ */
 const MAX_DOUBLINGS = 3;
 
 /**
@@ -35,10 +37,12 @@ export function drawElectionTimeout(
   { settings, membership, term, log }: Voter,
   random: RandomState,
 ): ElectionTimeout {
-  const next = nextRandom(random);
+  const nextRandomState = nextRandom(random);
   const isAlone = isSoleVoter(membership, settings.id);
-  const failed = term - lastTerm(log) - 1;
-  const growth = 2 ** Math.min(Math.max(failed - 1, 0), MAX_DOUBLINGS);
-  const ms = isAlone ? 0 : Math.round(settings.electionTimeoutMs * growth * (1 + fraction(next)));
-  return { random: next, ms };
+  const leaderlessTerms = term - lastTerm(log) - 1;
+  const backoffFactor = 2 ** Math.min(Math.max(leaderlessTerms - 1, 0), MAX_DOUBLINGS);
+  const ms = isAlone
+    ? 0
+    : Math.round(settings.electionTimeoutMs * backoffFactor * (1 + fraction(nextRandomState)));
+  return { random: nextRandomState, ms };
 }

@@ -12,7 +12,7 @@ import { drawElectionTimeout, type ElectionTimeout } from './election-timeout.ts
 import type { RaftEffect, RaftEvent, RaftMessage } from './events.ts';
 import { isUpToDate, lastIndex, lastTerm } from './log.ts';
 import { allVoters, isQuorum, isQuorumLost, isVoter } from './membership.ts';
-import { foundCluster, hasSay, isReadmitted, isRecovering } from './recovery.ts';
+import { endRecoveryAtBootstrap, isReadmitted, isRecovering, mayParticipate } from './recovery.ts';
 
 /** Elections (paper sections 5.1, 5.2 and 5.4.1), with PreVote and CheckQuorum (thesis sections 9.6 and 6.2). */
 
@@ -76,7 +76,10 @@ export function defer(context: RaftContext): ContextPatch {
   return { ...stepDown(context), deferredIn: context.term };
 }
 
-/** Asks for pre-votes again. They start no new term and disturb no node, so the wait can be short. */
+/**
+ * Asks for pre-votes again. A pre-vote starts no new term and disturbs no other node, so the wait for the next one can
+ * be short.
+ */
 export function retryPreVote(context: RaftContext): ContextPatch {
   return {
     ...startPreVote(context),
@@ -114,7 +117,7 @@ export function startVote(context: RaftContext): ContextPatch {
     leader: null,
     votes: { [id]: true },
     bootstrapVoters: context.bootstrapVoters,
-    snapshots: foundCluster(context),
+    snapshots: endRecoveryAtBootstrap(context),
   };
 }
 
@@ -125,7 +128,7 @@ export function startVote(context: RaftContext): ContextPatch {
  */
 export function mayCampaign(context: RaftContext): boolean {
   const { settings, memberships, commitIndex, log } = context;
-  if (!hasSay(context, lastIndex(log))) return false;
+  if (!mayParticipate(context, lastIndex(log))) return false;
   for (let position = memberships.length - 1; position >= 0; position -= 1) {
     const { index, membership } = memberships[position]!;
     if (isVoter(membership, settings.id)) return true;
@@ -147,7 +150,10 @@ export function recordVoteResponse(
   return { votes, bootstrapVoters: { ...context.bootstrapVoters, [event.from]: event.recovering } };
 }
 
-/** Adds the incarnation of a candidate whose log is empty to its request. */
+/**
+ * Adds the candidate's incarnation to its request if its log is empty. Such a candidate may have lost its disk, and
+ * must not count late responses that were meant for an earlier incarnation.
+ */
 function withNonce<Body extends object>(
   { log, settings }: RaftContext,
   body: Body,
@@ -183,7 +189,7 @@ export function hasLost({ membership, votes }: RaftContext): boolean {
 
 /** Whether the candidate's log has all entries that may be committed (paper section 5.4.1). */
 export function isCandidateUpToDate(context: RaftContext, event: VoteRequestEvent): boolean {
-  return hasSay(context, event.lastIndex) && isUpToDate(context.log, event.lastTerm, event.lastIndex);
+  return mayParticipate(context, event.lastIndex) && isUpToDate(context.log, event.lastTerm, event.lastIndex);
 }
 
 /**
@@ -208,7 +214,7 @@ export function recordVote(context: RaftContext, event: EventOf<RaftEvent, 'vote
     votedFor: event.from,
     votes: {},
     decided: NOTHING_DECIDED,
-    snapshots: isReadmitted(context, event) ? foundCluster(context) : context.snapshots,
+    snapshots: isReadmitted(context, event) ? endRecoveryAtBootstrap(context) : context.snapshots,
   };
 }
 

@@ -120,9 +120,15 @@ export type VoteRequest = Header &
     readonly type: 'vote.request';
     readonly lastIndex: number;
     readonly lastTerm: number;
-    /** The leader itself asked for this election, so followers do not defend it (thesis section 4.2.3). */
+    /**
+     * The leader itself asked for this election, so followers vote even though they have a live leader (thesis section
+     * 4.2.3).
+     */
     readonly transfer: boolean;
-    /** The `recovering` of the receiver's pre-vote. It shows that this request is no late copy from the first election. */
+    /**
+     * The `recovering` of the receiver's pre-vote. It proves that this request is meant for the receiver's current
+     * incarnation, and is not a late copy from the first election.
+     */
     readonly readmits?: number;
   };
 /** The response to a VoteRequest, sent once the vote is durable. */
@@ -133,7 +139,7 @@ export type CampaignRequest = Header & { readonly type: 'campaign.request' };
 
 /**
  * InstallSnapshot (paper figure 13): one chunk of the leader's checkpoint. The follower needs entries that the leader
- * has truncated. Chunks are addressed by key, not by offset, so another leader can continue.
+ * has truncated. Chunks are addressed by key, so the follower can say where to continue after a restart.
  */
 export type SnapshotRequest = Header & {
   readonly type: 'snapshot.request';
@@ -269,7 +275,7 @@ export type RaftEvent =
   | { readonly type: 'heartbeat.timeout' }
   /** It is time for the leader to check that a majority has responded since the last check. */
   | { readonly type: 'quorum.timeout' }
-  /** It is time to send what waits for a larger batch. */
+  /** It is time to send the entries and commit indexes that the leader has postponed to form a larger batch. */
   | { readonly type: 'batch.timeout' }
   /** A leadership transfer has taken too long. */
   | { readonly type: 'transfer.timeout' }
@@ -326,7 +332,7 @@ export type QueuedRead = {
   readonly number: number;
   /** A change of members that changes nothing, and a transfer to the leader itself, are handled like reads. */
   readonly op: UnloggedOperation | AtMostOnceOperation;
-  /** The size of a large value for which the node has capacity. */
+  /** For a read of a large value: the number of bytes that the forwarding node has reserved for the response. */
   readonly bytes?: number;
   /** The read waits for a round, because its message does not confirm the leader: see `confirmForwarded`. */
   readonly needsRound?: true;

@@ -10,7 +10,7 @@ import { beginRecovery, endRecovery, hasLostEntries, isReadmitted } from './reco
 
 /** How a follower replicates the log (paper section 5.3, and AppendEntries in figure 2). */
 
-type Patch = Partial<RaftContext>;
+type ContextPatch = Partial<RaftContext>;
 /** The messages that only a leader sends. */
 type LeaderMessage = AppendRequest | SnapshotRequest;
 
@@ -34,45 +34,48 @@ export function matchesLog({ log, commitIndex }: RaftContext, event: AppendReque
  *     message               2  3       prevIndex is 2
  *     log after that  1  1  2  3
  */
-export function acceptEntries(context: RaftContext, event: AppendRequest): Patch {
+export function acceptEntries(context: RaftContext, event: AppendRequest): ContextPatch {
   const { log, commitIndex } = context;
-  const verified = event.prevIndex + event.entries.length;
-  const from = firstDifference(context, event);
-  const missing = from > verified ? NO_ENTRIES : event.entries.slice(from - event.prevIndex - 1);
-  const newLog = missing.length === 0 ? log : append(keepThrough(log, from - 1), missing);
-  // The entries after this message may be of an earlier leader, so they are not committed yet.
-  const newCommit = Math.max(commitIndex, Math.min(event.commitIndex, verified));
+  const lastVerifiedIndex = event.prevIndex + event.entries.length;
+  const firstNewIndex = findFirstDifference(context, event);
+  const newEntries =
+    firstNewIndex > lastVerifiedIndex ? NO_ENTRIES : event.entries.slice(firstNewIndex - event.prevIndex - 1);
+  const newLog = newEntries.length === 0 ? log : append(keepThrough(log, firstNewIndex - 1), newEntries);
+  // The log may continue after this message with entries of an earlier leader. The commit index must not cover those.
+  const newCommitIndex = Math.max(commitIndex, Math.min(event.commitIndex, lastVerifiedIndex));
   const cluster =
-    missing.length === 0 ? null : followLog(context.settings.id, context.memberships, from - 1, missing);
+    newEntries.length === 0
+      ? null
+      : followLog(context.settings.id, context.memberships, firstNewIndex - 1, newEntries);
   const memberships = cluster?.memberships ?? context.memberships;
-  const { snapshots, due } = planCheckpoint(context, newLog, memberships, newCommit);
-  const patch: Patch = {
+  const { snapshots, due } = planCheckpoint(context, newLog, memberships, newCommitIndex);
+  const patch: ContextPatch = {
     electionTimeout: electionTimeoutFor(context, event),
     leader: event.from,
     votes: NO_VOTES,
     log: newLog,
-    commitIndex: newCommit,
+    commitIndex: newCommitIndex,
     snapshots,
     decided: decide({
-      persistFrom: missing.length === 0 ? 0 : from,
-      applyFrom: newCommit > commitIndex ? commitIndex + 1 : 0,
+      persistFrom: newEntries.length === 0 ? 0 : firstNewIndex,
+      applyFrom: newCommitIndex > commitIndex ? commitIndex + 1 : 0,
       checkpoint: due,
       isNewLeader: context.leader !== event.from,
     }),
   };
-  const accepted = cluster === null ? patch : { ...patch, ...cluster };
-  if (!isReadmitted(context, event)) return accepted;
-  return { ...accepted, ...endRecovery({ ...context, ...accepted }, event) };
+  const patchWithCluster = cluster === null ? patch : { ...patch, ...cluster };
+  if (!isReadmitted(context, event)) return patchWithCluster;
+  return { ...patchWithCluster, ...endRecovery({ ...context, ...patchWithCluster }, event) };
 }
 
 /**
  * The first index at which this log has no entry or one of another term; the index after the message if there is
  * none.
  */
-function firstDifference({ log, commitIndex }: RaftContext, event: AppendRequest): number {
-  const end = event.prevIndex + event.entries.length;
-  // Committed entries are equal. Without comparing them, a very late message costs little.
-  for (let index = Math.max(event.prevIndex, commitIndex) + 1; index <= end; index += 1) {
+function findFirstDifference({ log, commitIndex }: RaftContext, event: AppendRequest): number {
+  const lastMessageIndex = event.prevIndex + event.entries.length;
+  // Committed entries are equal on all nodes. Skipping them makes a very late message cheap.
+  for (let index = Math.max(event.prevIndex, commitIndex) + 1; index <= lastMessageIndex; index += 1) {
     const entry = event.entries[index - event.prevIndex - 1]!;
     if (index > lastIndex(log)) return index;
     if (termAt(log, index) !== entry.term) {
@@ -80,12 +83,12 @@ function firstDifference({ log, commitIndex }: RaftContext, event: AppendRequest
       return index;
     }
   }
-  return end + 1;
+  return lastMessageIndex + 1;
 }
 
 /** Becomes a follower of the sender, which leads this term. */
-export function followLeader(context: RaftContext, event: LeaderMessage): Patch {
-  const patch: Patch = {
+export function followLeader(context: RaftContext, event: LeaderMessage): ContextPatch {
+  const patch: ContextPatch = {
     electionTimeout: electionTimeoutFor(context, event),
     leader: event.from,
     votes: NO_VOTES,
@@ -126,12 +129,12 @@ export function acknowledge(context: RaftContext, event: AppendRequest): readonl
   ];
 }
 
-/** Rejects a message that does not fit, and says where the leader can look next. */
+/** Rejects a message whose previous entry is not in this log, and tells the leader which index to try next. */
 export function reject(context: RaftContext, event: AppendRequest): readonly RaftEffect[] {
   const { term, log } = context;
   const { prevIndex, round } = event;
-  const own = prevIndex <= lastIndex(log) ? termAt(log, prevIndex) : 0;
-  const conflict = describeConflict(log, prevIndex, own);
+  const termAtPrevIndex = prevIndex <= lastIndex(log) ? termAt(log, prevIndex) : 0;
+  const conflict = describeConflict(log, prevIndex, termAtPrevIndex);
   return [
     respond(context, event, {
       type: 'append.response',

@@ -51,7 +51,10 @@ export function compact(log: Log, through: number): Log {
   };
 }
 
-/** The request number of a placeholder. No node accepts a message with it. */
+/**
+ * The request number of a placeholder. Nodes reject messages with this number, so a placeholder can never be replicated
+ * by mistake.
+ */
 const EVICTED = -1;
 
 /** Whether this is only a placeholder, with the term and the size of an entry that must be read from the disk. */
@@ -99,7 +102,7 @@ export function termAt(log: Log, index: number): number {
 /** @throws InvariantViolation when the log has no entry at `index` */
 export function entryAt(log: Log, index: number): Entry {
   const entry = index <= log.length ? log.entries[index - log.base.index - 1] : undefined;
-  invariant(entry !== undefined, 'an index lies within the log', () => describe(log, { index }));
+  invariant(entry !== undefined, 'an index lies within the log', () => describeRange(log, { index }));
   return entry;
 }
 
@@ -107,8 +110,8 @@ export function entryAt(log: Log, index: number): Entry {
 export function append(log: Log, entries: readonly Entry[]): Log {
   if (entries.length === 0) return log;
   const { base } = log;
-  const own = log.length - base.index;
-  const array = log.entries.length === own ? log.entries : log.entries.slice(0, own);
+  const entryCount = log.length - base.index;
+  const array = log.entries.length === entryCount ? log.entries : log.entries.slice(0, entryCount);
   for (let i = 0; i < entries.length; i += 1) array.push(entries[i]!);
   return { base, entries: array, length: base.index + array.length };
 }
@@ -119,7 +122,7 @@ export function append(log: Log, entries: readonly Entry[]): Log {
  */
 export function keepThrough(log: Log, index: number): Log {
   invariant(index >= log.base.index, 'the log is not truncated before its base', () =>
-    describe(log, { index }),
+    describeRange(log, { index }),
   );
   return index >= log.length ? log : { base: log.base, entries: log.entries, length: index };
 }
@@ -127,16 +130,16 @@ export function keepThrough(log: Log, index: number): Log {
 /** The entries from `from` to `to`, both included; empty if `from` is after `to`. */
 export function slice(log: Log, from: number, to: number): readonly Entry[] {
   const { index } = log.base;
-  if (from > to) return NOTHING;
+  if (from > to) return NO_ENTRIES;
   invariant(from > index && to <= log.length, 'a slice lies within the log', () =>
-    describe(log, { from, to }),
+    describeRange(log, { from, to }),
   );
   return log.entries.slice(from - index - 1, to - index);
 }
 
-const NOTHING: readonly Entry[] = [];
+const NO_ENTRIES: readonly Entry[] = [];
 
-function describe({ base, length }: Log, details: object): object {
+function describeRange({ base, length }: Log, details: object): object {
   return { ...details, base: base.index, lastIndex: length };
 }
 
@@ -188,6 +191,6 @@ export function lastIndexOfTerm(log: Log, term: number): number {
  * then the longer log (paper section 5.4.1).
  */
 export function isUpToDate(log: Log, term: number, index: number): boolean {
-  const own = lastTerm(log);
-  return term > own || (term === own && index >= log.length);
+  const ownLastTerm = lastTerm(log);
+  return term > ownLastTerm || (term === ownLastTerm && index >= log.length);
 }

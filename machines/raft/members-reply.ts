@@ -10,30 +10,31 @@ import type { MembershipAt } from './types.ts';
  */
 export function membersReply(context: RaftContext, op: AdminOperation, appliedIndex: number): Outcome {
   const { memberships, leader } = context;
-  const { membership, index } = decided(memberships, appliedIndex);
+  const { membership, index } = findDecidedMembership(memberships, appliedIndex);
   if (op.type === 'transfer_leadership') return { type: 'transfer_leadership_ok' };
   if (op.type !== 'members') return { type: 'change_members_ok', membership, index };
   const recovering = recoveringMembers(context);
-  const reply = { type: 'members_ok', membership, leader, index, match: matchOf(context) } as const;
+  const reply = { type: 'members_ok', membership, leader, index, match: matchIndexes(context) } as const;
   return recovering.length === 0 ? reply : { ...reply, recovering };
 }
 
 /** The last index that each member has on its disk, as far as a leader knows; empty for all other nodes. */
-export function matchOf(context: RaftContext): { readonly [node: string]: number } {
+export function matchIndexes(context: RaftContext): { readonly [node: string]: number } {
   const { leader, settings, ownLog, peers, progress } = context;
   if (leader !== settings.id) return {};
-  const others = peers.map((peer) => [peer, progress[peer]?.match ?? 0] as const);
-  return Object.fromEntries([[settings.id, ownLog.durableIndex], ...others]);
+  const peerMatches = peers.map((peer) => [peer, progress[peer]?.match ?? 0] as const);
+  return Object.fromEntries([[settings.id, ownLog.durableIndex], ...peerMatches]);
 }
 
 /**
- * The latest membership that cannot be truncated: it is applied, or it follows a joint one, which a leader leaves
- * only after it was committed. A removed node may never hear more than this.
+ * The latest membership that cannot be truncated: it is applied, or it follows a joint one, which a leader leaves only
+ * after it was committed. The second case matters for a removed node, which may never learn that its removal was
+ * committed.
  */
-function decided(memberships: readonly MembershipAt[], appliedIndex: number): MembershipAt {
+function findDecidedMembership(memberships: readonly MembershipAt[], appliedIndex: number): MembershipAt {
   const isDecided = ({ index }: MembershipAt, position: number) => {
-    const before = memberships[position - 1];
-    return index <= appliedIndex || (before !== undefined && isJoint(before.membership));
+    const previous = memberships[position - 1];
+    return index <= appliedIndex || (previous !== undefined && isJoint(previous.membership));
   };
   return memberships.findLast(isDecided) ?? memberships[0]!;
 }

@@ -64,8 +64,8 @@ export function isQuorum({ voters, outgoing }: Membership, agrees: (node: string
 /** Whether so many voters have refused that no quorum is left. */
 export function isQuorumLost({ voters, outgoing }: Membership, refuses: (node: string) => boolean): boolean {
   return (
-    isLost(count(voters, refuses), voters.length) ||
-    (outgoing.length > 0 && isLost(count(outgoing, refuses), outgoing.length))
+    isLost(countNodes(voters, refuses), voters.length) ||
+    (outgoing.length > 0 && isLost(countNodes(outgoing, refuses), outgoing.length))
   );
 }
 
@@ -91,13 +91,13 @@ export function changeMembership(
   { add, learners, remove }: ChangeMembersOperation,
 ): Membership {
   const { voters } = membership;
-  const stays = (node: string) => !remove.includes(node);
-  const nextVoters = union(voters, add).filter(stays);
+  const isKept = (node: string) => !remove.includes(node);
+  const nextVoters = union(voters, add).filter(isKept);
   const nextLearners = union(membership.learners, learners).filter(
-    (node) => stays(node) && !nextVoters.includes(node),
+    (node) => isKept(node) && !nextVoters.includes(node),
   );
-  const isSameVoters = isSame(voters, nextVoters);
-  if (isSameVoters && isSame(membership.learners, nextLearners)) return membership;
+  const isSameVoters = isSameList(voters, nextVoters);
+  if (isSameVoters && isSameList(membership.learners, nextLearners)) return membership;
   return { voters: nextVoters, outgoing: isSameVoters ? NO_NODES : voters, learners: nextLearners };
 }
 
@@ -137,7 +137,7 @@ export function followLog(
 /** The membership as of `index`, which is not before the first one. */
 export function membershipAt(memberships: readonly MembershipAt[], index: number): Membership {
   let found = memberships[0]!;
-  for (const one of memberships) if (one.index <= index) found = one;
+  for (const candidate of memberships) if (candidate.index <= index) found = candidate;
   return found.membership;
 }
 
@@ -155,16 +155,16 @@ function clusterOf(id: string, memberships: readonly MembershipAt[]): Cluster {
 }
 
 function isMajority(nodes: readonly string[], agrees: (node: string) => boolean): boolean {
-  return count(nodes, agrees) >= majority(nodes.length);
+  return countNodes(nodes, agrees) >= majority(nodes.length);
 }
 
-function count(nodes: readonly string[], holds: (node: string) => boolean): number {
-  let held = 0;
-  for (const node of nodes) if (holds(node)) held += 1;
-  return held;
+function countNodes(nodes: readonly string[], holds: (node: string) => boolean): number {
+  let total = 0;
+  for (const node of nodes) if (holds(node)) total += 1;
+  return total;
 }
 
-function isSame(some: readonly string[], others: readonly string[]): boolean {
+function isSameList(some: readonly string[], others: readonly string[]): boolean {
   return some.length === others.length && some.every((node, i) => node === others[i]);
 }
 

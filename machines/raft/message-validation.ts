@@ -13,8 +13,8 @@ import { lastIndex } from './log.ts';
  */
 const MAX_TERM_STEP = 2 ** 32;
 
-/** @returns why no correct node can have sent the message; null if one can */
-export function impossibility(context: RaftContext, message: RaftMessage): string | null {
+/** Returns why no correct node can have sent the message, or null if the message is plausible. */
+export function findProtocolViolation(context: RaftContext, message: RaftMessage): string | null {
   const { term, log, reads, settings, leader } = context;
   if (message.term > term + MAX_TERM_STEP) {
     return `its term is ${message.term}, and this node is in term ${term}`;

@@ -24,7 +24,7 @@ const WINDOW_STEP_BYTES = 8 * 1024;
 const EAGER_CHECKS = 2;
 
 /** A new leader assumes that the follower has the whole log, and probes whether it does. */
-export function freshProgress(log: Log): Progress {
+export function createProgress(log: Log): Progress {
   return {
     state: 'probing',
     match: 0,
@@ -46,13 +46,13 @@ export function freshProgress(log: Log): Progress {
   };
 }
 
-type Draft = { -readonly [Field in keyof Progress]: Progress[Field] };
+type MutableProgress = { -readonly [Field in keyof Progress]: Progress[Field] };
 
 /**
- * A copy that its caller may change. This happens for every message that a leader sends or receives, and V8 builds a
- * record from a list of its fields much faster than by spread.
+ * Returns a mutable copy. A leader copies a follower's progress for every message that it sends or receives, and V8
+ * builds an object from a list of its fields much faster than from a spread.
  */
-export function copyOf(progress: Progress): Draft {
+export function copyProgress(progress: Progress): MutableProgress {
   return {
     state: progress.state,
     match: progress.match,
@@ -74,9 +74,9 @@ export function copyOf(progress: Progress): Draft {
   };
 }
 
-/** A copy in another state, which continues at `next` and waits for no response. */
-export function enter(state: ReplicationState, before: Progress, next: number): Draft {
-  const progress = copyOf(before);
+/** Returns a copy in another state, which continues at `next` and waits for no response. */
+export function enterState(state: ReplicationState, oldProgress: Progress, next: number): MutableProgress {
+  const progress = copyProgress(oldProgress);
   progress.state = state;
   progress.next = next;
   progress.paused = false;
@@ -84,40 +84,40 @@ export function enter(state: ReplicationState, before: Progress, next: number): 
   return progress;
 }
 
-/** A copy whose follower gets a message at the end of this turn, with or without entries. */
-export function markDue(before: Progress): Progress {
-  const progress = copyOf(before);
+/** Returns a copy whose follower gets a message at the end of this turn, with or without entries. */
+export function markDue(oldProgress: Progress): Progress {
+  const progress = copyProgress(oldProgress);
   progress.due = 'now';
   return progress;
 }
 
-/** A copy whose follower gets each commit index at once, for a while. */
-export function markEager(before: Progress): Progress {
-  const progress = copyOf(before);
+/** Returns a copy whose follower gets each commit index at once, for the next `EAGER_CHECKS` quorum checks. */
+export function markEager(oldProgress: Progress): Progress {
+  const progress = copyProgress(oldProgress);
   progress.eagerChecks = EAGER_CHECKS;
   return progress;
 }
 
-/** Records which followers were in the majority that has just decided. */
+/** Marks the followers of the majority that has just committed an entry or confirmed a round of reads as `quick`. */
 export function markQuick(
   { peers, progress }: RaftContext,
   wasQuick: (progress: Progress) => boolean,
 ): RaftContext['progress'] {
-  let changed: { [node: string]: Progress } | null = null;
+  let newProgress: { [node: string]: Progress } | null = null;
   for (const peer of peers) {
-    const before = progress[peer]!;
-    const quick = wasQuick(before);
-    if (quick === before.quick) continue;
-    changed ??= { ...progress };
-    const after = copyOf(before);
-    after.quick = quick;
-    changed[peer] = after;
+    const oldProgress = progress[peer]!;
+    const quick = wasQuick(oldProgress);
+    if (quick === oldProgress.quick) continue;
+    newProgress ??= { ...progress };
+    const followerProgress = copyProgress(oldProgress);
+    followerProgress.quick = quick;
+    newProgress[peer] = followerProgress;
   }
-  return changed ?? progress;
+  return newProgress ?? progress;
 }
 
 /** What a follower is sent at the end of a turn, and its progress after that. */
-export type Portion = {
+export type FollowerPlan = {
   readonly progress: Progress;
   readonly appends: readonly PlannedAppend[];
   readonly chunk: PlannedChunk | null;
@@ -132,56 +132,64 @@ export type Portion = {
  * A new commit index waits in the same way, unless the follower has asked for it.
  * @param round the latest round of reads that waits for a majority; 0 for none
  */
-export function planAppends(context: RaftContext, to: string, before: Progress, round: number): Portion {
-  const isProbing = before.state === 'probing';
+export function planAppends(
+  context: RaftContext,
+  to: string,
+  oldProgress: Progress,
+  round: number,
+): FollowerPlan {
+  const isProbing = oldProgress.state === 'probing';
   const awaitsCommit =
-    before.eagerChecks > 0 && before.state === 'replicating' && before.sentCommit < context.commitIndex;
-  // The follower of a `snapshot` that is still set here has all of it, and `planAllFollowers` ends it.
+    oldProgress.eagerChecks > 0 &&
+    oldProgress.state === 'replicating' &&
+    oldProgress.sentCommit < context.commitIndex;
+  // If `snapshot` is still set here, the follower has received all of it. Planning a message now clears the field, and
+  // `planAllFollowers` then ends the transfer.
   const isUrgent =
-    before.due === 'now' ||
-    before.quick ||
+    oldProgress.due === 'now' ||
+    oldProgress.quick ||
     awaitsCommit ||
     isProbing ||
-    before.snapshot !== null ||
+    oldProgress.snapshot !== null ||
     to === context.transferee;
-  if (!isUrgent) return postpone(context, before, round);
+  if (!isUrgent) return postpone(context, oldProgress, round);
   const { next, appends, inflight } = isProbing
-    ? planProbe(context, to, before)
-    : planPipeline(context, to, before);
-  let sent = appends;
-  if (sent.length === 0) {
+    ? planProbe(context, to, oldProgress)
+    : planPipeline(context, to, oldProgress);
+  let messages = appends;
+  if (messages.length === 0) {
     const isDue =
-      before.due === 'now' ||
-      before.sentRound < round ||
-      before.snapshot !== null ||
-      (awaitsCommit && before.sentCommit < next - 1);
-    if (!isDue) return postpone(context, before, round);
-    sent = [{ to, prevIndex: next - 1, count: 0 }];
+      oldProgress.due === 'now' ||
+      oldProgress.sentRound < round ||
+      oldProgress.snapshot !== null ||
+      (awaitsCommit && oldProgress.sentCommit < next - 1);
+    if (!isDue) return postpone(context, oldProgress, round);
+    messages = [{ to, prevIndex: next - 1, count: 0 }];
   }
-  const { prevIndex, count } = sent[sent.length - 1]!;
-  const progress = copyOf(before);
+  const { prevIndex, count } = messages[messages.length - 1]!;
+  const progress = copyProgress(oldProgress);
   progress.next = next;
   progress.paused = isProbing;
   progress.inflight = inflight;
   progress.due = 'later';
-  progress.sentRound = Math.max(before.sentRound, round);
-  progress.sentCommit = Math.max(before.sentCommit, Math.min(context.commitIndex, prevIndex + count));
+  progress.sentRound = Math.max(oldProgress.sentRound, round);
+  progress.sentCommit = Math.max(oldProgress.sentCommit, Math.min(context.commitIndex, prevIndex + count));
   progress.snapshot = null;
-  return { progress, appends: sent, chunk: null };
+  return { progress, appends: messages, chunk: null };
 }
 
-/** The follower gets no message now. What it lacks waits for the batch timer. */
-function postpone(context: RaftContext, before: Progress, round: number): Portion {
-  if (before.due !== 'later' || !lacksNews(context, before, round)) {
-    return { progress: before, appends: NO_APPENDS, chunk: null };
+/** Sends the follower nothing in this turn. If it lacks an update, the batch timer sends that later. */
+function postpone(context: RaftContext, oldProgress: Progress, round: number): FollowerPlan {
+  if (oldProgress.due !== 'later' || !hasUnsentUpdates(context, oldProgress, round)) {
+    return { progress: oldProgress, appends: NO_APPENDS, chunk: null };
   }
-  const progress = copyOf(before);
+  const progress = copyProgress(oldProgress);
   progress.due = 'soon';
   return { progress, appends: NO_APPENDS, chunk: null };
 }
 
 /** Whether a message would tell the follower anything: entries, a round of reads, or a commit index. */
-export function lacksNews(
+export function hasUnsentUpdates(
   { log, commitIndex, settings }: RaftContext,
   { state, next, inflight, windowBytes, sentRound, sentCommit }: Progress,
   round: number,
@@ -205,33 +213,36 @@ function mayPipeline(
   );
 }
 
-type Plan = {
+type AppendPlan = {
   readonly next: number;
   readonly appends: readonly PlannedAppend[];
   readonly inflight: Progress['inflight'];
 };
 
-function planProbe(context: RaftContext, to: string, progress: Progress): Plan {
+function planProbe(context: RaftContext, to: string, progress: Progress): AppendPlan {
   const { next, inflight, paused, due } = progress;
   if (paused && due !== 'now') return { next, appends: NO_APPENDS, inflight };
   const { log, settings } = context;
-  const last = lastIndex(log);
-  const end = next > last ? last : chunkEnd(log, next, last, settings.maxMessageBytes);
-  // A probe without entries finds the same place in the log, and costs one more round trip.
-  const mayBeCopy = paused || progress.windowBytes !== null;
-  const count = mayBeCopy && bytesOf(log, next, end) > REPEATED_BYTES ? 0 : end - next + 1;
+  const lastLogIndex = lastIndex(log);
+  const end =
+    next > lastLogIndex ? lastLogIndex : chunkEnd(log, next, lastLogIndex, settings.maxMessageBytes);
+  // Retransmitting large entries could fill a slow link, so a repeated probe leaves them out. It finds the same place
+  // in the log, and costs one more round trip.
+  const mayBeRetransmission = paused || progress.windowBytes !== null;
+  const count = mayBeRetransmission && bytesOf(log, next, end) > REPEATED_BYTES ? 0 : end - next + 1;
   return { next, appends: [{ to, prevIndex: next - 1, count }], inflight };
 }
 
-function planPipeline(context: RaftContext, to: string, progress: Progress): Plan {
+function planPipeline(context: RaftContext, to: string, progress: Progress): AppendPlan {
   const { log, settings } = context;
-  const last = lastIndex(log);
-  if (progress.next > last) return { next: progress.next, appends: NO_APPENDS, inflight: progress.inflight };
+  const lastLogIndex = lastIndex(log);
+  if (progress.next > lastLogIndex)
+    return { next: progress.next, appends: NO_APPENDS, inflight: progress.inflight };
   const appends: PlannedAppend[] = [];
   const inflight = progress.inflight.slice();
   let next = progress.next;
-  while (next <= last && mayPipeline(inflight, progress.windowBytes, settings)) {
-    const end = chunkEnd(log, next, last, settings.maxMessageBytes);
+  while (next <= lastLogIndex && mayPipeline(inflight, progress.windowBytes, settings)) {
+    const end = chunkEnd(log, next, lastLogIndex, settings.maxMessageBytes);
     appends.push({ to, prevIndex: next - 1, count: end - next + 1 });
     inflight.push({ last: end, bytes: bytesOf(log, next, end) });
     next = end + 1;
@@ -239,31 +250,34 @@ function planPipeline(context: RaftContext, to: string, progress: Progress): Pla
   return { next, appends, inflight };
 }
 
-/** What a follower's response says about it. Late, repeated and reordered responses do no harm. */
-export function learn(log: Log, before: Progress, response: AppendResponse): Progress {
-  const ackedRound = Math.max(before.ackedRound, response.round);
+/** Updates a follower's progress from its response. Late, repeated and reordered responses do no harm. */
+export function applyAppendResponse(log: Log, oldProgress: Progress, response: AppendResponse): Progress {
+  const ackedRound = Math.max(oldProgress.ackedRound, response.round);
   return response.success
-    ? learnMatch(log, before, response.index, ackedRound)
-    : learnMismatch(log, before, response, ackedRound);
+    ? applyMatch(log, oldProgress, response.index, ackedRound)
+    : applyRejection(log, oldProgress, response, ackedRound);
 }
 
-/** The follower's log equals the leader's up to `index`, through entries or a snapshot. */
-export function learnMatch(log: Log, before: Progress, index: number, ackedRound: number): Progress {
+/** Records that the follower's log equals the leader's up to `index`, through entries or a snapshot. */
+export function applyMatch(log: Log, oldProgress: Progress, index: number, ackedRound: number): Progress {
   invariant(index <= lastIndex(log), 'a follower matches no more than the leader has', () => ({
     index,
     lastIndex: lastIndex(log),
   }));
-  const { state, inflight } = before;
-  const match = Math.max(before.match, index);
-  const first = inflight[0];
-  // It responds to a probe, or the oldest message with entries.
-  const isAwaited = state === 'probing' || (first !== undefined && first.last <= match);
+  const { state, inflight } = oldProgress;
+  const match = Math.max(oldProgress.match, index);
+  const oldestInflight = inflight[0];
+  // The leader waits for this response if it answers a probe, or the oldest unacknowledged message with entries.
+  const isAwaited = state === 'probing' || (oldestInflight !== undefined && oldestInflight.last <= match);
   // Most responses to heartbeats and to new commit indexes say nothing new. Not copying the progress saves time.
-  const isKnown = match === before.match && ackedRound === before.ackedRound && before.active;
-  if (isKnown && !isAwaited) return before;
+  const isUnchanged =
+    match === oldProgress.match && ackedRound === oldProgress.ackedRound && oldProgress.active;
+  if (isUnchanged && !isAwaited) return oldProgress;
   const hasNeededEntries = state === 'snapshot' && match >= log.base.index;
   const progress =
-    state === 'probing' || hasNeededEntries ? enter('replicating', before, match + 1) : copyOf(before);
+    state === 'probing' || hasNeededEntries
+      ? enterState('replicating', oldProgress, match + 1)
+      : copyProgress(oldProgress);
   progress.match = match;
   progress.active = true;
   progress.ackedRound = ackedRound;
@@ -278,18 +292,31 @@ export function learnMatch(log: Log, before: Progress, index: number, ackedRound
   return progress;
 }
 
-function learnMismatch(log: Log, before: Progress, response: AppendResponse, ackedRound: number): Progress {
-  const { index: rejected, conflict } = response;
-  const { state, match, next, recovery } = before;
-  // A recovering follower has less than its earlier incarnations acknowledged, perhaps in a response that came late.
-  const verified = recovery === null || match >= recovery.since ? match : 0;
-  // A follower never rejects an entry that it has: such a response is to an earlier message.
+function applyRejection(
+  log: Log,
+  oldProgress: Progress,
+  response: AppendResponse,
+  ackedRound: number,
+): Progress {
+  const { index: rejectedIndex, conflict } = response;
+  const { state, match, next, recovery } = oldProgress;
+  // A recovering follower may have less than `match`, because that can come from a late response of an earlier
+  // incarnation. So the leader may have to probe from the beginning of the log.
+  const verifiedIndex = recovery === null || match >= recovery.since ? match : 0;
+  // A follower never rejects an entry that it has acknowledged, so such a rejection must be a late response to an
+  // earlier message.
   const isOutdated =
-    rejected <= verified || (state === 'probing' && rejected !== next - 1) || state === 'snapshot';
+    rejectedIndex <= verifiedIndex ||
+    (state === 'probing' && rejectedIndex !== next - 1) ||
+    state === 'snapshot';
   const progress =
     isOutdated || conflict === null
-      ? copyOf(before)
-      : enter('probing', before, Math.max(verified + 1, Math.min(rejected, nextToTry(log, conflict))));
+      ? copyProgress(oldProgress)
+      : enterState(
+          'probing',
+          oldProgress,
+          Math.max(verifiedIndex + 1, Math.min(rejectedIndex, nextToTry(log, conflict))),
+        );
   if (!isOutdated && hasLargeBacklog(log, progress.next)) progress.windowBytes = MIN_WINDOW_BYTES;
   progress.match = Math.min(match, progress.next - 1);
   progress.active = true;
@@ -311,8 +338,8 @@ function learnMismatch(log: Log, before: Progress, response: AppendResponse, ack
  */
 function nextToTry(log: Log, conflict: { readonly term: number; readonly index: number }): number {
   if (conflict.term === 0) return conflict.index;
-  const own = lastIndexOfTerm(log, conflict.term);
-  return own === 0 ? conflict.index : own + 1;
+  const lastIndexInTerm = lastIndexOfTerm(log, conflict.term);
+  return lastIndexInTerm === 0 ? conflict.index : lastIndexInTerm + 1;
 }
 
 /** What a follower says about a `prevIndex` that does not match its log. */
@@ -325,7 +352,7 @@ export function describeConflict(
   return { term: termAtPrev, index: firstIndexOfTerm(log, termAtPrev) };
 }
 
-/** Whether the entries from `next` on are too large to be sent again freely. */
+/** Whether the entries from `next` on are so large that retransmitting them could fill a slow link. */
 function hasLargeBacklog(log: Log, next: number): boolean {
   let bytes = 0;
   for (let index = Math.max(next, log.base.index + 1); index <= lastIndex(log); index += 1) {

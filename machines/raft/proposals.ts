@@ -11,7 +11,7 @@ import { markEager } from './progress.ts';
 
 type Proposal = EventOf<RaftEvent, 'requests.proposed'>;
 
-/** Takes a node's requests, and notes whether its clients wait for the commit index. */
+/** Accepts a node's requests, and records whether its clients wait for the commit index. */
 export function acceptRequests(context: RaftContext, event: Proposal): Partial<RaftContext> {
   const patch = appendRequests(context, event);
   if (event.awaitsCommit !== true) return patch;
@@ -25,32 +25,34 @@ export function acceptRequests(context: RaftContext, event: Proposal): Partial<R
 /** Appends the requests that are not in the log yet. Reads wait for the next round. */
 function appendRequests(context: RaftContext, event: Proposal): Partial<RaftContext> {
   const { log, ownLog, reads } = context;
-  const queued = event.reads.length === 0 ? reads : { ...reads, waiting: [...reads.waiting, ...event.reads] };
-  const first = event.entries[0];
-  if (first === undefined) return { reads: queued, decided: NOTHING_DECIDED };
+  const newReads =
+    event.reads.length === 0 ? reads : { ...reads, waiting: [...reads.waiting, ...event.reads] };
+  const firstEntry = event.entries[0];
+  if (firstEntry === undefined) return { reads: newReads, decided: NOTHING_DECIDED };
   // The leader's own entries cross no network, so they have no copies.
-  if (first.origin === null)
-    return { log: append(log, event.entries), reads: queued, decided: NOTHING_DECIDED };
-  const { node, incarnation } = first.origin;
+  if (firstEntry.origin === null)
+    return { log: append(log, event.entries), reads: newReads, decided: NOTHING_DECIDED };
+  const { node, incarnation } = firstEntry.origin;
   const latest = Object.hasOwn(ownLog.requests, node) ? ownLog.requests[node] : undefined;
   let { entries } = event;
-  let number = entries[entries.length - 1]!.number;
-  // A message has requests of one node, in ascending order. Usually all of them are new. If not, search the log.
-  if (latest?.incarnation !== incarnation || first.number <= latest.number) {
-    const held = numbersIn(log, first.origin);
-    entries = entries.filter((entry) => !held.has(entry.number));
-    for (const one of held) number = Math.max(number, one);
+  let highestNumber = entries[entries.length - 1]!.number;
+  // A message has requests of one node, in ascending order. Usually the first one is newer than the latest in the log,
+  // so all are new. Otherwise the message may be a duplicate, and the leader searches the log for its requests.
+  if (latest?.incarnation !== incarnation || firstEntry.number <= latest.number) {
+    const loggedNumbers = findLoggedNumbers(log, firstEntry.origin);
+    entries = entries.filter((entry) => !loggedNumbers.has(entry.number));
+    for (const loggedNumber of loggedNumbers) highestNumber = Math.max(highestNumber, loggedNumber);
   }
   return {
     log: append(log, entries),
-    ownLog: withLatest(ownLog, node, { incarnation, number }),
-    reads: queued,
+    ownLog: withLatestRequest(ownLog, node, { incarnation, number: highestNumber }),
+    reads: newReads,
     decided: NOTHING_DECIDED,
   };
 }
 
 /** The numbers of all requests in the log that are from this incarnation of a node. */
-function numbersIn(log: Log, { node, incarnation }: Incarnation): ReadonlySet<number> {
+function findLoggedNumbers(log: Log, { node, incarnation }: Incarnation): ReadonlySet<number> {
   const numbers = new Set<number>();
   for (let index = log.base.index + 1; index <= lastIndex(log); index += 1) {
     const { origin, number } = entryAt(log, index);
@@ -59,7 +61,7 @@ function numbersIn(log: Log, { node, incarnation }: Incarnation): ReadonlySet<nu
   return numbers;
 }
 
-function withLatest(
+function withLatestRequest(
   { writtenIndex, durableIndex, unconfirmed, requests }: OwnLog,
   node: string,
   latest: OwnLog['requests'][string],

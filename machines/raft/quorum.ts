@@ -22,14 +22,14 @@ export function isLost(refusals: number, size: number): boolean {
  * @param reached one number for each voter, in any order; not empty
  */
 export function reachedByMajority(reached: readonly number[]): number {
-  const needed = majority(reached.length);
+  const quorumSize = majority(reached.length);
   // For a few numbers, counting is several times faster than sorting.
   let highest = Number.NEGATIVE_INFINITY;
   for (const candidate of reached) {
     if (candidate <= highest) continue;
-    let holders = 0;
-    for (const other of reached) if (other >= candidate) holders += 1;
-    if (holders >= needed) highest = candidate;
+    let voterCount = 0;
+    for (const other of reached) if (other >= candidate) voterCount += 1;
+    if (voterCount >= quorumSize) highest = candidate;
   }
   return highest;
 }

@@ -2,7 +2,7 @@ import { decide, type Progress, type RaftContext, type ReadRound, type Reads } f
 import type { Origin, QueuedRead, RaftEffect } from './events.ts';
 import { isQuorum, reachedByQuorum } from './membership.ts';
 import { markQuick } from './progress.ts';
-import { countedMatch, counts, isRecovering } from './recovery.ts';
+import { countedMatch, countsForQuorum, isRecovering } from './recovery.ts';
 
 /**
  * Linearizable reads without the log (ReadIndex, thesis section 6.4). The leader serves a read from its applied state,
@@ -10,7 +10,10 @@ import { countedMatch, counts, isRecovering } from './recovery.ts';
  * share a round, and every AppendEntries carries the number of the latest one. So a busy leader needs no extra messages.
  */
 
-/** One round at a time. Reads that arrive meanwhile share the next one, so rounds grow with the load. */
+/**
+ * Only one round is in progress at a time. Reads that arrive meanwhile share the next one, so rounds grow with the
+ * load.
+ */
 const MAX_PENDING_ROUNDS = 1;
 
 const NO_ROUNDS: readonly ReadRound[] = [];
@@ -29,8 +32,9 @@ export function markForwarded(
 }
 
 /**
- * Takes out the reads that need no round. A follower that forwards a read in the leader's term also confirms that this
- * leader leads, unless it has marked the read. In a cluster of three, the two are a majority.
+ * Confirms the waiting reads that need no round. By forwarding a read in the leader's term, a follower also confirms
+ * that this node still leads, unless it has marked the read with `needsRound`. In a cluster of three, the follower and
+ * the leader are a majority.
  */
 export function confirmForwarded({ reads, settings, membership, commitIndex, progress }: RaftContext): {
   reads: Reads;
@@ -45,9 +49,10 @@ export function confirmForwarded({ reads, settings, membership, commitIndex, pro
     if (read.origin !== origin) {
       origin = read.origin;
       const { node } = origin;
-      const known = Object.hasOwn(progress, node) ? progress[node] : undefined;
-      // A follower with an old copy of its disk does not know that it has lost votes. Only its responses show it.
-      const isCounted = known !== undefined && countedMatch(commitIndex, known) > 0;
+      const follower = Object.hasOwn(progress, node) ? progress[node] : undefined;
+      // A follower with an old copy of its disk does not know that it has lost votes. Only its responses can show that,
+      // so it counts once the leader has an acknowledgement from it.
+      const isCounted = follower !== undefined && countedMatch(commitIndex, follower) > 0;
       isConfirmed = isQuorum(membership, (voter) => voter === settings.id || (isCounted && voter === node));
     }
     (isConfirmed && read.needsRound !== true ? confirmed : waiting).push(read);
@@ -61,8 +66,8 @@ export function confirmForwarded({ reads, settings, membership, commitIndex, pro
 export function openRound({ reads, commitIndex }: Pick<RaftContext, 'reads' | 'commitIndex'>): Reads {
   if (reads.waiting.length === 0 || reads.pending.length >= MAX_PENDING_ROUNDS) return reads;
   const round = reads.round + 1;
-  const opened: ReadRound = { round, index: commitIndex, reads: reads.waiting };
-  return { round, pending: [...reads.pending, opened], waiting: [] };
+  const newRound: ReadRound = { round, index: commitIndex, reads: reads.waiting };
+  return { round, pending: [...reads.pending, newRound], waiting: [] };
 }
 
 /** The latest round that waits for a majority; 0 for none. */
@@ -70,29 +75,31 @@ export function pendingRound({ pending }: Reads): number {
   return pending[pending.length - 1]?.round ?? 0;
 }
 
-/** A majority has responded to the oldest open round. So no other node led when its reads arrived. */
+/** Whether a majority has responded to the oldest open round. If so, no other node led when its reads arrived. */
 export function majorityConfirmedRound(context: RaftContext): boolean {
-  const first = context.reads.pending[0];
-  return first !== undefined && first.round <= confirmedRound(context);
+  const oldestRound = context.reads.pending[0];
+  return oldestRound !== undefined && oldestRound.round <= confirmedRound(context);
 }
 
 /** Removes the confirmed rounds, whose reads are served next. */
 export function confirmReads(context: RaftContext): Partial<RaftContext> {
   const { reads } = context;
-  const reached = confirmedRound(context);
+  const highestConfirmed = confirmedRound(context);
   return {
-    reads: { ...reads, pending: reads.pending.filter(({ round }) => round > reached) },
-    // Reads do not wait for disks, so they do not show which followers are slow.
-    progress: markQuick(context, ({ quick, ackedRound }) => quick || ackedRound >= reached),
-    decided: decide({ confirmed: reads.pending.filter(({ round }) => round <= reached) }),
+    reads: { ...reads, pending: reads.pending.filter(({ round }) => round > highestConfirmed) },
+    // A response to a round does not wait for the disk, so it cannot show that a follower is slow. A round therefore
+    // only adds quick followers.
+    progress: markQuick(context, ({ quick, ackedRound }) => quick || ackedRound >= highestConfirmed),
+    decided: decide({ confirmed: reads.pending.filter(({ round }) => round <= highestConfirmed) }),
   };
 }
 
 /** The latest round that a majority has acknowledged. */
 function confirmedRound({ reads, settings, membership, progress, commitIndex }: RaftContext): number {
-  const roundOf = (known: Progress) => (counts(commitIndex, known) ? known.ackedRound : 0);
+  const ackedRoundOf = (follower: Progress) =>
+    countsForQuorum(commitIndex, follower) ? follower.ackedRound : 0;
   return reachedByQuorum(membership, (node) =>
-    node === settings.id ? reads.round : roundOf(progress[node]!),
+    node === settings.id ? reads.round : ackedRoundOf(progress[node]!),
   );
 }
 

@@ -9,7 +9,7 @@ import type {
 } from './events.ts';
 import { append, lastIndex, termAt } from './log.ts';
 import { isVoter } from './membership.ts';
-import { copyOf, freshProgress } from './progress.ts';
+import { copyProgress, createProgress } from './progress.ts';
 
 /**
  * What happens when a node has lost log entries that it had acknowledged: it was started without its data directory, or
@@ -21,7 +21,7 @@ import { copyOf, freshProgress } from './progress.ts';
  * and refuses (docs/decisions/0029-recovering-nodes.md).
  */
 
-type Patch = Partial<RaftContext>;
+type ContextPatch = Partial<RaftContext>;
 /** The responses of a follower. Each can confirm a round of reads, so each says whether the follower is recovering. */
 type FollowerResponse = AppendResponse | SnapshotResponse;
 
@@ -31,15 +31,15 @@ export function isRecovering({ snapshots }: Pick<RaftContext, 'snapshots'>): boo
 }
 
 /**
- * Whether this node can have a say in an election. A recovering node cannot, except in the first election of a cluster:
- * then the logs of both nodes are empty.
+ * Whether this node may vote or campaign. A recovering node may not, except in the first election of a cluster, in
+ * which its log and the candidate's are both empty.
  */
-export function hasSay(context: RaftContext, candidateLastIndex: number): boolean {
+export function mayParticipate(context: RaftContext, candidateLastIndex: number): boolean {
   return !isRecovering(context) || (candidateLastIndex === 0 && lastIndex(context.log) === 0);
 }
 
 /** A node that takes part in the first election of a cluster has lost nothing, and counts from then on. */
-export function foundCluster({ snapshots }: RaftContext): RaftContext['snapshots'] {
+export function endRecoveryAtBootstrap({ snapshots }: RaftContext): RaftContext['snapshots'] {
   return snapshots.recovering === 0 ? snapshots : { ...snapshots, recovering: 0 };
 }
 
@@ -52,8 +52,11 @@ export function hasLostEntries(
   return commitIndex < prevIndex && prevIndex <= match && termAt(log, prevIndex) !== prevTerm;
 }
 
-/** The node knows now that it has lost entries. */
-export function beginRecovery({ settings, snapshots, leader }: RaftContext, { from }: AppendRequest): Patch {
+/** Starts the recovery of this node, after a message of the leader has shown that it has lost entries. */
+export function beginRecovery(
+  { settings, snapshots, leader }: RaftContext,
+  { from }: AppendRequest,
+): ContextPatch {
   if (snapshots.recovering !== 0) return {};
   return {
     snapshots: { ...snapshots, recovering: Math.max(1, settings.incarnation) },
@@ -67,9 +70,10 @@ export function isReadmitted({ snapshots }: RaftContext, { readmits }: AppendReq
 }
 
 /**
- * The recovery is over. The node does not remember how it voted in this term, but it knows who won.
+ * Ends the recovery. The node has forgotten its vote in this term, so it records a vote for the leader, which prevents
+ * a second vote for another candidate.
  */
-export function endRecovery(context: RaftContext, { from }: AppendRequest): Patch {
+export function endRecovery(context: RaftContext, { from }: AppendRequest): ContextPatch {
   const { snapshots, settings } = context;
   return {
     votedFor: from,
@@ -81,12 +85,12 @@ export function endRecovery(context: RaftContext, { from }: AppendRequest): Patc
 /** Writes that this node has begun or completed its recovery, and tells the operator. */
 export function reportRecovery(context: RaftContext): readonly RaftEffect[] {
   const { recovery } = context.decided;
-  if (recovery === null) return NOTHING;
+  if (recovery === null) return NO_EFFECTS;
   const report = { type: 'recovery', ...recovery } as const;
   return recovery.node === context.settings.id ? [...persistHardState(context), report] : [report];
 }
 
-const NOTHING: readonly RaftEffect[] = [];
+const NO_EFFECTS: readonly RaftEffect[] = [];
 
 /** Writes the term, the vote, and whether this node is recovering. */
 export function persistHardState(context: RaftContext): readonly RaftEffect[] {
@@ -96,13 +100,13 @@ export function persistHardState(context: RaftContext): readonly RaftEffect[] {
 }
 
 /** Whether the leader counts what the follower acknowledges. */
-export function counts(commitIndex: number, { match, recovery }: Progress): boolean {
+export function countsForQuorum(commitIndex: number, { match, recovery }: Progress): boolean {
   return recovery === null || (commitIndex >= recovery.since && match >= recovery.since);
 }
 
 /** The last index that the follower has on its disk, as far as the leader counts it. */
 export function countedMatch(commitIndex: number, progress: Progress): number {
-  return counts(commitIndex, progress) ? progress.match : 0;
+  return countsForQuorum(commitIndex, progress) ? progress.match : 0;
 }
 
 /** Whether the follower has just said that it is recovering. */
@@ -111,21 +115,21 @@ export function isNewRecovery({ recovery }: Progress, { recovering = 0 }: Follow
 }
 
 /**
- * The follower has lost entries. The leader forgets what it knew of the follower's log, and appends the entry after which
- * the follower counts again.
+ * Handles a follower's report that it has lost entries. The leader forgets what it knew of the follower's log, and
+ * appends the entry after which the follower counts again.
  */
 export function beginReadmission(
   context: RaftContext,
-  before: Progress,
+  oldProgress: Progress,
   { from, recovering = 0 }: FollowerResponse,
-): Patch {
+): ContextPatch {
   const { term, membership } = context;
-  const fence: Entry = { term, op: null, origin: null, number: 0, bytes: 64 };
-  const log = append(context.log, [fence]);
+  const readmissionEntry: Entry = { term, op: null, origin: null, number: 0, bytes: 64 };
+  const log = append(context.log, [readmissionEntry]);
   const recovery = { incarnation: recovering, since: lastIndex(log) };
-  const progress = { ...freshProgress(log), snapshot: before.snapshot, recovery };
+  const progress = { ...createProgress(log), snapshot: oldProgress.snapshot, recovery };
   // In the first term of a cluster, a node that never responded before has only started late.
-  const isLoss = isVoter(membership, from) && (before.match > 0 || term > 1);
+  const isLoss = isVoter(membership, from) && (oldProgress.match > 0 || term > 1);
   return {
     log,
     progress: { ...context.progress, [from]: progress },
@@ -134,33 +138,37 @@ export function beginReadmission(
 }
 
 /**
- * What a response says about the recovery of a follower. A rejected entry that the follower had acknowledged raises the
- * suspicion that it has lost entries, unless the response is late. So the leader's next message says what the follower had,
- * and the follower itself can tell.
+ * Updates a follower's recovery status from its response. A rejected entry that the follower had acknowledged raises
+ * the suspicion that it has lost entries, unless the response is late. So the leader's next message says what the
+ * follower had, and the follower itself can tell.
  */
-export function learnRecovery(before: Progress, after: Progress, response: AppendResponse): Progress {
-  const { recovery, match } = before;
+export function updateRecovery(
+  oldProgress: Progress,
+  newProgress: Progress,
+  response: AppendResponse,
+): Progress {
+  const { recovery, match } = oldProgress;
   const { success, index, conflict, recovering = 0 } = response;
-  if (recovering !== 0) return after;
-  if (isSettled(recovery)) {
+  if (recovering !== 0) return newProgress;
+  if (isRecoverySettled(recovery)) {
     const isSuspicious = !success && conflict !== null && index <= match;
-    return isSuspicious ? withRecovery(after, { incarnation: 0, since: 0 }) : after;
+    return isSuspicious ? withRecovery(newProgress, { incarnation: 0, since: 0 }) : newProgress;
   }
   const { incarnation, since } = recovery;
-  if (!success || index < (incarnation === 0 ? match : since)) return after;
+  if (!success || index < (incarnation === 0 ? match : since)) return newProgress;
   // The leader remembers the incarnation, so that a late response from it starts no second recovery.
-  return withRecovery(after, incarnation === 0 ? null : { incarnation, since: 0 });
+  return withRecovery(newProgress, incarnation === 0 ? null : { incarnation, since: 0 });
 }
 
 /** Whether the leader neither suspects that the follower has lost entries, nor knows it. */
-export function isSettled(recovery: Progress['recovery']): recovery is null {
+export function isRecoverySettled(recovery: Progress['recovery']): recovery is null {
   return recovery === null || (recovery.incarnation !== 0 && recovery.since === 0);
 }
 
 function withRecovery(progress: Progress, recovery: Progress['recovery']): Progress {
-  const changed = copyOf(progress);
-  changed.recovery = recovery;
-  return changed;
+  const newProgress = copyProgress(progress);
+  newProgress.recovery = recovery;
+  return newProgress;
 }
 
 /** The members that have lost entries, as far as this node knows. */
@@ -170,13 +178,13 @@ export function recoveringMembers(context: RaftContext): readonly string[] {
   return peers.filter((peer) => (progress[peer]?.recovery?.since ?? 0) > 0);
 }
 
-/** What a message to the follower says about its recovery; null for nothing. */
-export function noticeFor(
+/** Returns the fields that tell a follower about its recovery, for the next AppendEntries; null if there are none. */
+export function createRecoveryNotice(
   commitIndex: number,
   progress: Progress,
 ): Pick<AppendRequest, 'match' | 'readmits'> | null {
-  if (isSettled(progress.recovery)) return null;
+  if (isRecoverySettled(progress.recovery)) return null;
   const { incarnation } = progress.recovery;
   if (incarnation === 0) return { match: progress.match };
-  return counts(commitIndex, progress) ? { readmits: incarnation } : null;
+  return countsForQuorum(commitIndex, progress) ? { readmits: incarnation } : null;
 }

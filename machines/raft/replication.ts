@@ -1,6 +1,6 @@
 import { invariant } from '../assert.ts';
 import type { EventOf } from '../chart.ts';
-import { graceAfterCheck, planCheckpoint, withApplied } from './checkpoints.ts';
+import { addAppliedBytes, graceAfterCheck, planCheckpoint } from './checkpoints.ts';
 import {
   type Decision,
   decide,
@@ -13,15 +13,23 @@ import {
 import type { AppendResponse, Entry, RaftEffect, RaftEvent, SnapshotResponse } from './events.ts';
 import { append, lastIndex, slice, termAt } from './log.ts';
 import { isQuorum, reachedByQuorum } from './membership.ts';
-import { copyOf, freshProgress, lacksNews, learn, markDue, markQuick, planAppends } from './progress.ts';
+import {
+  applyAppendResponse,
+  copyProgress,
+  createProgress,
+  hasUnsentUpdates,
+  markDue,
+  markQuick,
+  planAppends,
+} from './progress.ts';
 import { confirmForwarded, openRound, pendingRound } from './reads.ts';
 import {
   beginReadmission,
   countedMatch,
-  counts,
+  countsForQuorum,
+  createRecoveryNotice,
   isNewRecovery,
-  learnRecovery,
-  noticeFor,
+  updateRecovery,
 } from './recovery.ts';
 import * as sender from './snapshot-sender.ts';
 
@@ -32,14 +40,15 @@ type ContextPatch = Partial<RaftContext>;
 type ProgressRecord = { [node: string]: Progress };
 
 /**
- * A new leader knows nothing of the followers' logs. It appends a no-op, to commit the entries before it (paper section 8).
- * The first entry of a log contains the incarnation of its leader, a random number that identifies the cluster.
+ * Initializes a new leader, which knows nothing of the followers' logs. It appends a no-op, to commit the entries
+ * before it (paper section 8). The first entry of a log contains the incarnation of its leader, a random number that
+ * identifies the cluster.
  */
 export function becomeLeader(context: RaftContext): ContextPatch {
   const { log, settings, peers, term } = context;
   const number = lastIndex(log) === 0 ? settings.incarnation : 0;
   const noOp: Entry = { term, op: null, origin: null, number, bytes: 64 };
-  const progress = Object.fromEntries(peers.map((peer) => [peer, freshProgress(log)]));
+  const progress = Object.fromEntries(peers.map((peer) => [peer, createProgress(log)]));
   return {
     leader: settings.id,
     votes: {},
@@ -134,7 +143,11 @@ export function recordAcknowledgement(context: RaftContext, event: AppendRespons
   invariant(event.term === context.term, 'a leader receives responses of its own term only', () => event);
   const oldProgress = progressOf(context, event.from);
   if (isNewRecovery(oldProgress, event)) return beginReadmission(context, oldProgress, event);
-  const newProgress = learnRecovery(oldProgress, learn(context.log, oldProgress, event), event);
+  const newProgress = updateRecovery(
+    oldProgress,
+    applyAppendResponse(context.log, oldProgress, event),
+    event,
+  );
   return newProgress === oldProgress ? EMPTY_PATCH : withProgress(context, event.from, newProgress);
 }
 
@@ -144,7 +157,7 @@ const EMPTY_PATCH: ContextPatch = { decided: NOTHING_DECIDED };
 export function recordSnapshotResponse(context: RaftContext, event: SnapshotResponse): ContextPatch {
   const oldProgress = progressOf(context, event.from);
   if (isNewRecovery(oldProgress, event)) return beginReadmission(context, oldProgress, event);
-  return withProgress(context, event.from, sender.learnChunk(context, oldProgress, event));
+  return withProgress(context, event.from, sender.applySnapshotResponse(context, oldProgress, event));
 }
 
 /** Restarts a transfer, because the disk no longer has the checkpoint that the follower is receiving. */
@@ -200,7 +213,7 @@ export function commit(context: RaftContext): ContextPatch {
   return {
     commitIndex,
     progress: markQuick(context, ({ match }) => match >= commitIndex),
-    snapshots: withApplied(context, commitIndex),
+    snapshots: addAppliedBytes(context, commitIndex),
     decided: decide({ applyFrom }),
   };
 }
@@ -235,8 +248,8 @@ export function endBatch(context: RaftContext): ContextPatch {
   const round = pendingRound(context.reads);
   const updateDue = (oldProgress: Progress) => {
     if (oldProgress.due !== 'soon') return oldProgress;
-    const progress = copyOf(oldProgress);
-    progress.due = lacksNews(context, oldProgress, round) ? 'now' : 'later';
+    const progress = copyProgress(oldProgress);
+    progress.due = hasUnsentUpdates(context, oldProgress, round) ? 'now' : 'later';
     return progress;
   };
   return { progress: mapProgress(context, updateDue), decided: NOTHING_DECIDED };
@@ -245,14 +258,14 @@ export function endBatch(context: RaftContext): ContextPatch {
 /** CheckQuorum: whether a majority has responded since the last check (thesis section 6.2). */
 export function hasActiveMajority({ settings, membership, progress, commitIndex }: RaftContext): boolean {
   const hasResponded = (followerProgress: Progress) =>
-    followerProgress.active && counts(commitIndex, followerProgress);
+    followerProgress.active && countsForQuorum(commitIndex, followerProgress);
   return isQuorum(membership, (node) => node === settings.id || hasResponded(progress[node]!));
 }
 
 /** Starts the next check: from now on, each follower has to respond again, and the leader's disk has to confirm a write. */
 export function forgetActivity(context: RaftContext): ContextPatch {
   const resetActivity = (oldProgress: Progress) => {
-    const progress = copyOf(oldProgress);
+    const progress = copyProgress(oldProgress);
     progress.active = false;
     progress.wasActive = oldProgress.active;
     progress.eagerChecks = Math.max(0, oldProgress.eagerChecks - 1);
@@ -318,7 +331,7 @@ export function sendAppends(context: RaftContext): readonly RaftEffect[] {
       round,
     } as const;
     // A voter that has just been removed gets this last message, but has no progress.
-    const notice = Object.hasOwn(progress, to) ? noticeFor(commitIndex, progress[to]!) : null;
+    const notice = Object.hasOwn(progress, to) ? createRecoveryNotice(commitIndex, progress[to]!) : null;
     effects.push({ type: 'send', to, message: notice === null ? message : { ...message, ...notice } });
   }
   return effects;

@@ -8,7 +8,7 @@ export type RaftSettings = {
   readonly electionTimeoutMs: number;
   /** How often a leader sends heartbeats. Well below the election timeout. */
   readonly heartbeatMs: number;
-  /** How long entries and commit indexes may wait for a follower that no decision needs. */
+  /** How long the leader may postpone entries and commit indexes for a follower that was not in the latest majority. */
   readonly batchDelayMs: number;
   /** The maximum size of the entries in one message. A single larger entry is still sent. */
   readonly maxMessageBytes: number;
@@ -40,8 +40,8 @@ export type RaftSettings = {
 };
 
 /**
- * A client of Maelstrom waits one second, so followers notice a lost leader within 0.4 to 0.8 s. Messages stay far
- * below the longest line that a node accepts.
+ * The default settings. A client of Maelstrom waits only one second for a reply, so followers notice a lost leader
+ * within 0.4 to 0.8 s. Messages stay far below the longest line that a node accepts.
  */
 export const DEFAULT_LIMITS = {
   electionTimeoutMs: 400,

@@ -1,4 +1,4 @@
-import { withApplied } from './checkpoints.ts';
+import { addAppliedBytes } from './checkpoints.ts';
 import { decide, type RaftContext } from './context.ts';
 import type { RaftEffect, SnapshotRequest } from './events.ts';
 import { followLeader } from './following.ts';
@@ -17,7 +17,7 @@ import type { Checkpoint, Incoming } from './types.ts';
  * - 7 and 8: otherwise the snapshot replaces the log and the applied state.
  */
 
-type Patch = Partial<RaftContext>;
+type ContextPatch = Partial<RaftContext>;
 
 /**
  * Whether this node already has everything in the snapshot: it is committed, or the log has its last entry, and so
@@ -33,50 +33,50 @@ export function holdsSnapshot({ log, commitIndex }: RaftContext, { checkpoint }:
  * snapshot replaces.
  */
 export function completesSnapshot(context: RaftContext, event: SnapshotRequest): boolean {
-  return event.next === null && context.snapshots.checkpointing === null && isExpected(context, event);
+  return event.next === null && context.snapshots.checkpointing === null && isExpectedChunk(context, event);
 }
 
 /** Whether this is the next chunk, and not the last one. */
 export function extendsSnapshot(context: RaftContext, event: SnapshotRequest): boolean {
-  return event.next !== null && isExpected(context, event);
+  return event.next !== null && isExpectedChunk(context, event);
 }
 
 /**
  * Whether this is the next chunk. The first chunk of another snapshot is accepted if that is later, or comes from a
  * new leader. So a late copy of an abandoned snapshot cannot replace the current one.
  */
-function isExpected({ snapshots, term }: RaftContext, { checkpoint, after }: SnapshotRequest): boolean {
+function isExpectedChunk({ snapshots, term }: RaftContext, { checkpoint, after }: SnapshotRequest): boolean {
   const { incoming } = snapshots;
   if (incoming === null) return after === null;
-  if (isOf(incoming, checkpoint, term)) return after === incoming.after;
+  if (isSameSnapshot(incoming, checkpoint, term)) return after === incoming.after;
   return after === null && (checkpoint.index > incoming.index || term > incoming.leaderTerm);
 }
 
-function isOf(incoming: Incoming, { index, term }: Checkpoint, leaderTerm: number): boolean {
+function isSameSnapshot(incoming: Incoming, { index, term }: Checkpoint, leaderTerm: number): boolean {
   return incoming.index === index && incoming.term === term && incoming.leaderTerm === leaderTerm;
 }
 
-/** The snapshot is not needed, but all entries up to its index are committed. */
-export function commitThroughSnapshot(context: RaftContext, event: SnapshotRequest): Patch {
+/** Handles a snapshot that this node does not need. It still shows that all entries up to its index are committed. */
+export function commitThroughSnapshot(context: RaftContext, event: SnapshotRequest): ContextPatch {
   const { commitIndex, snapshots } = context;
   const { incoming } = snapshots;
-  const newCommit = Math.max(commitIndex, event.checkpoint.index);
+  const newCommitIndex = Math.max(commitIndex, event.checkpoint.index);
   return {
     ...followLeader(context, event),
-    commitIndex: newCommit,
+    commitIndex: newCommitIndex,
     snapshots: {
-      ...withApplied(context, newCommit),
-      incoming: incoming !== null && incoming.index > newCommit ? incoming : null,
+      ...addAppliedBytes(context, newCommitIndex),
+      incoming: incoming !== null && incoming.index > newCommitIndex ? incoming : null,
     },
     decided: decide({
-      applyFrom: newCommit > commitIndex ? commitIndex + 1 : 0,
+      applyFrom: newCommitIndex > commitIndex ? commitIndex + 1 : 0,
       isNewLeader: context.leader !== event.from,
     }),
   };
 }
 
 /** Records the last key of the chunk. */
-export function takeChunk(context: RaftContext, event: SnapshotRequest): Patch {
+export function takeChunk(context: RaftContext, event: SnapshotRequest): ContextPatch {
   const { index, term } = event.checkpoint;
   return {
     ...followLeader(context, event),
@@ -88,10 +88,10 @@ export function takeChunk(context: RaftContext, event: SnapshotRequest): Patch {
 }
 
 /**
- * The snapshot is complete: it becomes this node's checkpoint, and the log is empty and starts after it (figure 13,
+ * Installs a complete snapshot: it becomes this node's checkpoint, and the log is empty and starts after it (figure 13,
  * steps 7 and 8).
  */
-export function installSnapshot(context: RaftContext, event: SnapshotRequest): Patch {
+export function installSnapshot(context: RaftContext, event: SnapshotRequest): ContextPatch {
   const { checkpoint } = event;
   const { index, term, membership } = checkpoint;
   return {
@@ -128,8 +128,8 @@ export function acknowledgeSnapshot(context: RaftContext, event: SnapshotRequest
 /** Tells the leader the last key that this node has. */
 export function askForChunk(context: RaftContext, event: SnapshotRequest): readonly RaftEffect[] {
   const { incoming } = context.snapshots;
-  const isKnown = incoming !== null && isOf(incoming, event.checkpoint, context.term);
-  return [respond(context, event, isKnown ? incoming.after : null, false)];
+  const isReceiving = incoming !== null && isSameSnapshot(incoming, event.checkpoint, context.term);
+  return [respond(context, event, isReceiving ? incoming.after : null, false)];
 }
 
 function respond(

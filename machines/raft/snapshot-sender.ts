@@ -1,7 +1,7 @@
 import { invariant } from '../assert.ts';
 import type { Progress, RaftContext } from './context.ts';
 import type { RaftEffect, SnapshotResponse } from './events.ts';
-import { copyOf, enter, learnMatch, NO_APPENDS, type Portion } from './progress.ts';
+import { applyMatch, copyProgress, enterState, type FollowerPlan, NO_APPENDS } from './progress.ts';
 import { pendingRound } from './reads.ts';
 
 /**
@@ -11,15 +11,20 @@ import { pendingRound } from './reads.ts';
  * and late messages cost only time, and a follower that restarts continues where it was.
  */
 
-/** What to send to a follower that needs truncated entries: the next chunk, or a heartbeat. */
-export function planSnapshot(context: RaftContext, to: string, before: Progress, round: number): Portion {
-  const known = withSnapshot(context, before);
-  const { snapshot, active, paused, due, sentRound } = known;
+/** Plans the message for a follower that needs truncated entries: the next chunk, or a heartbeat. */
+export function planSnapshot(
+  context: RaftContext,
+  to: string,
+  oldProgress: Progress,
+  round: number,
+): FollowerPlan {
+  const currentProgress = startSnapshotIfNeeded(context, oldProgress);
+  const { snapshot, active, paused, due, sentRound } = currentProgress;
   // A silent follower gets no chunks: reading them is expensive, and the disk has to keep the old checkpoint for them.
   const sendsChunk = snapshot !== null && active && (!paused || due === 'now');
   if (!sendsChunk && due !== 'now' && sentRound >= round)
-    return { progress: known, appends: NO_APPENDS, chunk: null };
-  const progress = copyOf(known);
+    return { progress: currentProgress, appends: NO_APPENDS, chunk: null };
+  const progress = copyProgress(currentProgress);
   progress.due = 'later';
   progress.sentRound = Math.max(sentRound, round);
   if (sendsChunk) {
@@ -31,34 +36,45 @@ export function planSnapshot(context: RaftContext, to: string, before: Progress,
 }
 
 /** Starts with the latest checkpoint, unless the follower is receiving one that the log still continues. */
-function withSnapshot({ log, snapshots: { checkpoint } }: RaftContext, before: Progress): Progress {
-  const { state, snapshot, active } = before;
+function startSnapshotIfNeeded(
+  { log, snapshots: { checkpoint } }: RaftContext,
+  oldProgress: Progress,
+): Progress {
+  const { state, snapshot, active } = oldProgress;
   const isCurrent = snapshot !== null && snapshot.checkpoint.index >= log.base.index;
-  if (state === 'snapshot' && (isCurrent || !active)) return before;
+  if (state === 'snapshot' && (isCurrent || !active)) return oldProgress;
   invariant(
     checkpoint !== null && checkpoint.index >= log.base.index,
     'a durable checkpoint replaces the truncated entries',
     () => ({ checkpoint: checkpoint?.index, base: log.base.index }),
   );
-  const progress = enter('snapshot', before, before.next);
+  const progress = enterState('snapshot', oldProgress, oldProgress.next);
   if (active) progress.snapshot = { checkpoint, after: null };
   return progress;
 }
 
-/** What the response to a chunk says about the follower. A response about another snapshot only shows that it is alive. */
-export function learnChunk(context: RaftContext, before: Progress, response: SnapshotResponse): Progress {
-  const ackedRound = Math.max(before.ackedRound, response.round);
-  if (response.done) return learnMatch(context.log, before, response.index, ackedRound);
-  const progress = copyOf(before);
+/**
+ * Updates a follower's progress from its response to a chunk. A response about another snapshot only shows that it is
+ * alive.
+ */
+export function applySnapshotResponse(
+  context: RaftContext,
+  oldProgress: Progress,
+  response: SnapshotResponse,
+): Progress {
+  const ackedRound = Math.max(oldProgress.ackedRound, response.round);
+  if (response.done) return applyMatch(context.log, oldProgress, response.index, ackedRound);
+  const progress = copyProgress(oldProgress);
   progress.active = true;
   progress.ackedRound = ackedRound;
-  const { snapshot } = before;
-  const isOfThis =
+  const { snapshot } = oldProgress;
+  const isForCurrentSnapshot =
     snapshot !== null &&
     snapshot.checkpoint.index === response.index &&
     snapshot.checkpoint.term === response.snapshotTerm;
-  // A repeated response sends nothing. Otherwise each copy of it would lead to another chunk, and so to another response.
-  if (!isOfThis || snapshot.after === response.next) return progress;
+  // The leader sends no chunk for a repeated response. Otherwise each copy of it would lead to another chunk, and so to
+  // another response.
+  if (!isForCurrentSnapshot || snapshot.after === response.next) return progress;
   progress.snapshot = { checkpoint: snapshot.checkpoint, after: response.next };
   progress.paused = false;
   return progress;
@@ -70,33 +86,36 @@ export function isSendingSnapshot({ progress }: RaftContext, to: string): boolea
 }
 
 /**
- * The disk has replaced the checkpoint that the follower was receiving. The leader starts again with its latest checkpoint.
- * If that is still the replaced one, the leader pauses until `checkpoint.durable` reports the new one.
+ * Restarts a transfer after the disk has replaced the checkpoint that the follower was receiving. The leader starts
+ * again with its latest checkpoint. If that is still the replaced one, the leader pauses until `checkpoint.durable`
+ * reports the new one.
  */
-export function restartSnapshot({ snapshots: { checkpoint } }: RaftContext, before: Progress): Progress {
-  const { snapshot } = before;
+export function restartSnapshot({ snapshots: { checkpoint } }: RaftContext, oldProgress: Progress): Progress {
+  const { snapshot } = oldProgress;
   invariant(
     snapshot !== null && checkpoint !== null,
     'a snapshot is sent from a durable checkpoint',
-    () => before,
+    () => oldProgress,
   );
-  const progress = copyOf(before);
+  const progress = copyProgress(oldProgress);
   progress.snapshot = { checkpoint, after: null };
   progress.paused = checkpoint.index === snapshot.checkpoint.index;
   return progress;
 }
 
-/** The followers that receive a snapshot in the first record and not in the second. */
+/** Returns the followers whose snapshot transfer has ended between the old progress and the new one. */
 export function endedSnapshots(
-  before: RaftContext['progress'],
-  after: RaftContext['progress'],
+  oldProgress: RaftContext['progress'],
+  newProgress: RaftContext['progress'],
 ): readonly string[] {
-  return Object.keys(before).filter((peer) => before[peer]?.snapshot && !after[peer]?.snapshot);
+  return Object.keys(oldProgress).filter(
+    (peer) => oldProgress[peer]?.snapshot && !newProgress[peer]?.snapshot,
+  );
 }
 
 export function sendChunks({ term, reads, decided }: RaftContext): readonly RaftEffect[] {
   const { chunks, ended } = decided;
-  if (chunks.length === 0 && ended.length === 0) return NOTHING;
+  if (chunks.length === 0 && ended.length === 0) return NO_EFFECTS;
   const round = pendingRound(reads);
   return [
     ...ended.map((to) => ({ type: 'snapshot.end', to }) as const),
@@ -104,9 +123,9 @@ export function sendChunks({ term, reads, decided }: RaftContext): readonly Raft
   ];
 }
 
-const NOTHING: readonly RaftEffect[] = [];
+const NO_EFFECTS: readonly RaftEffect[] = [];
 
-/** A node that stops leading sends no more chunks. */
+/** Ends all snapshot transfers, when this node stops leading. */
 export function endSnapshots({ progress }: RaftContext): readonly RaftEffect[] {
   return endedSnapshots(progress, {}).map((to) => ({ type: 'snapshot.end', to }));
 }

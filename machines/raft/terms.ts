@@ -4,8 +4,8 @@ import type { PeerMessage, RaftEvent, RaftMessage } from './events.ts';
  * Handles the term of a message, before the chart sees the message (paper section 5.1). So each role receives only
  * messages of its own term.
  *
- * - A later term: the chart first gets `term.seen`, and decides whether to adopt that term. It does not if a live
- *   leader is defended against a candidate (thesis section 4.2.3). Then the message is ignored.
+ * - A later term: the chart first gets `term.seen`, and decides whether to adopt that term. A node with a live leader
+ *   does not adopt the term of a candidate (thesis section 4.2.3). Then the message is ignored.
  * - An earlier term: the chart gets `message.stale` instead of the message.
  *
  * @param seen whether the chart has had `term.seen` for this message

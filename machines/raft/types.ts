@@ -28,8 +28,8 @@ export type Checkpoint = {
 };
 
 /**
- * A part of the applied state: a key, and a value that Raft does not look into. At the same index all nodes have the
- * same state, so a follower can get the first chunks of a snapshot from one leader and the rest from another.
+ * A part of the applied state: a key, and a value that Raft does not look into. Two nodes may divide the same state
+ * into different items, so a follower must get all chunks of a snapshot from one leader.
  */
 export type StateItem = readonly [key: string, value: Json];
 

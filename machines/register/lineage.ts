@@ -15,14 +15,14 @@ export type Lineage = { readonly [incarnation: string]: VectorEntry };
 
 export const NO_LINEAGE: Lineage = {};
 
-const ACTOR = /^((.+)@[0-9A-Za-z]+)(\/(?:[2-9]|[1-9][0-9]{1,8}))?$/s;
+const ACTOR_NAME_PATTERN = /^((.+)@[0-9A-Za-z]+)(\/(?:[2-9]|[1-9][0-9]{1,8}))?$/s;
 
 /** The parts of an actor's name. For `n1@a/2` they are `n1`, `n1@a` and `/2`. */
 type ActorName = { readonly node: string; readonly incarnation: string; readonly suffix: string };
 
 /** Splits the name of an actor. Returns null if no node of a cluster can have this actor. */
 export function parseActor(actor: string): ActorName | null {
-  const [, incarnation, node, suffix = ''] = ACTOR.exec(actor) ?? [];
+  const [, incarnation, node, suffix = ''] = ACTOR_NAME_PATTERN.exec(actor) ?? [];
   return incarnation === undefined || node === undefined ? null : { node, incarnation, suffix };
 }
 
@@ -34,13 +34,20 @@ export function includes(later: VectorEntry, [actor, count]: VectorEntry, lineag
   if (later[1] < count) return false;
   if (later[0] === actor) return true;
   if (lineage === NO_LINEAGE) return false;
-  const from = parseActor(later[0]);
-  const to = parseActor(actor);
-  if (from === null || to === null || from.node !== to.node || from.suffix !== to.suffix) return false;
-  let position: VectorEntry = [from.incarnation, later[1]];
-  while (position[0] !== to.incarnation) {
+  const laterName = parseActor(later[0]);
+  const earlierName = parseActor(actor);
+  if (
+    laterName === null ||
+    earlierName === null ||
+    laterName.node !== earlierName.node ||
+    laterName.suffix !== earlierName.suffix
+  )
+    return false;
+  let position: VectorEntry = [laterName.incarnation, later[1]];
+  while (position[0] !== earlierName.incarnation) {
     const parent = lineage[position[0]];
-    // Numbers fall along every true lineage, so this loop also ends for one with a cycle.
+    // Event numbers decrease from each incarnation to its parent. Requiring that here ends the loop even if a corrupt
+    // lineage has a cycle.
     if (parent === undefined || parent[1] < count || parent[1] >= position[1]) return false;
     position = parent;
   }
@@ -49,12 +56,12 @@ export function includes(later: VectorEntry, [actor, count]: VectorEntry, lineag
 
 /** Adds the position from which each actor continues. The result includes the same events as `vector`. */
 export function addParents(vector: VersionVector, lineage: Lineage): VersionVector {
-  return vector.reduce((all, [actor, count]) => {
+  return vector.reduce((result, [actor, count]) => {
     const name = parseActor(actor);
-    if (name === null) return all;
+    if (name === null) return result;
     const parent = lineage[name.incarnation];
-    if (parent === undefined || parent[1] >= count) return all;
-    return join(all, [[parent[0] + name.suffix, parent[1]]]);
+    if (parent === undefined || parent[1] >= count) return result;
+    return join(result, [[parent[0] + name.suffix, parent[1]]]);
   }, vector);
 }
 

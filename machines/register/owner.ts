@@ -35,7 +35,7 @@ export const MAX_COUNT = Number.MAX_SAFE_INTEGER - 1;
 export const MAX_NAMES = 16;
 
 /** The smallest gap between two event numbers. */
-const GAP = 4096;
+const MIN_EVENT_GAP = 4096;
 
 /** Whether this is the only node, and will remain so. */
 export function isAlone({ cluster }: Owner): boolean {
@@ -51,12 +51,12 @@ export function ownActor(owner: Owner, n: number): string {
 /** Whether the owner, and no other node, creates this actor's events. */
 export function isOwn(owner: Owner, actor: string): boolean {
   if (isAlone(owner)) return true;
-  const first = ownActor(owner, 1);
-  return actor === first || (actor.startsWith(`${first}/`) && parseActor(actor) !== null);
+  const firstActor = ownActor(owner, 1);
+  return actor === firstActor || (actor.startsWith(`${firstActor}/`) && parseActor(actor) !== null);
 }
 
 /**
- * The part of a client's context that can be true.
+ * Returns the part of a client's context that can be true. A context may be edited, or belong to another key.
  *
  * - In a cluster, an actor belongs to one of its nodes. The owner knows all events of its own actors, so a context
  *   with a later one is wrong, and says nothing about what the client has seen.
@@ -76,11 +76,11 @@ export function plausible(
       isOwn(owner, actor) ? count <= (known.get(actor) ?? 0) : canExist(actor, owner),
     );
   }
-  let capacity = MAX_NAMES - known.size;
+  let namesLeft = MAX_NAMES - known.size;
   return sorted.filter(([actor]) => {
     if (known.has(actor)) return true;
-    capacity -= 1;
-    return capacity >= 0;
+    namesLeft -= 1;
+    return namesLeft >= 0;
   });
 }
 
@@ -90,13 +90,13 @@ function canExist(actor: string, { cluster }: Owner): boolean {
 }
 
 /**
- * The floor after a new event in a cluster. It rises by a random number from GAP to twice GAP. So a wrong context,
- * such as one of another key, almost never names a future event exactly, and never if it is off by less than GAP. The
- * owner detects all other wrong numbers (`mergeAtOwner` in versions.ts).
+ * The floor after a new event in a cluster. It rises by a random number between `MIN_EVENT_GAP` and twice that. So a
+ * wrong context, such as one of another key, almost never names a future event exactly, and never if it is off by less
+ * than `MIN_EVENT_GAP`. The owner detects all other wrong numbers (`mergeAtOwner` in versions.ts).
  *
  * @param random the state of a random generator; the next state is returned
  */
 export function raisedFloor(floor: number, random: RandomState): { floor: number; random: RandomState } {
   const next = nextRandom(random);
-  return { floor: floor + GAP + Math.floor(fraction(next) * GAP), random: next };
+  return { floor: floor + MIN_EVENT_GAP + Math.floor(fraction(next) * MIN_EVENT_GAP), random: next };
 }

@@ -62,17 +62,17 @@ export function write(
   owner: Owner,
 ): Minted {
   const seen = plausible(context, countsOf(versions), owner);
-  return mint(cover(versions, seen, owner), seen, client, owner, (vc) => ({ value, vc }));
+  return addEvent(replaceCovered(versions, seen, owner), seen, client, owner, (vc) => ({ value, vc }));
 }
 
 /** Deletes the versions that the context covers. Without a context it deletes nothing. */
 export function remove(versions: Versions, context: VersionVector, client: string, owner: Owner): Minted {
   const seen = plausible(context, countsOf(versions), owner);
-  return mint(cover(versions, seen, owner), seen, client, owner, () => null);
+  return addEvent(replaceCovered(versions, seen, owner), seen, client, owner, () => null);
 }
 
 /**
- * For each actor, keeps the later event. If either side knows that its version was replaced, it is. Commutative,
+ * For each actor, keeps the later event. For equal events, a replaced version wins over a live one. Commutative,
  * associative and idempotent.
  *
  * @param lineage tells which actors continue those of earlier incarnations, and so take their place
@@ -81,8 +81,8 @@ export function remove(versions: Versions, context: VersionVector, client: strin
 export function merge(a: Versions, b: Versions, lineage: Lineage = NO_LINEAGE): Versions {
   const slots = new Map(a.map((slot) => [slot.actor, slot]));
   for (const slot of b) {
-    const known = slots.get(slot.actor);
-    if (known === undefined || isLater(slot, known)) slots.set(slot.actor, slot);
+    const existing = slots.get(slot.actor);
+    if (existing === undefined || isLater(slot, existing)) slots.set(slot.actor, slot);
   }
   const merged = keepLatest(slots, lineage);
   return merged.length === a.length && merged.every((slot, i) => slot === a[i]) ? a : merged;
@@ -99,14 +99,15 @@ export function mergeAtOwner(versions: Versions, other: Versions, owner: Owner):
   const merged = merge(versions, other, owner.lineage);
   if (merged === versions || isAlone(owner)) return { versions: merged, vc: null };
   const counts = countsOf(versions);
-  const invented = merged.filter(({ actor, count }) => isOwn(owner, actor) && counts.get(actor) !== count);
-  const buried = read(
+  const falseEvents = merged.filter(({ actor, count }) => isOwn(owner, actor) && counts.get(actor) !== count);
+  const hiddenVersions = read(
     versions.filter((slot) =>
-      invented.some((later) => includes(eventOf(later), eventOf(slot), owner.lineage)),
+      falseEvents.some((later) => includes(eventOf(later), eventOf(slot), owner.lineage)),
     ),
   );
-  return buried.reduce<Merged>(
-    (now, { value, vc }) => mint(now.versions, vc, owner.node, owner, (again) => ({ value, vc: again })),
+  return hiddenVersions.reduce<Merged>(
+    (result, { value, vc }) =>
+      addEvent(result.versions, vc, owner.node, owner, (newVector) => ({ value, vc: newVector })),
     { versions: merged, vc: null },
   );
 }
@@ -118,7 +119,7 @@ function isLater(a: Slot, b: Slot): boolean {
 }
 
 /** Removes the versions that the context covers. If one of them arrives later, it is removed then. */
-function cover(versions: Versions, context: VersionVector, { lineage }: Owner): Versions {
+function replaceCovered(versions: Versions, context: VersionVector, { lineage }: Owner): Versions {
   return merge(
     versions,
     context.map(([actor, count]) => ({ actor, count, version: null })),
@@ -126,7 +127,7 @@ function cover(versions: Versions, context: VersionVector, { lineage }: Owner): 
   );
 }
 
-function mint(
+function addEvent(
   versions: Versions,
   seen: VersionVector,
   client: string,
@@ -150,31 +151,36 @@ function nextEvent(
   client: string,
   owner: Owner,
 ): VectorEntry {
-  const observed = new Set(seen.map(([actor]) => actor));
-  // At least one of these is new to the key.
-  const own = Array.from({ length: slots.size + 1 }, (_, i) => ownActor(owner, i + 1));
-  const isNamed = isAlone(owner) && (slots.has(client) || slots.size < MAX_NAMES);
+  const seenActors = new Set(seen.map(([actor]) => actor));
+  // There is one more candidate than the key has slots, so at least one of them is unused.
+  const ownActors = Array.from({ length: slots.size + 1 }, (_, i) => ownActor(owner, i + 1));
+  const mayUseClientName = isAlone(owner) && (slots.has(client) || slots.size < MAX_NAMES);
   // An actor also continues those of earlier incarnations, which may still have their versions.
-  const occupied = new Set([...slots.values()].map((slot) => findHeir(slot, owner)));
-  for (const actor of [...(isNamed ? [client] : []), ...own.filter((name) => observed.has(name)), ...own]) {
+  const occupied = new Set([...slots.values()].map((slot) => findSuccessorActor(slot, owner)));
+  for (const actor of [
+    ...(mayUseClientName ? [client] : []),
+    ...ownActors.filter((name) => seenActors.has(name)),
+    ...ownActors,
+  ]) {
     const slot = slots.get(actor);
-    const count = numberAfter(slot?.count ?? 0, owner);
+    const count = nextEventNumber(slot?.count ?? 0, owner);
     if (slot?.version == null && count !== null && !occupied.has(actor)) return [actor, count];
   }
   throw new InvariantViolation(`${owner.node} has no actor left for an event above ${owner.floor}`);
 }
 
 /** The owner's actor whose next event would include the version of this slot; null if there is none. */
-function findHeir(slot: Slot, owner: Owner): string | null {
+function findSuccessorActor(slot: Slot, owner: Owner): string | null {
   if (slot.version === null || !slot.actor.startsWith(`${owner.node}@`)) return null;
-  const heir = ownActor(owner, 1) + (parseActor(slot.actor)?.suffix ?? '');
-  return includes([heir, owner.floor + 1], eventOf(slot), owner.lineage) ? heir : null;
+  const successor = ownActor(owner, 1) + (parseActor(slot.actor)?.suffix ?? '');
+  return includes([successor, owner.floor + 1], eventOf(slot), owner.lineage) ? successor : null;
 }
 
 /** The number of an actor's next event, after the event `last`; null if there is none. */
-function numberAfter(last: number, owner: Owner): number | null {
+function nextEventNumber(last: number, owner: Owner): number | null {
   if (isAlone(owner)) return Math.max(last, owner.floor) < MAX_COUNT ? Math.max(last, owner.floor) + 1 : null;
-  // A wrong context has moved this actor ahead of its owner, which does not use it any more.
+  // If `last` is above the floor, a wrong context has moved this actor ahead of its owner. The owner then stops using
+  // it.
   return last <= owner.floor ? owner.floor + 1 : null;
 }
 

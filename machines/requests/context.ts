@@ -6,7 +6,7 @@ export type RequestKind = 'read' | 'write' | 'admin';
 
 /** A request without a response. */
 export type OpenRequest = Submission & {
-  /** The highest log index at which the leader has served this read, if all were too early. */
+  /** If the leader has served this read only from states older than `minIndex`: the highest index of those states. */
   readonly reachedIndex?: number;
 };
 
@@ -40,9 +40,9 @@ export type RequestInput = { readonly first: number; readonly requests: readonly
 
 export function createRequestContext({ input }: { input: RequestInput }): RequestContext {
   const { first, requests } = input;
-  const one = requests[0]!;
-  const { sinceMs } = one;
-  return { kind: kindOf(one), first, requests, open: requests.length, sinceMs, forwardedMs: null };
+  const firstRequest = requests[0]!;
+  const { sinceMs } = firstRequest;
+  return { kind: kindOf(firstRequest), first, requests, open: requests.length, sinceMs, forwardedMs: null };
 }
 
 function kindOf({ op }: Submission): RequestKind {
@@ -50,15 +50,18 @@ function kindOf({ op }: Submission): RequestKind {
   return isAtMostOnce(op) ? 'admin' : 'read';
 }
 
-/** The requests, grouped by kind and time of arrival. Each large one is a group of its own. Mostly there is one group. */
-export function groupsOf(requests: readonly Submission[]): readonly (readonly Submission[])[] {
-  const [one] = requests;
-  if (one === undefined) return [];
-  const { sinceMs } = one;
-  const kind = kindOf(one);
-  const isAlike = (other: Submission) =>
+/**
+ * The requests, grouped by kind and time of arrival. Each large one is a group of its own. Usually there is only one
+ * group.
+ */
+export function groupRequests(requests: readonly Submission[]): readonly (readonly Submission[])[] {
+  const [firstRequest] = requests;
+  if (firstRequest === undefined) return [];
+  const { sinceMs } = firstRequest;
+  const kind = kindOf(firstRequest);
+  const belongsToFirstGroup = (other: Submission) =>
     other.sinceMs === sinceMs && kindOf(other) === kind && !isLarge(other);
-  if (requests.length === 1 || requests.every(isAlike)) return [requests];
+  if (requests.length === 1 || requests.every(belongsToFirstGroup)) return [requests];
   const groups = new Map<number, { readonly [kind in RequestKind]: Submission[] }>();
   const large: Submission[][] = [];
   for (const request of requests) {
@@ -79,7 +82,7 @@ export function groupsOf(requests: readonly Submission[]): readonly (readonly Su
  * @param countLeft how many more requests it may take
  * @param bytesLeft how many more bytes of large requests it may take
  */
-export function beyondLimits(
+export function findRequestsOverLimit(
   requests: readonly Submission[],
   countLeft: number,
   bytesLeft: number,

@@ -33,7 +33,9 @@ export type SettledRead = {
 export type Result = ForwardedOutcome & {
   readonly outcome: Outcome;
   readonly origin: Incarnation;
-  /** For a read, how large a value the node has capacity for, if it knows that the value is large. */
+  /**
+   * For a read of a value that the node knows to be large: the number of bytes that it has reserved for the response.
+   */
   readonly capacity?: number | undefined;
 };
 
@@ -61,5 +63,5 @@ export type RequestEffect =
   | { readonly type: 'respond'; readonly responses: readonly ClientResponse[] }
   /** Read again: the value is large, and `bytes` says how large. */
   | { readonly type: 'reads.postponed'; readonly reads: readonly Submission[] }
-  /** Pass outcomes to the reads by token that wait for them. */
+  /** Pass outcomes to the session reads that wait for them. */
   | { readonly type: 'reads.settled'; readonly reads: readonly SettledRead[] };

@@ -27,19 +27,19 @@ import type { Result } from './events.ts';
 /**
  * The messages for the leader of `term`. Reads and writes share messages; each request of an administrator has its own.
  * @param maxBytes the most bytes of requests in one message; a larger request travels alone
- * @param first the first incarnation of this process. It marks requests for actors, which keep it when `origin` changes
+ * @param firstIncarnation the first incarnation of this process. It marks requests for actors, which keep it when `origin` changes
  */
 export function requestMessages(
   batches: readonly RequestContext[],
   term: number,
   origin: Origin,
   maxBytes: number,
-  first = origin.incarnation,
+  firstIncarnation = origin.incarnation,
 ): MessageBody<ForwardRequest | AdminRequest>[] {
   const { incarnation, floor } = origin;
-  const own: Origin = { node: origin.node, incarnation: first, floor };
+  const actorOrigin: Origin = { node: origin.node, incarnation: firstIncarnation, floor };
   const messages: (MessageBody<ForwardRequest> & { actors?: OwnerRequest[] })[] = [];
-  const admin: MessageBody<AdminRequest>[] = [];
+  const adminMessages: MessageBody<AdminRequest>[] = [];
   let entries: Entry[] = [];
   let reads: QueuedRead[] = [];
   // There is no message yet, so not even an empty request fits.
@@ -52,7 +52,7 @@ export function requestMessages(
       const { op, bytes } = request;
       const number = batch.first + i;
       if (isAtMostOnce(op)) {
-        admin.push({ type: 'admin.request', term, incarnation, floor, number, op });
+        adminMessages.push({ type: 'admin.request', term, incarnation, floor, number, op });
         continue;
       }
       if (bytes > bytesLeft) {
@@ -67,16 +67,16 @@ export function requestMessages(
         const message = messages.at(-1)!;
         message.actors ??= [];
         const ageMs = Math.floor((batch.forwardedMs ?? batch.sinceMs) - batch.sinceMs);
-        message.actors.push({ origin: own, number, op, ageMs });
+        message.actors.push({ origin: actorOrigin, number, op, ageMs });
       } else if (isLarge(request)) reads.push({ origin, number, op, bytes });
       else reads.push({ origin, number, op });
     }
   }
-  return admin.length === 0 ? messages : [...messages, ...admin];
+  return adminMessages.length === 0 ? messages : [...messages, ...adminMessages];
 }
 
-/** The event for the leader's chart. */
-export function adminEventOf({ from, term, incarnation, number, floor, op }: AdminRequest): RaftEvent {
+/** Converts an operator's request to an event of the leader's chart. */
+export function toAdminEvent({ from, term, incarnation, number, floor, op }: AdminRequest): RaftEvent {
   const by = { node: from, term, incarnation, number };
   return op.type === 'change_members'
     ? { type: 'change.requested', by, floor, change: op }
@@ -95,9 +95,9 @@ export function outcomeMessages(
   term: number,
   maxBytes: number,
 ): OutcomeMessage[] {
-  const groups: Group[] = [];
-  for (const { origin, number, index, outcome: value, capacity } of results) {
-    const outcome = valueIfItFits(value, capacity);
+  const groups: OutcomeGroup[] = [];
+  for (const { origin, number, index, outcome: fullOutcome, capacity } of results) {
+    const outcome = deferLargeValue(fullOutcome, capacity);
     const bytes = outcomeBytes(outcome);
     let group = groups.findLast(({ origin: { node, incarnation } }) => {
       return node === origin.node && incarnation === origin.incarnation;
@@ -115,10 +115,17 @@ export function outcomeMessages(
 }
 
 /** The outcomes of one message. */
-type Group = { readonly origin: Incarnation; readonly outcomes: ForwardedOutcome[]; bytesLeft: number };
+type OutcomeGroup = {
+  readonly origin: Incarnation;
+  readonly outcomes: ForwardedOutcome[];
+  bytesLeft: number;
+};
 
-/** The outcome, or only its size if it is a large value and the node does not know that. Only a read can be repeated. */
-function valueIfItFits(outcome: Outcome, capacity: number | undefined): LeaderOutcome {
+/**
+ * Replaces a large value by its size, unless the forwarding node has reserved capacity for it. That node then repeats
+ * the read when it has the capacity. Other outcomes are always sent, because only a read can be repeated.
+ */
+function deferLargeValue(outcome: Outcome, capacity: number | undefined): LeaderOutcome {
   const bytes =
     capacity === undefined && (outcome.type === 'read_ok' || outcome.type === 'read_actor_ok')
       ? outcomeBytes(outcome)

@@ -13,8 +13,8 @@ import { removeSettled, reportsAll, respondToAll, respondToSome } from './respon
  */
 const { update, effects, guard } = chartActions<RequestContext, RequestEvent, RequestEffect>();
 
-/** Requests leave the chart as their outcomes arrive; with the last one it ends. */
-const OUTCOMES = [
+/** The transitions for arriving outcomes. Each settled request is removed, and the chart ends with the last one. */
+const OUTCOME_TRANSITIONS = [
   { guard: 'reportsAll', target: 'responded', actions: 'respondToSome' },
   { actions: ['respondToSome', 'removeSettled'] },
 ] as const;
@@ -59,7 +59,7 @@ export const requestMachine = setup({
           { guard: 'isRead', actions: ['recordForward', 'forward'] },
           { target: 'perhapsInLog', actions: ['recordForward', 'forward'] },
         ],
-        'outcomes.received': OUTCOMES,
+        'outcomes.received': OUTCOME_TRANSITIONS,
         'deadline.passed': { target: 'refused', actions: 'refuse' },
         'queue.full': { target: 'refused', actions: 'refuse' },
         'node.failed': { target: 'refused', actions: 'refuse' },
@@ -69,7 +69,7 @@ export const requestMachine = setup({
       description: 'A leader may have received the request, and may still apply it.',
       on: {
         'forward.due': { guard: 'isRepeatable', actions: ['recordForward', 'forward'] },
-        'outcomes.received': OUTCOMES,
+        'outcomes.received': OUTCOME_TRANSITIONS,
         'deadline.passed': { target: 'unknown', actions: 'reportUnknown' },
         'node.failed': { target: 'unknown', actions: 'reportUnknown' },
       },

@@ -6,29 +6,36 @@ import type { RequestEffect, RequestEvent, SettledRead, Submission } from './eve
 
 /** How requests end: with the leader's outcome, or with an error of this node. */
 
-type Outcomes = EventOf<RequestEvent, 'outcomes.received'>;
-type Failure = EventOf<RequestEvent, 'deadline.passed' | 'queue.full' | 'node.failed'>;
+type OutcomesEvent = EventOf<RequestEvent, 'outcomes.received'>;
+type FailureEvent = EventOf<RequestEvent, 'deadline.passed' | 'queue.full' | 'node.failed'>;
 
 /** Whether every open request has its response in these outcomes. */
-export function reportsAll(context: RequestContext, { outcomes }: Outcomes): boolean {
+export function reportsAll(context: RequestContext, { outcomes }: OutcomesEvent): boolean {
   if (outcomes.length < context.open) return false;
   let count = 0;
-  for (const { number, index } of outcomes) if (openAt(context, number, index) !== null) count += 1;
+  for (const { number, index } of outcomes)
+    if (findSettledRequest(context, number, index) !== null) count += 1;
   return count === context.open;
 }
 
 /** Responds to the requests whose outcomes these are. */
-export function respondToSome(context: RequestContext, { outcomes, servedBy }: Outcomes): RequestEffect[] {
-  const responses = new Responses();
+export function respondToSome(
+  context: RequestContext,
+  { outcomes, servedBy }: OutcomesEvent,
+): RequestEffect[] {
+  const responses = new ResponseCollector();
   for (const { number, index, outcome } of outcomes) {
-    const request = openAt(context, number, index);
+    const request = findSettledRequest(context, number, index);
     if (request !== null) responses.add(request, outcome, index, servedBy);
   }
   return responses.effects;
 }
 
-/** Removes the settled requests. A read that was served too early stays, and is forwarded again. */
-export function removeSettled(context: RequestContext, { outcomes }: Outcomes): Partial<RequestContext> {
+/**
+ * Removes the settled requests. A read that was served from a state older than its `minIndex` stays, and is forwarded
+ * again.
+ */
+export function removeSettled(context: RequestContext, { outcomes }: OutcomesEvent): Partial<RequestContext> {
   const { first } = context;
   const requests = context.requests.slice();
   let { open } = context;
@@ -44,7 +51,11 @@ export function removeSettled(context: RequestContext, { outcomes }: Outcomes): 
 }
 
 /** The open request with this number, if an outcome at `index` settles it. */
-function openAt({ first, requests }: RequestContext, number: number, index: number): OpenRequest | null {
+function findSettledRequest(
+  { first, requests }: RequestContext,
+  number: number,
+  index: number,
+): OpenRequest | null {
   const request = requests[number - first];
   return request != null && index >= request.minIndex ? request : null;
 }
@@ -64,27 +75,29 @@ export function transfersTo(leader: string, { kind, first, requests }: RequestCo
  */
 export function respondToAll(
   { requests }: RequestContext,
-  event: Failure,
+  event: FailureEvent,
   isDefinite: boolean,
 ): RequestEffect[] {
-  const responses = new Responses();
-  const indefinite = event.type === 'node.failed' ? ERROR.crash : ERROR.timeout;
-  const code = isDefinite ? ERROR.temporarilyUnavailable : indefinite;
-  const promise = isDefinite ? 'the operation did not happen' : 'the operation may or may not have happened';
+  const responses = new ResponseCollector();
+  const indefiniteCode = event.type === 'node.failed' ? ERROR.crash : ERROR.timeout;
+  const code = isDefinite ? ERROR.temporarilyUnavailable : indefiniteCode;
+  const guarantee = isDefinite
+    ? 'the operation did not happen'
+    : 'the operation may or may not have happened';
   for (const request of requests) {
     if (request === null) continue;
     const { reachedIndex, minIndex } = request;
     const isBehind = reachedIndex !== undefined && event.type === 'deadline.passed';
     const text = isBehind
       ? `the log reached only index ${reachedIndex}; the read needs index ${minIndex}`
-      : `${event.text}; ${promise}`;
+      : `${event.text}; ${guarantee}`;
     responses.add(request, { type: 'error', code, text }, null, null);
   }
   return responses.effects;
 }
 
-/** Collects the responses of one step, for clients and for reads by token. */
-class Responses {
+/** Collects the responses of one step, for clients and for session reads. */
+class ResponseCollector {
   readonly #responses: ClientResponse[] = [];
   readonly #reads: SettledRead[] = [];
   readonly #postponed: Submission[] = [];
@@ -105,8 +118,8 @@ class Responses {
   }
 }
 
-/** The outcomes by ascending numbers, and only the latest of each number. Mostly they are in order already. */
-export function inOrder<T extends ForwardedOutcome>(outcomes: readonly T[]): readonly T[] {
+/** The outcomes by ascending numbers, and only the latest of each number. Usually they are in order already. */
+export function sortOutcomes<T extends ForwardedOutcome>(outcomes: readonly T[]): readonly T[] {
   if (outcomes.every(({ number }, i) => i === 0 || number > outcomes[i - 1]!.number)) return outcomes;
   const latest = new Map(outcomes.map((outcome) => [outcome.number, outcome]));
   return [...latest.values()].sort((a, b) => a.number - b.number);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { lastIndex } from '../../machines/raft/log.ts';
-import { impossibility } from '../../machines/raft/message-validation.ts';
+import { findProtocolViolation } from '../../machines/raft/message-validation.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { ClusterIdentity, hashMembers } from '../../src/replica/cluster-identity.ts';
 import { createMember } from '../../src/replica/member.ts';
@@ -103,9 +103,9 @@ it('a leader ignores acknowledgements of entries or reads that do not exist', ()
   const { context } = servingLeader();
   const { term, log, reads } = context;
   const answer = accepted({ from: 'b', term, index: lastIndex(log), round: reads.round });
-  expect(impossibility(context, answer)).toBeNull();
-  expect(impossibility(context, { ...answer, index: answer.index + 1 })).toMatch(/the log ends at/);
-  expect(impossibility(context, { ...answer, round: answer.round + 1 })).toMatch(/the latest one is/);
+  expect(findProtocolViolation(context, answer)).toBeNull();
+  expect(findProtocolViolation(context, { ...answer, index: answer.index + 1 })).toMatch(/the log ends at/);
+  expect(findProtocolViolation(context, { ...answer, round: answer.round + 1 })).toMatch(/the latest one is/);
 });
 
 /** Cause: the identity was a hash of the names alone. */

@@ -14,12 +14,12 @@ import type {
 import { isEvicted, lastIndex } from '../../../machines/raft/log.ts';
 import { membersReply } from '../../../machines/raft/members-reply.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
-import { impossibility } from '../../../machines/raft/message-validation.ts';
+import { findProtocolViolation } from '../../../machines/raft/message-validation.ts';
 import { markForwarded } from '../../../machines/raft/reads.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
 import type { Result, Submission } from '../../../machines/requests/events.ts';
-import { adminEventOf } from '../../../machines/requests/forwarding.ts';
+import { toAdminEvent } from '../../../machines/requests/forwarding.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import { runToEnd, type Sliced } from '../../util/sliced.ts';
@@ -375,9 +375,9 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     if (message.type === 'forward.refusal') {
       return this.requests.followIncarnation(message.incarnation, message.index, this.#nowMs());
     }
-    if (message.type === 'admin.request') return this.#raftCore.send(adminEventOf(message));
+    if (message.type === 'admin.request') return this.#raftCore.send(toAdminEvent(message));
     if (message.type === 'forward.response') return this.requests.handleResponse(message, this.#nowMs());
-    const reason = impossibility(this.raft.snapshot.context, message);
+    const reason = findProtocolViolation(this.raft.snapshot.context, message);
     if (reason !== null) return emit(this.#streams.notices, impossibleMessageNotice(message, reason));
     this.#raftCore.receive(message);
     if (message.type !== 'append.request') return;

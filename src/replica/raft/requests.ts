@@ -10,15 +10,15 @@ import type {
   MessageBody,
 } from '../../../machines/raft/events.ts';
 import {
-  beyondLimits,
   createRequestContext,
-  groupsOf,
+  findRequestsOverLimit,
+  groupRequests,
   type RequestContext,
 } from '../../../machines/requests/context.ts';
 import type { RequestEvent, Result, SettledRead, Submission } from '../../../machines/requests/events.ts';
 import { outcomeMessages, requestMessages } from '../../../machines/requests/forwarding.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
-import { inOrder, transfersTo } from '../../../machines/requests/responses.ts';
+import { sortOutcomes, transfersTo } from '../../../machines/requests/responses.ts';
 import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { Incarnation } from './incarnation.ts';
@@ -138,9 +138,13 @@ export class Requests {
   /** Accepts a batch of client requests, and forwards them if a leader is known. */
   submit(requests: readonly Submission[], nowMs: number): void {
     const { maxOpen, maxOpenBytes } = this.#settings;
-    const refused = beyondLimits(requests, maxOpen - this.size, maxOpenBytes - this.#pendingLargeBytes);
+    const refused = findRequestsOverLimit(
+      requests,
+      maxOpen - this.size,
+      maxOpenBytes - this.#pendingLargeBytes,
+    );
     const accepted = refused.size === 0 ? requests : requests.filter((request) => !refused.has(request));
-    const startedBatches = groupsOf(accepted).map((group) => this.#startBatch(group));
+    const startedBatches = groupRequests(accepted).map((group) => this.#startBatch(group));
     const newBatches =
       this.#leader === null
         ? startedBatches
@@ -151,7 +155,7 @@ export class Requests {
           );
     this.#pendingBatches =
       this.#pendingBatches.length === 0 ? newBatches : this.#pendingBatches.concat(newBatches);
-    for (const group of groupsOf([...refused]))
+    for (const group of groupRequests([...refused]))
       this.#step(this.#startBatch(group), this.#createQueueFullEvent());
     this.#forwardLargeRequests(nowMs);
     this.#setTimer(newBatches, nowMs);
@@ -274,7 +278,7 @@ export class Requests {
   #deliverOutcomes(unorderedOutcomes: readonly ForwardedOutcome[], servedBy: string, nowMs: number): void {
     this.#leaderLink.recordResponse(unorderedOutcomes, nowMs);
     if (this.#pendingBatches.length === 0) return;
-    const outcomes = inOrder(unorderedOutcomes);
+    const outcomes = sortOutcomes(unorderedOutcomes);
     let outcomeIndex = 0;
     this.#stepAll((context) => {
       const { first, requests } = context;

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Progress } from '../../../machines/raft/context.ts';
 import type { AppendResponse, Entry } from '../../../machines/raft/events.ts';
 import { logOf } from '../../../machines/raft/log.ts';
-import { describeConflict, freshProgress, learn } from '../../../machines/raft/progress.ts';
+import { applyAppendResponse, createProgress, describeConflict } from '../../../machines/raft/progress.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 4 });
@@ -82,9 +82,9 @@ describe("a leader's record of a follower's replication progress", () => {
     fc.assert(
       fc.property(script, ([{ agreement, leader }, responses, shuffled]) => {
         const learnAll = (list: readonly AppendResponse[]) => {
-          let progress = { ...freshProgress(leader), sentRound: 9 };
+          let progress = { ...createProgress(leader), sentRound: 9 };
           for (const response of list) {
-            const after = learn(leader, progress, response);
+            const after = applyAppendResponse(leader, progress, response);
             keepsOrder(progress, after);
             expect(after.match).toBeLessThanOrEqual(agreement);
             progress = after;
@@ -104,12 +104,12 @@ describe("a leader's record of a follower's replication progress", () => {
   it('finds the last common entry with fewer probes than a linear search', () => {
     fc.assert(
       fc.property(pair, (logs) => {
-        let progress = freshProgress(logs.leader);
+        let progress = createProgress(logs.leader);
         let probes = 0;
         while (progress.state === 'probing') {
           probes += 1;
           expect(probes).toBeLessThanOrEqual(logs.leader.length + 2);
-          progress = learn(logs.leader, progress, answerOf(logs, progress.next - 1, 0));
+          progress = applyAppendResponse(logs.leader, progress, answerOf(logs, progress.next - 1, 0));
         }
         expect(progress.match).toBeLessThanOrEqual(logs.agreement);
         expect(progress.next).toBe(progress.match + 1);
@@ -123,7 +123,7 @@ describe("a leader's record of a follower's replication progress", () => {
   it('ignores a late response: the next index stays above the last matching one', () => {
     fc.assert(
       fc.property(pair, fc.nat({ max: 12 }), fc.nat({ max: 12 }), (logs, index, claimed) => {
-        const known = { ...freshProgress(logs.leader), match: logs.agreement, next: logs.agreement + 1 };
+        const known = { ...createProgress(logs.leader), match: logs.agreement, next: logs.agreement + 1 };
         const prevIndex = Math.min(index, logs.leader.length);
         const conflict = { term: 0, index: Math.min(claimed, prevIndex) };
         const late: AppendResponse = {
@@ -138,7 +138,8 @@ describe("a leader's record of a follower's replication progress", () => {
         for (const state of ['probing', 'replicating'] as const) {
           const next = state === 'probing' ? prevIndex + 1 : logs.leader.length + 1;
           const progress = { ...known, state, next };
-          if (progress.next > progress.match) keepsOrder(progress, learn(logs.leader, progress, late));
+          if (progress.next > progress.match)
+            keepsOrder(progress, applyAppendResponse(logs.leader, progress, late));
         }
       }),
     );

@@ -2,7 +2,7 @@ import { map, type Observable, Subject } from 'rxjs';
 import type { ClientRequest, ClientResponse, NodeMessage } from '../../../../machines/maelstrom/events.ts';
 import { type ClientOperation, ERROR } from '../../../../machines/operations.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
-import { matchOf } from '../../../../machines/raft/members-reply.ts';
+import { matchIndexes } from '../../../../machines/raft/members-reply.ts';
 import { isQuorum, isVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
 import { Member } from '../../../replica/member.ts';
@@ -508,7 +508,7 @@ export class ClusterNode implements NodeCore {
 }
 
 function describeStanding(id: string, snapshot: RaftSnapshot): Standing {
-  const match = matchOf(snapshot.context);
+  const match = matchIndexes(snapshot.context);
   if (snapshot.matches('leader')) return { snapshot, match, role: 'leader' };
   if (!snapshot.matches('follower')) return { snapshot, match, role: 'candidate' };
   return { snapshot, match, role: isVoter(snapshot.context.membership, id) ? 'follower' : 'learner' };
