@@ -423,9 +423,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'an event for an actor is acknowledged before its commit',
     file: 'src/server/actors/owner/owner.ts',
-    search: 'this.#unsent = [];',
+    search: 'this.#unsentWrites = [];',
     replace:
-      'this.#unsent = []; for (const { done: { job }, change } of pending) if (job.request?.storedResult === null && change.row) job.request.reply(outcomeOf(change), 1e9);',
+      'this.#unsentWrites = []; for (const { completed: { job }, change } of pending) if (job.request?.storedResult === null && change.row) job.request.reply(outcomeOf(change), 1e9);',
     test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'survives deploys, rollbacks and changes of leader',
   },
@@ -620,8 +620,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'executor: suspected steps run together, and share the blame',
     file: 'src/server/actors/owner/attempts.ts',
-    search: 'if (counted.attempts === 0 || this.#suspects.size === 1) this.#attempt(counted);',
-    replace: 'this.#attempt(counted);',
+    search: 'if (countedStep.attempts === 0 || this.#suspects.size === 1) this.#beginAttempt(countedStep);',
+    replace: 'this.#beginAttempt(countedStep);',
     test: 'test/server/actors/executor/executor.test.ts',
     title: 'five attempts',
   },
@@ -654,7 +654,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a suspension keeps the deltas of children from the actor's earlier view",
     file: 'src/server/actors/model/record.ts',
-    search: 'details: moveDetails(row, view), ',
+    search: 'details: rebaseDetails(row, view), ',
     replace: '',
     test: 'test/server/regressions/each-turn-writes-the-whole-conversation.test.ts',
     title: 'a call of a suspended actor',
@@ -662,7 +662,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a new shared object shifts the labels of the others',
     file: 'src/server/actors/model/value-writer.ts',
-    search: 'const label = earlier?.get(object);',
+    search: 'const label = previousLabels?.get(object);',
     replace: 'const label = undefined as number | undefined;',
     test: 'test/server/actors/model/tagged-json.property.test.ts',
     title: 'changes the labels',

@@ -162,7 +162,7 @@ export function describeSummary(
 
 type SummaryFilter = Exclude<FilterName, 'olderThan'>;
 
-const MATCHERS: Record<SummaryFilter, (summary: ActorSummary, text: string) => boolean> = {
+const FILTER_MATCHERS: Record<SummaryFilter, (summary: ActorSummary, text: string) => boolean> = {
   state: ({ value }, text) => isActiveIn(JSON.parse(value), text.split('.')),
   status: ({ status }, text) => status === text,
   version: ({ version }, text) => version === text,
@@ -171,7 +171,7 @@ const MATCHERS: Record<SummaryFilter, (summary: ActorSummary, text: string) => b
 
 /** Reports whether an actor summary matches the filter. The filter's `beforeMs` and `where` are not checked here. */
 export function matchesFilter(filter: ActorFilter, summary: ActorSummary): boolean {
-  return Object.entries(MATCHERS).every(([name, matches]) => {
+  return Object.entries(FILTER_MATCHERS).every(([name, matches]) => {
     const text = filter[name as SummaryFilter];
     return text === undefined || matches(summary, text);
   });

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { ActorCalls } from '../actors/executor/calls.ts';
 import type { Executor } from '../actors/executor/executor.ts';
-import type { Returned } from '../actors/executor/protocol.ts';
+import type { CallResult } from '../actors/executor/protocol.ts';
 import type { ActorTypes } from '../actors/model/actor-types.ts';
 import { unavailable } from '../util/http-error.ts';
 import { type Authorize, createHook, type Hook, type HookCall, type HookResult } from './authorization.ts';
@@ -40,8 +40,8 @@ export async function callExecutor<Method extends keyof ServerCalls>(
   executor: Executor,
   method: Method,
   argument: Parameters<ServerCalls[Method]>[0],
-): Promise<Returned<Awaited<ReturnType<ServerCalls[Method]>>>> {
-  type Result = Returned<Awaited<ReturnType<ServerCalls[Method]>>>;
+): Promise<CallResult<Awaited<ReturnType<ServerCalls[Method]>>>> {
+  type Result = CallResult<Awaited<ReturnType<ServerCalls[Method]>>>;
   const returned = await new Promise<Result>((resolve) => executor.call(method, argument, resolve as never));
   if (returned.failure !== undefined && returned.isLost) throw unavailable(returned.failure);
   return returned;

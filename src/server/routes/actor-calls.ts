@@ -6,7 +6,7 @@ import { randomId } from '../../host/entropy.ts';
 import { hash } from '../../util/hash.ts';
 import { isFields } from '../../wire/values.ts';
 import type { ActorService } from '../actors/actor-service.ts';
-import type { Returned } from '../actors/executor/protocol.ts';
+import type { CallResult } from '../actors/executor/protocol.ts';
 import type { Valid } from '../actors/executor/validation.ts';
 import { type ActorType, findRouteProblem, knowsEvent } from '../actors/model/actor-types.ts';
 import { reviveBody, type ValueText } from '../actors/model/bodies.ts';
@@ -165,7 +165,7 @@ async function admitImport({ actors: { executor }, ask }: Caller, call: ActorCal
   throw new HttpError(413, ERROR.malformedRequest, problem);
 }
 
-function requireFit<T>(returned: Returned<{ readonly result: T } | { readonly issue: Issue }>): T {
+function requireFit<T>(returned: CallResult<{ readonly result: T } | { readonly issue: Issue }>): T {
   const checked =
     returned.failure === undefined
       ? returned.value

@@ -33,9 +33,9 @@ type InvokingActor = {
   /** The running attempts, keyed by invocation key. */
   readonly running: Map<string, Attempt>;
   /** Events buffered for callback actors that have not started yet, keyed by invocation key. */
-  readonly early: Map<string, EarlyEvents>;
+  readonly bufferedEvents: Map<string, EarlyEvents>;
   /** The keys of the callbacks that have failed, until that is committed. They get no further events. */
-  readonly failed: Set<string>;
+  readonly failedCallbacks: Set<string>;
 };
 
 type EarlyEvents = Pick<InvocationUpdate, 'rows'> & { readonly events: Capture<AnyEventObject>[] };
@@ -65,10 +65,16 @@ export class Attempts {
   readonly #host: AttemptsHost;
   readonly #actors = new Map<string, InvokingActor>();
   readonly #attempts = new Map<number, Attempt>();
-  /** Rows of earlier code as the current code would store them. Many attempts can start from one row. */
-  readonly #upgraded = new WeakMap<ActorRow, ActorRow>();
-  /** The id of the latest attempt that the node has not ordered. The node's own ids are positive. */
-  #ownId = 0;
+  /**
+   * Maps each row that earlier code has stored to its upgraded form. Many attempts can start from one row, and each
+   * would otherwise upgrade it again.
+   */
+  readonly #upgradedRows = new WeakMap<ActorRow, ActorRow>();
+  /**
+   * The id of the latest attempt that the executor has started by itself. These ids are negative, so they never collide
+   * with the node's.
+   */
+  #lastLocalId = 0;
 
   constructor(host: AttemptsHost) {
     this.#host = host;
@@ -83,18 +89,18 @@ export class Attempts {
     const { live = null, forCallbacks = [], rows = [], ended = [] } = update ?? {};
     const actor = this.#getActor(name);
     const onError = (error: unknown) =>
-      this.#complain(name, `has a subscriber that fails: ${describeError(error)}`);
+      this.#reportProblem(name, `has a subscriber that fails: ${describeError(error)}`);
     if (live !== null) this.#host.enqueue(name, () => actor.refs.advance(live, onError));
     for (const [key, event] of forCallbacks) {
       const attempt = actor.running.get(key);
       if (attempt !== undefined) this.#forward(attempt, event);
-      else if (actor.early.has(key)) actor.early.get(key)?.events.push(event);
-      else if (!actor.failed.has(key)) actor.early.set(key, { rows, events: [event] });
+      else if (actor.bufferedEvents.has(key)) actor.bufferedEvents.get(key)?.events.push(event);
+      else if (!actor.failedCallbacks.has(key)) actor.bufferedEvents.set(key, { rows, events: [event] });
     }
-    for (const key of isInvoking ? ended : actor.early.keys()) {
+    for (const key of isInvoking ? ended : actor.bufferedEvents.keys()) {
       this.#deliverLastEvents(name, actor, key);
-      actor.early.delete(key);
-      actor.failed.delete(key);
+      actor.bufferedEvents.delete(key);
+      actor.failedCallbacks.delete(key);
     }
     if (!isInvoking) this.#actors.delete(name);
   }
@@ -108,9 +114,9 @@ export class Attempts {
     const attempt: Attempt = { order, actor, source, traced };
     this.#attempts.set(id, attempt);
     actor.running.set(child.key, attempt);
-    this.#call(attempt, () => this.#startWork(attempt, row));
-    for (const event of actor.early.get(child.key)?.events ?? []) this.#forward(attempt, event);
-    actor.early.delete(child.key);
+    this.#enqueueCall(attempt, () => this.#startWork(attempt, row));
+    for (const event of actor.bufferedEvents.get(child.key)?.events ?? []) this.#forward(attempt, event);
+    actor.bufferedEvents.delete(child.key);
   }
 
   /** Stops an attempt once the calls already queued for it have run. A pending promise has its signal aborted. */
@@ -126,7 +132,7 @@ export class Attempts {
       try {
         attempt.work?.stop();
       } catch (error) {
-        this.#complain(name, `fails to stop "${child.id}": ${describeError(error)}`);
+        this.#reportProblem(name, `fails to stop "${child.id}": ${describeError(error)}`);
       }
       attempt.traced?.end(attempt.outcome, attempt.error);
     });
@@ -147,12 +153,12 @@ export class Attempts {
   }
 
   /** Runs a callback that ends before the node has restarted it, just long enough to pass it the waiting events. */
-  #deliverLastEvents(name: string, { early }: InvokingActor, key: string): void {
-    for (const row of early.get(key)?.rows ?? []) {
+  #deliverLastEvents(name: string, { bufferedEvents }: InvokingActor, key: string): void {
+    for (const row of bufferedEvents.get(key)?.rows ?? []) {
       const child = ChildIndex.of(parseDetails(row, name)).get(key);
       if (child?.invocation === undefined) continue;
       const { invocation } = child;
-      const id = --this.#ownId;
+      const id = --this.#lastLocalId;
       this.start({ id, name, epoch: invocation.epoch, token: key, row, child, invocation });
       return this.stop(id);
     }
@@ -161,10 +167,10 @@ export class Attempts {
   #getActor(name: string): InvokingActor {
     const actor = this.#actors.get(name) ?? {
       refs: new CommittedRefs(),
-      progress: new ProgressEncoder(this.#host.types.codec, (problem) => this.#complain(name, problem)),
+      progress: new ProgressEncoder(this.#host.types.codec, (problem) => this.#reportProblem(name, problem)),
       running: new Map(),
-      early: new Map(),
-      failed: new Set(),
+      bufferedEvents: new Map(),
+      failedCallbacks: new Set(),
     };
     this.#actors.set(name, actor);
     return actor;
@@ -181,9 +187,9 @@ export class Attempts {
     const context = this.#host.createContext(order.epoch, order.token);
     const sendLater: StepContext['sendLater'] = (sender, from, to, event) => {
       if (attempt.isMuted) return;
-      const isOwn = source.isPromise && from === child.key && to[1] === child.key;
-      if (isOwn && event.type === xstate.RESOLVED) return this.#settle(attempt, { output: event.data });
-      if (isOwn && event.type === xstate.REJECTED) return this.#settle(attempt, { error: event.data });
+      const isOwnResult = source.isPromise && from === child.key && to[1] === child.key;
+      if (isOwnResult && event.type === xstate.RESOLVED) return this.#settle(attempt, { output: event.data });
+      if (isOwnResult && event.type === xstate.REJECTED) return this.#settle(attempt, { error: event.data });
       if (isAbandoned(attempt)) {
         attempt.isMuted = true;
         return context.log(name, `it ignores ${event?.type} from an attempt of "${child.id}" that has ended`);
@@ -210,7 +216,7 @@ export class Attempts {
     }
     if (loaded === undefined) return this.#host.report({ type: 'settled', id: order.id, outcome: 'stopped' });
     const { actor: self, logic } = loaded;
-    if (source.timeoutMs !== undefined) this.#limitTime(attempt, source.timeoutMs);
+    if (source.timeoutMs !== undefined) this.#startTimeout(attempt, source.timeoutMs);
     attempt.work = types.environment.startWork({
       child,
       type,
@@ -218,7 +224,8 @@ export class Attempts {
       timers,
       settle: (result) => this.#settle(attempt, result),
       startLogic: () => {
-        // After `connect`, this would also receive the events of earlier attempts that ignore their signal.
+        // Subscribe before `connect`. Afterwards, this listener would also receive the events of earlier attempts that
+        // ignore their abort signal.
         self.on('*', (event) => this.#reportProgress(attempt, event));
         actor.refs.connect(live, self);
         if (source.isPromise) xstate.identify(self, child.key, child.key);
@@ -235,17 +242,17 @@ export class Attempts {
 
   #upgradeRow(type: ActorType, name: string, row: ActorRow): ActorRow {
     const { types, wallMs } = this.#host;
-    const known = this.#upgraded.get(row);
-    if (known !== undefined) return known;
+    const cached = this.#upgradedRows.get(row);
+    if (cached !== undefined) return cached;
     if (isCurrent(types, name, row)) return row;
     const live = new LiveActor(types, type, name, createIdleContext(wallMs()));
     load(live, row);
     const upgraded = save(live);
-    this.#upgraded.set(row, upgraded);
+    this.#upgradedRows.set(row, upgraded);
     return upgraded;
   }
 
-  #limitTime(attempt: Attempt, timeoutMs: number): void {
+  #startTimeout(attempt: Attempt, timeoutMs: number): void {
     const { timers, types } = this.#host;
     timers.set(`timeout ${attempt.order.id}`, types.environment.scaleDelay(timeoutMs), () => {
       const error = new Error(`${attempt.source.name} timed out after ${timeoutMs} ms`);
@@ -283,7 +290,7 @@ export class Attempts {
     const { id, name, child, epoch, token } = order;
     const { sendLater } = this.#host.createContext(epoch, token);
     attempt.isFinal = outcome !== 'timeout';
-    if (order.invocation.kind === 'callback' && this.#attempts.has(id)) actor.failed.add(child.key);
+    if (order.invocation.kind === 'callback' && this.#attempts.has(id)) actor.failedCallbacks.add(child.key);
     sendLater(name, child.key, [name, child.key], endOfInvocation(result), {
       traceparent: traced?.traceparent,
     });
@@ -291,11 +298,11 @@ export class Attempts {
   }
 
   #forward(attempt: Attempt, event: Capture<AnyEventObject>): void {
-    this.#call(attempt, () => attempt.work?.receive(event.restore()));
+    this.#enqueueCall(attempt, () => attempt.work?.receive(event.restore()));
   }
 
   /** Queues a call into an attempt's user code. If the call throws, the attempt fails with that error, as in XState. */
-  #call(attempt: Attempt, call: () => void): void {
+  #enqueueCall(attempt: Attempt, call: () => void): void {
     this.#host.enqueue(attempt.order.name, () => {
       if (attempt.outcome !== undefined) return;
       try {
@@ -307,7 +314,7 @@ export class Attempts {
     });
   }
 
-  #complain(actor: string, problem: string): void {
+  #reportProblem(actor: string, problem: string): void {
     this.#host.report({
       type: 'notice',
       kind: 'failed actor',

@@ -5,7 +5,7 @@ import { parseBody, reviveBody, type ValueText } from '../model/bodies.ts';
 import { splitName } from '../model/record.ts';
 import type { Issue } from '../model/schemas.ts';
 import { exportActor } from '../step/export.ts';
-import { checkImport, Misfit, packImport } from '../step/import.ts';
+import { checkImport, packImport, SnapshotMismatch } from '../step/import.ts';
 import { LiveActor, type StepContext } from '../step/live-actor.ts';
 import { show } from '../step/step.ts';
 import type { ShowCall } from './protocol.ts';
@@ -27,9 +27,9 @@ export function createActorCalls(types: ActorTypes, context: StepContext) {
     show: ({ name, row }: ShowCall) => show(types, name, row, context),
     validate: (call: ValidateCall) => validateField(types, call),
     checkImport: ({ name, text }: { readonly name: string; readonly text: string }) =>
-      catchMisfit(() => withActor(name, (live) => checkImport(live, types.codec.decode(text)))),
+      catchMismatch(() => withActor(name, (live) => checkImport(live, types.codec.decode(text)))),
     packImport: (call: PackCall) =>
-      catchMisfit(() => withActor(call.name, (live) => packText(live, call), call.token)),
+      catchMismatch(() => withActor(call.name, (live) => packText(live, call), call.token)),
     exportActor: ({ name, row }: ShowCall) => withActor(name, (live) => exportActor(live, row)),
   };
 }
@@ -42,11 +42,11 @@ function packText(live: LiveActor, { text, format }: ValueText) {
   return { state: packImport(live, body), payloadHash: hash(0, text) };
 }
 
-function catchMisfit<T>(run: () => T): { readonly result: T } | { readonly issue: Issue } {
+function catchMismatch<T>(run: () => T): { readonly result: T } | { readonly issue: Issue } {
   try {
     return { result: run() };
   } catch (error) {
-    if (error instanceof Misfit) return { issue: error.issue };
+    if (error instanceof SnapshotMismatch) return { issue: error.issue };
     throw error;
   }
 }

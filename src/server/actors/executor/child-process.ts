@@ -18,7 +18,7 @@ import {
   type ToExecutor,
   WATCHDOG_FD,
 } from './messages.ts';
-import type { LastWords } from './watchdog.ts';
+import type { KillReport } from './watchdog.ts';
 
 export type ProcessListener = Omit<LinkListener, 'onLoad'> & {
   onLoad(loaded: Extract<FromExecutor, { type: 'loaded' }>): void;
@@ -32,9 +32,9 @@ export type ProcessListener = Omit<LinkListener, 'onLoad'> & {
 
 const MAX_LINE_BYTES = 1024 * 1024;
 /** Throttles the executor's output: the node logs this many lines, and then stops reading for `restMs`. */
-const OUTPUT = { lines: 200, restMs: 10 } as const;
+const OUTPUT_THROTTLE = { lines: 200, restMs: 10 } as const;
 /** How long to wait for the executor's sockets to close after its exit. A detached subprocess can keep them open. */
-const CLOSE_MS = 100;
+const SOCKET_CLOSE_TIMEOUT_MS = 100;
 
 /** The node's handle to one executor child process. It relays messages and output, and reports why it ended. */
 export class ExecutorProcess implements Link {
@@ -43,8 +43,8 @@ export class ExecutorProcess implements Link {
   readonly #codec = new NodeCodec();
   /** The reason for the process's exit, if it is known from the process, from its watchdog, or from `kill`. */
   #ending: Ending | null = null;
-  #running = IDLE;
-  #allocating = IDLE;
+  #runningLabel = IDLE;
+  #allocatingLabel = IDLE;
   #isOutOfMemory = false;
   #hasEnded = false;
 
@@ -66,14 +66,14 @@ export class ExecutorProcess implements Link {
         this.#end(signal === null ? `it has exited with ${code}` : `it was ended by ${signal}`);
       this.#killGroup();
       this.#child.once('close', end);
-      void sleep(CLOSE_MS).then(yieldToEventLoop).then(end);
+      void sleep(SOCKET_CLOSE_TIMEOUT_MS).then(yieldToEventLoop).then(end);
     });
     // `stdio` is missing if the spawn has failed because the system ran out of file descriptors.
     if (this.#child.stdio === undefined) return;
     this.#forwardOutput('stdout');
     this.#forwardOutput('stderr');
-    readLines(this.#socket(WATCHDOG_FD), (lines) => this.#hearWatchdog(lines));
-    readLines(this.#socket(NOTES_FD), (lines) => this.#takeNotes(lines));
+    readLines(this.#socket(WATCHDOG_FD), (lines) => this.#readWatchdogLines(lines));
+    readLines(this.#socket(NOTES_FD), (lines) => this.#readNotes(lines));
     // A ping fails if the process has exited. The `exit` event already reports that.
     this.#socket(PINGS_FD).on('error', () => {});
   }
@@ -129,8 +129,8 @@ export class ExecutorProcess implements Link {
     }
   }
 
-  #hearWatchdog(lines: readonly string[]): void {
-    for (const { reason, stack, label, isHeapFull } of parseLines<LastWords>(lines)) {
+  #readWatchdogLines(lines: readonly string[]): void {
+    for (const { reason, stack, label, isHeapFull } of parseLines<KillReport>(lines)) {
       // If the blocking code belongs to no task, blame the user's modules rather than an actor.
       const suspect = label === null ? null : (parseLabel(label) ?? 'module');
       if (isHeapFull) this.#ending ??= describeFullHeap(suspect);
@@ -139,10 +139,10 @@ export class ExecutorProcess implements Link {
     if (!this.#hasEnded) this.#listener.onHeartbeat();
   }
 
-  #takeNotes(lines: readonly string[]): void {
+  #readNotes(lines: readonly string[]): void {
     for (const note of parseLines<Note>(lines)) {
-      if ('running' in note) this.#running = note.running;
-      else if ('allocating' in note) this.#allocating = note.allocating;
+      if ('running' in note) this.#runningLabel = note.running;
+      else if ('allocating' in note) this.#allocatingLabel = note.allocating;
       else if ('ending' in note) this.#ending ??= note.ending;
     }
   }
@@ -153,28 +153,30 @@ export class ExecutorProcess implements Link {
       for (const text of lines) this.#listener.onOutput(text, name);
     };
     const printSlowly = (lines: string[]) => {
-      print(lines.splice(0, this.#child.connected ? OUTPUT.lines : lines.length));
+      print(lines.splice(0, this.#child.connected ? OUTPUT_THROTTLE.lines : lines.length));
       if (lines.length === 0) return void stream.resume();
       stream.pause();
-      void sleep(OUTPUT.restMs).then(() => printSlowly(lines));
+      void sleep(OUTPUT_THROTTLE.restMs).then(() => printSlowly(lines));
     };
-    const take = (lines: string[]) => {
+    const onLines = (lines: string[]) => {
       this.#isOutOfMemory ||= lines.some((text) => /^FATAL ERROR: .*out of memory/.test(text));
       printSlowly(lines);
     };
-    readLines(stream, take, (text) => this.#listener.onOutput(`${name} of the executor: ${text}`, 'stderr'));
+    readLines(stream, onLines, (text) =>
+      this.#listener.onOutput(`${name} of the executor: ${text}`, 'stderr'),
+    );
   }
 
   #end(reason: string): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.#listener.onEnd(this.#ending ?? this.#explainDeath(reason));
+    this.#listener.onEnd(this.#ending ?? this.#explainExit(reason));
   }
 
   /** Guesses the cause of an unannounced exit: the task that was running or, if memory ran out, the top allocator. */
-  #explainDeath(reason: string): Ending {
-    const isLeak = this.#allocating !== IDLE && (this.#isOutOfMemory || this.#running === IDLE);
-    const suspect = parseLabel(isLeak ? this.#allocating : this.#running);
+  #explainExit(reason: string): Ending {
+    const isLeak = this.#allocatingLabel !== IDLE && (this.#isOutOfMemory || this.#runningLabel === IDLE);
+    const suspect = parseLabel(isLeak ? this.#allocatingLabel : this.#runningLabel);
     return this.#isOutOfMemory ? describeFullHeap(suspect) : { reason, suspect, isCertain: false };
   }
 }
@@ -190,11 +192,11 @@ function parseLines<T extends object>(lines: readonly string[]): readonly T[] {
   });
 }
 
-/** Passes a stream's lines to `take`. `warn` is called for each line that is too long or is not text. */
-function readLines(stream: Readable, take: (lines: string[]) => void, warn = (_text: string) => {}): void {
+/** Passes a stream's lines to `onLines`. `warn` is called for each line that is too long or is not text. */
+function readLines(stream: Readable, onLines: (lines: string[]) => void, warn = (_text: string) => {}): void {
   const splitter = createLineSplitter({ limitBytes: MAX_LINE_BYTES, warn });
-  stream.on('data', (chunk) => take(splitter.push(chunk).map(({ text }) => text)));
-  stream.on('end', () => take(splitter.end().map(({ text }) => text)));
+  stream.on('data', (chunk) => onLines(splitter.push(chunk).map(({ text }) => text)));
+  stream.on('end', () => onLines(splitter.end().map(({ text }) => text)));
   // Ignore errors that the exit of the process causes. The `exit` event already reports that.
   stream.on('error', () => {});
 }

@@ -8,8 +8,11 @@ import { fileURLToPath } from 'node:url';
 /** Identifies the code that an executor has loaded: a hash of each file's content, keyed by the file's absolute path. */
 export type CodeVersion = ReadonlyMap<string, string>;
 
-/** tsx imports parts of itself only if its cache lacks a file, so its own files differ from start to start. */
-const LOADER = /[/\\]node_modules[/\\](tsx|esbuild)[/\\]/;
+/**
+ * Matches the loader's own files, which are not part of the version. tsx imports parts of itself only if its cache
+ * lacks a file, so they differ from start to start.
+ */
+const LOADER_FILE_PATTERN = /[/\\]node_modules[/\\](tsx|esbuild)[/\\]/;
 const PARALLEL_READS = 32;
 
 /** Hashes all modules that this process has loaded. It uses the inspector, as Node.js has no API that lists ES modules. */
@@ -20,7 +23,7 @@ export function readLoadedVersion(): Promise<CodeVersion> {
   session.on('Debugger.scriptParsed', ({ params: { url } }) => files.add(toPath(url)));
   session.post('Debugger.enable');
   session.disconnect();
-  return hashFiles([...files].filter((file) => isAbsolute(file) && !LOADER.test(file)));
+  return hashFiles([...files].filter((file) => isAbsolute(file) && !LOADER_FILE_PATTERN.test(file)));
 }
 
 /** On Node 20, tsx gives a CommonJS file that an ES module imports a data URL, which ends with its path. */
@@ -31,33 +34,34 @@ function toPath(id: string): string {
 }
 
 /**
- * Returns a file of `first` that other code has replaced in `later`, or undefined if both are the same version. Files
- * that only one of them has are no difference, because a module may import more in the background.
+ * Returns a file of `first` that other code has replaced in `later`, or undefined if both are the same version. A file
+ * that only one of them has does not count as a difference, because a module may import more in the background.
  */
 export function findReplacedFile(first: CodeVersion, later: CodeVersion): string | undefined {
   const edited = [...first].find(([file, hash]) => (later.get(file) ?? hash) !== hash);
   if (edited !== undefined) return edited[0];
-  // A symbolic link to another release changes the paths, too.
-  return findLacking(later, first) === undefined ? undefined : findLacking(first, later);
+  // A symbolic link to another release changes the paths, too, so no path matches. Treat it as a replacement if each
+  // version has content that the other lacks.
+  return findMissingContent(later, first) === undefined ? undefined : findMissingContent(first, later);
 }
 
 /** Returns a file of `version` that has changed on disk or is gone, or undefined if there is none. */
 export async function findChangeOnDisk(version: CodeVersion): Promise<string | undefined> {
-  return findLacking(version, await hashFiles([...version.keys()]));
+  return findMissingContent(version, await hashFiles([...version.keys()]));
 }
 
 /** Returns a file of `version` whose content is in no file of `other`. */
-function findLacking(version: CodeVersion, other: CodeVersion): string | undefined {
+function findMissingContent(version: CodeVersion, other: CodeVersion): string | undefined {
   const hashes = new Set(other.values());
   return [...version].find(([, hash]) => !hashes.has(hash))?.[0];
 }
 
-/** Files that cannot be read are left out. */
+/** Hashes the content of each file. Files that cannot be read are left out. */
 async function hashFiles(files: readonly string[]): Promise<CodeVersion> {
   const hashes = new Map<string, string>();
-  const unread = files.values();
+  const remainingFiles = files.values();
   const read = async () => {
-    for (const file of unread) {
+    for (const file of remainingFiles) {
       const content = await readFile(file).catch(() => null);
       if (content !== null) hashes.set(file, createHash('sha256').update(content).digest('base64'));
     }

@@ -1,7 +1,7 @@
 import type { AnyEventObject, Observer } from 'xstate';
 import { replaceObjects } from '../../../util/containers.ts';
 import { isFields } from '../../../wire/values.ts';
-import { refusing } from '../model/values.ts';
+import { createThrowingStub } from '../model/values.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import type { LiveActor } from '../step/live-actor.ts';
 
@@ -21,9 +21,9 @@ type Watcher = {
 export class CommittedRefs {
   readonly #watchers = new Set<Watcher>();
   /** The in-memory actor that ran the latest committed step, or null until `advance` is first called. */
-  #latest: LiveActor | null = null;
-  /** The copies of invocations that still read from their own rows, because there is no `#latest` yet. */
-  readonly #withRows: WeakRef<LiveActor>[] = [];
+  #latestCopy: LiveActor | null = null;
+  /** The copies of invocations that still read from their own rows, because there is no `#latestCopy` yet. */
+  readonly #copiesWithRows: WeakRef<LiveActor>[] = [];
 
   /**
    * Patches the actor refs in `live` so that they always reflect the latest committed step. Methods that would only
@@ -33,26 +33,29 @@ export class CommittedRefs {
   connect(live: LiveActor, self?: xstate.Actor): void {
     const view = self && new AttemptView(live);
     const refuse = (method: string) =>
-      refusing(() => new Error(`${method} does not work in an invocation of ${live.name}; send it an event`));
-    const listAll = () => live.withOwnRefs(xstate.listRegistered((this.#latest ?? live).root));
+      createThrowingStub(
+        () => new Error(`${method} does not work in an invocation of ${live.name}; send it an event`),
+      );
+    const listAll = () => live.withOwnRefs(xstate.listRegistered((this.#latestCopy ?? live).root));
     xstate.redirectSystem(live.root, listAll, refuse);
     self?.on('*', (event) => this.#emit(self.sessionId, event));
     // An invocation can run for days, and must not keep an old row of its actor in memory.
-    if (this.#latest === null) this.#withRows.push(new WeakRef(live));
-    else if (live !== this.#latest) live.stored?.release();
+    if (this.#latestCopy === null) this.#copiesWithRows.push(new WeakRef(live));
+    else if (live !== this.#latestCopy) live.stored?.release();
     live.forEachRef((actor) => {
       const key = live.keyOf(actor);
       const getSnapshot = (): xstate.Snapshot => {
-        const latest = (this.#latest ?? live).findActor(key);
+        const latest = (this.#latestCopy ?? live).findActor(key);
         if (latest !== undefined && actor !== self) {
           const current = xstate.snapshotOf(latest);
           return view === undefined || latest === actor ? current : view.showSnapshot(current);
         }
-        const own = xstate.snapshotOf(actor);
-        const snapshot = latest === undefined ? own : xstate.snapshotOf(latest);
+        const ownSnapshot = xstate.snapshotOf(actor);
+        const snapshot = latest === undefined ? ownSnapshot : xstate.snapshotOf(latest);
         // A cancelled attempt must see its own status as stopped, even if a retry keeps the invocation active.
-        if (actor === self) return snapshot.status === 'active' && own.status !== 'active' ? own : snapshot;
-        return own.status === 'active' ? { ...own, status: 'stopped' } : snapshot;
+        if (actor === self)
+          return snapshot.status === 'active' && ownSnapshot.status !== 'active' ? ownSnapshot : snapshot;
+        return ownSnapshot.status === 'active' ? { ...ownSnapshot, status: 'stopped' } : snapshot;
       };
       const getPersistedSnapshot = (options?: unknown) =>
         actor.logic.getPersistedSnapshot(getSnapshot() as never, options);
@@ -79,14 +82,14 @@ export class CommittedRefs {
    * @param onError called with any error that an observer or listener throws
    */
   advance(live: LiveActor, onError: (error: unknown) => void): void {
-    this.#latest = live;
-    for (const copy of this.#withRows.splice(0)) copy.deref()?.stored?.release();
+    this.#latestCopy = live;
+    for (const copy of this.#copiesWithRows.splice(0)) copy.deref()?.stored?.release();
     this.connect(live);
     if (this.#watchers.size === 0) return;
-    const earlier = [...this.#watchers];
+    const existingWatchers = [...this.#watchers];
     for (const [actor, kind, value] of live.notifications) {
       const key = live.keyOf(actor);
-      for (const watcher of earlier) {
+      for (const watcher of existingWatchers) {
         if (watcher.key !== key || !this.#watchers.has(watcher)) continue;
         if (kind === 'complete' || kind === 'error') this.#watchers.delete(watcher);
         try {
@@ -118,28 +121,31 @@ const refHolders = new WeakMap<object, boolean>();
  */
 class AttemptView {
   readonly #live: LiveActor;
-  #shown: WeakMap<object, object> | undefined;
+  #wrappers: WeakMap<object, object> | undefined;
 
   constructor(live: LiveActor) {
     this.#live = live;
   }
 
   showSnapshot(snapshot: xstate.Snapshot): xstate.Snapshot {
-    // Searching `children` would create a ref for each child.
+    // Record that `children` holds refs without searching it, because a search would create a ref for each child.
     if (isFields(snapshot.children)) refHolders.set(snapshot, true).set(snapshot.children, true);
-    return this.#show(snapshot);
+    return this.#withOwnRefs(snapshot);
   }
 
-  #show<T>(value: T): T {
+  #withOwnRefs<T>(value: T): T {
     if (typeof value !== 'object' || value === null || !this.#holdsRef(value)) return value;
-    this.#shown ??= new WeakMap();
-    if (!this.#shown.has(value)) this.#shown.set(value, this.#wrap(value));
-    return this.#shown.get(value) as T;
+    this.#wrappers ??= new WeakMap();
+    if (!this.#wrappers.has(value)) this.#wrappers.set(value, this.#wrap(value));
+    return this.#wrappers.get(value) as T;
   }
 
   #holdsRef(value: object): boolean {
     if (!refHolders.has(value))
-      refHolders.set(value, replaceObjects(value, (one) => this.#live.addressOf(one) ?? one) !== value);
+      refHolders.set(
+        value,
+        replaceObjects(value, (object) => this.#live.addressOf(object) ?? object) !== value,
+      );
     return refHolders.get(value) === true;
   }
 
@@ -147,6 +153,6 @@ class AttemptView {
     // A proxy cannot change what a collection or a frozen object returns.
     const isOpaque = value instanceof Map || value instanceof Set || Object.isFrozen(value);
     if (isOpaque || this.#live.addressOf(value) !== undefined) return this.#live.withOwnRefs(value);
-    return new Proxy(value, { get: (holder, name) => this.#show(Reflect.get(holder, name)) });
+    return new Proxy(value, { get: (holder, name) => this.#withOwnRefs(Reflect.get(holder, name)) });
   }
 }

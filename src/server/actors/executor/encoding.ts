@@ -23,9 +23,9 @@ import type {
 } from './protocol.ts';
 
 /**
- * Encodes the steps that go to the executor process, and their reports. Node's IPC channel writes and parses the name of
- * every field of every object, so tuples take half as long. Both ends remember the rows of the latest batch, and send
- * only what the other end lacks. This relies on there being at most one `run` command in flight.
+ * Encodes the steps that go to the executor process, and their reports. Node's IPC channel writes and parses the name
+ * of every field of every object, so tuples take half as long as objects. Both ends remember the rows of the latest
+ * batch, and send only what the other end lacks. This relies on there being at most one `run` command in flight.
  */
 
 /** Stands for the row that the actor had at the end of the latest `steps` report. */
@@ -79,7 +79,7 @@ export type EncodedReport =
 /** The node's end of the channel to one executor process. */
 export class NodeCodec {
   #sequences: readonly StepSequence[] = [];
-  #reported = new Map<string, ActorRow | null>();
+  #reportedRows = new Map<string, ActorRow | null>();
 
   encode(command: Command): EncodedCommand {
     if (command.type === 'start' && this.#isReported(command.attempt))
@@ -88,7 +88,7 @@ export class NodeCodec {
     const sequences = command.sequences.map((sequence) => this.#encodeSequence(sequence));
     this.#sequences = command.sequences;
     // The executor may respond to this command, and forget these rows, before it reads the next one.
-    this.#reported = new Map();
+    this.#reportedRows = new Map();
     return { ...command, sequences };
   }
 
@@ -96,12 +96,14 @@ export class NodeCodec {
     if (report.type !== 'steps') return report;
     return {
       type: 'steps',
-      sequences: report.sequences.map((steps, at) => this.#decodeSteps(steps, this.#sequences[at]!)),
+      sequences: report.sequences.map((steps, position) =>
+        this.#decodeSteps(steps, this.#sequences[position]!),
+      ),
     };
   }
 
   #isReported({ name, row }: StepSequence | AttemptOrder): boolean {
-    return this.#reported.get(name) === row;
+    return this.#reportedRows.get(name) === row;
   }
 
   #encodeSequence(sequence: StepSequence): EncodedSequence {
@@ -116,7 +118,7 @@ export class NodeCodec {
       row = rowAfter(report, row);
       return report;
     });
-    this.#reported.set(sequence.name, row);
+    this.#reportedRows.set(sequence.name, row);
     return reports;
   }
 }
@@ -124,7 +126,7 @@ export class NodeCodec {
 /** The executor's end of the channel. */
 export class ExecutorCodec {
   #sequences: readonly StepSequence[] = [];
-  #reported = new Map<string, ActorRow | null>();
+  #reportedRows = new Map<string, ActorRow | null>();
 
   decode(command: EncodedCommand): Command {
     if (command.type === 'start') {
@@ -136,7 +138,7 @@ export class ExecutorCodec {
     }
     if (command.type !== 'run') return command;
     this.#sequences = command.sequences.map((sequence) => this.#decodeSequence(sequence));
-    this.#reported = new Map();
+    this.#reportedRows = new Map();
     return { ...command, sequences: this.#sequences };
   }
 
@@ -148,12 +150,14 @@ export class ExecutorCodec {
     );
     return {
       type: 'steps',
-      sequences: report.sequences.map((steps, at) => this.#encodeSteps(steps, this.#sequences[at]!)),
+      sequences: report.sequences.map((steps, position) =>
+        this.#encodeSteps(steps, this.#sequences[position]!),
+      ),
     };
   }
 
   #findRow(name: string): ActorRow {
-    const row = this.#reported.get(name);
+    const row = this.#reportedRows.get(name);
     invariant(row != null, 'the node refers only to rows of the latest report', () => name);
     return row;
   }
@@ -170,7 +174,7 @@ export class ExecutorCodec {
       row = rowAfter(report, row);
       return encoded;
     });
-    this.#reported.set(sequence.name, row);
+    this.#reportedRows.set(sequence.name, row);
     return steps;
   }
 }

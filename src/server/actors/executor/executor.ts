@@ -14,7 +14,7 @@ import { TransientMap } from '../../../util/transient-map.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import { formatName } from '../step/step.ts';
 import type { RunnerHost } from './ports.ts';
-import type { ActorReport, Command, Report, Returned } from './protocol.ts';
+import type { ActorReport, CallResult, Command, Report } from './protocol.ts';
 
 /** Starts an executor, which runs the user's code either in a child process or in this process. */
 export type Launch = (listener: LinkListener, reportsTasks: boolean) => Link;
@@ -49,15 +49,17 @@ type PendingCall = {
   readonly command: Extract<Command, { type: 'call' }>;
   /** The ping count when the call was made. Pings are periodic, so the count gives the call's age. */
   readonly pings: number;
-  done(returned: Returned<unknown>): void;
+  done(returned: CallResult<unknown>): void;
 };
 
 /** The default limit on how long one actor may block the executor's thread, in milliseconds. */
 export const EXECUTOR_TIMEOUT_MS = 5000;
 /** The maximum number of pending calls. Further calls fail at once, so that a blocked executor cannot fill memory. */
 const MAX_CALLS = 10_000;
-/** The least timeout of a call. Without one, promises that never settle would count against `MAX_CALLS` forever. */
-const CALL_MS = 30_000;
+/**
+ * The minimum timeout of a call. Without a timeout, promises that never settle would count against `MAX_CALLS` forever.
+ */
+const MIN_CALL_TIMEOUT_MS = 30_000;
 /** A restart that takes longer than this counts as a `problem`. */
 const SLOW_START_MS = 15_000;
 
@@ -93,13 +95,13 @@ export class Executor {
   #isRunning = false;
   #isFlushDue = false;
   #lastId = 0;
-  #pings = 0;
+  #pingCount = 0;
 
   /** @param timeoutMs the executor is killed if it sends no heartbeat for this long. Calls get at least as long. */
   constructor(launch: Launch, ports: Pick<RunnerHost, 'timers' | 'defer'>, timeoutMs = EXECUTOR_TIMEOUT_MS) {
     this.#launch = launch;
     this.#timers = ports.timers;
-    this.#callTimeoutMs = Math.max(CALL_MS, timeoutMs);
+    this.#callTimeoutMs = Math.max(MIN_CALL_TIMEOUT_MS, timeoutMs);
     this.#defer = ports.defer;
     listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
     this.#chart.start({ maxSilentTicks: Math.ceil(timeoutMs / TICK_MS) });
@@ -142,7 +144,7 @@ export class Executor {
   detach(): void {
     this.#owner = null;
     this.#commands = this.#commands.filter(({ type }) => type === 'call');
-    if (this.#isUsed) this.#tell({ type: 'ownership.ended' });
+    if (this.#isUsed) this.#sendToChart({ type: 'ownership.ended' });
   }
 
   /** Queues a command for the executor. Nothing is sent until `flush` is called. */
@@ -159,13 +161,13 @@ export class Executor {
   }
 
   /** Calls the function named `method` in the executor. The argument and `T` are not checked against its signature. */
-  call<T>(method: string, argument: unknown, done: (returned: Returned<T>) => void): void {
+  call<T>(method: string, argument: unknown, done: (returned: CallResult<T>) => void): void {
     if (this.#chart.snapshot.status !== 'active')
       return done({ failure: this.failure ?? 'the node has stopped', isLost: true });
     if (this.problem !== null) return done({ failure: this.problem, isLost: true });
     if (this.#calls.size >= MAX_CALLS) return done({ failure: 'too many calls are queued', isLost: true });
     const command = { type: 'call', id: this.createId(), method, argument } as const;
-    this.#calls.set(command.id, { command, pings: this.#pings, done: done as PendingCall['done'] });
+    this.#calls.set(command.id, { command, pings: this.#pingCount, done: done as PendingCall['done'] });
     this.#commands.push(command);
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
@@ -179,7 +181,7 @@ export class Executor {
   stop(done: () => void = () => {}): void {
     if (this.#chart.snapshot.status !== 'active') return done();
     this.#onStopped.push(done);
-    this.#tell({ type: 'stop' });
+    this.#sendToChart({ type: 'stop' });
   }
 
   /** Stops the executor, because this node must not run the user's code any more. `reason` tells the operator why. */
@@ -190,7 +192,7 @@ export class Executor {
     this.failures.next(reason);
   }
 
-  #tell(event: ExecutorEvent): void {
+  #sendToChart(event: ExecutorEvent): void {
     // Ignore events that the statechart no longer expects, such as a heartbeat that was already in flight.
     if (this.#chart.snapshot.status !== 'active' || !this.#expects(event)) return;
     this.#chart.inbox.next(event);
@@ -208,12 +210,12 @@ export class Executor {
   #carryOut(effect: ExecutorEffect): void {
     if (effect.type === 'spawn') this.#spawn(effect.reportsTasks);
     else if (effect.type === 'wait')
-      this.#timers.set('executor', effect.ticks * TICK_MS, () => this.#tell({ type: 'tick' }));
+      this.#timers.set('executor', effect.ticks * TICK_MS, () => this.#sendToChart({ type: 'tick' }));
     else if (effect.type === 'ping') this.ping();
     else if (effect.type === 'resume') this.#resume();
     else if (effect.type === 'kill') this.#link?.kill();
     else if (effect.type === 'recover') this.#recover(effect);
-    else if (effect.type === 'complain') this.#complain(effect.ending);
+    else if (effect.type === 'complain') this.#reportStartFailure(effect.ending);
     else {
       this.#isRunning = false;
       this.#link?.finish();
@@ -223,21 +225,24 @@ export class Executor {
   /** Pings the executor, and fails the calls that have timed out. */
   protected ping(): void {
     this.#link?.ping();
-    this.#pings += 1;
+    this.#pingCount += 1;
     const limitMs = this.#callTimeoutMs;
-    const late = [...this.#calls.values()].filter(({ pings }) => (this.#pings - pings) * TICK_MS > limitMs);
-    for (const { command } of late) this.#return(command.id, { failure: `it timed out after ${limitMs} ms` });
+    const timedOut = [...this.#calls.values()].filter(
+      ({ pings }) => (this.#pingCount - pings) * TICK_MS > limitMs,
+    );
+    for (const { command } of timedOut)
+      this.#completeCall(command.id, { failure: `it timed out after ${limitMs} ms` });
   }
 
   #spawn(reportsTasks: boolean): void {
     this.#isUsed = false;
     const listener: LinkListener = {
-      onLoad: () => this.#tell({ type: 'loaded' }),
-      onHeartbeat: () => this.#tell({ type: 'heartbeat' }),
+      onLoad: () => this.#sendToChart({ type: 'loaded' }),
+      onHeartbeat: () => this.#sendToChart({ type: 'heartbeat' }),
       onReports: (reports) => this.#receive(reports),
       onEnd: (ending) => {
         this.#isRunning = false;
-        this.#tell({ type: 'ended', ending });
+        this.#sendToChart({ type: 'ended', ending });
       },
     };
     this.#link = this.#launch(listener, reportsTasks);
@@ -256,19 +261,19 @@ export class Executor {
   #receive(reports: readonly Report[]): void {
     for (const report of reports) {
       if (report.type === 'notice') emit(this.notices, report);
-      else if (report.type === 'return') this.#return(report.id, report);
+      else if (report.type === 'return') this.#completeCall(report.id, report);
       else if (this.#isRunning) this.#owner?.receive(report);
     }
   }
 
-  #return(id: number, returned: Returned<unknown>): void {
+  #completeCall(id: number, returned: CallResult<unknown>): void {
     const call = this.#calls.get(id);
     this.#calls.delete(id);
     call?.done(returned);
   }
 
   #failCalls(failure: string): void {
-    for (const id of [...this.#calls.keys()]) this.#return(id, { failure, isLost: true });
+    for (const id of [...this.#calls.keys()]) this.#completeCall(id, { failure, isLost: true });
   }
 
   #recover(loss: Loss): void {
@@ -282,13 +287,13 @@ export class Executor {
     const text = `the executor restarts${describeCulprit(culprit)}: ${ending.reason}${where}`;
     emit(this.notices, { kind: 'executor', text });
     if (typeof suspect === 'object' && suspect?.actor === '')
-      this.#return(suspect.id, isCertain ? { failure } : { failure, isLost: true, isSuspect: true });
+      this.#completeCall(suspect.id, isCertain ? { failure } : { failure, isLost: true, isSuspect: true });
     // If no actor is to blame, a pending call may have caused the crash. Fail all calls instead of resending them.
     if (culprit === null || culprit === 'module') this.#failCalls('the executor has restarted');
     this.#owner?.receive(loss);
   }
 
-  #complain({ reason }: Ending): void {
+  #reportStartFailure({ reason }: Ending): void {
     this.#startError = `the executor cannot start: ${reason}`;
     emit(this.notices, { kind: 'executor', text: this.#startError });
     this.#failCalls(this.#startError);

@@ -5,8 +5,11 @@ import { Runner } from './runner.ts';
 
 /** The thread counts as blocked if a ping is this late. */
 const BLOCKED_MS = 500;
-/** A blocked thread can explain a lease or a term that is lost within this time. */
-const AFTERMATH_MS = 5000;
+/**
+ * If the node loses its lease or its term within this time after the thread was blocked, the user's code may be the
+ * cause.
+ */
+const BLAME_WINDOW_MS = 5000;
 
 /**
  * The executor of an embedded node with machine objects. The user's code shares the node's thread, so it can end an
@@ -14,14 +17,14 @@ const AFTERMATH_MS = 5000;
  */
 export class InProcessExecutor extends Executor {
   readonly #nowMs: () => number;
-  #pingedMs: number;
-  #blockedMs = Number.NEGATIVE_INFINITY;
+  #lastPingMs: number;
+  #lastBlockedMs = Number.NEGATIVE_INFINITY;
   #hasSeenOutage = false;
 
   constructor(launch: Launch, ports: Pick<RunnerHost, 'timers' | 'defer' | 'nowMs'>) {
     super(launch, ports);
     this.#nowMs = ports.nowMs;
-    this.#pingedMs = ports.nowMs();
+    this.#lastPingMs = ports.nowMs();
   }
 
   /**
@@ -34,7 +37,7 @@ export class InProcessExecutor extends Executor {
 
   override detach(): void {
     this.#detectBlocking();
-    this.#hasSeenOutage = this.#nowMs() - this.#blockedMs > AFTERMATH_MS;
+    this.#hasSeenOutage = this.#nowMs() - this.#lastBlockedMs > BLAME_WINDOW_MS;
     super.detach();
   }
 
@@ -45,8 +48,8 @@ export class InProcessExecutor extends Executor {
 
   #detectBlocking(): void {
     const nowMs = this.#nowMs();
-    if (nowMs - this.#pingedMs > TICK_MS + BLOCKED_MS) this.#blockedMs = nowMs;
-    this.#pingedMs = nowMs;
+    if (nowMs - this.#lastPingMs > TICK_MS + BLOCKED_MS) this.#lastBlockedMs = nowMs;
+    this.#lastPingMs = nowMs;
   }
 }
 

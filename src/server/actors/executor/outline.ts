@@ -60,9 +60,13 @@ function withoutData(config: object): object {
     invoke,
     ...rest
   } = config as { [field: string]: unknown };
-  const inner = Object.entries(states ?? {}).map(([key, state]) => [key, withoutData(state as object)]);
-  const invokes = [invoke ?? []].flat().map((one) => ({ ...one, input: undefined }));
-  return { ...rest, invoke: invokes, ...(states !== undefined && { states: Object.fromEntries(inner) }) };
+  const childStates = Object.entries(states ?? {}).map(([key, state]) => [key, withoutData(state as object)]);
+  const invokes = [invoke ?? []].flat().map((invocation) => ({ ...invocation, input: undefined }));
+  return {
+    ...rest,
+    invoke: invokes,
+    ...(states !== undefined && { states: Object.fromEntries(childStates) }),
+  };
 }
 
 function describeMetas(machine: AnyStateMachine): ReadonlyMap<string, string> {

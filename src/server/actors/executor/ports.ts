@@ -2,7 +2,7 @@ import type { Task } from '../../../../machines/durable/executor.machine.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { ActorTracer } from '../step/actor-monitor.ts';
-import type { Account } from '../step/live-actor.ts';
+import type { TimeAccount } from '../step/live-actor.ts';
 import type { Fault } from '../step/step.ts';
 import type { Report } from './protocol.ts';
 
@@ -57,7 +57,7 @@ export type Sandbox = {
   /** Calls user code on behalf of `task`. Its errors and hangs, even after an `await`, are blamed on the task. */
   as<T>(task: Task, call: () => T): T;
   /** Charges the running task's time from now on to an account, and returns the previous one. A task begins as `user`. */
-  readonly chargeTo?: (account: Account) => Account;
+  readonly chargeTo?: (account: TimeAccount) => TimeAccount;
 };
 
 /** A sandbox that enforces no deadline. It is used by the simulator, where steps take no time. */

@@ -135,7 +135,7 @@ export type ActorReport =
  * The result of a call into the executor. `isLost` means that the executor was unavailable, so a retry may succeed.
  * `isSuspect` means that it has died while it ran this call.
  */
-export type Returned<T> =
+export type CallResult<T> =
   | { readonly value: T; readonly failure?: undefined }
   | { readonly failure: string; readonly isLost?: undefined }
   | { readonly failure: string; readonly isLost: true; readonly isSuspect?: true };
@@ -149,4 +149,4 @@ export type Report =
       readonly text: string;
     }
   /** The response to a `call` command. */
-  | ({ readonly type: 'return'; readonly id: number } & Returned<unknown>);
+  | ({ readonly type: 'return'; readonly id: number } & CallResult<unknown>);

@@ -28,11 +28,11 @@ import type {
 import { maySaveTogether, SharedSave } from './shared-save.ts';
 
 /** The time slice for one actor's consecutive steps. After it, the next actor runs. */
-const TURN_MS = 10;
+const ACTOR_SLICE_MS = 10;
 /** The time limit for one batch of steps. After it, the results go to the node so that they can be committed. */
 const BATCH_MS = 25;
 /** The maximum number of waiting events from an actor's own invocations. Beyond this, the actor is suspended. */
-const MAX_EVENTS = 100_000;
+const MAX_QUEUED_EVENTS = 100_000;
 /** The maximum number of reports per message, so that one large message does not block the node. */
 const MAX_REPORTS = 1000;
 /** The maximum number of notices of one kind per message to the node. Further ones are only counted. */
@@ -42,7 +42,10 @@ const MAX_NOTICES = 1000;
 type PendingEvent = {
   readonly name: string;
   readonly event: Capture<AnyEventObject>;
-  /** Whether it outlasts a suspension. That of a promise does not, because the promise runs again and repeats it. */
+  /**
+   * Whether the event is kept as a dead letter if its actor is suspended. The event of a promise is not, because the
+   * promise runs again and repeats it.
+   */
   readonly isKept: boolean;
 };
 type EventReport = Extract<Report, { type: 'event' }>;
@@ -55,19 +58,19 @@ export class Runner {
   /** Events that user code has sent asynchronously, by id. Each is kept until its step has finished. */
   readonly #events = new TransientMap<number, PendingEvent>();
   /** The ids of the results that have failed to share a save, and must each be saved alone. */
-  readonly #unshared = new Set<number>();
+  readonly #mustSaveAlone = new Set<number>();
   readonly #eventCounts = new TransientMap<string, number>();
   /** The actors whose actions have flooded them, each with the id of the event whose release ends the flood. */
   readonly #actionFloods = new Map<string, number>();
   /** The results of uncommitted steps, by step id. Running invocations receive each result once it is committed. */
-  readonly #retained = new TransientMap<number, InvocationUpdate>();
+  readonly #retainedResults = new TransientMap<number, InvocationUpdate>();
   #tasks: { readonly actor: string; run(): void }[] = [];
   #reports: Report[] = [];
-  /** Notices wait apart from the other reports, so that a flood of them delays no step. */
+  /** Notices are queued separately from the other reports, so that a flood of them delays no step. */
   readonly #notices: NoticeReport[] = [];
   readonly #noticeCounts = new Map<NoticeReport['kind'], number>();
-  #eventId = 0;
-  #isDue = false;
+  #lastEventId = 0;
+  #isFlushDue = false;
   #isClosed = false;
 
   constructor(host: RunnerHost) {
@@ -84,12 +87,12 @@ export class Runner {
   }
 
   receive(commands: readonly Command[]): void {
-    const wasDue = this.#isDue;
-    this.#isDue = true;
+    const wasFlushDue = this.#isFlushDue;
+    this.#isFlushDue = true;
     this.#host.sandbox.isolate(() => {
-      for (const command of commands) this.#obey(command);
+      for (const command of commands) this.#handleCommand(command);
     });
-    this.#isDue = wasDue;
+    this.#isFlushDue = wasFlushDue;
     this.#flush();
   }
 
@@ -106,16 +109,16 @@ export class Runner {
     this.#report({ type: 'notice', kind: 'failed actor', text, ...(actor !== null && { actor }) });
   }
 
-  #obey(command: Command): void {
+  #handleCommand(command: Command): void {
     if (command.type === 'run') this.#runBatch(command.sequences, command.showsEvents);
     else if (command.type === 'release') for (const eventId of command.eventIds) this.#release(eventId);
     else if (command.type === 'follow') this.#follow(command);
-    else if (command.type === 'discard') this.#retained.delete(command.step);
+    else if (command.type === 'discard') this.#retainedResults.delete(command.step);
     else if (command.type === 'start') this.#attempts.start(command.attempt);
     else if (command.type === 'stop') this.#attempts.stop(command.id);
     else if (command.type === 'suspended')
       this.#reportError(faultToError(command.fault), locateError(command.name, undefined, true));
-    else this.#call(command);
+    else this.#runCall(command);
   }
 
   #reportError(error: unknown, where: ErrorOrigin): void {
@@ -125,8 +128,8 @@ export class Runner {
   }
 
   #follow({ name, isInvoking, step: id }: Extract<Command, { type: 'follow' }>): void {
-    this.#attempts.follow(name, isInvoking, id === null ? undefined : this.#retained.get(id));
-    if (id !== null) this.#retained.delete(id);
+    this.#attempts.follow(name, isInvoking, id === null ? undefined : this.#retainedResults.get(id));
+    if (id !== null) this.#retainedResults.delete(id);
   }
 
   /** Runs each actor's steps in order, and reports the results. It stops early once `BATCH_MS` has passed. */
@@ -134,42 +137,46 @@ export class Runner {
     const { sandbox, tracer, nowMs, wallMs } = this.#host;
     const reports = sequences.map((): StepReport[] => []);
     const beganMs = nowMs();
-    let repeat: ((fault: Fault) => unknown) | undefined;
-    const runSequence = (sequence: StepSequence, done: StepReport[]) => {
-      const turnMs = nowMs();
+    let failRunningStep: ((fault: Fault) => unknown) | undefined;
+    const runSequence = (sequence: StepSequence, sequenceReports: StepReport[]) => {
+      const sliceStartMs = nowMs();
       let { row } = sequence;
       /**
        * The idempotency keys of the external events that this sequence has applied. The node does not know them yet.
        */
       const usedKeys: string[] = [];
-      let open: SharedSave | undefined;
+      let openGroup: SharedSave | undefined;
       for (const [position, order] of sequence.steps.entries()) {
         if (wallMs() > order.startByMs) return;
         const key = order.cause.type === 'message' ? keyOfMessage(order.cause.message) : null;
         if (key !== null && usedKeys.includes(key.clientId)) {
-          done.push({ kind: 'unchanged', timeMs: wallMs(), durationMs: 0 });
+          sequenceReports.push({ kind: 'unchanged', timeMs: wallMs(), durationMs: 0 });
           continue;
         }
         const before = row;
-        const group = this.#joinGroup(open, row, order, sequence.steps[position + 1]);
+        const group = this.#joinGroup(openGroup, row, order, sequence.steps[position + 1]);
         const run = (fault: Fault | null) =>
           this.#runStep(sequence, before, { ...order, fault }, showsEvents, group);
-        repeat = (fault) => {
-          if (open !== undefined) this.#dissolve(open);
-          else done.push({ ...run(fault), durationMs: nowMs() - beganMs });
+        failRunningStep = (fault) => {
+          if (openGroup !== undefined) this.#abandonGroup(openGroup);
+          else sequenceReports.push({ ...run(fault), durationMs: nowMs() - beganMs });
         };
         const report = sandbox.as({ actor: sequence.name, id: order.id }, () => run(order.fault));
         if (report.kind === 'merged') {
-          open = group;
+          openGroup = group;
           continue;
         }
-        if (open !== undefined && report.kind !== 'stepped') return this.#dissolve(open);
-        open = undefined;
-        done.push(report);
+        if (openGroup !== undefined && report.kind !== 'stepped') return this.#abandonGroup(openGroup);
+        openGroup = undefined;
+        sequenceReports.push(report);
         if (key !== null && report.kind === 'stepped') usedKeys.push(key.clientId);
         const { row: after = before } = writesOf(report);
         row = after;
-        if ((order.cause.type === 'message' && holdsMessage(report)) || nowMs() > turnMs + TURN_MS) return;
+        if (
+          (order.cause.type === 'message' && holdsMessage(report)) ||
+          nowMs() > sliceStartMs + ACTOR_SLICE_MS
+        )
+          return;
       }
     };
     const fault = sandbox.limit(() => {
@@ -180,14 +187,14 @@ export class Runner {
     });
     if (fault !== null) {
       tracer?.interrupted();
-      repeat?.(fault);
+      failRunningStep?.(fault);
     }
     this.#report({ type: 'steps', sequences: reports });
   }
 
   /** Returns the group in which a step may share its save: the open one, a new one, or none. */
   #joinGroup(
-    open: SharedSave | undefined,
+    openGroup: SharedSave | undefined,
     row: ActorRow | null,
     order: StepOrder,
     next: StepOrder | undefined,
@@ -195,8 +202,8 @@ export class Runner {
     const member = this.#findSharable(row, order);
     if (row === null || member === undefined) return undefined;
     const nextMember = next && this.#findSharable(row, next);
-    if (open === undefined && nextMember === undefined) return undefined;
-    const group = open ?? new SharedSave(row, this.#host.nowMs);
+    if (openGroup === undefined && nextMember === undefined) return undefined;
+    const group = openGroup ?? new SharedSave(row, this.#host.nowMs);
     group.members.push(member);
     group.next = nextMember;
     return group;
@@ -204,13 +211,13 @@ export class Runner {
 
   #findSharable(row: ActorRow | null, { cause, fault }: StepOrder): HeldEvent | undefined {
     if (fault !== null) return undefined;
-    return maySaveTogether(row, cause) && !this.#unshared.has(cause.eventId) ? cause : undefined;
+    return maySaveTogether(row, cause) && !this.#mustSaveAlone.has(cause.eventId) ? cause : undefined;
   }
 
   /** Ends a group whose latest result has failed. The node gets no report for it, and sends its results again. */
-  #dissolve({ live, members }: SharedSave): void {
+  #abandonGroup({ live, members }: SharedSave): void {
     if (live !== null) live.phase = 'discarded';
-    for (const { eventId } of members) this.#unshared.add(eventId);
+    for (const { eventId } of members) this.#mustSaveAlone.add(eventId);
   }
 
   #runStep(
@@ -277,7 +284,7 @@ export class Runner {
     if (after?.needsRecovery && cause.type !== 'index')
       report.sources = this.#findSources(name, isInvoking ? row : null, after);
     if (forInvocations !== undefined) {
-      this.#retained.set(order.id, forInvocations);
+      this.#retainedResults.set(order.id, forInvocations);
       report.isRetained = true;
     }
     return report;
@@ -292,12 +299,14 @@ export class Runner {
 
   /** Returns the sources of the invocations that `after` has, and `before` has not. */
   #findSources(name: string, before: ActorRow | null, after: ActorRow): NonNullable<StepReport['sources']> {
-    const known = ChildIndex.of(before?.summary.status === 'active' ? parseDetails(before, name) : {});
+    const previousChildren = ChildIndex.of(
+      before?.summary.status === 'active' ? parseDetails(before, name) : {},
+    );
     const isSameCode = before !== null && parseDetails(before, name).code === this.#host.types.fingerprint;
     const children = ChildIndex.of(parseDetails(after, name));
     const invocations = listInvocations(after, name);
     // New children are stored last. After a deploy, an old child may have become an invocation.
-    const firstNew = isSameCode ? invocations.findLastIndex(({ key }) => known.get(key)) + 1 : 0;
+    const firstNew = isSameCode ? invocations.findLastIndex(({ key }) => previousChildren.get(key)) + 1 : 0;
     return new Map(
       invocations.slice(firstNew).map((child) => {
         const { retryIf: _, ...source } = this.#host.types.findSource(name, children, child);
@@ -306,16 +315,19 @@ export class Runner {
     );
   }
 
-  #call({ id, method, argument }: Extract<Command, { type: 'call' }>): void {
+  #runCall({ id, method, argument }: Extract<Command, { type: 'call' }>): void {
     const { sandbox, calls, types, wallMs } = this.#host;
-    const own = createActorCalls(types, { ...createIdleContext(wallMs()), chargeTo: sandbox.chargeTo });
-    const called = own[method as keyof ActorCalls] ?? calls?.[method];
+    const builtInCalls = createActorCalls(types, {
+      ...createIdleContext(wallMs()),
+      chargeTo: sandbox.chargeTo,
+    });
+    const handler = builtInCalls[method as keyof ActorCalls] ?? calls?.[method];
     const succeed = (value: unknown) => this.#report({ type: 'return', id, value });
     const fail = (error: unknown) => this.#report({ type: 'return', id, failure: describeError(error) });
     let value: unknown;
     try {
       const fault = sandbox.limit(() => {
-        value = sandbox.as({ actor: '', id }, () => called?.(argument as never));
+        value = sandbox.as({ actor: '', id }, () => handler?.(argument as never));
       });
       if (fault !== null) return fail(fault.reason);
     } catch (error) {
@@ -346,24 +358,33 @@ export class Runner {
   readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, promise) => {
     if (this.#isClosed || (from === null && this.#actionFloods.has(name))) return;
     const captured = new Capture(event, this.#host.types.codec);
-    if ((this.#eventCounts.get(name) ?? 0) >= MAX_EVENTS) {
+    if ((this.#eventCounts.get(name) ?? 0) >= MAX_QUEUED_EVENTS) {
       this.#stopFlood(name, from);
       if (from !== null) return;
-      // This event goes behind the fault. So the node releases it, and ends the flood, only after the suspension.
-      this.#actionFloods.set(name, this.#eventId + 1);
+      // This event is reported after the fault. The node therefore releases it, which ends the flood, only after the
+      // suspension.
+      this.#actionFloods.set(name, this.#lastEventId + 1);
     }
     const traceparent = promise?.traceparent;
     const isKept = promise === undefined && !this.#actionFloods.has(name);
-    this.#eventId += 1;
-    this.#events.set(this.#eventId, { name, event: captured, isKept });
+    this.#lastEventId += 1;
+    this.#events.set(this.#lastEventId, { name, event: captured, isKept });
     this.#eventCounts.set(name, (this.#eventCounts.get(name) ?? 0) + 1);
     const eventType = typeof event?.type === 'string' ? event.type : null;
-    const cause = { type: 'invocation', from, to, eventId: this.#eventId, eventType, traceparent } as const;
+    const cause = {
+      type: 'invocation',
+      from,
+      to,
+      eventId: this.#lastEventId,
+      eventType,
+      traceparent,
+    } as const;
     this.#report({ type: 'event', name, cause });
   };
 
   /**
-   * Has the actor suspended, and drops the sender's unsent events, which would delay the node and other actors.
+   * Asks the node to suspend the actor, and drops the sender's unsent events, which would delay the node and other
+   * actors.
    * @param from the key of the sending invocation, or null for the actor's actions
    */
   #stopFlood(name: string, from: string | null): void {
@@ -379,7 +400,7 @@ export class Runner {
       if (isForActor(report)) droppedIds.push(report.cause.eventId);
       else kept.push(report);
     }
-    const reason = `${formatName(name)} has more than ${MAX_EVENTS} queued events; its invocations must send fewer`;
+    const reason = `${formatName(name)} has more than ${MAX_QUEUED_EVENTS} queued events; its invocations must send fewer`;
     kept.push({ type: 'fault', name, reason, source: from === null ? 'actor' : { key: from } });
     if (from !== null) this.#attempts.mute(name, from);
     // A timeout can interrupt the sender at any point. So free the events last, when no report refers to them.
@@ -392,7 +413,7 @@ export class Runner {
     const { name } = this.#events.get(eventId) ?? {};
     if (name === undefined) return;
     this.#events.delete(eventId);
-    this.#unshared.delete(eventId);
+    this.#mustSaveAlone.delete(eventId);
     if (this.#actionFloods.get(name) === eventId) this.#actionFloods.delete(name);
     const count = this.#eventCounts.get(name)! - 1;
     if (count > 0) this.#eventCounts.set(name, count);
@@ -426,11 +447,11 @@ export class Runner {
   }
 
   #flushSoon(): void {
-    if (this.#isDue || this.#isClosed) return;
-    this.#isDue = true;
+    if (this.#isFlushDue || this.#isClosed) return;
+    this.#isFlushDue = true;
     this.#host.sandbox.isolate(() =>
       this.#host.defer(() => {
-        this.#isDue = false;
+        this.#isFlushDue = false;
         this.#flush();
       }),
     );
@@ -445,11 +466,11 @@ export class Runner {
     if (this.#reports.length + this.#tasks.length > 0) this.#flushSoon();
   }
 
-  /** Runs queued calls into invocations for up to `TURN_MS`. The step timeout does not apply to them. */
+  /** Runs queued calls into invocations for up to `ACTOR_SLICE_MS`. The step timeout does not apply to them. */
   #runTasks(): void {
     const { sandbox, nowMs, invocationTimeoutMs: ms } = this.#host;
-    const endMs = nowMs() + TURN_MS;
-    let done = 0;
+    const endMs = nowMs() + ACTOR_SLICE_MS;
+    let sequenceReports = 0;
     for (const { actor, run } of this.#tasks) {
       const call = () => sandbox.as({ actor, id: 0 }, run);
       sandbox.isolate(() => {
@@ -458,10 +479,10 @@ export class Runner {
         const reason = `${formatName(actor)} fails: it blocked the thread for ${ms} ms; split long computations with await`;
         this.#report({ type: 'fault', name: actor, reason, stack: fault.stack, source: 'invocations' });
       });
-      done += 1;
+      sequenceReports += 1;
       if (nowMs() > endMs) break;
     }
-    if (done > 0) this.#tasks = this.#tasks.slice(done);
+    if (sequenceReports > 0) this.#tasks = this.#tasks.slice(sequenceReports);
   }
 }
 

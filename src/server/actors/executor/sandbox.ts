@@ -14,7 +14,7 @@ import { LIMITED_SCRIPT, RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
 import type { WatchdogData } from './watchdog.ts';
 
 /** The directory that contains this package's code: `dist/` or `src/`. */
-const OWN_CODE = dirname(fileURLToPath(import.meta.url)).replace(
+const PACKAGE_DIRECTORY = dirname(fileURLToPath(import.meta.url)).replace(
   /(?<=[/\\]src)[/\\]server[/\\]actors[/\\]executor$/,
   '',
 );
@@ -35,18 +35,18 @@ export type SandboxOptions = {
 };
 
 /** The async context of user code: its task, and the function that logs its uncaught errors. */
-type Blamed = { readonly task: Task; readonly warn: SandboxOptions['warn'] };
+type TaskContext = { readonly task: Task; readonly warn: SandboxOptions['warn'] };
 
-const blame = new AsyncLocalStorage<Blamed | undefined>();
+const taskStorage = new AsyncLocalStorage<TaskContext | undefined>();
 /** Runs a function in the async context in which this module was loaded, which belongs to no request. */
 const outsideOfRequests = AsyncLocalStorage.snapshot();
-const open = new Set<SandboxOptions>();
+const openSandboxes = new Set<SandboxOptions>();
 
 /**
  * The name of the global variable that the V8 inspector uses to call a function. It is defined on the main context's
  * global object, because test runners give modules a different `globalThis`.
  */
-const ENTRY = '__actorumBatch';
+const ENTRY_GLOBAL = '__actorumBatch';
 const mainGlobal = runInThisContext('globalThis') as object;
 
 /** Shared memory that tells the watchdog thread what this thread is running. There is one per process. */
@@ -55,7 +55,7 @@ let watchdog: { takeStack(): string | undefined } | null = null;
 
 /** Returns the task (an actor's step or invocation, or a call) that the running code belongs to, even after `await`. */
 export function currentTask(): Task | undefined {
-  return blame.getStore()?.task;
+  return taskStorage.getStore()?.task;
 }
 
 /**
@@ -85,20 +85,20 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
   const session = new Session();
   const reason = `it has not returned within its deadline of ${stepTimeoutMs} ms; move long work into a promise`;
   session.connect();
-  if (!(ENTRY in mainGlobal)) Object.defineProperty(mainGlobal, ENTRY, { value: {} });
-  const entry = Reflect.get(mainGlobal, ENTRY) as { run: (() => void) | null };
-  if (open.size === 0) process.on('uncaughtException', onUncaught);
-  open.add(options);
+  if (!(ENTRY_GLOBAL in mainGlobal)) Object.defineProperty(mainGlobal, ENTRY_GLOBAL, { value: {} });
+  const entry = Reflect.get(mainGlobal, ENTRY_GLOBAL) as { run: (() => void) | null };
+  if (openSandboxes.size === 0) process.on('uncaughtException', onUncaught);
+  openSandboxes.add(options);
   return {
     limit(limited, timeoutMs = stepTimeoutMs) {
       startWatchdog();
-      let ended = null as { readonly errors: readonly unknown[] } | null;
+      let completion = null as { readonly errors: readonly unknown[] } | null;
       const run = () => {
         try {
           limited();
-          ended = { errors: [] };
+          completion = { errors: [] };
         } catch (error) {
-          ended = { errors: [error] };
+          completion = { errors: [error] };
         }
       };
       // Keep `run` in a separate variable. If a function literal is assigned directly to a property, V8 allocates it in
@@ -110,18 +110,18 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
       board.stepTimeoutMs = timeoutMs;
       // This runs synchronously: `post` returns only after the function has finished or been interrupted.
       session.post('Runtime.evaluate', {
-        expression: `${ENTRY}.run() //# sourceURL=${LIMITED_SCRIPT}`,
+        expression: `${ENTRY_GLOBAL}.run() //# sourceURL=${LIMITED_SCRIPT}`,
         silent: true,
         ...(watchdog === null && { timeout: timeoutMs }),
       });
       board.stepTimeoutMs = 0;
       process.exit = exit;
       entry.run = null;
-      if (ended?.errors.length) throw ended.errors[0];
-      if (ended !== null) return null;
+      if (completion?.errors.length) throw completion.errors[0];
+      if (completion !== null) return null;
       const { isRuntimeWork } = board;
       // The interruption has skipped the `finally` block in `as`, so do that cleanup here.
-      blame.enterWith(undefined);
+      taskStorage.enterWith(undefined);
       board.endTask();
       onSwitch?.(null);
       return { reason: isRuntimeWork ? RUNTIME_REASON : reason, stack: watchdog?.takeStack() };
@@ -132,7 +132,7 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
       onSwitch?.(task);
       board.beginTask();
       try {
-        return blame.run({ task, warn }, call);
+        return taskStorage.run({ task, warn }, call);
       } finally {
         board.endTask();
         onSwitch?.(null);
@@ -145,7 +145,8 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
     },
     close() {
       session.disconnect();
-      if (open.delete(options) && open.size === 0) process.off('uncaughtException', onUncaught);
+      if (openSandboxes.delete(options) && openSandboxes.size === 0)
+        process.off('uncaughtException', onUncaught);
     },
   };
 }
@@ -156,13 +157,13 @@ function refuseExit(): never {
 
 /** Handles uncaught exceptions. Node.js also routes unhandled rejections here, unless they have their own listener. */
 function onUncaught(error: unknown, origin: string): void {
-  const text = `${origin === 'uncaughtException' ? 'uncaught exception' : 'unhandled rejection'}: ${brief(error)}`;
+  const text = `${origin === 'uncaughtException' ? 'uncaught exception' : 'unhandled rejection'}: ${formatBriefly(error)}`;
   const { name, stack } = error instanceof Error ? error : { name: '', stack: '' };
-  const blamed = blame.getStore();
+  const taskContext = taskStorage.getStore();
   if (name !== 'InvariantViolation') {
-    if (blamed !== undefined) return blamed.warn(blamed.task.actor || null, text);
-    const owner = [...open].find(({ ownsProcess }) => ownsProcess);
-    if (owner !== undefined && !isOwn(String(stack))) return owner.warn(null, text);
+    if (taskContext !== undefined) return taskContext.warn(taskContext.task.actor || null, text);
+    const owner = [...openSandboxes].find(({ ownsProcess }) => ownsProcess);
+    if (owner !== undefined && !isFromThisPackage(String(stack))) return owner.warn(null, text);
     if (owner === undefined && process.listenerCount('uncaughtException') > 1) return;
   }
   // Print the error and exit, as Node.js does by default.
@@ -174,14 +175,16 @@ function onUncaught(error: unknown, origin: string): void {
  * Reports whether an error originated in this package rather than in user code, based on the topmost stack frame
  * outside Node.js and third-party libraries.
  */
-function isOwn(stack: string): boolean {
+function isFromThisPackage(stack: string): boolean {
   const frames = stack.match(/^ +at .*[/\\].*/gm) ?? [];
-  const first = frames.find((frame) => frame.includes(OWN_CODE) || !/[( ]node:|node_modules/.test(frame));
-  return first?.includes(OWN_CODE) === true;
+  const first = frames.find(
+    (frame) => frame.includes(PACKAGE_DIRECTORY) || !/[( ]node:|node_modules/.test(frame),
+  );
+  return first?.includes(PACKAGE_DIRECTORY) === true;
 }
 
 /** Formats an error and its top stack frame as a single line. */
-function brief(error: unknown): string {
+function formatBriefly(error: unknown): string {
   const lines = hideCredentials(inspect(error, { depth: 1, breakLength: Number.POSITIVE_INFINITY })).split(
     '\n',
   );

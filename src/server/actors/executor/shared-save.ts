@@ -5,10 +5,13 @@ import { isRunning, RESOLVED, snapshotOf } from '../model/xstate-internals.ts';
 import type { LiveActor, SaveGroup } from '../step/live-actor.ts';
 import type { HeldEvent, JobCause } from './protocol.ts';
 
-/** A smaller row is saved after each step, which gives every entry of its history an exact context. */
+/**
+ * The minimum length of a row whose steps may share a save. A smaller row is cheap to save after each step, which gives
+ * every entry of its history an exact context.
+ */
 const MIN_ROW_LENGTH = 50_000;
-/** No further result joins this long after the first one, so that other actors get their turns. */
-const MAX_MS = 10;
+/** How long a group accepts further results after its first one. The limit lets other actors get their turns. */
+const MAX_GROUP_MS = 10;
 /** Limits the events in the history entry of one step. */
 const MAX_EVENTS_LENGTH = 1_000_000;
 
@@ -53,14 +56,15 @@ export class SharedSave implements SaveGroup {
 
   defer(live: LiveActor): boolean {
     const { value, status } = snapshotOf(live.root);
-    this.#endMs ??= this.#nowMs() + MAX_MS;
+    this.#endMs ??= this.#nowMs() + MAX_GROUP_MS;
     if (this.next?.from == null || this.#nowMs() > this.#endMs) return false;
     if (this.texts.reduce((sum, { length }) => sum + length, 0) > MAX_EVENTS_LENGTH) return false;
-    // States, events and invocations are committed with the step that has caused them.
+    // A step that starts an invocation, changes the state or sends events must be saved at once, because those effects
+    // are committed with the step that has caused them.
     if (hasNewInvocation(live)) return false;
     if (status !== 'active' || canonical(value as Json) !== this.#row.summary.value) return false;
     if (live.emitted.length + live.outgoing.length + live.forCallbacks.length > 0) return false;
-    // The result of a cancelled promise takes no step, and so could not save.
+    // The next result must be able to save the group. That of a cancelled promise takes no step, so it could not.
     const source = live.children.get(this.next.from);
     const isOpen = source
       ? isRunning(source.actor)
@@ -71,7 +75,10 @@ export class SharedSave implements SaveGroup {
   }
 }
 
-/** An invocation starts only if it is stored, and the next step could stop it before that. */
+/**
+ * Reports whether the step has started an invocation. That runs only once it is stored, and the next step of the group
+ * could stop it before then.
+ */
 function hasNewInvocation({ children }: LiveActor): boolean {
   for (const { record, invocation } of children.values()) if (invocation && !record) return true;
   return false;

@@ -8,7 +8,10 @@ const HEADER_BYTES = 24;
 /** The space for the label of a task. It must fit an actor's name, and an actor id has at most 1 KiB. */
 const MAX_LABEL_BYTES = 4096;
 
-/** The least time that a step gets for the runtime's work. A limit is needed because getters and codecs run there. */
+/**
+ * The time limit for the runtime's work within a step, unless the step timeout is longer. A limit is needed because the
+ * user's getters and codecs run there.
+ */
 export const RUNTIME_TIMEOUT_MS = 10_000;
 
 /** The name of the script that runs limited code. A termination unwinds the stack up to its frame. */
@@ -17,57 +20,57 @@ export const LIMITED_SCRIPT = 'actorum:limited';
 /** Shared memory in which the main thread records its task. The watchdog can read it while that thread hangs. */
 export class TaskBoard {
   readonly memory: SharedArrayBuffer;
-  readonly #numbers: Int32Array;
+  readonly #header: Int32Array;
   readonly #label: Buffer;
-  #tasks = 0;
+  #lastTaskNumber = 0;
 
   constructor(memory = new SharedArrayBuffer(HEADER_BYTES + MAX_LABEL_BYTES)) {
     this.memory = memory;
-    this.#numbers = new Int32Array(memory, 0, HEADER_BYTES / 4);
+    this.#header = new Int32Array(memory, 0, HEADER_BYTES / 4);
     this.#label = Buffer.from(memory, HEADER_BYTES);
   }
 
   /** A sequence number for the running call into user code, or 0 if no such call is running. */
   get taskNumber(): number {
-    return Atomics.load(this.#numbers, TASK_NUMBER);
+    return Atomics.load(this.#header, TASK_NUMBER);
   }
 
   beginTask(): void {
     this.isRuntimeWork = false;
-    this.#tasks = (this.#tasks % 2 ** 30) + 1;
-    Atomics.store(this.#numbers, TASK_NUMBER, this.#tasks);
+    this.#lastTaskNumber = (this.#lastTaskNumber % 2 ** 30) + 1;
+    Atomics.store(this.#header, TASK_NUMBER, this.#lastTaskNumber);
   }
 
   endTask(): void {
-    Atomics.store(this.#numbers, TASK_NUMBER, 0);
+    Atomics.store(this.#header, TASK_NUMBER, 0);
     this.isRuntimeWork = false;
   }
 
   /** Whether the running task is loading or saving its actor. That time does not count against its deadline. */
   get isRuntimeWork(): boolean {
-    return Atomics.load(this.#numbers, RUNTIME_WORK) === 1;
+    return Atomics.load(this.#header, RUNTIME_WORK) === 1;
   }
 
   set isRuntimeWork(isRuntimeWork: boolean) {
-    Atomics.store(this.#numbers, RUNTIME_WORK, Number(isRuntimeWork));
+    Atomics.store(this.#header, RUNTIME_WORK, Number(isRuntimeWork));
   }
 
   /** The time limit of the running task; 0 if it must not be interrupted. */
   get stepTimeoutMs(): number {
-    return Atomics.load(this.#numbers, STEP_TIMEOUT);
+    return Atomics.load(this.#header, STEP_TIMEOUT);
   }
 
   set stepTimeoutMs(ms: number) {
-    Atomics.store(this.#numbers, STEP_TIMEOUT, ms);
+    Atomics.store(this.#header, STEP_TIMEOUT, ms);
   }
 
   /** A counter that changes while the event loop makes progress. It is 0 until the user's modules have loaded. */
   get loopTurns(): number {
-    return Atomics.load(this.#numbers, LOOP_TURNS);
+    return Atomics.load(this.#header, LOOP_TURNS);
   }
 
   countLoopTurn(): void {
-    Atomics.store(this.#numbers, LOOP_TURNS, (this.loopTurns % 2 ** 30) + 1);
+    Atomics.store(this.#header, LOOP_TURNS, (this.loopTurns % 2 ** 30) + 1);
   }
 
   /**
@@ -75,19 +78,19 @@ export class TaskBoard {
    * deadline.
    */
   get isHeapFull(): boolean {
-    return Atomics.load(this.#numbers, HEAP_FULL) === 1;
+    return Atomics.load(this.#header, HEAP_FULL) === 1;
   }
 
   set isHeapFull(isFull: boolean) {
-    Atomics.store(this.#numbers, HEAP_FULL, Number(isFull));
+    Atomics.store(this.#header, HEAP_FULL, Number(isFull));
   }
 
   /** The label of the task that the running code belongs to, even after an `await`. Empty if there is none. */
   get label(): string {
-    return this.#label.toString('utf8', 0, Atomics.load(this.#numbers, LABEL_BYTES));
+    return this.#label.toString('utf8', 0, Atomics.load(this.#header, LABEL_BYTES));
   }
 
   set label(text: string) {
-    Atomics.store(this.#numbers, LABEL_BYTES, text === '' ? 0 : this.#label.write(text));
+    Atomics.store(this.#header, LABEL_BYTES, text === '' ? 0 : this.#label.write(text));
   }
 }

@@ -8,11 +8,11 @@ const TASK = Symbol('task');
 type Resource = { [TASK]?: Task | undefined };
 
 /** Allocations are tracked once this fraction of the heap is in use. A task that allocates as much is reported. */
-const HEAP_SHARE = 1 / 8;
+const TRACKING_HEAP_SHARE = 1 / 8;
 /** The heap counts as full from this fraction of its limit on. The limit includes the young generation. */
-const FULL_SHARE = 0.7;
+const FULL_HEAP_SHARE = 0.7;
 /** The maximum number of tasks whose allocations are tracked. When it is reached, all counts are reset. */
-const MAX_COUNTED = 10_000;
+const MAX_TRACKED_TASKS = 10_000;
 
 /**
  * Tracks which task (a step, an invocation or a call) the executor is running, across `await` and callbacks. It writes
@@ -21,16 +21,16 @@ const MAX_COUNTED = 10_000;
 export class TaskTracker {
   /** The stack of task labels for the nested calls that are running, outermost first. */
   readonly #labels: string[] = [];
-  readonly #write: ((note: Note) => void) | null;
+  readonly #writeNote: ((note: Note) => void) | null;
   #label = IDLE;
   /** The number of bytes that each actor's invocations have allocated, keyed by task label. */
-  readonly #allocated = new Map<string, number>();
+  readonly #allocatedBytes = new Map<string, number>();
   #mostAllocated = { label: IDLE, bytes: 0 };
   #usedBytes = 0;
 
   /** @param write if given, it reports each task switch to the node, which then knows what ran before a sudden crash */
   constructor(write: ((note: Note) => void) | null) {
-    this.#write = write;
+    this.#writeNote = write;
     createHook({
       init(_id, _type, _trigger, resource: Resource) {
         const task = currentTask();
@@ -65,7 +65,7 @@ export class TaskTracker {
   /** Tells the watchdog whether the heap is almost full. Must be called between tasks. */
   measureHeap(): void {
     const heap = getHeapStatistics();
-    board.isHeapFull = heap.used_heap_size > FULL_SHARE * heap.heap_size_limit;
+    board.isHeapFull = heap.used_heap_size > FULL_HEAP_SHARE * heap.heap_size_limit;
   }
 
   #enter(label: string): void {
@@ -80,9 +80,9 @@ export class TaskTracker {
 
   #switchTo(label: string): void {
     if (label === this.#label) return;
-    if (this.#write !== null) {
-      this.#countAllocation(this.#write);
-      this.#write({ running: label });
+    if (this.#writeNote !== null) {
+      this.#countAllocation(this.#writeNote);
+      this.#writeNote({ running: label });
     }
     this.#label = label;
     board.label = label;
@@ -94,23 +94,23 @@ export class TaskTracker {
     const usedBytes = heap.used_heap_size + heap.external_memory;
     const grownBytes = usedBytes - this.#usedBytes;
     const label = this.#label;
-    const minBytes = HEAP_SHARE * heap.heap_size_limit;
+    const minBytes = TRACKING_HEAP_SHARE * heap.heap_size_limit;
     this.#usedBytes = usedBytes;
     // Forget the counts while the heap is small, or a healthy long-running invocation would look like a leak.
     if (usedBytes < minBytes) return this.#forgetAllocations(write);
     if (grownBytes <= 0 || !label.startsWith('0 ')) return;
-    if (this.#allocated.size === MAX_COUNTED) this.#allocated.clear();
-    const bytes = (this.#allocated.get(label) ?? 0) + grownBytes;
-    this.#allocated.set(label, bytes);
+    if (this.#allocatedBytes.size === MAX_TRACKED_TASKS) this.#allocatedBytes.clear();
+    const bytes = (this.#allocatedBytes.get(label) ?? 0) + grownBytes;
+    this.#allocatedBytes.set(label, bytes);
     if (bytes <= Math.max(this.#mostAllocated.bytes, minBytes)) return;
     if (label !== this.#mostAllocated.label) write({ allocating: label });
     this.#mostAllocated = { label, bytes };
   }
 
   #forgetAllocations(write: (note: Note) => void): void {
-    if (this.#allocated.size === 0) return;
+    if (this.#allocatedBytes.size === 0) return;
     if (this.#mostAllocated.label !== IDLE) write({ allocating: IDLE });
-    this.#allocated.clear();
+    this.#allocatedBytes.clear();
     this.#mostAllocated = { label: IDLE, bytes: 0 };
   }
 }

@@ -37,15 +37,15 @@ export async function validateField(
       ? input && (await validate(input, value))
       : events && (await validateEvent(events, value as AnyEventObject));
   if (parsed?.issues !== undefined) return { issues: parsed.issues };
-  const implicit =
+  const defaultInputResult =
     field === 'event' && input !== undefined && !isExplicit ? await validate(input, { id }) : undefined;
-  if (parsed === undefined) return { text: null, implicitIssues: implicit?.issues };
+  if (parsed === undefined) return { text: null, implicitIssues: defaultInputResult?.issues };
   if (field === 'event' && !isClientEvent(parsed.value))
     return { issues: [{ path: ['type'], message: 'its schema returns no event that a client may send' }] };
   try {
     return {
       text: types.codec.encode(parsed.value, (path) => field + path),
-      implicitIssues: implicit?.issues,
+      implicitIssues: defaultInputResult?.issues,
     };
   } catch (error) {
     if (!(error instanceof Unstorable)) throw error;

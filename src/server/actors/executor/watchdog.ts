@@ -24,7 +24,7 @@ export type WatchdogData = {
 };
 
 /** The watchdog's final message to the node, which says why it kills the executor. It is sent as one line of JSON. */
-export type LastWords = {
+export type KillReport = {
   readonly reason: string;
   readonly stack?: string | undefined;
   /** The label of the task that blocked the thread, or null if the cause is that the node stopped pinging. */
@@ -35,9 +35,9 @@ export type LastWords = {
 
 const TICK_MS = 50;
 /** How long to wait for the main thread to respond to the debugger. It cannot while it is in native code. */
-const RESPONSE_MS = 250;
+const DEBUGGER_RESPONSE_MS = 250;
 /** How much longer to wait for the stack trace of a thread that has responded. Attaching is slow on a busy machine. */
-const STACK_MS = 3000;
+const STACK_TRACE_MS = 3000;
 /** The minimum time to wait for a ping, so a short executor timeout does not mistake a busy node for a dead one. */
 const MIN_SILENCE_MS = 2000;
 const MAX_FRAMES = 30;
@@ -50,7 +50,7 @@ const responses = supervision && new Socket({ fd: supervision.responsesFd });
 /** The running step, and how long user code and the runtime have worked in it. */
 let step = { number: 0, userMs: 0, runtimeMs: 0 };
 /** How long each task has blocked the main thread in the current event loop iteration, keyed by task label. */
-const held = new Map<string, number>();
+const blockedMsByLabel = new Map<string, number>();
 /** The label of the task that the watchdog saw running most recently. */
 let latestLabel = '';
 let loopTurns = 0;
@@ -67,7 +67,7 @@ let isEnding = false;
  * measured run times are reset, so that debugging causes no timeout.
  * @param onStack if given, it is called while the thread is paused, and returns whether to terminate the running code
  */
-async function debug(onStack?: (stack: string, isLimited: boolean) => boolean): Promise<void> {
+async function attachDebugger(onStack?: (stack: string, isLimited: boolean) => boolean): Promise<void> {
   if (isDebugging) return;
   isDebugging = true;
   const session = new Session();
@@ -92,7 +92,7 @@ async function debug(onStack?: (stack: string, isLimited: boolean) => boolean): 
     isAttaching = false;
     if (isPaused) {
       step = { ...step, userMs: 0, runtimeMs: 0 };
-      held.clear();
+      blockedMsByLabel.clear();
     } else if (onStack !== undefined) {
       await session.post('Debugger.pause');
       const frames = await paused;
@@ -132,12 +132,13 @@ function watchStep(elapsedMs: number): void {
   const limitMs = isRuntimeWork ? Math.max(RUNTIME_TIMEOUT_MS, stepTimeoutMs) : stepTimeoutMs;
   step[account] += elapsedMs;
   if (step[account] < limitMs) {
-    if (passesHalf(step[account], elapsedMs, limitMs)) void debug();
+    if (passesHalf(step[account], elapsedMs, limitMs)) void attachDebugger();
     return;
   }
   // Interrupting the step would fail it. Let it run again in a new process, which has free memory.
-  if (board.isHeapFull) return end({ reason: 'a step is late', label: board.label, isHeapFull: true });
-  void debug((stack, isLimited) => {
+  if (board.isHeapFull)
+    return reportAndKill({ reason: 'a step is late', label: board.label, isHeapFull: true });
+  void attachDebugger((stack, isLimited) => {
     // The main thread is paused now, so the step cannot end between this check and the termination.
     // A step that was just terminated is still on the board, and a second termination would hit its caller.
     if (board.taskNumber !== number || !isLimited) return false;
@@ -148,17 +149,17 @@ function watchStep(elapsedMs: number): void {
 
 /** Kills the executor if one task blocks the event loop too long. Tasks are timed separately. */
 function watchThread(elapsedMs: number, timeoutMs: number): void {
-  if (board.loopTurns !== loopTurns) held.clear();
+  if (board.loopTurns !== loopTurns) blockedMsByLabel.clear();
   loopTurns = board.loopTurns;
   if (loopTurns === 0) return;
   // `watchStep` limits the runtime's work within a step.
   if (board.isRuntimeWork && board.stepTimeoutMs > 0 && step.runtimeMs < RUNTIME_TIMEOUT_MS) return;
   const { label } = board;
   const addedMs = elapsedMs + takeGap(label);
-  const ms = (held.get(label) ?? 0) + addedMs;
-  held.set(label, ms);
-  if (passesHalf(ms, addedMs, timeoutMs)) void debug();
-  if (ms >= timeoutMs) void endHeldProcess(label, timeoutMs);
+  const ms = (blockedMsByLabel.get(label) ?? 0) + addedMs;
+  blockedMsByLabel.set(label, ms);
+  if (passesHalf(ms, addedMs, timeoutMs)) void attachDebugger();
+  if (ms >= timeoutMs) void endBlockedProcess(label, timeoutMs);
 }
 
 /**
@@ -167,38 +168,39 @@ function watchThread(elapsedMs: number, timeoutMs: number): void {
  */
 function takeGap(label: string): number {
   if (label === '') return 0;
-  const gapMs = label === latestLabel && held.has(label) ? (held.get('') ?? 0) : 0;
+  const gapMs = label === latestLabel && blockedMsByLabel.has(label) ? (blockedMsByLabel.get('') ?? 0) : 0;
   latestLabel = label;
-  held.delete('');
+  blockedMsByLabel.delete('');
   return gapMs;
 }
 
-async function endHeldProcess(label: string, timeoutMs: number): Promise<void> {
+async function endBlockedProcess(label: string, timeoutMs: number): Promise<void> {
   if (isEnding) return;
   isEnding = true;
   let stack: string | undefined;
-  const found = debug((text) => {
+  const stackCaptured = attachDebugger((text) => {
     stack = board.label === label ? text : undefined;
     return false;
   });
   await Promise.race([
-    found.then(() => (stack === undefined ? sleep(RESPONSE_MS) : undefined)),
-    sleepActive(RESPONSE_MS).then(() => (hasResponded ? sleepActive(STACK_MS) : undefined)),
+    stackCaptured.then(() => (stack === undefined ? sleep(DEBUGGER_RESPONSE_MS) : undefined)),
+    sleepActive(DEBUGGER_RESPONSE_MS).then(() => (hasResponded ? sleepActive(STACK_TRACE_MS) : undefined)),
   ]);
-  isEnding = held.has(label);
+  isEnding = blockedMsByLabel.has(label);
   const reason = `it blocked the thread for ${timeoutMs} ms; split long computations with await, or raise the executor timeout`;
-  if (isEnding) end({ reason, stack, label, isHeapFull: board.isHeapFull });
+  if (isEnding) reportAndKill({ reason, stack, label, isHeapFull: board.isHeapFull });
 }
 
 /** Kills the executor if the node stops pinging, because another node may have taken over its actors by then. */
 function watchNode(elapsedMs: number, timeoutMs: number): void {
   silentMs += elapsedMs;
   if (loopTurns === 0) silentMs = 0;
-  if (silentMs >= timeoutMs) end({ reason: `the node has not pinged it for ${timeoutMs} ms`, label: null });
+  if (silentMs >= timeoutMs)
+    reportAndKill({ reason: `the node has not pinged it for ${timeoutMs} ms`, label: null });
 }
 
-function end(words: LastWords): void {
-  responses?.write(`${JSON.stringify(words)}\n`, killProcess);
+function reportAndKill(report: KillReport): void {
+  responses?.write(`${JSON.stringify(report)}\n`, killProcess);
 }
 
 /** Kills this process and all child processes that it has started. */

@@ -9,7 +9,7 @@ import { describeSpawns, describeState } from './declarations.ts';
 import type { ChildIndex } from './details.ts';
 import { type Environment, REAL_ENVIRONMENT } from './environment.ts';
 import { type Indexes, type IndexFunction, readIndexes } from './indexes.ts';
-import { buildChain, type Chain, isLater, type Migrate } from './migration.ts';
+import { buildChain, isLaterVersion, type Migrate, type MigrationChain } from './migration.ts';
 import { type ChildRecord, nameOf, splitName } from './record.ts';
 import { readSchemas, type Schemas } from './schemas.ts';
 import { checkSources, type Source, type SourceOptions } from './sources.ts';
@@ -89,7 +89,7 @@ export type ActorType = {
   readonly exported: AnyStateMachine;
   /** The machine's version, or the empty string if it has none. */
   readonly version: string;
-  readonly chain: Chain;
+  readonly chain: MigrationChain;
   /** Whether actors must be created explicitly. If true, an event sent to an unknown id does not create an actor. */
   readonly isExplicit: boolean;
   /** Whether clients may send `xstate.route`. */
@@ -108,7 +108,7 @@ export type ActorType = {
   readonly schemas: Schemas | null;
 };
 
-type Named = {
+type NamedMachine = {
   readonly name: string;
   readonly machine: AnyStateMachine;
   readonly authorize?: unknown;
@@ -123,7 +123,7 @@ type Named = {
  */
 const MAX_HISTORY = 100_000;
 /** The prefix of `src` for a child whose logic was given inline, and not by a name from `setup({ actors })`. */
-const INLINE = '#';
+const INLINE_PREFIX = '#';
 
 /** The registry of the actor types (user machines) that a node can run. */
 export class ActorTypes {
@@ -146,7 +146,7 @@ export class ActorTypes {
    * @param machines the machines to register. Machines with the same name are treated as versions of one actor type
    * @throws UsageError if two machines have the same name and version, or `meta` has an invalid value
    */
-  constructor(machines: readonly Named[], environment = REAL_ENVIRONMENT) {
+  constructor(machines: readonly NamedMachine[], environment = REAL_ENVIRONMENT) {
     this.environment = environment;
     this.files = [...new Set(machines.flatMap(({ file }) => file ?? []))];
     this.authorize = machines[0]?.authorize;
@@ -165,7 +165,10 @@ export class ActorTypes {
         checkInitialStates(part);
       }
     }
-    this.fingerprint = hash(0, JSON.stringify(this.#listKnownMachines().map((one) => this.#describe(one))));
+    this.fingerprint = hash(
+      0,
+      JSON.stringify(this.#listKnownMachines().map((one) => this.#describeForFingerprint(one))),
+    );
   }
 
   get all(): readonly ActorType[] {
@@ -196,10 +199,10 @@ export class ActorTypes {
   resolveAddress(text: string): string | null {
     let found: string | null = null;
     for (const type of this.#types.keys()) {
-      const fits = text.length > type.length + 1 && text.startsWith(`${type}/`);
-      if (fits && type.length > (found?.length ?? -1)) found = type;
+      const hasTypePrefix = text.length > type.length + 1 && text.startsWith(`${type}/`);
+      if (hasTypePrefix && type.length > (found?.length ?? -1)) found = type;
       // The text may be an actor's `self.id`, whose type prefix is already escaped.
-      else if (!fits && text.startsWith(nameOf(type, '')) && text !== nameOf(type, '')) return text;
+      else if (!hasTypePrefix && text.startsWith(nameOf(type, '')) && text !== nameOf(type, '')) return text;
     }
     return found === null ? null : nameOf(found, text.slice(found.length + 1));
   }
@@ -217,21 +220,25 @@ export class ActorTypes {
     const kind = child.invocation?.kind;
     const [type] = splitName(actor);
     const root = this.get(type)?.machine;
-    const machineAbove = ({ parent }: ChildRecord): AnyStateMachine | undefined => {
+    const findParentMachine = ({ parent }: ChildRecord): AnyStateMachine | undefined => {
       const record = parent === undefined ? undefined : children.get(parent);
-      const above = record === undefined ? undefined : machineAbove(record);
-      return (record && above && machineOf(this.findLogic(above, record.src))) ?? above ?? root;
+      const parentMachine = record === undefined ? undefined : findParentMachine(record);
+      return (
+        (record && parentMachine && machineOf(this.findLogic(parentMachine, record.src))) ??
+        parentMachine ??
+        root
+      );
     };
-    const machine = machineAbove(child);
+    const machine = findParentMachine(child);
     const name = child.src.startsWith(INLINE_INVOKE) ? child.id : child.src;
-    const known = this.#sources.get(machine) ?? new Map<string, Source>();
+    const sourcesOfMachine = this.#sources.get(machine) ?? new Map<string, Source>();
     const isPromise = kind === 'promise';
-    const source = known.get(`${kind} ${name}`) ?? {
+    const source = sourcesOfMachine.get(`${kind} ${name}`) ?? {
       ...(isPromise && (machine?.config.meta as DurableMeta | undefined)?.sources?.[name]),
       name: `${machine === root ? type : machine?.id}/${name}`,
       isPromise,
     };
-    this.#sources.set(machine, known.set(`${kind} ${name}`, source));
+    this.#sources.set(machine, sourcesOfMachine.set(`${kind} ${name}`, source));
     return source;
   }
 
@@ -241,7 +248,7 @@ export class ActorTypes {
    */
   findSrc(parent: AnyStateMachine, logic: AnyActorLogic): string | undefined {
     const named = Object.entries(parent.implementations.actors);
-    return [...named, ...this.#listInlineLogics(parent)].find(([, one]) => one === logic)?.[0];
+    return [...named, ...this.#listInlineLogics(parent)].find(([, candidate]) => candidate === logic)?.[0];
   }
 
   /**
@@ -252,11 +259,13 @@ export class ActorTypes {
   #listInlineLogics(parent: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> {
     const cached = this.#inlineLogics.get(parent);
     if (cached !== undefined) return cached;
-    const known = this.#listKnownMachines();
-    const unique = known.filter((one) => !known.some((other) => other !== one && other.id === one.id));
+    const knownMachines = this.#listKnownMachines();
+    const unique = knownMachines.filter(
+      (candidate) => !knownMachines.some((other) => other !== candidate && other.id === candidate.id),
+    );
     const logics = new Map<string, AnyActorLogic>([
-      ...this.all.map(({ name, exported }) => [`${INLINE}type ${name}`, exported] as const),
-      ...unique.map((machine) => [`${INLINE}machine ${machine.id}`, machine] as const),
+      ...this.all.map(({ name, exported }) => [`${INLINE_PREFIX}type ${name}`, exported] as const),
+      ...unique.map((machine) => [`${INLINE_PREFIX}machine ${machine.id}`, machine] as const),
       ...listSpawnedLogics(parent).map(([location, logic]) => [INLINE_SPAWN + location, logic] as const),
     ]);
     this.#inlineLogics.set(parent, logics);
@@ -271,7 +280,7 @@ export class ActorTypes {
     return [...new Set([...roots.flatMap((root) => listMachines(root)), ...loaded])];
   }
 
-  #describe(exported: AnyStateMachine): unknown {
+  #describeForFingerprint(exported: AnyStateMachine): unknown {
     const { machine = exported, version = exported.version } =
       this.all.find((type) => type.exported === exported) ?? {};
     const { id, root, implementations, config } = machine;
@@ -292,9 +301,13 @@ export class ActorTypes {
   }
 }
 
-function buildType(name: string, machines: readonly AnyStateMachine[], all: readonly Named[]): ActorType {
+function buildType(
+  name: string,
+  machines: readonly AnyStateMachine[],
+  allMachines: readonly NamedMachine[],
+): ActorType {
   if (name === '') throw new UsageError('an actor type has an empty name', 'give the machine an id');
-  const versions = machines.toSorted((a, b) => (isLater(a.version ?? '', b.version ?? '') ? 1 : -1));
+  const versions = machines.toSorted((a, b) => (isLaterVersion(a.version ?? '', b.version ?? '') ? 1 : -1));
   if (new Set(versions.map(({ version }) => version ?? '')).size < versions.length) {
     const advice = 'give each its own id, or its own "version" if they are versions of the same machine';
     throw new UsageError(`there are two machines "${name}"`, advice);
@@ -314,7 +327,7 @@ function buildType(name: string, machines: readonly AnyStateMachine[], all: read
     const text = `meta.history of ${name} is ${JSON.stringify(history)}`;
     throw new UsageError(text, `it takes a number of steps from 0 to ${MAX_HISTORY}`);
   }
-  const keysMs = readDuration(name, machine, 'idempotencyRetention') ?? RETENTION_MS.plain;
+  const keyRetentionMs = readDuration(name, machine, 'idempotencyRetention') ?? RETENTION_MS.plain;
   if (systemId !== undefined && (typeof systemId !== 'string' || systemId === ''))
     throw new UsageError(
       `meta.systemId of ${name} is ${JSON.stringify(systemId)}`,
@@ -325,10 +338,13 @@ function buildType(name: string, machines: readonly AnyStateMachine[], all: read
     machine,
     exported: machine,
     systemId,
-    childrenHaveWork: listChildMachines(machine, all).some(hasWork),
+    childrenHaveWork: listChildMachines(machine, allMachines).some(hasTimersOrInvocations),
     historySteps: history ?? null,
     retentionMs: readDuration(name, machine, 'retention'),
-    idempotencyRetentionMs: Math.min(Math.max(Math.ceil(keysMs), RETENTION_MS.least), RETENTION_MS.most),
+    idempotencyRetentionMs: Math.min(
+      Math.max(Math.ceil(keyRetentionMs), RETENTION_MS.least),
+      RETENTION_MS.most,
+    ),
     indexes: readIndexes(name, machine),
     schemas: readSchemas(name, machine),
     version: machine.version ?? '',
@@ -344,16 +360,16 @@ function readDuration(
   machine: AnyStateMachine,
   field: 'retention' | 'idempotencyRetention',
 ): number | null {
-  const given = (machine.config.meta as DurableMeta | undefined)?.[field];
-  if (given === undefined) return null;
-  const ms = durationOf(given);
+  const duration = (machine.config.meta as DurableMeta | undefined)?.[field];
+  if (duration === undefined) return null;
+  const ms = durationOf(duration);
   if (ms !== null) return ms;
-  const shown = typeof given === 'number' ? given : JSON.stringify(given);
-  throw new UsageError(`meta.${field} of ${name} is ${shown}`, `it takes ${DURATIONS}`);
+  const formatted = typeof duration === 'number' ? duration : JSON.stringify(duration);
+  throw new UsageError(`meta.${field} of ${name} is ${formatted}`, `it takes ${DURATIONS}`);
 }
 
 /** Reports whether a machine has an `after` or an `invoke`. */
-export function hasWork({ root }: AnyStateMachine): boolean {
+export function hasTimersOrInvocations({ root }: AnyStateMachine): boolean {
   return listStates(root).some(({ after, invoke }) => after.length + invoke.length > 0);
 }
 
@@ -361,10 +377,13 @@ export function hasWork({ root }: AnyStateMachine): boolean {
  * Lists the machines that can be children of `root`. A `spawn` call inside a function cannot be detected, so the list
  * includes every other machine that the module has created and not exported.
  */
-function listChildMachines(root: AnyStateMachine, all: readonly Named[]): readonly AnyStateMachine[] {
+function listChildMachines(
+  root: AnyStateMachine,
+  allMachines: readonly NamedMachine[],
+): readonly AnyStateMachine[] {
   const loaded = (root as { [MODULE_MACHINES]?: AnyStateMachine[] })[MODULE_MACHINES] ?? [];
-  const declared = new Set(all.flatMap(({ machine }) => listMachines(machine)));
-  return [...listMachines(root).slice(1), ...loaded.filter((one) => !declared.has(one))];
+  const declared = new Set(allMachines.flatMap(({ machine }) => listMachines(machine)));
+  return [...listMachines(root).slice(1), ...loaded.filter((machine) => !declared.has(machine))];
 }
 
 /**
@@ -397,18 +416,18 @@ export function listStates(node: AnyStateNode): readonly AnyStateNode[] {
 
 /** Returns a machine and every machine that it can invoke or spawn, directly or indirectly. */
 export function listMachines(root: AnyStateMachine): readonly AnyStateMachine[] {
-  const family = new Set([root]);
-  for (const machine of family) {
+  const machines = new Set([root]);
+  for (const machine of machines) {
     const invoked = listStates(machine.root).flatMap(({ invoke }) =>
       invoke.map(({ src }) => findInvokedLogic(machine, String(src))),
     );
     const spawned = listSpawnedLogics(machine).map(([, logic]) => logic);
     for (const logic of [...Object.values(machine.implementations.actors), ...invoked, ...spawned]) {
       const child = machineOf(logic);
-      if (child !== null) family.add(child);
+      if (child !== null) machines.add(child);
     }
   }
-  return [...family];
+  return [...machines];
 }
 
 /**
@@ -419,7 +438,10 @@ export function knowsEvent(machine: AnyStateMachine, type: string): boolean {
   const descriptors = listStates(machine.root).flatMap(({ transitions }) => [...transitions.keys()]);
   // As in XState, `a.*` matches `a` and `a.b`.
   return descriptors.some(
-    (one) => one === type || one === '*' || (one.endsWith('.*') && `${type}.`.startsWith(one.slice(0, -1))),
+    (descriptor) =>
+      descriptor === type ||
+      descriptor === '*' ||
+      (descriptor.endsWith('.*') && `${type}.`.startsWith(descriptor.slice(0, -1))),
   );
 }
 

@@ -33,7 +33,8 @@ export function parseBody(body: unknown): Json {
 
 /** Revives the dates, maps and so on that a body lists in `$types`, in place. */
 export function reviveBody(body: unknown, mayBeExport: boolean): unknown {
-  // An export has its rich values a second time, and the import restores those that are skipped here.
+  // An export holds its rich values a second time, in exact form. The import restores from there whatever the limits
+  // make this function skip, so a fault is no error.
   const isExport = mayBeExport && Object(body).snapshot?.actorum?.values !== undefined;
   const onFault = (entry: unknown) => {
     if (isExport) return;

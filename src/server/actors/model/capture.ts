@@ -2,7 +2,7 @@ import { isError, isRejection, markRejection } from './error-fields.ts';
 import { type Codec, hasOnlyPublicFields, type Refs } from './values.ts';
 
 /** What one object held at the time of a capture. */
-type Contents = {
+type CapturedContents = {
   /** The values inside it, which are captured in turn. */
   readonly parts: readonly unknown[];
   hasChanged(): boolean;
@@ -12,8 +12,8 @@ type Contents = {
 };
 
 /**
- * The work after which a capture stops, counted in objects and their fields. Objects
- * are read from the outside in, so a list is captured before its rows.
+ * The maximum number of objects and fields that a capture reads. It reads breadth first, so even a list that is too
+ * large is captured before its rows.
  */
 export const MAX_EVENT_PARTS = 500_000;
 
@@ -26,29 +26,32 @@ export class Capture<T> {
   /** False if some changes may not be undone: the value is very large, or has an instance of an unregistered class. */
   readonly isComplete: boolean;
   readonly #value: T;
-  readonly #contents = new Map<unknown, Contents>();
+  readonly #contents = new Map<unknown, CapturedContents>();
 
   constructor(value: T, codec: Codec) {
     this.#value = value;
-    const objects = new Set<object>(isData(value) ? [value] : []);
-    /** Whether each unregistered class has only public fields. Finding that out for every row would be slow. */
-    const classes = new Map<object, boolean>();
+    const objects = new Set<object>(isCapturable(value) ? [value] : []);
+    /**
+     * Caches whether each unregistered class has only public fields, because checking that for every instance would be
+     * slow.
+     */
+    const isCopyableByClass = new Map<object, boolean>();
     let size = 0;
     for (const object of objects) {
       const prototype = Object.getPrototypeOf(object);
-      let contents = classes.has(prototype) ? null : readContents(object, codec);
+      let contents = isCopyableByClass.has(prototype) ? null : readContents(object, codec);
       if (contents === null) {
-        if (!classes.has(prototype))
-          classes.set(prototype, hasOnlyPublicFields(prototype?.constructor ?? Object));
-        if (classes.get(prototype) && isRecord(object)) contents = readFields(object);
+        if (!isCopyableByClass.has(prototype))
+          isCopyableByClass.set(prototype, hasOnlyPublicFields(prototype?.constructor ?? Object));
+        if (isCopyableByClass.get(prototype) && isDataOnly(object)) contents = readFields(object);
       }
       if (contents !== null) this.#contents.set(object, contents);
       for (const part of contents?.parts ?? [])
-        if (objects.size < MAX_EVENT_PARTS && isData(part)) objects.add(part);
+        if (objects.size < MAX_EVENT_PARTS && isCapturable(part)) objects.add(part);
       size += 1 + (Array.isArray(object) ? 0 : (contents?.parts.length ?? 0));
       if (size >= MAX_EVENT_PARTS) break;
     }
-    this.isComplete = classes.size === 0 && size < MAX_EVENT_PARTS;
+    this.isComplete = isCopyableByClass.size === 0 && size < MAX_EVENT_PARTS;
   }
 
   /** Returns the value as it was. Only the objects that have changed since, and those that hold them, are copies. */
@@ -71,8 +74,8 @@ export class Capture<T> {
     return copies.get(this.#value) as T;
   }
 
-  #listHolders(): ReadonlyMap<unknown, readonly [unknown, Contents][]> {
-    const holders = new Map<unknown, [unknown, Contents][]>();
+  #listHolders(): ReadonlyMap<unknown, readonly [unknown, CapturedContents][]> {
+    const holders = new Map<unknown, [unknown, CapturedContents][]>();
     for (const object of this.#contents.keys()) holders.set(object, []);
     for (const entry of this.#contents) for (const part of entry[1].parts) holders.get(part)?.push(entry);
     return holders;
@@ -80,12 +83,12 @@ export class Capture<T> {
 }
 
 /** Reports whether a value is an object other than an actor ref. */
-function isData(value: unknown): value is object {
+function isCapturable(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !('sessionId' in value && 'getSnapshot' in value);
 }
 
 /** Reports whether an instance is only data. A copy of an emitter or of an object of the platform would not work. */
-function isRecord(instance: object): boolean {
+function isDataOnly(instance: object): boolean {
   if (Object.prototype.toString.call(instance) !== '[object Object]' || 'on' in instance) return false;
   return (
     Object.getOwnPropertySymbols(instance).length === 0 &&
@@ -96,7 +99,7 @@ function isRecord(instance: object): boolean {
 }
 
 /** Returns null for an instance of an unregistered class. */
-function readContents(object: object, codec: Codec): Contents | null {
+function readContents(object: object, codec: Codec): CapturedContents | null {
   const prototype = Object.getPrototypeOf(object);
   if (prototype === Object.prototype || prototype === null || isError(object)) return readFields(object);
   if (prototype === Array.prototype) return readArray(object as unknown[]);
@@ -113,7 +116,7 @@ function readContents(object: object, codec: Codec): Contents | null {
 }
 
 /** Reads the own fields of an object. No getter runs. */
-function readFields(object: object): Contents {
+function readFields(object: object): CapturedContents {
   const describe = (name: PropertyKey) => Object.getOwnPropertyDescriptor(object, name)!;
   const names = Reflect.ownKeys(object);
   const fields = names.map(describe);
@@ -121,45 +124,51 @@ function readFields(object: object): Contents {
   return {
     parts,
     hasChanged: () =>
-      differ(names, Reflect.ownKeys(object)) ||
-      names.some((name, at) => !Object.is(describe(name).value, parts[at])),
+      hasDifferentItems(names, Reflect.ownKeys(object)) ||
+      names.some((name, position) => !Object.is(describe(name).value, parts[position])),
     create: () => Object.setPrototypeOf(isError(object) ? new Error() : {}, Object.getPrototypeOf(object)),
     fill(copy: object, values) {
       if (isRejection(object)) markRejection(copy);
-      for (const [at, field] of fields.entries())
+      for (const [position, field] of fields.entries())
         Object.defineProperty(
           copy,
-          names[at] as string,
-          'value' in field ? { ...field, value: values[at] } : field,
+          names[position] as string,
+          'value' in field ? { ...field, value: values[position] } : field,
         );
     },
   };
 }
 
-function readArray(array: readonly unknown[]): Contents {
+function readArray(array: readonly unknown[]): CapturedContents {
   const parts = array.slice();
-  return { parts, hasChanged: () => differ(parts, array), create: () => parts.slice(), fill: Object.assign };
+  return {
+    parts,
+    hasChanged: () => hasDifferentItems(parts, array),
+    create: () => parts.slice(),
+    fill: Object.assign,
+  };
 }
 
-function readMap(map: ReadonlyMap<unknown, unknown>): Contents {
+function readMap(map: ReadonlyMap<unknown, unknown>): CapturedContents {
   const list = () => [...map.keys(), ...map.values()];
   const { size } = map;
   const parts = list();
   return {
     parts,
-    hasChanged: () => differ(parts, list()),
+    hasChanged: () => hasDifferentItems(parts, list()),
     create: () => new Map(),
     fill(copy: Map<unknown, unknown>, values) {
-      for (let at = 0; at < size; at += 1) copy.set(values[at], values[size + at]);
+      for (let position = 0; position < size; position += 1)
+        copy.set(values[position], values[size + position]);
     },
   };
 }
 
-function readSet(set: ReadonlySet<unknown>): Contents {
+function readSet(set: ReadonlySet<unknown>): CapturedContents {
   const parts = [...set];
   return {
     parts,
-    hasChanged: () => differ(parts, [...set]),
+    hasChanged: () => hasDifferentItems(parts, [...set]),
     create: () => new Set(),
     fill(copy: Set<unknown>, values) {
       for (const value of values) copy.add(value);
@@ -167,12 +176,12 @@ function readSet(set: ReadonlySet<unknown>): Contents {
   };
 }
 
-function readDate(date: Date): Contents {
+function readDate(date: Date): CapturedContents {
   const time = date.getTime();
   return { parts: [], hasChanged: () => !Object.is(time, date.getTime()), create: () => new Date(time) };
 }
 
-function readBytes(binary: ArrayBuffer | ArrayBufferView): Contents {
+function readBytes(binary: ArrayBuffer | ArrayBufferView): CapturedContents {
   // The `slice` of a `Buffer` would share its memory.
   const copy = (source: typeof binary) =>
     source instanceof ArrayBuffer ? source.slice(0) : Uint8Array.prototype.slice.call(source);
@@ -186,11 +195,11 @@ function readBytes(binary: ArrayBuffer | ArrayBufferView): Contents {
 }
 
 /** Reads any other storable object, such as an instance of a registered class. */
-function readEncoded(object: object, codec: Codec): Contents {
+function readEncoded(object: object, codec: Codec): CapturedContents {
   const actors: object[] = [];
   const refs: Refs = {
     addressOf(value) {
-      if (isData(value)) return undefined;
+      if (isCapturable(value)) return undefined;
       if (!actors.includes(value)) actors.push(value);
       return [String(actors.indexOf(value))];
     },
@@ -204,8 +213,9 @@ function readEncoded(object: object, codec: Codec): Contents {
   };
 }
 
-function differ(before: ArrayLike<unknown>, now: ArrayLike<unknown>): boolean {
+function hasDifferentItems(before: ArrayLike<unknown>, now: ArrayLike<unknown>): boolean {
   if (before.length !== now.length) return true;
-  for (let at = 0; at < now.length; at += 1) if (!Object.is(before[at], now[at])) return true;
+  for (let position = 0; position < now.length; position += 1)
+    if (!Object.is(before[position], now[position])) return true;
   return false;
 }

@@ -11,7 +11,10 @@ import type { ChildRecord } from './record-types.ts';
 /** The parts of a stored row from which the data of its children can be rebuilt. */
 export type DataSource = { readonly view: string; readonly index: Pick<ChildIndex, 'get'> };
 
-/** Shorter data is stored whole. */
+/**
+ * The minimum length of data that is stored as a delta. Shorter data is stored whole, because a delta would save
+ * little.
+ */
 const MIN_SHARED_LENGTH = 2000;
 /** Each step that changes a parent compares it with these children again, so their number and length are limited. */
 export const MAX_SHARED = { children: 32, characters: 16_000_000 } as const;

@@ -15,10 +15,10 @@ type Transition = {
   readonly actions: readonly unknown[];
 };
 
-type Body = Pick<Declaration, 'body' | 'shape' | 'hasCode' | 'isOpaque'>;
+type BodyHashes = Pick<Declaration, 'body' | 'shape' | 'hasCode' | 'isOpaque'>;
 
-const ofStates = new WeakMap<AnyStateNode, readonly Declaration[]>();
-const ofSpawns = new WeakMap<AnyStateMachine, readonly Declaration[]>();
+const declarationsByState = new WeakMap<AnyStateNode, readonly Declaration[]>();
+const spawnsByMachine = new WeakMap<AnyStateMachine, readonly Declaration[]>();
 
 /** Returns the path of a state, such as `shipping.packed`. The root has the empty path. */
 export function pathOf({ path }: AnyStateNode): string {
@@ -27,21 +27,21 @@ export function pathOf({ path }: AnyStateNode): string {
 
 /** Returns a `Declaration` for each `after` and `invoke` of a state. */
 export function describeState(node: AnyStateNode): readonly Declaration[] {
-  let declarations = ofStates.get(node);
+  let declarations = declarationsByState.get(node);
   if (declarations === undefined) {
     const timers = [...new Set(node.after.map(({ eventType }) => eventType))];
     declarations = [
       ...timers.map((id) => describeAfter(node, id)),
       ...node.invoke.map((_, position) => describeInvoke(node, position)),
     ];
-    ofStates.set(node, declarations);
+    declarationsByState.set(node, declarations);
   }
   return declarations;
 }
 
 /** Returns a `Declaration` for each `spawnChild` action whose logic is given inline. */
 export function describeSpawns(machine: AnyStateMachine): readonly Declaration[] {
-  let declarations = ofSpawns.get(machine);
+  let declarations = spawnsByMachine.get(machine);
   if (declarations === undefined) {
     declarations = listSpawnedLogics(machine).map(([label, logic, { id, input, systemId }]) => ({
       kind: 'spawn',
@@ -51,14 +51,14 @@ export function describeSpawns(machine: AnyStateMachine): readonly Declaration[]
       targets: [label.replace(/ \d+$/, '')],
       ...describeChild(logic, [id, input, systemId]),
     }));
-    ofSpawns.set(machine, declarations);
+    spawnsByMachine.set(machine, declarations);
   }
   return declarations;
 }
 
 function describeAfter(node: AnyStateNode, id: string): Declaration {
   const transitions = node.after.filter(({ eventType }) => eventType === id);
-  const actions = transitions.flatMap((one) => one.actions.flatMap(nameAction));
+  const actions = transitions.flatMap((transition) => transition.actions.flatMap(getActionName));
   return {
     kind: 'after',
     id,
@@ -66,7 +66,7 @@ function describeAfter(node: AnyStateNode, id: string): Declaration {
     name: String(transitions[0]?.delay),
     targets: listTargets(transitions),
     actions: actions.length === 0 ? undefined : [...new Set(actions)].sort(),
-    ...describeBody(transitions.map((one) => [one.guard, one.actions])),
+    ...describeBody(transitions.map((transition) => [transition.guard, transition.actions])),
   };
 }
 
@@ -76,7 +76,9 @@ function describeInvoke(node: AnyStateNode, position: number): Declaration {
   const [done = [], ...others] = ['done.actor', 'error.actor', 'snapshot'].map(
     (event) => node.transitions.get(`xstate.${event}.${id}`) ?? [],
   );
-  const handlers = [done, ...others].map((some) => some.map((one) => [one.guard, one.actions]));
+  const handlers = [done, ...others].map((transitions) =>
+    transitions.map((transition) => [transition.guard, transition.actions]),
+  );
   const isInline = String(src).startsWith(INLINE_INVOKE);
   return {
     kind: 'invoke',
@@ -92,7 +94,7 @@ function describeInvoke(node: AnyStateNode, position: number): Declaration {
 function describeChild(
   logic: AnyActorLogic | string,
   options: unknown,
-): Body & Pick<Declaration, 'src' | 'logic'> {
+): BodyHashes & Pick<Declaration, 'src' | 'logic'> {
   const body = describeBody(options);
   if (typeof logic === 'string') return { ...body, src: logic };
   const machine = machineOf(logic);
@@ -111,7 +113,7 @@ function listTargets(transitions: readonly Transition[]): readonly string[] {
 }
 
 /** Returns the name of an action from `setup`, or the type of the event that a built-in action sends. */
-function nameAction(action: unknown): readonly string[] {
+function getActionName(action: unknown): readonly string[] {
   if (typeof action === 'string') return [action];
   const { type, event } = (action ?? {}) as { readonly type?: unknown; readonly event?: { type?: unknown } };
   const name = typeof action === 'function' ? event?.type : type;
@@ -119,27 +121,27 @@ function nameAction(action: unknown): readonly string[] {
 }
 
 /** The fields in which XState's built-in actions and guards keep their implementation. Hashes skip them. */
-const BUILT_IN = ['resolve', 'retryResolve', 'execute', 'check'];
+const BUILT_IN_FIELDS = ['resolve', 'retryResolve', 'execute', 'check'];
 
 /** Hashes a part of a machine's config: its plain data, and the normalized source of its functions. */
-function describeBody(config: unknown): Body {
+function describeBody(config: unknown): BodyHashes {
   const sources: ReturnType<typeof normalizeSource>[] = [];
-  const above = new Set<unknown>();
+  const ancestors = new Set<unknown>();
   let hasCode: true | undefined;
   const textOf = (value: unknown): string => {
     if (Object(value) !== value) return String(value);
     const object = value as object;
-    const isBuiltIn = typeof value === 'function' && BUILT_IN.some((field) => field in object);
+    const isBuiltIn = typeof value === 'function' && BUILT_IN_FIELDS.some((field) => field in object);
     const isPlain = Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
-    if (above.has(value) || !(isBuiltIn || isPlain)) {
+    if (ancestors.has(value) || !(isBuiltIn || isPlain)) {
       hasCode = true;
       if (typeof value === 'function') sources.push(normalizeSource(String(value)));
       return typeof value;
     }
-    above.add(value);
-    const fields = Object.entries(object).filter(([name]) => !isBuiltIn || !BUILT_IN.includes(name));
+    ancestors.add(value);
+    const fields = Object.entries(object).filter(([name]) => !isBuiltIn || !BUILT_IN_FIELDS.includes(name));
     const text = `{${fields.map(([name, field]) => `${name}:${textOf(field)}`)}}`;
-    above.delete(value);
+    ancestors.delete(value);
     return text;
   };
   const shape = hash(0, textOf(config));

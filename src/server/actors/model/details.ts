@@ -8,39 +8,42 @@ import type { ChildRecord, Details, Invocation, InvocationKind, TimerRecord } fr
  * so the latest parsed text of such an actor is cached, and only changed lines are parsed or serialized.
  */
 
-type Part = TimerRecord | ChildRecord;
+type DetailsLine = TimerRecord | ChildRecord;
 
 /** A text with its lines. `parts[i]` is the parsed form of `lines[i + 1]`. All of it is shared, and must not change. */
-type Parsed = {
+type ParsedDetails = {
   readonly text: string;
   readonly lines: readonly string[];
   readonly head: Details;
-  readonly parts: readonly Part[];
+  readonly parts: readonly DetailsLine[];
   readonly details: Details;
 };
 
-const NOTHING: Parsed = { text: '', lines: [], head: {}, parts: [], details: {} };
-/** Shorter texts are always parsed whole. */
+const EMPTY_PARSED: ParsedDetails = { text: '', lines: [], head: {}, parts: [], details: {} };
+/** The minimum length of a text that is cached line by line. Shorter texts are cheap to parse whole. */
 const MIN_CACHED_LENGTH = 2000;
-/** How far to search for the earlier line of a changed part. If more parts have gone at once, the rest is converted. */
-const LOOKAHEAD = 256;
+/**
+ * The number of lines to search for the previous version of a changed line. If a step removes more lines than this at
+ * once, the remaining ones are parsed or serialized again.
+ */
+const MAX_LOOKAHEAD_LINES = 256;
 
-const latest = new LRUCache<string, Parsed>({
+const longTextCache = new LRUCache<string, ParsedDetails>({
   maxSize: 8_000_000,
   sizeCalculation: ({ text }) => text.length,
 });
 /** The two latest short texts. A step reads its details several times, before and after the save. */
-let recent: readonly [Parsed, Parsed] = [NOTHING, NOTHING];
+let shortTextCache: readonly [ParsedDetails, ParsedDetails] = [EMPTY_PARSED, EMPTY_PARSED];
 
 /** @param name the actor's name, which enables the cache. It never affects the result */
 export function decodeDetails(text: string, name?: string): Details {
-  if (text === '') return NOTHING.details;
-  if (name === undefined) return parse(text, NOTHING).details;
-  if (text.length < MIN_CACHED_LENGTH) return parseShort(text).details;
-  const before = latest.get(name) ?? NOTHING;
-  if (before.text === text) return before.details;
-  const parsed = parse(text, before);
-  latest.set(name, parsed);
+  if (text === '') return EMPTY_PARSED.details;
+  if (name === undefined) return parseLines(text, EMPTY_PARSED).details;
+  if (text.length < MIN_CACHED_LENGTH) return parseShortText(text).details;
+  const previous = longTextCache.get(name) ?? EMPTY_PARSED;
+  if (previous.text === text) return previous.details;
+  const parsed = parseLines(text, previous);
+  longTextCache.set(name, parsed);
   return parsed.details;
 }
 
@@ -51,39 +54,40 @@ export function encodeDetails(details: Details, name?: string): string {
     return text === '{}' ? '' : text;
   }
   const { timers = [], children = [], ...head } = details;
-  const before = (name !== undefined && latest.get(name)) || NOTHING;
+  const previous = (name !== undefined && longTextCache.get(name)) || EMPTY_PARSED;
   const lines = [JSON.stringify(head)];
-  let next = 0;
-  for (const part of (timers as readonly Part[]).concat(children)) {
-    const position = before.parts[next] === part ? next : findPart(before.parts, next, part.key);
-    if (position !== -1) next = position + 1;
-    if (position !== -1 && before.parts[position] === part) lines.push(before.lines[next]!);
+  let nextOldLine = 0;
+  for (const part of (timers as readonly DetailsLine[]).concat(children)) {
+    const position =
+      previous.parts[nextOldLine] === part ? nextOldLine : findPart(previous.parts, nextOldLine, part.key);
+    if (position !== -1) nextOldLine = position + 1;
+    if (position !== -1 && previous.parts[position] === part) lines.push(previous.lines[nextOldLine]!);
     else lines.push(JSON.stringify(isTimer(part) ? part : encodeChild(part)));
   }
   return lines.join('\n');
 }
 
-function parseShort(text: string): Parsed {
-  const known = recent.find((one) => one.text === text);
-  if (known !== undefined) return known;
-  recent = [parse(text, NOTHING), recent[0]];
-  return recent[0];
+function parseShortText(text: string): ParsedDetails {
+  const cached = shortTextCache.find((parsed) => parsed.text === text);
+  if (cached !== undefined) return cached;
+  shortTextCache = [parseLines(text, EMPTY_PARSED), shortTextCache[0]];
+  return shortTextCache[0];
 }
 
-function parse(text: string, before: Parsed): Parsed {
+function parseLines(text: string, previous: ParsedDetails): ParsedDetails {
   const lines = text.split('\n');
-  const head: Details = lines[0] === before.lines[0] ? before.head : JSON.parse(lines[0]!);
-  const parts: Part[] = [];
-  let next = 0;
+  const head: Details = lines[0] === previous.lines[0] ? previous.head : JSON.parse(lines[0]!);
+  const parts: DetailsLine[] = [];
+  let nextOldLine = 0;
   for (let number = 1; number < lines.length; number += 1) {
     const line = lines[number]!;
-    if (line === before.lines[next + 1]) {
-      parts.push(before.parts[next++]!);
+    if (line === previous.lines[nextOldLine + 1]) {
+      parts.push(previous.parts[nextOldLine++]!);
       continue;
     }
-    const part: Part = line.startsWith('[') ? decodeChild(JSON.parse(line)) : JSON.parse(line);
-    const position = findPart(before.parts, next, part.key);
-    if (position !== -1) next = position + 1;
+    const part: DetailsLine = line.startsWith('[') ? decodeChild(JSON.parse(line)) : JSON.parse(line);
+    const position = findPart(previous.parts, nextOldLine, part.key);
+    if (position !== -1) nextOldLine = position + 1;
     parts.push(part);
   }
   const firstChild = parts.findIndex((part) => !isTimer(part));
@@ -96,17 +100,17 @@ function parse(text: string, before: Parsed): Parsed {
   return { text, lines, head, parts, details };
 }
 
-function isTimer(part: Part): part is TimerRecord {
+function isTimer(part: DetailsLine): part is TimerRecord {
   return 'dueMs' in part;
 }
 
-function findPart(parts: readonly Part[], start: number, key: string): number {
-  const end = Math.min(parts.length, start + LOOKAHEAD);
+function findPart(parts: readonly DetailsLine[], start: number, key: string): number {
+  const end = Math.min(parts.length, start + MAX_LOOKAHEAD_LINES);
   for (let position = start; position < end; position += 1) if (parts[position]?.key === key) return position;
   return -1;
 }
 
-/** The stored form of a child. The names of its fields would double the size of a large actor. */
+/** The stored form of a child. It is a tuple, because field names would double the size of a large actor. */
 type EncodedChild = readonly [
   key: string,
   id: string,
@@ -188,7 +192,7 @@ const MAX_SCANS = 8;
 
 /** Looks up the stored children of one row. */
 export class ChildIndex {
-  static readonly #known = new WeakMap<readonly ChildRecord[], ChildIndex>();
+  static readonly #cache = new WeakMap<readonly ChildRecord[], ChildIndex>();
   static readonly #empty = new ChildIndex([]);
   readonly all: readonly ChildRecord[];
   #byKey: Map<string, ChildRecord> | undefined;
@@ -204,8 +208,8 @@ export class ChildIndex {
   /** Returns the index of an actor's children. All invocations that start from one large row share it. */
   static of({ children }: Details): ChildIndex {
     if (children === undefined) return ChildIndex.#empty;
-    const index = ChildIndex.#known.get(children) ?? new ChildIndex(children);
-    if (children.length > MAX_SCANS) ChildIndex.#known.set(children, index);
+    const index = ChildIndex.#cache.get(children) ?? new ChildIndex(children);
+    if (children.length > MAX_SCANS) ChildIndex.#cache.set(children, index);
     return index;
   }
 
@@ -225,7 +229,7 @@ export class ChildIndex {
   }
 
   /** Returns the direct children of the child with this key, or those of the root. */
-  below(parent: string | undefined): readonly ChildRecord[] {
+  childrenOf(parent: string | undefined): readonly ChildRecord[] {
     if (this.#byParent === undefined) {
       if (++this.#parentScans <= MAX_SCANS) return this.all.filter((child) => child.parent === parent);
       this.#byParent = new Map();

@@ -1,6 +1,6 @@
 import type { AnyStateMachine } from 'xstate';
 import type { Timers } from '../../../runtime/ports.ts';
-import type { Chain } from './migration.ts';
+import type { MigrationChain } from './migration.ts';
 import { type ChildRecord, splitName } from './record.ts';
 import { implicitInput, type Schemas } from './schemas.ts';
 import type { Work } from './xstate-internals.ts';
@@ -24,7 +24,7 @@ export type Environment = {
   /** A global cap on the `retries` option in `meta.sources`. */
   readonly maxRetries: number;
   /** Returns the machine, version and migrations to use for an actor type. Simulations edit them to imitate a deploy. */
-  deploy(given: Code): Code;
+  deploy(code: Code): Code;
   /** Whether to treat every event between actors as unknown. Simulations set it to produce dead letters. */
   readonly lacksMessages: boolean;
   /** Converts a configured delay, timeout or back-off into the actual time to wait, in milliseconds. */
@@ -48,7 +48,11 @@ export type Environment = {
   startWork(attempt: AttemptStart): Work;
 };
 
-export type Code = { readonly machine: AnyStateMachine; readonly version: string; readonly chain: Chain };
+export type Code = {
+  readonly machine: AnyStateMachine;
+  readonly version: string;
+  readonly chain: MigrationChain;
+};
 
 /** The result of an invocation: its output or its error. */
 export type InvocationResult = { readonly output: unknown } | { readonly error: unknown };
@@ -72,7 +76,7 @@ export const REAL_ENVIRONMENT: Environment = {
   enforcesRetention: true,
   recordsCauses: false,
   maxRetries: Number.POSITIVE_INFINITY,
-  deploy: (given) => given,
+  deploy: (code) => code,
   lacksMessages: false,
   scaleDelay: (ms) => ms,
   defaultInput: (name, schemas) => implicitInput(schemas, splitName(name)[1]),

@@ -10,21 +10,22 @@ import { createEmpty, define } from '../../../util/containers.ts';
 type Fields = { [name: string]: unknown };
 
 /** Matches the names of fields and URL parameters that hold credentials, such as `accessToken`. */
-const SECRET =
+const SECRET_NAME_PATTERN =
   /(?:authorization|cookies?|pass(?:word|wd|phrase)|pwd|jwt|secrets?|tokens?|credentials?|^auth|^pass)$/i;
-const SECRET_KEY = /(?:access|account|api|encryption|private|secret|signing|subscription)[-_]?keys?$/i;
+const SECRET_KEY_PATTERN =
+  /(?:access|account|api|encryption|private|secret|signing|subscription)[-_]?keys?$/i;
 /** Matches further names that hold credentials only when they are URL parameters. */
-const SECRET_PARAMETER = /^(?:key|sig|.*signature)$/i;
+const SECRET_PARAMETER_PATTERN = /^(?:key|sig|.*signature)$/i;
 /** Matches the HTTP headers that are safe to store. All others are omitted, since they may hold credentials. */
 const HARMLESS_HEADER = /^(?:content-type|retry-after|.*request-?id)$/i;
 /** The fields in which database libraries keep the values of a failed query. Any of those may be a password. */
 const QUERY_VALUES = ['params', 'parameters', 'bindings', 'values', 'args'];
 const REQUEST_FIELDS = ['method', 'url'];
 const RESPONSE_FIELDS = ['status', 'statusCode', 'statusText', 'headers', 'body'];
-const MAX_LISTED = 20;
+const MAX_LISTED_PATHS = 20;
 /** Size limit for one value in an error, roughly in characters. Longer strings are cut; other values are omitted. */
-const MAX_SIZE = 100_000;
-/** The number of characters that are kept of a string longer than `MAX_SIZE`. */
+const MAX_VALUE_SIZE = 100_000;
+/** The number of characters that are kept of a string longer than `MAX_VALUE_SIZE`. */
 const KEPT_CHARACTERS = 1000;
 const LEFT_OUT = Symbol('left out');
 
@@ -58,7 +59,7 @@ export function hideCredentials(text: string): string {
       isSecretName(name) ? `${name}=***` : all,
     )
     .replace(/([?&])([\w.-]{1,100})=[^\s&#"']+/g, (all, mark, name) =>
-      isSecretName(name) || SECRET_PARAMETER.test(name) ? `${mark}${name}=***` : all,
+      isSecretName(name) || SECRET_PARAMETER_PATTERN.test(name) ? `${mark}${name}=***` : all,
     );
 }
 
@@ -68,7 +69,7 @@ export function isError(value: unknown): value is Error {
 }
 
 /** Reports whether an object is an HTTP response that refers to its request, and so to its credentials. */
-export function isExchange(value: object): boolean {
+export function isHttpExchange(value: object): boolean {
   return 'headers' in value && ('request' in value || 'config' in value || 'req' in value);
 }
 
@@ -82,19 +83,19 @@ export function selectFields(
   names: readonly string[],
   canStore: (value: object) => boolean,
 ): readonly (readonly [name: string, value: unknown])[] {
-  const selection = new Selection(canStore);
+  const copier = new ErrorFieldCopier(canStore);
   const fields = names.flatMap((name) => {
-    const changes = selection.changes;
-    const copy = selection.field(object, name, name);
+    const changes = copier.changes;
+    const copy = copier.copyField(object, name, name);
     if (copy === LEFT_OUT) return [];
-    return [[name, selection.changes === changes ? (object as Fields)[name] : copy] as const];
+    return [[name, copier.changes === changes ? (object as Fields)[name] : copy] as const];
   });
-  if (selection.leftOut.length === 0) return fields;
-  return [...fields, ['leftOut', selection.leftOut.slice(0, MAX_LISTED)]];
+  if (copier.leftOut.length === 0) return fields;
+  return [...fields, ['leftOut', copier.leftOut.slice(0, MAX_LISTED_PATHS)]];
 }
 
 /** Deep-copies the fields of an error, omitting credentials and values that cannot be stored. */
-class Selection {
+class ErrorFieldCopier {
   readonly leftOut: string[] = [];
   /** Counts omissions and edits. If the count is the same after copying a value, the copy equals the original. */
   changes = 0;
@@ -107,44 +108,44 @@ class Selection {
     this.#canStore = canStore;
   }
 
-  field(holder: object, name: string, path: string): unknown {
+  copyField(holder: object, name: string, path: string): unknown {
     try {
       const value = (holder as Fields)[name];
       if (isSecret(holder, name, value)) return this.#leaveOut(path);
-      if (isHeaders(name, value)) return this.#headers(value, path);
-      return this.#value(value, path);
+      if (isHeaders(name, value)) return this.#copyHeaders(value, path);
+      return this.#copyValue(value, path);
     } catch {
       // A getter has thrown, or the value is nested too deeply.
       return this.#leaveOut(path);
     }
   }
 
-  #value(value: unknown, path: string): unknown {
+  #copyValue(value: unknown, path: string): unknown {
     this.#size += 1;
     if (typeof value === 'function' || typeof value === 'symbol') return this.#leaveOut(path);
-    if (typeof value === 'string' || value instanceof URL) return this.#text(value, path);
+    if (typeof value === 'string' || value instanceof URL) return this.#copyText(value, path);
     // Return nested errors unchanged: the codec filters their fields when it serializes them.
     if (typeof value !== 'object' || value === null || isError(value) || isRejection(value)) return value;
     if (isBinary(value)) {
-      if (value.byteLength > MAX_SIZE) return this.#leaveOut(path);
+      if (value.byteLength > MAX_VALUE_SIZE) return this.#leaveOut(path);
       this.#size += value.byteLength;
     }
-    const known = this.#copies.get(value);
-    if (known !== undefined) {
-      if (known.isChanged) this.changes += 1;
-      return known.copy;
+    const existing = this.#copies.get(value);
+    if (existing !== undefined) {
+      if (existing.isChanged) this.changes += 1;
+      return existing.copy;
     }
     if ('headers' in value && 'method' in value && !isResponse(value))
-      return this.#pick(value, REQUEST_FIELDS, path);
+      return this.#copyNamedFields(value, REQUEST_FIELDS, path);
     const copy = createEmpty(value);
-    if (copy !== null) return this.#fill(value, copy, path);
+    if (copy !== null) return this.#copyContents(value, copy, path);
     if (this.#canStore(value)) return value;
-    return isResponse(value) ? this.#pick(value, RESPONSE_FIELDS, path) : this.#leaveOut(path);
+    return isResponse(value) ? this.#copyNamedFields(value, RESPONSE_FIELDS, path) : this.#leaveOut(path);
   }
 
-  #text(value: string | URL, path: string): unknown {
-    let text = hideCredentials(String(value).slice(0, MAX_SIZE));
-    if (String(value).length > MAX_SIZE) {
+  #copyText(value: string | URL, path: string): unknown {
+    let text = hideCredentials(String(value).slice(0, MAX_VALUE_SIZE));
+    if (String(value).length > MAX_VALUE_SIZE) {
       this.#leaveOut(path);
       text = `${text.slice(0, KEPT_CHARACTERS)}…`;
     }
@@ -154,17 +155,17 @@ class Selection {
     return text;
   }
 
-  #fill(value: object, copy: object, path: string): unknown {
+  #copyContents(value: object, copy: object, path: string): unknown {
     const entry = { copy, isChanged: false };
     const changes = this.changes;
     const size = this.#size;
-    const isTooLarge = () => this.#size - size > MAX_SIZE;
+    const isTooLarge = () => this.#size - size > MAX_VALUE_SIZE;
     this.#copies.set(value, entry);
     if (value instanceof Set || value instanceof Map) {
       for (const item of value) {
         if (isTooLarge()) break;
         const isHidden = value instanceof Map && isSecretName(String(item[0]));
-        const kept = isHidden ? this.#leaveOut(`${path}.${item[0]}`) : this.#value(item, `${path}[…]`);
+        const kept = isHidden ? this.#leaveOut(`${path}.${item[0]}`) : this.#copyValue(item, `${path}[…]`);
         if (kept === LEFT_OUT) continue;
         if (copy instanceof Map) copy.set(...(kept as [unknown, unknown]));
         else (copy as Set<unknown>).add(kept);
@@ -174,8 +175,11 @@ class Selection {
         if (isTooLarge()) break;
         this.#size += Array.isArray(value) ? 0 : name.length;
         const isItem = Array.isArray(value) && /^\d+$/.test(name);
-        const inner = isItem ? `${path}[${name}]` : `${path}.${name}`;
-        const kept = isItem || !Array.isArray(value) ? this.field(value, name, inner) : this.#leaveOut(inner);
+        const fieldPath = isItem ? `${path}[${name}]` : `${path}.${name}`;
+        const kept =
+          isItem || !Array.isArray(value)
+            ? this.copyField(value, name, fieldPath)
+            : this.#leaveOut(fieldPath);
         if (kept !== LEFT_OUT) define(copy, name, kept);
       }
       if (Object.getOwnPropertySymbols(value).length > 0) this.changes += 1;
@@ -190,18 +194,18 @@ class Selection {
   }
 
   /** Copies only the named fields of an HTTP request or response object. */
-  #pick(value: object, names: readonly string[], path: string): object {
+  #copyNamedFields(value: object, names: readonly string[], path: string): object {
     const copy: Fields = {};
     this.#copies.set(value, { copy, isChanged: true });
     this.#leaveOut(`${path}.*`);
     for (const name of names) {
-      const kept = this.field(value, name, `${path}.${name}`);
+      const kept = this.copyField(value, name, `${path}.${name}`);
       if (kept !== LEFT_OUT && kept !== undefined) copy[name] = kept;
     }
     return copy;
   }
 
-  #headers(headers: unknown, path: string): unknown {
+  #copyHeaders(headers: unknown, path: string): unknown {
     if (typeof headers !== 'object' || Array.isArray(headers)) return this.#leaveOut(path);
     const isIterable = Symbol.iterator in headers!;
     const all = isIterable ? [...(headers as Iterable<[string, unknown]>)] : Object.entries(headers!);
@@ -229,7 +233,7 @@ function isSecret(holder: object, name: string, value: unknown): boolean {
 }
 
 function isSecretName(name: string): boolean {
-  return SECRET.test(name) || SECRET_KEY.test(name);
+  return SECRET_NAME_PATTERN.test(name) || SECRET_KEY_PATTERN.test(name);
 }
 
 /** Reports whether a field holds HTTP headers. superagent names that field `header`, and Node.js `_header`. */

@@ -7,14 +7,20 @@ import { type AnyNode, parseExpressionAt } from 'acorn';
 
 /** The suffixes with which bundlers separate equal names: `send2`, `send$1` and `mail_1`. */
 const BUNDLER_SUFFIX = /([$_]\d+|(?<!\d)([2-9]|\d{2,}))$/;
-const FORMATTING = new Set(['start', 'end', 'raw', 'shorthand']);
-const GLOBALS = /^(String|Number|Boolean|BigInt|Date|parseInt|parseFloat|(en|de)codeURI(Component)?)$/;
+const FORMATTING_FIELDS = new Set(['start', 'end', 'raw', 'shorthand']);
+const STANDARD_FUNCTIONS =
+  /^(String|Number|Boolean|BigInt|Date|parseInt|parseFloat|(en|de)codeURI(Component)?)$/;
 /** Maps operators to those that a minifier may write in their place. */
-const SYNONYMS: { readonly [operator: string]: string } = { '>': '<', '>=': '<=', '===': '==', '!==': '!=' };
+const OPERATOR_SYNONYMS: { readonly [operator: string]: string } = {
+  '>': '<',
+  '>=': '<=',
+  '===': '==',
+  '!==': '!=',
+};
 /** Compilers add and invert these operators in conditions. */
-const LOGICAL = new Set(['==', '!=', '!', '&&', '||']);
+const LOGICAL_OPERATORS = new Set(['==', '!=', '!', '&&', '||']);
 /** Compilers rewrite these operators anywhere. */
-const REWRITTEN = new Set(['??', '+', '=']);
+const REWRITTEN_OPERATORS = new Set(['??', '+', '=']);
 
 /**
  * Returns a function's syntax without its formatting, and without the names that a build may have generated.
@@ -23,12 +29,13 @@ const REWRITTEN = new Set(['??', '+', '=']);
 export function normalizeSource(source: string): { readonly text: string; readonly isOpaque: boolean } {
   const root = parseFunction(source);
   if (root === null) return { text: source, isOpaque: true };
-  // Large bundles need names of three letters. In formatted code, such a name is a word.
-  const maxGenerated = /^[^{]*( =>|\) \{)|\}\) (=>|\{)/.test(source) ? 2 : 3;
-  const isGenerated = (node: AnyNode) => node.type === 'Identifier' && node.name.length <= maxGenerated;
+  // A minifier generates names of up to three letters in a large bundle. In code that is not minified, a name of three
+  // letters is usually a real word, so only shorter ones count as generated there.
+  const maxGeneratedLength = /^[^{]*( =>|\) \{)|\}\) (=>|\{)/.test(source) ? 2 : 3;
+  const isGenerated = (node: AnyNode) => node.type === 'Identifier' && node.name.length <= maxGeneratedLength;
   let isOpaque = false;
   const text = JSON.stringify(root, function (this: AnyNode, field, value) {
-    if (FORMATTING.has(field)) return undefined;
+    if (FORMATTING_FIELDS.has(field)) return undefined;
     if (typeof value === 'bigint') return String(value);
     if (field === 'callee' && isGenerated(findImport(value) ?? value)) isOpaque = true;
     if (value?.type !== 'Identifier') return value;
@@ -48,8 +55,9 @@ export function listTerms(source: string): readonly string[] {
     if (constant !== null) return void terms.add(constant);
     if (findImport(node) !== null) return;
     if ('operator' in node) {
-      const operator = SYNONYMS[node.operator] ?? node.operator;
-      if (!REWRITTEN.has(operator) && !(isCondition && LOGICAL.has(operator))) terms.add(operator);
+      const operator = OPERATOR_SYNONYMS[node.operator] ?? node.operator;
+      if (!REWRITTEN_OPERATORS.has(operator) && !(isCondition && LOGICAL_OPERATORS.has(operator)))
+        terms.add(operator);
     }
     for (const [field, value] of Object.entries(node)) {
       for (const child of [value].flat()) {
@@ -67,7 +75,7 @@ export function listTerms(source: string): readonly string[] {
 function readConstant(node: AnyNode): string | null {
   if (node.type === 'Literal') return String(node.value ?? '');
   if (node.type === 'TemplateElement') return node.value.cooked ?? '';
-  if (node.type === 'Identifier' && GLOBALS.test(node.name)) return node.name;
+  if (node.type === 'Identifier' && STANDARD_FUNCTIONS.test(node.name)) return node.name;
   if (node.type !== 'UnaryExpression' || node.argument.type !== 'Literal') return null;
   if (node.operator === '!') return String(!node.argument.value);
   return node.operator === 'void' ? '' : null;

@@ -49,16 +49,16 @@ type IndexInput = Parameters<IndexFunction>[0];
 const MAX_INDEXES = 16;
 /** The maximum length of an indexed string. It is limited because a lookup passes the value in a URL. */
 const MAX_VALUE_LENGTH = 1024;
-const NAME = /^[a-z][\w-]{0,63}$/i;
+const INDEX_NAME_PATTERN = /^[a-z][\w-]{0,63}$/i;
 
 /** Validates a machine's `meta.indexes`, and hashes its functions. Throws `UsageError` if it is malformed. */
 export function readIndexes(type: string, machine: AnyStateMachine): Indexes {
-  const given: unknown = machine.config.meta?.indexes ?? {};
+  const functions: unknown = machine.config.meta?.indexes ?? {};
   const example = 'write { customer: ({ context }) => context.customerId }';
-  if (!isFields(given)) throw new UsageError(`meta.indexes of ${type} is not an object`, example);
+  if (!isFields(functions)) throw new UsageError(`meta.indexes of ${type} is not an object`, example);
   const marks = new Map<string, string>();
-  for (const [name, compute] of Object.entries<unknown>(given)) {
-    if (!NAME.test(name))
+  for (const [name, compute] of Object.entries<unknown>(functions)) {
+    if (!INDEX_NAME_PATTERN.test(name))
       throw new UsageError(
         `meta.indexes of ${type} has the name ${JSON.stringify(name)}`,
         'a name begins with a letter, and has up to 64 letters, digits, "_" and "-"',
@@ -69,8 +69,8 @@ export function readIndexes(type: string, machine: AnyStateMachine): Indexes {
   }
   if (marks.size > MAX_INDEXES)
     throw new UsageError(`${type} has ${marks.size} indexes`, `at most ${MAX_INDEXES} are allowed`);
-  const build = [machine.version ?? '', ...Object.values(given).map(String)].join('\n');
-  return { version: `@${hash(0, build).toString(36)}`, marks };
+  const exactSource = [machine.version ?? '', ...Object.values(functions).map(String)].join('\n');
+  return { version: `@${hash(0, exactSource).toString(36)}`, marks };
 }
 
 /**
@@ -96,17 +96,19 @@ export function refillFields(
   input: IndexInput | string,
 ): Indexed & { readonly failure: string | null } {
   const { version, marks } = type.indexes;
-  const earlier = stored.stamp.split(' ');
+  const storedMarks = stored.stamp.split(' ');
   const fields: { [name: string]: FieldValue } = {};
   const stamp = [version, ...marks.values()];
   let failure: string | null = null;
   for (const [name, mark] of marks) {
-    const before = earlier.includes(mark) && !earlier.includes(`${name}!`) ? stored.fields[name] : undefined;
+    const storedValue =
+      storedMarks.includes(mark) && !storedMarks.includes(`${name}!`) ? stored.fields[name] : undefined;
     try {
-      const value = typeof input === 'string' ? before : computeField(type, name, input);
+      const value = typeof input === 'string' ? storedValue : computeField(type, name, input);
       if (value === undefined) throw new Error(`the index ${name} cannot be computed: ${input}`);
       fields[name] = value;
-      if (before !== undefined && before !== value && !earlier.includes(version)) stamp.push(`${name}~`);
+      if (storedValue !== undefined && storedValue !== value && !storedMarks.includes(version))
+        stamp.push(`${name}~`);
     } catch (error) {
       failure ??= (error as Error).message;
       stamp.push(`${name}!`);
@@ -139,8 +141,8 @@ function describeValue(value: unknown): string {
 
 /** Reports whether a row needs reindexing, because its `stamp` is missing or was written by different code. */
 export function isStale({ version, marks }: Indexes, stamp: string): boolean {
-  const own = stamp.split(' ');
-  return ![version, ...marks.values()].every((mark) => own.includes(mark));
+  const stampMarks = stamp.split(' ');
+  return ![version, ...marks.values()].every((mark) => stampMarks.includes(mark));
 }
 
 export function hasFailed(stamp: string): boolean {
@@ -149,8 +151,8 @@ export function hasFailed(stamp: string): boolean {
 
 /** Returns an actor's indexed fields, except those that an outdated index function has computed. */
 export function selectCurrentFields({ marks }: Indexes, { summary, fields }: Listing): IndexedFields {
-  const own = summary.stamp.split(' ');
-  return Object.fromEntries(Object.entries(fields).filter(([name]) => own.includes(marks.get(name)!)));
+  const stampMarks = summary.stamp.split(' ');
+  return Object.fromEntries(Object.entries(fields).filter(([name]) => stampMarks.includes(marks.get(name)!)));
 }
 
 /**

@@ -42,13 +42,13 @@ export type Migrate = (old: { value: StateValue; context: MachineContext; versio
  * An actor type's migrations, oldest first. Each converts a snapshot from version `from` to version `to`. A null `from`
  * stands for the version that directly precedes `to`, such as 2 if `to` is 3.
  */
-export type Chain = readonly {
+export type MigrationChain = readonly {
   readonly from: string | null;
   readonly to: string;
   readonly migrate: Migrate;
 }[];
 
-const UNCHANGED: Migrate = (old) => old;
+const IDENTITY_MIGRATION: Migrate = (old) => old;
 
 /**
  * Builds the list of migrations for a machine. Each version's `meta.migrate` is either a function that migrates from
@@ -57,30 +57,30 @@ const UNCHANGED: Migrate = (old) => old;
  * @param versions all versions of the machine, oldest first
  * @throws UsageError if `meta.migrate` has the wrong shape, is misspelled, or skips a version
  */
-export function buildChain(versions: readonly AnyStateMachine[]): Chain {
-  return versions.flatMap(({ id, version = '', config }, position): Chain => {
+export function buildChain(versions: readonly AnyStateMachine[]): MigrationChain {
+  return versions.flatMap(({ id, version = '', config }, position): MigrationChain => {
     const typo = ['migration', 'migrations'].find((name) => config.meta?.[name] !== undefined);
     if (typo !== undefined && version !== '' && config.meta.migrate === undefined)
       throw new UsageError(`${id} has meta.${typo}, which would never run`, 'name it meta.migrate');
-    const { migrate = UNCHANGED } = (config.meta ?? {}) as { readonly migrate?: Migrate | object };
+    const { migrate = IDENTITY_MIGRATION } = (config.meta ?? {}) as { readonly migrate?: Migrate | object };
     if (typeof migrate === 'function') {
-      const before = position === 0 ? null : (versions[position - 1]?.version ?? '');
+      const previousVersion = position === 0 ? null : (versions[position - 1]?.version ?? '');
       // With integer versions, the previous exported version may not be the direct predecessor: the user may export
       // only 1 and 3. Set `from` to null, which means "the version directly before `to`". `runMigrations` then reports
       // the missing version 2, instead of passing version 1 data to a migration written for version 2.
-      const isCounted = /^\d+$/.test(version) && /^\d+$/.test(before ?? '');
-      return [{ from: isCounted ? null : before, to: version, migrate: migrate as Migrate }];
+      const isIntegerVersion = /^\d+$/.test(version) && /^\d+$/.test(previousVersion ?? '');
+      return [{ from: isIntegerVersion ? null : previousVersion, to: version, migrate: migrate as Migrate }];
     }
-    const steps = Object.entries(migrate ?? {}).sort(([a], [b]) => (isLater(a, b) ? 1 : -1));
+    const steps = Object.entries(migrate ?? {}).sort(([a], [b]) => (isLaterVersion(a, b) ? 1 : -1));
     if (
       steps.length === 0 ||
-      steps.some(([from, one]) => typeof one !== 'function' || !isLater(version, from))
+      steps.some(([from, migration]) => typeof migration !== 'function' || !isLaterVersion(version, from))
     ) {
       const allowed =
         'it takes a function, or functions by the earlier versions that they read: { 1: …, 2: … }';
       throw new UsageError(`meta.migrate of ${id} does not match its ${formatVersion(version)}`, allowed);
     }
-    return steps.map(([from, one], at) => {
+    return steps.map(([from, migration], at) => {
       const to = steps[at + 1]?.[0] ?? version;
       // Report a missing migration if short version numbers (up to three digits) are not consecutive. Longer numbers
       // may be dates, so gaps between them are allowed.
@@ -89,7 +89,7 @@ export function buildChain(versions: readonly AnyStateMachine[]): Chain {
         const advice = `add it; if the data did not change, write ${missing}: (old) => old`;
         throw new UsageError(`meta.migrate of ${id} lacks the migration from version ${missing}`, advice);
       }
-      return { from, to, migrate: one };
+      return { from, to, migrate: migration };
     });
   });
 }
@@ -98,21 +98,26 @@ export function buildChain(versions: readonly AnyStateMachine[]): Chain {
  * Runs all migrations from the stored version to the current version, in order. Errors from a migration propagate.
  * @throws Error if the stored version is newer than the current one, or a migration is missing
  */
-export function runMigrations(chain: Chain, snapshot: Migrated, stored: string, present: string): Migration {
-  if (isLater(stored, present))
+export function runMigrations(
+  chain: MigrationChain,
+  snapshot: Migrated,
+  storedVersion: string,
+  currentVersion: string,
+): Migration {
+  if (isLaterVersion(storedVersion, currentVersion))
     throw new Error(
-      `it has ${formatVersion(stored)}, and this code has ${formatVersion(present)}: deploy the later code`,
+      `it has ${formatVersion(storedVersion)}, and this code has ${formatVersion(currentVersion)}: deploy the later code`,
     );
   let { value, context } = snapshot;
   let start: readonly string[] = [];
   const settled = new Map<string, string | null>();
-  for (let version = stored; version !== present; ) {
+  for (let version = storedVersion; version !== currentVersion; ) {
     const step =
       chain.find(({ from }) => from === version) ??
       chain.find(({ from, to }) => from === null && followsDirectly(to, version));
     if (step === undefined) {
       throw new Error(
-        `it has ${formatVersion(version)}, and the migration from there to ${formatVersion(present)} is missing: ` +
+        `it has ${formatVersion(version)}, and the migration from there to ${formatVersion(currentVersion)} is missing: ` +
           `export every version since then, or write meta: { migrate: { ${JSON.stringify(version)}: … } }`,
       );
     }
@@ -120,10 +125,10 @@ export function runMigrations(chain: Chain, snapshot: Migrated, stored: string, 
     if (next?.value == null || typeof next.context !== 'object' || next.context === null)
       throw new Error(`the migration to ${formatVersion(step.to)} must return { value, context }`);
     const running = readRunning(next, step.to);
-    const follow = (id: string | null) => (id !== null && running.has(id) ? (running.get(id) ?? null) : id);
-    for (const [id, to] of settled) settled.set(id, follow(to));
+    const mapId = (id: string | null) => (id !== null && running.has(id) ? (running.get(id) ?? null) : id);
+    for (const [id, to] of settled) settled.set(id, mapId(to));
     for (const [id, to] of running) if (!settled.has(id)) settled.set(id, to);
-    start = [...start.flatMap((id) => follow(id) ?? []), ...(next.start ?? [])];
+    start = [...start.flatMap((id) => mapId(id) ?? []), ...(next.start ?? [])];
     ({ value, context } = next);
     version = step.to;
   }
@@ -156,7 +161,7 @@ function splitVersion(version: string): readonly string[] {
  * Reports whether version `one` is newer than `other`. Numbers compare numerically, so `10` is newer than `9`. The
  * empty version is the oldest.
  */
-export function isLater(one: string, other: string): boolean {
+export function isLaterVersion(one: string, other: string): boolean {
   const [a, b] = [splitVersion(one), splitVersion(other)];
   for (let i = 0; i < Math.max(a.length, b.length); i += 1) {
     const [x = '', y = ''] = [a[i], b[i]];
@@ -172,7 +177,7 @@ export function isLater(one: string, other: string): boolean {
  * `version` is treated as 0 or 1.
  */
 function followsDirectly(next: string, version: string): boolean {
-  if (version === '') return next !== '' && !isLater(next, '2.0.0');
+  if (version === '') return next !== '' && !isLaterVersion(next, '2.0.0');
   const [a, b] = [splitVersion(version).map(Number), splitVersion(next).map(Number)];
   const position = b.findIndex((number, at) => number !== (a[at] ?? 0));
   return b[position] === (a[position] ?? 0) + 1 && b.slice(position + 1).every((number) => number === 0);

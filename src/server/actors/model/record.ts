@@ -28,7 +28,7 @@ export type * from './record-types.ts';
 /** The state and the application data of a top-level actor. */
 export type RootData = ChildData & { readonly value: Json; readonly status: ActorView['status'] };
 
-/** An output that is really null. A missing output is written as null, too. */
+/** The text of an output that is really null. It needs a mark, because a missing output is written as null, too. */
 const NULL_OUTPUT = `${mark(`["${TAG.kind}","null",`)}null${mark(']')}`;
 
 /**
@@ -141,7 +141,7 @@ export function responseText(index: number, view: JsonText, emitted: JsonText): 
 /** Returns a copy of the row that shows another status. For `error`, the output is the reason. */
 export function withStatus(row: ActorRow, status: 'error' | 'paused', output: string | null): ActorRow {
   const view = replaceStatus(row.view, status, output);
-  return { ...row, view, details: moveDetails(row, view), summary: { ...row.summary, status } };
+  return { ...row, view, details: rebaseDetails(row, view), summary: { ...row.summary, status } };
 }
 
 function replaceStatus(view: JsonText, status: string, output: string | null): JsonText {
@@ -156,15 +156,18 @@ function replaceStatus(view: JsonText, status: string, output: string | null): J
   return joinView([toJson({ value, status }).slice(0, -1), context, outputText, '}']);
 }
 
-/** Returns the details of a row for another view. They differ if a child shares data with the view. */
-function moveDetails(row: ActorRow, view: JsonText): string {
+/**
+ * Returns the details of a row whose view is replaced. A child's data can be a delta from the view, and must then be
+ * computed again.
+ */
+function rebaseDetails(row: ActorRow, view: JsonText): string {
   const details = parseDetails(row);
   if (!details.children?.some(sharesData)) return row.details;
   const before = { view: row.view, index: ChildIndex.of(details) };
   return encodeDetails({ ...details, children: shareData(details.children, view, before) });
 }
 
-export const DAMAGED = 'its stored state has a wrong checksum; restore it from a backup or an export';
+export const DAMAGED_MESSAGE = 'its stored state has a wrong checksum; restore it from a backup or an export';
 const DAMAGED_DETAILS = JSON.stringify({ isDamaged: true });
 
 /** Reports whether a row only stands for an actor whose texts are damaged. No step may be based on it. */
@@ -174,7 +177,7 @@ export function isDamaged(row: ActorRow): boolean {
 
 /** Returns the row that stands for an actor whose texts are damaged. It can only be listed, inspected and deleted. */
 export function damagedRow({ summary, fields }: Listing): ActorRow {
-  const view = viewText(JSON.parse(summary.value), 'error', null, DAMAGED);
+  const view = viewText(JSON.parse(summary.value), 'error', null, DAMAGED_MESSAGE);
   return { view, details: DAMAGED_DETAILS, dueMs: null, needsRecovery: false, summary, fields };
 }
 
@@ -225,16 +228,16 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): Jso
  * The size limit for all child contexts in a read response. Each key, value and string character counts as roughly
  * one unit. Contexts beyond the limit are omitted.
  */
-const MAX_SHOWN = 100_000;
+const MAX_SHOWN_CONTEXT_SIZE = 100_000;
 
-/** Decodes the children's contexts as plain JSON, stopping once their total size exceeds `MAX_SHOWN`. */
+/** Decodes the children's contexts as plain JSON, stopping once their total size exceeds `MAX_SHOWN_CONTEXT_SIZE`. */
 function decodeChildContexts(machines: readonly ChildRecord[], source: DataSource): readonly Json[] {
   const contexts: Json[] = [];
   let size = 0;
   for (const machine of machines) {
     const context = (decodePlain(readData(machine, source)) as ChildData | undefined)?.context ?? null;
-    size += measure(context, MAX_SHOWN - size);
-    if (size > MAX_SHOWN) return contexts;
+    size += estimateJsonSize(context, MAX_SHOWN_CONTEXT_SIZE - size);
+    if (size > MAX_SHOWN_CONTEXT_SIZE) return contexts;
     contexts.push(JSON.parse(plainText(context)));
   }
   return contexts;
@@ -244,15 +247,16 @@ function decodeChildContexts(machines: readonly ChildRecord[], source: DataSourc
  * Estimates a value's size as JSON, and stops once it exceeds `limit`. The JSON can be far larger than the stored text,
  * because JSON repeats shared objects.
  */
-function measure(root: unknown, limit: number): number {
+function estimateJsonSize(root: unknown, limit: number): number {
   const values = [root];
   let size = 0;
   for (const value of values) {
     const isList = value instanceof Map || value instanceof Set;
-    const inner = typeof value !== 'object' ? [] : isList ? [...value] : Object.entries(value ?? {}).flat();
-    size += typeof value === 'string' ? value.length : inner.length;
+    const children =
+      typeof value !== 'object' ? [] : isList ? [...value] : Object.entries(value ?? {}).flat();
+    size += typeof value === 'string' ? value.length : children.length;
     if (size > limit) break;
-    for (const one of inner) values.push(one);
+    for (const child of children) values.push(child);
   }
   return size;
 }
@@ -264,11 +268,11 @@ export function explainEvent(text: string): JsonText {
   // Check the nesting depth too: an external event can be nested so deeply that `JSON.stringify` would throw.
   if (isJson && storageFault(event) === null) return text as JsonText;
   const limit = 4 * text.length;
-  if (!isJson && event !== undefined && measure(event, limit) <= limit) return plainText(event);
+  if (!isJson && event !== undefined && estimateJsonSize(event, limit) <= limit) return plainText(event);
   return toJson({ type: event?.type ?? '', truncated: true });
 }
 
-const RESTING = {
+const STATE_BY_STATUS = {
   active: 'active',
   paused: 'paused',
   done: 'done',
@@ -277,7 +281,7 @@ const RESTING = {
 } as const;
 
 export function restingStateOf(row: ActorRow | null): Resting {
-  return row === null ? 'absent' : RESTING[row.summary.status];
+  return row === null ? 'absent' : STATE_BY_STATUS[row.summary.status];
 }
 
 /** Returns the actor's invocations that should be running. A suspended or paused actor has none. */
@@ -298,7 +302,10 @@ export function nameOf(type: string, id: string): string {
 }
 
 export function splitName(name: string): readonly [type: string, id: string] {
-  const cut = name.indexOf('/');
-  const type = name.slice(0, cut);
-  return [type.includes('%') ? type.replace(/%25|%2F/g, decodeURIComponent) : type, name.slice(cut + 1)];
+  const slashIndex = name.indexOf('/');
+  const type = name.slice(0, slashIndex);
+  return [
+    type.includes('%') ? type.replace(/%25|%2F/g, decodeURIComponent) : type,
+    name.slice(slashIndex + 1),
+  ];
 }

@@ -38,15 +38,15 @@ export function isSchema(value: unknown): value is StandardSchemaV1 {
  */
 export function readSchemas(name: string, machine: AnyStateMachine): Schemas | null {
   const { input, events } = (machine.schemas ?? {}) as Schemas;
-  const ofEvents = isSchema(events)
+  const eventSchemas = isSchema(events)
     ? [['events', events] as const]
     : Object.entries(events ?? {}).map(([type, schema]) => [`events.${type}`, schema] as const);
-  const all = input === undefined ? ofEvents : [['input', input] as const, ...ofEvents];
-  if (!all.some(([, schema]) => isSchema(schema))) return null;
-  const [wrong] = all.find(([, schema]) => !isSchema(schema)) ?? [];
-  if (wrong === undefined) return { ...(input && { input }), ...(events && { events }) };
+  const allSchemas = input === undefined ? eventSchemas : [['input', input] as const, ...eventSchemas];
+  if (!allSchemas.some(([, schema]) => isSchema(schema))) return null;
+  const [invalidName] = allSchemas.find(([, schema]) => !isSchema(schema)) ?? [];
+  if (invalidName === undefined) return { ...(input && { input }), ...(events && { events }) };
   throw new UsageError(
-    `schemas.${wrong} of ${name} is not a Standard Schema`,
+    `schemas.${invalidName} of ${name} is not a Standard Schema`,
     'write it with zod, valibot or the like',
   );
 }

@@ -52,21 +52,22 @@ export type Source = SourceOptions & {
 export const MAX_PROMISES = 1024;
 
 /** The maximum delay that `setTimeout` supports. Node.js fires a timer with a longer delay immediately. */
-const LONGEST_MS = 2 ** 31 - 1;
-const isWhole = (value: unknown, min: number) => Number.isInteger(value) && (value as number) >= min;
-const DURATION = [
-  (value: unknown) => typeof value === 'number' && value >= 1 && value <= LONGEST_MS,
-  `milliseconds from 1 to ${LONGEST_MS}`,
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+const isIntegerFrom = (value: unknown, min: number) => Number.isInteger(value) && (value as number) >= min;
+const DURATION_CHECK = [
+  (value: unknown) => typeof value === 'number' && value >= 1 && value <= MAX_TIMEOUT_MS,
+  `milliseconds from 1 to ${MAX_TIMEOUT_MS}`,
 ] as const;
-const OPTIONS: { readonly [Name in keyof SourceOptions]-?: readonly [(value: unknown) => boolean, string] } =
-  {
-    concurrency: [(value) => isWhole(value, 1), 'a whole number from 1'],
-    timeoutMs: DURATION,
-    retries: [(value) => isWhole(value, 0) || value === Infinity, 'a whole number from 0, or Infinity'],
-    retryIf: [(value) => typeof value === 'function', 'a function that gets the error'],
-    backoffMs: DURATION,
-    maxBackoffMs: DURATION,
-  };
+const OPTION_CHECKS: {
+  readonly [Name in keyof SourceOptions]-?: readonly [(value: unknown) => boolean, string];
+} = {
+  concurrency: [(value) => isIntegerFrom(value, 1), 'a whole number from 1'],
+  timeoutMs: DURATION_CHECK,
+  retries: [(value) => isIntegerFrom(value, 0) || value === Infinity, 'a whole number from 0, or Infinity'],
+  retryIf: [(value) => typeof value === 'function', 'a function that gets the error'],
+  backoffMs: DURATION_CHECK,
+  maxBackoffMs: DURATION_CHECK,
+};
 
 /**
  * Validates a machine's `meta.sources`.
@@ -78,32 +79,32 @@ export function checkSources(
   logics: readonly (readonly [name: string, logic: AnyActorLogic | undefined])[],
 ): void {
   const { sources = {} } = config.meta ?? {};
-  const wrong = (path: string, value: unknown, allowed: string) => {
+  const createError = (path: string, value: unknown, allowed: string) => {
     const shown = typeof value === 'string' ? `"${value}"` : Array.isArray(value) ? 'a list' : String(value);
     return new UsageError(`meta.sources${path} of ${id} is ${shown}`, `it takes ${allowed}`);
   };
-  if (!isFields(sources)) throw wrong('', sources, 'options by name, such as { charge: { retries: 3 } }');
+  if (!isFields(sources))
+    throw createError('', sources, 'options by name, such as { charge: { retries: 3 } }');
   for (const [name, options] of Object.entries(sources)) {
-    const promises = logics.flatMap(([one, logic]) =>
-      logic && detectInvocationKind(logic) === 'promise' ? one : [],
+    const promises = logics.flatMap(([logicName, logic]) =>
+      logic && detectInvocationKind(logic) === 'promise' ? logicName : [],
     );
     if (!promises.includes(name)) {
-      const known =
-        promises.length === 0 ? 'it has none' : `it has ${inWords([...new Set(promises)], 'and')}`;
-      const advice = `name a fromPromise of setup({ actors }), or the id of an invoke with an inline promise; ${known}`;
+      const hint = promises.length === 0 ? 'it has none' : `it has ${inWords([...new Set(promises)], 'and')}`;
+      const advice = `name a fromPromise of setup({ actors }), or the id of an invoke with an inline promise; ${hint}`;
       throw new UsageError(
         `meta.sources of ${id} has "${name}", which is not a promise of that machine`,
         advice,
       );
     }
-    if (!isFields(options)) throw wrong(`.${name}`, options, 'options, such as { retries: 3 }');
+    if (!isFields(options)) throw createError(`.${name}`, options, 'options, such as { retries: 3 }');
     for (const [option, value] of Object.entries(options)) {
-      if (!Object.hasOwn(OPTIONS, option)) {
+      if (!Object.hasOwn(OPTION_CHECKS, option)) {
         const text = `meta.sources.${name} of ${id} has the unknown option "${option}"`;
-        throw new UsageError(text, `the options are ${inWords(Object.keys(OPTIONS), 'and')}`);
+        throw new UsageError(text, `the options are ${inWords(Object.keys(OPTION_CHECKS), 'and')}`);
       }
-      const [fits, allowed] = OPTIONS[option as keyof SourceOptions];
-      if (value !== undefined && !fits(value)) throw wrong(`.${name}.${option}`, value, allowed);
+      const [isValid, allowed] = OPTION_CHECKS[option as keyof SourceOptions];
+      if (value !== undefined && !isValid(value)) throw createError(`.${name}.${option}`, value, allowed);
     }
   }
 }
@@ -117,7 +118,7 @@ export function computeBackoffMs(
 }
 
 /** The running count and the wait queue for the invocations of one actor logic. */
-type Lane<T> = {
+type SourceQueue<T> = {
   readonly source: Source;
   running: number;
   readonly waiting: Set<T>;
@@ -132,48 +133,45 @@ type Lane<T> = {
  * "Dynamic queue length thresholds for shared-memory packet switches", 1998 (with α = 1).
  */
 export class Slots<T extends { readonly source: Source }> {
-  readonly #lanes = new Map<Source, Lane<T>>();
-  /**
-   * The lanes (one queue per actor logic) that have waiting items, in round-robin order: the most recently served lane
-   * is last.
-   */
-  readonly #turns = new Set<Lane<T>>();
-  readonly #total: number;
+  readonly #queues = new Map<Source, SourceQueue<T>>();
+  /** The queues that have waiting items, in round-robin order: the most recently served one is last. */
+  readonly #waitingQueues = new Set<SourceQueue<T>>();
+  readonly #totalSlots: number;
   readonly #limitOf: (source: Source) => number;
-  #promises = 0;
-  #callbacks = 0;
+  #runningPromises = 0;
+  #runningCallbacks = 0;
 
   /**
    * @param total the number of slots for promises
    * @param limitOf returns a temporary limit on all promises, or on all other invocations, depending on the source
    */
   constructor(total: number, limitOf: (source: Source) => number) {
-    this.#total = total;
+    this.#totalSlots = total;
     this.#limitOf = limitOf;
   }
 
   /** Whether an item waits while its temporary limit is reached. */
   get isThrottled(): boolean {
-    return [...this.#turns].some(({ source }) => this.#isAtLimit(source));
+    return [...this.#waitingQueues].some(({ source }) => this.#isAtLimit(source));
   }
 
   /** Every source that has ever requested a slot. */
   get sources(): readonly Source[] {
-    return [...this.#lanes.keys()];
+    return [...this.#queues.keys()];
   }
 
   /**
    * Tries to acquire a slot immediately. Returns false if the source is at its limit or already has promises waiting.
    */
   take(source: Source): boolean {
-    const lane = this.#getLane(source);
-    if ((source.isPromise && lane.waiting.size > 0) || !this.#hasCapacity(lane)) return false;
-    this.#count(lane, 1);
+    const queue = this.#getQueue(source);
+    if ((source.isPromise && queue.waiting.size > 0) || !this.#hasCapacity(queue)) return false;
+    this.#addRunning(queue, 1);
     return true;
   }
 
   release(source: Source): void {
-    this.#count(this.#getLane(source), -1);
+    this.#addRunning(this.#getQueue(source), -1);
   }
 
   /**
@@ -181,18 +179,18 @@ export class Slots<T extends { readonly source: Source }> {
    * @param sinceMs the time at which the item started waiting. Each queue is served oldest first
    */
   enqueue(item: T, sinceMs: number): void {
-    const lane = this.#getLane(item.source);
-    lane.waiting.add(item);
-    lane.order.add(sinceMs, item);
-    this.#turns.add(lane);
+    const queue = this.#getQueue(item.source);
+    queue.waiting.add(item);
+    queue.order.add(sinceMs, item);
+    this.#waitingQueues.add(queue);
   }
 
   /** Removes an item from its wait queue, if present. The item must not be enqueued again. */
   remove(item: T): void {
-    const lane = this.#getLane(item.source);
-    if (!lane.waiting.delete(item)) return;
-    if (lane.waiting.size === 0) this.#turns.delete(lane);
-    if (lane.order.size > 2 * lane.waiting.size) lane.order.retain((one) => lane.waiting.has(one));
+    const queue = this.#getQueue(item.source);
+    if (!queue.waiting.delete(item)) return;
+    if (queue.waiting.size === 0) this.#waitingQueues.delete(queue);
+    if (queue.order.size > 2 * queue.waiting.size) queue.order.retain((queued) => queue.waiting.has(queued));
   }
 
   /**
@@ -201,41 +199,46 @@ export class Slots<T extends { readonly source: Source }> {
    * @param isReady reports whether the item at the head of a queue may start now
    */
   next(isReady: (item: T) => boolean): T | undefined {
-    let best: Lane<T> | undefined;
-    for (const lane of this.#turns) {
-      while (!lane.waiting.has(lane.order.first!)) lane.order.takeFirst();
-      if (!this.#hasCapacity(lane) || !isReady(lane.order.first!)) continue;
-      const competes = best?.source.isPromise && lane.source.isPromise;
-      if (best === undefined || (competes && lane.running < best.running)) best = lane;
+    let best: SourceQueue<T> | undefined;
+    for (const queue of this.#waitingQueues) {
+      while (!queue.waiting.has(queue.order.first!)) queue.order.takeFirst();
+      if (!this.#hasCapacity(queue) || !isReady(queue.order.first!)) continue;
+      const competes = best?.source.isPromise && queue.source.isPromise;
+      if (best === undefined || (competes && queue.running < best.running)) best = queue;
     }
     if (best === undefined) return undefined;
     const item = best.order.takeFirst()!;
     best.waiting.delete(item);
-    this.#turns.delete(best);
-    if (best.waiting.size > 0) this.#turns.add(best);
-    this.#count(best, 1);
+    this.#waitingQueues.delete(best);
+    if (best.waiting.size > 0) this.#waitingQueues.add(best);
+    this.#addRunning(best, 1);
     return item;
   }
 
-  #hasCapacity({ source, running }: Lane<T>): boolean {
+  #hasCapacity({ source, running }: SourceQueue<T>): boolean {
     if (this.#isAtLimit(source)) return false;
-    const free = this.#total - this.#promises;
+    const free = this.#totalSlots - this.#runningPromises;
     return !source.isPromise || (free > 0 && running < (source.concurrency ?? free));
   }
 
   #isAtLimit(source: Source): boolean {
-    return (source.isPromise ? this.#promises : this.#callbacks) >= this.#limitOf(source);
+    return (source.isPromise ? this.#runningPromises : this.#runningCallbacks) >= this.#limitOf(source);
   }
 
-  #count(lane: Lane<T>, change: number): void {
-    lane.running += change;
-    if (lane.source.isPromise) this.#promises += change;
-    else this.#callbacks += change;
+  #addRunning(queue: SourceQueue<T>, change: number): void {
+    queue.running += change;
+    if (queue.source.isPromise) this.#runningPromises += change;
+    else this.#runningCallbacks += change;
   }
 
-  #getLane(source: Source): Lane<T> {
-    const lane = this.#lanes.get(source) ?? { source, running: 0, waiting: new Set(), order: new DueQueue() };
-    this.#lanes.set(source, lane);
-    return lane;
+  #getQueue(source: Source): SourceQueue<T> {
+    const queue = this.#queues.get(source) ?? {
+      source,
+      running: 0,
+      waiting: new Set(),
+      order: new DueQueue(),
+    };
+    this.#queues.set(source, queue);
+    return queue;
   }
 }

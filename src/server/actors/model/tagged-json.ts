@@ -105,35 +105,35 @@ export function splitView(text: string): ViewParts | null {
 }
 
 /** The latest converted view. All streams of an actor and the response to its event convert the same one. */
-let latest = { context: '', output: '', fields: '' };
+let latestConversion = { context: '', output: '', fields: '' };
 
 /** Converts the view within a text to the form that clients get: plain JSON, and a field `$types`. */
 export function toRichJson(text: string): JsonText {
   const parts = splitView(text);
   if (parts === null) return text as JsonText;
   const [before, context, output, after] = parts;
-  if (context !== latest.context || output !== latest.output) {
+  if (context !== latestConversion.context || output !== latestConversion.output) {
     const types: Types = [];
     listTypes(parseTagged(context), ['context'], types);
     listTypes(parseTagged(output), ['output'], types);
-    const listed = types.length === 0 ? '' : mark(`,"$types":${JSON.stringify(types)}`);
-    const fields = `,"context":${withoutTypes(context)},"output":${withoutTypes(output)}${listed}`;
-    latest = { context, output, fields };
+    const typesField = types.length === 0 ? '' : mark(`,"$types":${JSON.stringify(types)}`);
+    const fields = `,"context":${withoutTypes(context)},"output":${withoutTypes(output)}${typesField}`;
+    latestConversion = { context, output, fields };
   }
-  return (before + latest.fields + after) as JsonText;
+  return (before + latestConversion.fields + after) as JsonText;
 }
 
 /**
  * Adds the kinds of the values that a part of a view shows.
- * @param given replaces the kind that the part's own tag gives. Null stands for none
+ * @param kindOverride replaces the kind that the part's own tag gives. Null stands for none
  */
-function listTypes(tagged: unknown, path: string[], types: Types, given?: string | null): void {
-  if (Array.isArray(tagged) && isTagged(tagged[0]) && WRAPPERS.has(tagged[0])) {
+function listTypes(tagged: unknown, path: string[], types: Types, kindOverride?: string | null): void {
+  if (Array.isArray(tagged) && isTagged(tagged[0]) && WRAPPER_TAGS.has(tagged[0])) {
     const hasKind = tagged[0] === TAG.kind || tagged[0] === TAG.constant;
-    listTypes(tagged.at(-1), path, types, hasKind && given === undefined ? tagged[1] : given);
+    listTypes(tagged.at(-1), path, types, hasKind && kindOverride === undefined ? tagged[1] : kindOverride);
     return;
   }
-  const kind = given === undefined ? kindOfTagged(tagged) : given;
+  const kind = kindOverride === undefined ? kindOfTagged(tagged) : kindOverride;
   if (kind !== null) types.push([kind, ...path]);
   if (typeof tagged !== 'object' || tagged === null) return;
   if (Array.isArray(tagged)) {
@@ -157,7 +157,7 @@ function listTypes(tagged: unknown, path: string[], types: Types, given?: string
 }
 
 /** The tags of the arrays that show only their last item. */
-const WRAPPERS: ReadonlySet<string> = new Set([
+const WRAPPER_TAGS: ReadonlySet<string> = new Set([
   TAG.constant,
   TAG.label,
   TAG.repeat,
@@ -171,7 +171,7 @@ const WRAPPERS: ReadonlySet<string> = new Set([
   TAG.kind,
 ]);
 
-const KINDS: ReadonlyMap<string, string> = new Map([
+const KIND_BY_TAG: ReadonlyMap<string, string> = new Map([
   [TAG.Date, 'Date'],
   [TAG.BigInt, 'BigInt'],
   [TAG.RegExp, 'RegExp'],
@@ -183,7 +183,7 @@ function kindOfTagged(tagged: unknown): string | null {
   if (Array.isArray(tagged)) return tagged[0] === TAG.Map ? 'Map' : tagged[0] === TAG.Set ? 'Set' : null;
   if (!isTagged(tagged)) return null;
   if (tagged.startsWith(TAG.bytes)) return tagged.slice(2, tagged.indexOf(':'));
-  return KINDS.get(tagged.slice(0, 2)) ?? null;
+  return KIND_BY_TAG.get(tagged.slice(0, 2)) ?? null;
 }
 
 function mayHaveTypes(tagged: unknown): boolean {
@@ -204,14 +204,15 @@ export function formatDate(date: Date): string {
 }
 
 export function parseDate(text: string): Date {
-  const known = dateTimes.get(text);
-  if (known !== undefined) return new Date(known);
+  const cachedTime = dateTimes.get(text);
+  if (cachedTime !== undefined) return new Date(cachedTime);
   const date = new Date(text);
   if (dateTimes.size >= MAX_DATE_TEXTS) {
     dateTexts.clear();
     dateTimes.clear();
   }
-  // An import can have any text, and the cache must not make other actors write it.
+  // An imported date may be written in any format. Cache only the canonical text, or other actors would be stored with
+  // the imported spelling.
   const canonical = date.toISOString();
   dateTexts.set(date.getTime(), canonical);
   dateTimes.set(canonical, date.getTime());

@@ -14,10 +14,10 @@ export type StoredTemporal = readonly [name: string, source: string, text: strin
 export const POLYFILLS = ['temporal-polyfill', '@js-temporal/polyfill'];
 
 /** The polyfills that this process has loaded, by package name. */
-const installed = new Map<string, Implementation>();
+const installedPolyfills = new Map<string, Implementation>();
 
 export function addPolyfill(source: string, namespace: unknown): void {
-  installed.set(source, listClasses(namespace));
+  installedPolyfills.set(source, listClasses(namespace));
 }
 
 /** Returns the name of a Temporal value's class, such as `PlainDate`, and null for any other value. */
@@ -39,38 +39,42 @@ export class TemporalCodec {
 
   /** Serializes a Temporal value. Returns null if its implementation is unknown, since it could not be restored. */
   encode(name: string, value: object): StoredTemporal | null {
-    const found = this.#find(name).find(([, one]) => value instanceof one);
+    const found = this.#findClasses(name).find(([, temporalClass]) => value instanceof temporalClass);
     return found === undefined ? null : [name, found[0], String(value)];
   }
 
   /** Restores a Temporal value. If its implementation is gone, any other is used, so that polyfills can be swapped. */
   decode([name, source, text]: StoredTemporal): object {
-    const all = this.#find(name);
-    const [, one] = all.find(([own]) => own === source) ?? all[0] ?? [];
-    if (one === undefined) throw new Error(`it holds a Temporal.${name}, and this code has no Temporal`);
+    const candidates = this.#findClasses(name);
+    const [, temporalClass] =
+      candidates.find(([candidateSource]) => candidateSource === source) ?? candidates[0] ?? [];
+    if (temporalClass === undefined)
+      throw new Error(`it holds a Temporal.${name}, and this code has no Temporal`);
     // `offset: 'use'` keeps the exact instant if the time zone's rules have changed. By default, `from` would throw.
-    return one.from(text, { offset: 'use' });
+    return temporalClass.from(text, { offset: 'use' });
   }
 
-  #find(name: string): readonly (readonly [source: string, TemporalClass])[] {
+  #findClasses(name: string): readonly (readonly [source: string, TemporalClass])[] {
     const global = listClasses((globalThis as { Temporal?: unknown }).Temporal);
-    return [...this.#registered, ['global', global] as const, ...installed].flatMap(([source, classes]) => {
-      const one = classes.get(name);
-      return one === undefined ? [] : [[source, one] as const];
-    });
+    return [...this.#registered, ['global', global] as const, ...installedPolyfills].flatMap(
+      ([source, classes]) => {
+        const temporalClass = classes.get(name);
+        return temporalClass === undefined ? [] : [[source, temporalClass] as const];
+      },
+    );
   }
 }
 
-/** Returns the Temporal classes in `given`, which may be a class or a namespace. Other values yield an empty map. */
-function listClasses(given: unknown): Implementation {
-  const isNamespace = typeof given === 'object' && given !== null && 'PlainDate' in given;
+/** Returns the Temporal classes in `entry`, which may be a class or a namespace. Other values yield an empty map. */
+function listClasses(entry: unknown): Implementation {
+  const isNamespace = typeof entry === 'object' && entry !== null && 'PlainDate' in entry;
   const parts = isNamespace
-    ? Object.getOwnPropertyNames(given).map((name) => Reflect.get(given, name))
-    : [given];
+    ? Object.getOwnPropertyNames(entry).map((name) => Reflect.get(entry, name))
+    : [entry];
   const classes = new Map<string, TemporalClass>();
-  for (const one of parts) {
-    const name = temporalNameOf(one?.prototype);
-    if (name !== null) classes.set(name, one);
+  for (const temporalClass of parts) {
+    const name = temporalNameOf(temporalClass?.prototype);
+    if (name !== null) classes.set(name, temporalClass);
   }
   return classes;
 }

@@ -29,7 +29,7 @@ export type Form =
   | { readonly type: 'refused'; readonly reason: string };
 
 /** This key only tells `console.log` how to print an object, so it is not stored. Prisma adds it to extended rows. */
-const INSPECT = Symbol.for('nodejs.util.inspect.custom');
+const INSPECT_SYMBOL = Symbol.for('nodejs.util.inspect.custom');
 
 /** The built-in classes whose subclasses and added fields would be lost. */
 export const CONTAINERS = [Array, Map, Set, Date, RegExp, URL] as const;
@@ -42,7 +42,8 @@ export function refuse(reason: string): Form {
 export function builtInFormOf(value: object): Form {
   if (isBinary(value)) return { type: 'text', kind: binaryKindOf(value), text: encodeBytes(value) };
   const prototype = Object.getPrototypeOf(value);
-  if (Array.isArray(value)) return Array.isArray(prototype) ? arrayFormOf(value) : refuse(explain(value));
+  if (Array.isArray(value))
+    return Array.isArray(prototype) ? arrayFormOf(value) : refuse(explainUnstorable(value));
   if (prototype === Object.prototype || prototype === null) return objectFormOf(value, prototype && PLAIN);
   const base = Object.getPrototypeOf(prototype);
   const name =
@@ -51,14 +52,14 @@ export function builtInFormOf(value: object): Form {
       : Object.prototype.toString.call(value).slice('[object '.length, -1);
   if (base === null && name === 'Object') return objectFormOf(value, PLAIN);
   const isSubclass = base === null || Object.getPrototypeOf(base) !== null;
-  const form = isSubclass ? undefined : BUILT_INS.get(name)?.(value as never);
-  if (form === undefined) return refuse(explain(value));
+  const form = isSubclass ? undefined : BUILT_IN_FORMS.get(name)?.(value as never);
+  if (form === undefined) return refuse(explainUnstorable(value));
   return (name !== 'String' && refuseField(name, Object.keys(value)[0])) || form;
 }
 
 const boxedFormOf = (value: object): Form => ({ type: 'wrapper', head: [TAG.boxed], data: value.valueOf() });
 
-const BUILT_INS = new Map<string, (value: never) => Form>([
+const BUILT_IN_FORMS = new Map<string, (value: never) => Form>([
   [
     'Date',
     (date: Date) =>
@@ -81,16 +82,21 @@ function objectFormOf(value: object, owner: FieldsForm['owner']): Form {
 
 function arrayFormOf(array: readonly unknown[]): Form {
   if (isDense(array)) return { type: 'list', kind: undefined, items: array };
-  const added = Object.keys(array).find((name) => !/^\d+$/.test(name) || Number(name) >= array.length);
+  const extraField = Object.keys(array).find((name) => !/^\d+$/.test(name) || Number(name) >= array.length);
   return (
-    refuseField('Array', added) ?? { type: 'wrapper', head: [TAG.sparse, array.length], data: { ...array } }
+    refuseField('Array', extraField) ?? {
+      type: 'wrapper',
+      head: [TAG.sparse, array.length],
+      data: { ...array },
+    }
   );
 }
 
 /** Reports whether an array has neither holes nor named fields. */
 export function isDense(array: readonly unknown[]): boolean {
   if (Object.values(array).length !== array.length) return false;
-  // Named fields can make up for holes, and come last.
+  // An array with as many named fields as holes passes the test above. Named fields are listed last, so check that the
+  // last key is the last index.
   return !array.includes(undefined) || Object.keys(array).at(-1) === String(array.length - 1);
 }
 
@@ -99,10 +105,10 @@ function refuseField(container: string, name: string | undefined): Form | undefi
 }
 
 export function hasSymbolData(value: object): boolean {
-  return Object.getOwnPropertySymbols(value).some((key) => key !== INSPECT);
+  return Object.getOwnPropertySymbols(value).some((key) => key !== INSPECT_SYMBOL);
 }
 
-function explain(value: object): string {
+function explainUnstorable(value: object): string {
   if (typeof (value as Fields).then === 'function') return 'it is a promise; invoke it, and keep its output';
   if ('sessionId' in value && 'send' in value) return 'it is an actor that this one has not spawned';
   const { name = 'a class' } = value.constructor ?? {};

@@ -16,7 +16,10 @@ export type GraphOptions = {
   readonly maxLength: number;
 };
 
-/** A reader needs about as much stack as a writer, but may have less left. */
+/**
+ * Values that are nested deeper than this are read back once before they are stored. A reader needs about as much stack
+ * as a writer, but may have less left, so a value that could be written might overflow it.
+ */
 const SAFE_DEPTH = 200;
 
 /**
@@ -75,7 +78,7 @@ export class ValueGraph {
       return;
     }
     if (this.#holders.has(value)) {
-      // An address stands for a ref at each place.
+      // A ref is written as its address at each place, so it needs no label.
       if (this.#tagged.get(value)?.type !== 'ref') this.repeated.add(value);
       this.needsCheck = true;
       this.#requireTags(value);
@@ -87,7 +90,7 @@ export class ValueGraph {
     const prototype = Object.getPrototypeOf(value);
     if (prototype === Array.prototype && isDense(value as unknown[])) {
       for (const item of value as unknown[]) this.#visit(item, value, depth + 1);
-    } else if (prototype === Object.prototype && !isSpecial(value)) {
+    } else if (prototype === Object.prototype && !needsForm(value)) {
       this.#visitFields(value, Object.keys(value), value, depth);
     } else this.#visitForm(value, depth);
   }
@@ -125,13 +128,20 @@ export class ValueGraph {
 
   /** Notes that the text of an object has a tag, and so do those of its holders. */
   #markTagged(object: object | null): void {
-    for (let one = object; one !== null && !this.#tagged.has(one); one = this.#holders.get(one) ?? null)
-      this.#tagged.set(one, null);
+    for (
+      let ancestor = object;
+      ancestor !== null && !this.#tagged.has(ancestor);
+      ancestor = this.#holders.get(ancestor) ?? null
+    )
+      this.#tagged.set(ancestor, null);
   }
 }
 
-/** A ref to another actor has the prototype of a plain object, but a symbol as a key. */
-function isSpecial(value: object): boolean {
+/**
+ * Reports whether an object only looks plain, as a rejection or a ref does. A ref to another actor has the prototype of
+ * a plain object, but a symbol as a key.
+ */
+function needsForm(value: object): boolean {
   return Object.getOwnPropertySymbols(value).length > 0 || isRejection(value);
 }
 

@@ -32,14 +32,17 @@ const MAX_ARRAY_INDEX = 2 ** 32 - 2;
 export type Decoding = { readonly className: string; readonly data: unknown; readonly instance: unknown };
 
 export class ValueReader {
-  /** The calls whose data led back to an object around the instance, and so was not complete yet. */
+  /**
+   * The calls of `decode` that got incomplete data. That happens in a cycle, when the data refers to an object that
+   * contains the instance and is still being read.
+   */
   readonly earlyDecodings: Decoding[] = [];
   readonly #revivers: Revivers;
   readonly #labels: WeakMap<object, number> | undefined;
-  readonly #labeled = new Map<unknown, unknown>();
+  readonly #objectsByLabel = new Map<unknown, unknown>();
   /** The labels of the objects that are being read, and how often one of those has occurred within itself. */
-  readonly #unfinished = new Set<unknown>();
-  #cycles = 0;
+  readonly #openLabels = new Set<unknown>();
+  #cycleCount = 0;
   #latestClass = '';
 
   /** @param labels gets the label of each object that has one */
@@ -58,20 +61,21 @@ export class ValueReader {
 
   /** Converts parsed JSON, in place where possible. A container gets its label before its parts, which may refer to it. */
   #read(tagged: unknown, label?: number): unknown {
-    if (!isObject(tagged)) return isTagged(tagged) ? this.#label(this.#readText(tagged), label) : tagged;
+    if (!isObject(tagged))
+      return isTagged(tagged) ? this.#registerLabel(this.#readText(tagged), label) : tagged;
     if (Array.isArray(tagged)) {
-      // No tagged string in a list is as short as a tag.
+      // A tagged string is always longer than a bare tag, so a first item of two characters marks a tagged array.
       if (isTagged(tagged[0]) && tagged[0].length === 2) return this.#readTaggedArray(tagged, label);
-      this.#label(tagged, label);
-      for (let at = 0; at < tagged.length; at += 1)
-        if (mayChange(tagged[at])) tagged[at] = this.#read(tagged[at]);
+      this.#registerLabel(tagged, label);
+      for (let position = 0; position < tagged.length; position += 1)
+        if (needsConversion(tagged[position])) tagged[position] = this.#read(tagged[position]);
       return tagged;
     }
     const fields = tagged as Fields;
     if (Object.hasOwn(fields, HEADER_FIELD)) return this.#readInstance(fields, label);
-    this.#label(fields, label);
+    this.#registerLabel(fields, label);
     for (const name of Object.keys(fields))
-      if (mayChange(fields[name])) fields[name] = this.#read(fields[name]);
+      if (needsConversion(fields[name])) fields[name] = this.#read(fields[name]);
     return fields;
   }
 
@@ -101,25 +105,25 @@ export class ValueReader {
     const [tag, first, second, third] = tagged;
     switch (tag) {
       case TAG.Map: {
-        const map = this.#label(new Map(), label);
+        const map = this.#registerLabel(new Map(), label);
         for (const [key, value] of tagged.slice(1) as [unknown, unknown][])
           map.set(this.#read(key), this.#read(value));
         return map;
       }
       case TAG.Set: {
-        const set = this.#label(new Set(), label);
+        const set = this.#registerLabel(new Set(), label);
         for (const item of tagged.slice(1)) set.add(this.#read(item));
         return set;
       }
       case TAG.label: {
-        this.#unfinished.add(first);
+        this.#openLabels.add(first);
         const object = this.#read(second, Number(first));
-        this.#unfinished.delete(first);
+        this.#openLabels.delete(first);
         return object;
       }
       case TAG.repeat:
-        if (this.#unfinished.has(first)) this.#cycles += 1;
-        if (this.#labeled.has(first)) return this.#labeled.get(first);
+        if (this.#openLabels.has(first)) this.#cycleCount += 1;
+        if (this.#objectsByLabel.has(first)) return this.#objectsByLabel.get(first);
         throw new Error('the data from the `encode` of a class contains the instance itself; leave that out');
       case TAG.pair:
         return this.#read(first, label);
@@ -130,31 +134,34 @@ export class ValueReader {
       case TAG.sparse:
         return this.#readSparse(first as number, second, label);
       case TAG.constant:
-        if (first === 'Date') return this.#label(new Date(Number.NaN), label);
+        if (first === 'Date') return this.#registerLabel(new Date(Number.NaN), label);
         return first === 'undefined' ? undefined : Number(first);
       case TAG.encoded:
-        return this.#label(this.#readEncoded(String(first), second), label);
+        return this.#registerLabel(this.#readEncoded(String(first), second), label);
       case TAG.temporal:
-        return this.#label(this.#revivers.temporal([first, second, this.#read(third)] as never), label);
+        return this.#registerLabel(
+          this.#revivers.temporal([first, second, this.#read(third)] as never),
+          label,
+        );
       case TAG.boxed:
-        return this.#label(Object(this.#read(first)), label);
+        return this.#registerLabel(Object(this.#read(first)), label);
       case TAG.query:
-        return this.#label(new URLSearchParams(String(this.#read(first))), label);
+        return this.#registerLabel(new URLSearchParams(String(this.#read(first))), label);
       default:
         throw new Error(`its data has the unknown tag ${tag}`);
     }
   }
 
   #readEncoded(className: string, tagged: unknown): unknown {
-    const cycles = this.#cycles;
+    const cycles = this.#cycleCount;
     const data = this.#read(tagged);
     const instance = this.#revivers.decode(className, data);
-    if (this.#cycles > cycles) this.earlyDecodings.push({ className, data, instance });
+    if (this.#cycleCount > cycles) this.earlyDecodings.push({ className, data, instance });
     return instance;
   }
 
   #readSparse(length: number, items: unknown, label: number | undefined): unknown[] {
-    const array = this.#label<unknown[]>([], label);
+    const array = this.#registerLabel<unknown[]>([], label);
     // After this assignment, V8 allocates no memory for the holes.
     array[MAX_ARRAY_INDEX] = undefined;
     array.length = 0;
@@ -173,7 +180,7 @@ export class ValueReader {
       : header === PLAIN
         ? {}
         : Object.create(null);
-    const object: Fields = this.#label(empty, label);
+    const object: Fields = this.#registerLabel(empty, label);
     const hidden = fields[HIDDEN_FIELD] === undefined ? undefined : new Set(fields[HIDDEN_FIELD] as string[]);
     for (const stored of Object.keys(fields)) {
       if (stored === HEADER_FIELD || stored === HIDDEN_FIELD || stored.startsWith(TAG.shownField)) continue;
@@ -186,14 +193,14 @@ export class ValueReader {
     return object;
   }
 
-  #label<T>(value: T, label: number | undefined): T {
+  #registerLabel<T>(value: T, label: number | undefined): T {
     if (label === undefined) return value;
-    this.#labeled.set(label, value);
+    this.#objectsByLabel.set(label, value);
     if (isObject(value)) this.#labels?.set(value, label);
     return value;
   }
 }
 
-function mayChange(tagged: unknown): boolean {
+function needsConversion(tagged: unknown): boolean {
   return typeof tagged === 'object' || isTagged(tagged);
 }

@@ -35,13 +35,19 @@ export type WriterOptions = {
 };
 
 /** A field name, a position in a list, or the key of a map. */
-type Step = string | number | { readonly key: unknown };
+type PathSegment = string | number | { readonly key: unknown };
 
-/** About the most characters in the `$types` of a view. It repeats a long name in the path of every value below it. */
+/**
+ * The approximate limit for the length of a view's `$types`. That field can be far longer than the view, because it
+ * repeats a field name in the path of every value below it.
+ */
 const MAX_TYPES_LENGTH = 8_000_000;
 
 export class ValueWriter {
-  /** Whether a view has to be written again from the decoded values, because those show something else than these. */
+  /**
+   * Whether the view must be written again from a decoded copy. Clients may see only what is stored, and an error or an
+   * instance with `toJSON` can show something else after it is decoded.
+   */
   needsCopy = false;
   readonly #graph: ValueGraph;
   readonly #isDecoded: boolean;
@@ -50,17 +56,17 @@ export class ValueWriter {
   #isView = false;
   #isInMark = false;
   #latestClass: string | undefined;
-  readonly #path: Step[] = [];
+  readonly #path: PathSegment[] = [];
   /** The shown objects from the root to the current one. */
-  readonly #outer: unknown[] = [];
+  readonly #ancestors: unknown[] = [];
   readonly #labels: ReadonlyMap<object, number>;
   /** The labels that the text has so far. */
-  readonly #written = new Set<number>();
+  readonly #writtenLabels = new Set<number>();
   /** Field names as JSON, with their colons. */
-  readonly #keys = new Map<string, string>();
+  readonly #encodedKeys = new Map<string, string>();
   readonly #repeats = new Repeats();
   /** How much of the text `#repeats` has counted. */
-  #counted = 0;
+  #countedLength = 0;
   #typesLength = 0;
 
   /** @param graph has all values that will be written */
@@ -76,7 +82,7 @@ export class ValueWriter {
    * @throws Unstorable, or RangeError if a view would repeat shared objects too often
    */
   write(value: unknown, name: string | null, isView: boolean): string {
-    [this.#text, this.#counted, this.#isView] = ['', 0, isView];
+    [this.#text, this.#countedLength, this.#isView] = ['', 0, isView];
     if (name === null) this.#write(value);
     else this.#writeAt(name, value);
     return this.#text;
@@ -86,7 +92,7 @@ export class ValueWriter {
     return this.#isView && !this.#isInMark;
   }
 
-  #writeAt(step: Step, value: unknown, display?: Display): void {
+  #writeAt(step: PathSegment, value: unknown, display?: Display): void {
     this.#path.push(step);
     this.#write(value, display);
     this.#path.pop();
@@ -118,9 +124,9 @@ export class ValueWriter {
     if (form === null && display === undefined) this.#text += JSON.stringify(value);
     else if (form?.type === 'ref') this.#writeReference([TAG.ref, form.address], value, display);
     else if (label === undefined) this.#writeFirst(value, form ?? plainFormOf(value), display);
-    else if (this.#written.has(label)) this.#writeReference([TAG.repeat, label], value, display);
+    else if (this.#writtenLabels.has(label)) this.#writeReference([TAG.repeat, label], value, display);
     else {
-      this.#written.add(label);
+      this.#writtenLabels.add(label);
       this.#wrap([TAG.label, label], () => this.#writeFirst(value, form as Form, display));
     }
   }
@@ -128,9 +134,9 @@ export class ValueWriter {
   /** Writes an object at the first place that has it. */
   #writeFirst(value: object, form: Form, display: Display | undefined): void {
     if (!this.#isShown || (display === undefined && isShownAsStored(value, form))) {
-      this.#outer.push(value);
+      this.#ancestors.push(value);
       this.#writeForm(form);
-      this.#outer.pop();
+      this.#ancestors.pop();
     } else if (this.#isDecoded) this.#writeDisplayed(form, display ?? displayOf(value));
     else {
       this.needsCopy = true;
@@ -145,9 +151,9 @@ export class ValueWriter {
       this.#text += this.#mark(JSON.stringify(head));
       return;
     }
-    this.#repeats.add(this.#text.length - this.#counted, false);
+    this.#repeats.add(this.#text.length - this.#countedLength, false);
     this.#wrap(head, () => this.#show(display ?? displayOf(value), head[0] === TAG.repeat));
-    this.#counted = this.#text.length;
+    this.#countedLength = this.#text.length;
   }
 
   #writeForm(form: Form): void {
@@ -161,7 +167,9 @@ export class ValueWriter {
         break;
       }
       case 'list':
-        this.#writeList(form.kind, form.items.length, (at) => this.#writeAt(at, form.items[at]));
+        this.#writeList(form.kind, form.items.length, (position) =>
+          this.#writeAt(position, form.items[position]),
+        );
         break;
       case 'map':
         this.#writeMap(form.map);
@@ -187,30 +195,34 @@ export class ValueWriter {
       this.#wrap(form.head, () => this.#write(form.data, display));
       return;
     }
-    const writeShared = this.#isCircular(display) ? undefined : this.#findShared(form, json);
+    const writeShared = this.#isCircular(display) ? undefined : this.#findSharedWriter(form, json);
     if (writeShared === undefined) {
       this.#writePair(display, undefined, form);
       return;
     }
-    this.#outer.push(display.source, display.converted);
+    this.#ancestors.push(display.source, display.converted);
     this.#withKind(kind, 'kind' in form ? form.kind : undefined, writeShared);
-    this.#outer.length -= 2;
+    this.#ancestors.length -= 2;
   }
 
   #isCircular({ source, converted }: Display): boolean {
-    return this.#outer.includes(source) || this.#outer.includes(converted);
+    return this.#ancestors.includes(source) || this.#ancestors.includes(converted);
   }
 
   /** Returns a function that writes a form so that it shows this JSON, or undefined if the two have other shapes. */
-  #findShared(form: Form, json: unknown): (() => void) | undefined {
+  #findSharedWriter(form: Form, json: unknown): (() => void) | undefined {
     if (form.type === 'text' && form.text === json) return () => this.#writeForm(form);
     if (form.type === 'fields' && isObject(json) && !Array.isArray(json))
       return () => this.#writeMembers(form, mergeMembers(form, json as Fields));
     if (form.type !== 'list' || !Array.isArray(json) || json.length !== form.items.length) return undefined;
     const { kind, items } = form;
     return () =>
-      this.#writeList(kind, items.length, (at) =>
-        this.#writeAt(at, items[at], Object.is(items[at], json[at]) ? undefined : displayOf(json[at])),
+      this.#writeList(kind, items.length, (position) =>
+        this.#writeAt(
+          position,
+          items[position],
+          Object.is(items[position], json[position]) ? undefined : displayOf(json[position]),
+        ),
       );
   }
 
@@ -228,25 +240,25 @@ export class ValueWriter {
 
   #writeMap(map: ReadonlyMap<unknown, unknown>): void {
     const entries = map.entries();
-    this.#writeList('Map', map.size, (at) => {
+    this.#writeList('Map', map.size, (position) => {
       const [key, value] = entries.next().value!;
       this.#text += '[';
-      this.#writeAt(at, key);
+      this.#writeAt(position, key);
       this.#text += ',';
       this.#writeAt({ key }, value);
       this.#text += ']';
     });
   }
 
-  #writeList(kind: 'Map' | 'Set' | undefined, length: number, writeItem: (at: number) => void): void {
+  #writeList(kind: 'Map' | 'Set' | undefined, length: number, writeItem: (position: number) => void): void {
     this.#text += '[';
     if (kind !== undefined) {
       this.#countType();
       this.#text += this.#mark(`"${TAG[kind]}"${length === 0 ? '' : ','}`);
     }
-    for (let at = 0; at < length; at += 1) {
-      if (at > 0) this.#text += ',';
-      writeItem(at);
+    for (let position = 0; position < length; position += 1) {
+      if (position > 0) this.#text += ',';
+      writeItem(position);
     }
     this.#text += ']';
   }
@@ -325,14 +337,16 @@ export class ValueWriter {
     }
     const isCopy = isRepeated || this.#repeats.seen.has(source as object);
     this.#repeats.seen.add(source as object);
-    this.#outer.push(source, converted);
+    this.#ancestors.push(source, converted);
     const listKind = Array.isArray(json) && (kind === 'Map' || kind === 'Set') ? kind : undefined;
     this.#withKind(kind, listKind, () => {
       if (Array.isArray(json))
-        this.#writeList(listKind, json.length, (at) => this.#showAt(at, displayOf(json[at]), isCopy));
+        this.#writeList(listKind, json.length, (position) =>
+          this.#showAt(position, displayOf(json[position]), isCopy),
+        );
       else this.#writeShownFields(json as Fields, isCopy);
     });
-    this.#outer.length -= 2;
+    this.#ancestors.length -= 2;
   }
 
   #writeShownFields(fields: Fields, isCopy: boolean): void {
@@ -379,8 +393,8 @@ export class ValueWriter {
       this.#text += ':';
       return;
     }
-    if (!this.#keys.has(name)) this.#keys.set(name, `${JSON.stringify(name)}:`);
-    this.#text += this.#keys.get(name);
+    if (!this.#encodedKeys.has(name)) this.#encodedKeys.set(name, `${JSON.stringify(name)}:`);
+    this.#text += this.#encodedKeys.get(name);
   }
 
   #writeString(tag: string, text: string): void {
@@ -418,7 +432,7 @@ export class ValueWriter {
       );
   }
 
-  /** Returns about the path in the plain JSON. */
+  /** Returns the current path as it appears in the plain JSON. It is only approximate within a map. */
   #listNames(): readonly string[] {
     return this.#path.map((step) => (typeof step === 'object' ? '1' : String(step)));
   }
@@ -433,12 +447,12 @@ export class ValueWriter {
 /** Gives each object its earlier label if that is free, and otherwise the lowest free one. */
 function assignLabels(
   objects: ReadonlySet<object>,
-  earlier: WriterOptions['labels'],
+  previousLabels: WriterOptions['labels'],
 ): ReadonlyMap<object, number> {
   const labels = new Map<object, number>();
   const used = new Set<number>();
   for (const object of objects) {
-    const label = earlier?.get(object);
+    const label = previousLabels?.get(object);
     if (label === undefined || used.has(label)) continue;
     labels.set(object, label);
     used.add(label);
@@ -470,7 +484,7 @@ function textTagOf(kind: string): string | undefined {
 }
 
 /** Formats a step of a path as JavaScript would, such as `.items`, `[2]` or `.get("key")`. */
-function formatStep(step: Step): string {
+function formatStep(step: PathSegment): string {
   if (typeof step === 'object')
     return `.get(${isJsonPrimitive(step.key) ? JSON.stringify(step.key) : '...'})`;
   if (typeof step === 'number' || /^\d+$/.test(step)) return `[${step}]`;

@@ -5,7 +5,7 @@ import { UsageError } from '../../../util/usage.ts';
 import {
   hideCredentials,
   isError,
-  isExchange,
+  isHttpExchange,
   isRejection,
   markRejection,
   selectFields,
@@ -56,14 +56,17 @@ export type Refs = {
   readonly labels?: WeakMap<object, number>;
 };
 
-/** No row holds more characters. A small value can get there, because a string is written at each place that has it. */
+/**
+ * The maximum length of an encoded value, which is also that of a row. Even a value that is small in memory can reach
+ * it, because a shared string is written once for each place.
+ */
 const MAX_LENGTH = 4_000_000;
 
 /**
  * Returns a stub that throws whenever user code calls it. The stack trace starts at the caller, so an uncaught error is
  * attributed to user code and does not crash the node.
  */
-export function refusing(create: () => Error): () => never {
+export function createThrowingStub(create: () => Error): () => never {
   return function refuse() {
     const error = create();
     (Error as { captureStackTrace?(error: object, above: unknown): void }).captureStackTrace?.(error, refuse);
@@ -80,10 +83,10 @@ export type EncodedParts = { readonly texts: readonly string[]; readonly isTagge
 type PathOf = (path: string) => string;
 
 /** The prefix of an encoded value that is tagged JSON. */
-const TAGGED = '#';
+const TAGGED_PREFIX = '#';
 /** The order of the fields of an error that are not enumerable. It is that of its JSON, so that each is written once. */
 const ERROR_ORDER = ['name', 'message', 'cause'];
-const ERRORS = {
+const BUILT_IN_ERRORS = {
   Error,
   AggregateError,
   EvalError,
@@ -96,13 +99,13 @@ const ERRORS = {
 
 /** Serializes and deserializes application values, including instances of the classes registered in `meta.classes`. */
 export class Codec {
-  readonly #byName = new Map<string, Class | CustomClass>(Object.entries(ERRORS));
-  readonly #names = new Map<object, string>(
-    Object.entries(ERRORS).map(([name, one]) => [one.prototype, name]),
+  readonly #classesByName = new Map<string, Class | CustomClass>(Object.entries(BUILT_IN_ERRORS));
+  readonly #namesByPrototype = new Map<object, string>(
+    Object.entries(BUILT_IN_ERRORS).map(([name, one]) => [one.prototype, name]),
   );
   readonly #temporal = new TemporalCodec();
   /** The errors that are being serialized right now. This stops endless recursion if an error refers to itself. */
-  readonly #selecting = new Set<object>();
+  readonly #errorsInProgress = new Set<object>();
 
   /**
    * Registers a class so that its instances can be stored.
@@ -111,21 +114,21 @@ export class Codec {
    */
   register(name: string, entry: StoredClass): void {
     if (this.#temporal.register(name, entry)) return;
-    const given = entry as Class | CustomClass;
-    const one = classOf(given);
+    const registration = entry as Class | CustomClass;
+    const registeredClass = classOf(registration);
     const where = `meta.classes.${name}`;
     const form = 'write { class, encode, decode }, where encode returns the data and decode takes it';
-    if (typeof one !== 'function')
+    if (typeof registeredClass !== 'function')
       throw new UsageError(`${where} is not a class`, `give it a class, or ${form}`);
-    if (classOf(this.#byName.get(name) ?? given) !== one)
+    if (classOf(this.#classesByName.get(name) ?? registration) !== registeredClass)
       throw new UsageError(`two classes have the name "${name}"`, 'give each its own name in meta.classes');
     const isComplete =
-      typeof given === 'function'
-        ? hasOnlyPublicFields(given)
-        : typeof given.encode === 'function' && typeof given.decode === 'function';
+      typeof registration === 'function'
+        ? hasOnlyPublicFields(registration)
+        : typeof registration.encode === 'function' && typeof registration.decode === 'function';
     if (!isComplete) throw new UsageError(`the fields of ${where} do not show all of its state`, form);
-    this.#byName.set(name, given);
-    this.#names.set(one.prototype, name);
+    this.#classesByName.set(name, registration);
+    this.#namesByPrototype.set(registeredClass.prototype, name);
   }
 
   /**
@@ -138,7 +141,7 @@ export class Codec {
     const { texts, isTagged } = this.encodeParts([{ name: null, value, isView: false }], pathOf, refs, {
       maxLength,
     });
-    return isTagged ? TAGGED + texts[0] : texts[0]!;
+    return isTagged ? TAGGED_PREFIX + texts[0] : texts[0]!;
   }
 
   /**
@@ -146,8 +149,8 @@ export class Codec {
    * @throws Error if it contains an instance of an unregistered class
    */
   decode(text: string, refs?: Refs): unknown {
-    return text.startsWith(TAGGED)
-      ? this.createReader(refs).read(text.slice(TAGGED.length))
+    return text.startsWith(TAGGED_PREFIX)
+      ? this.createReader(refs).read(text.slice(TAGGED_PREFIX.length))
       : JSON.parse(text);
   }
 
@@ -168,12 +171,12 @@ export class Codec {
       return { texts, needsCopy: writer.needsCopy };
     };
     const values = parts.map(({ value }) => value);
-    const known = new KnownRefs(refs);
-    const graph = this.#traverse(values, known, pathOf, maxLength);
+    const knownRefs = new KnownRefs(refs);
+    const graph = this.#traverse(values, knownRefs, pathOf, maxLength);
     if (!isTagged && !graph.needsTags) return { texts: values.map((one) => JSON.stringify(one)), isTagged };
     const { texts, needsCopy } = write(graph, values, { labels: refs?.labels, isDecoded: false });
     if (!graph.needsCheck && !needsCopy) return { texts, isTagged: true };
-    const reader = this.createReader(known);
+    const reader = this.createReader(knownRefs);
     let copies: readonly unknown[];
     try {
       copies = texts.map((text) => reader.read(text));
@@ -183,14 +186,17 @@ export class Codec {
     }
     if (!needsCopy) return { texts, isTagged: true };
     // Clients must see only what is stored. An error, for example, has lost its credentials.
-    const stored = this.#traverse(copies, known, pathOf, maxLength);
-    return { texts: write(stored, copies, { labels: known.labels, isDecoded: true }).texts, isTagged: true };
+    const stored = this.#traverse(copies, knownRefs, pathOf, maxLength);
+    return {
+      texts: write(stored, copies, { labels: knownRefs.labels, isDecoded: true }).texts,
+      isTagged: true,
+    };
   }
 
   /** Returns a reader for tagged texts of `encodeParts`, which it must get in their order. */
   createReader(refs?: Refs): ValueReader {
     const revivers: Revivers = {
-      create: (name) => this.#create(name),
+      create: (name) => this.#createInstance(name),
       decode: (name, data) => this.#decodeInstance(name, data),
       temporal: (stored) => this.#temporal.decode(stored),
       bytes: decodeBytes,
@@ -223,8 +229,8 @@ export class Codec {
   cleanErrors<T>(value: T, refs?: Refs): T {
     return replaceObjects(value, (one) => {
       if (!isError(one) && !isRejection(one)) return one;
-      const known = new KnownRefs(refs);
-      return this.decode(this.encode(one, String, known, Infinity), known);
+      const knownRefs = new KnownRefs(refs);
+      return this.decode(this.encode(one, String, knownRefs, Infinity), knownRefs);
     });
   }
 
@@ -240,9 +246,9 @@ export class Codec {
     const address = refs.addressOf(value);
     if (address !== undefined) return { type: 'ref', address };
     // Store an unregistered error class as its nearest registered base class. The error keeps its name and fields.
-    while (isError(value) && !this.#names.has(prototype))
+    while (isError(value) && !this.#namesByPrototype.has(prototype))
       prototype = Object.getPrototypeOf(prototype) ?? Error.prototype;
-    const name = this.#names.get(prototype);
+    const name = this.#namesByPrototype.get(prototype);
     if (name !== undefined) return this.#instanceFormOf(value, name, refs);
     const temporalName = temporalNameOf(value);
     if (temporalName !== null) return this.#temporalFormOf(value, temporalName);
@@ -256,18 +262,18 @@ export class Codec {
 
   /** Returns the form of an error or of an instance of a registered class. */
   #instanceFormOf(value: object, owner: string, refs: Refs): Form {
-    const given = this.#byName.get(owner)!;
-    if (typeof given !== 'function')
-      return { type: 'wrapper', head: [TAG.encoded, owner], data: given.encode(value as never) };
-    const own = Object.getOwnPropertyNames(value);
+    const registration = this.#classesByName.get(owner)!;
+    if (typeof registration !== 'function')
+      return { type: 'wrapper', head: [TAG.encoded, owner], data: registration.encode(value as never) };
+    const ownNames = Object.getOwnPropertyNames(value);
     const isHidden = (name: string) =>
       name in value && !Object.prototype.propertyIsEnumerable.call(value, name);
     if (!isError(value)) {
       if (hasSymbolData(value))
         return refuse(`this ${owner} has a symbol as a key; give it encode and decode in meta.classes`);
-      return withHidden({ type: 'fields', owner, fields: value, names: own }, own.filter(isHidden));
+      return withHidden({ type: 'fields', owner, fields: value, names: ownNames }, ownNames.filter(isHidden));
     }
-    const fields = Object.fromEntries(this.#selectErrorFields(value, own, refs));
+    const fields = Object.fromEntries(this.#selectErrorFields(value, ownNames, refs));
     const all = Object.keys(fields);
     const hidden = [...new Set([...ERROR_ORDER.filter((name) => all.includes(name)), ...all])].filter(
       isHidden,
@@ -276,14 +282,18 @@ export class Codec {
     return withHidden({ type: 'fields', owner, fields, names }, hidden);
   }
 
-  #selectErrorFields(error: object, own: readonly string[], refs: Refs): ReturnType<typeof selectFields> {
-    if (this.#selecting.has(error)) return [];
+  #selectErrorFields(
+    error: object,
+    ownNames: readonly string[],
+    refs: Refs,
+  ): ReturnType<typeof selectFields> {
+    if (this.#errorsInProgress.has(error)) return [];
     const inherited = ['name', 'message', 'code', 'cause'].filter((name) => name in error);
-    this.#selecting.add(error);
-    const fields = selectFields(error, [...new Set([...own, ...inherited])], (one) =>
+    this.#errorsInProgress.add(error);
+    const fields = selectFields(error, [...new Set([...ownNames, ...inherited])], (one) =>
       this.canStore(one, refs),
     );
-    this.#selecting.delete(error);
+    this.#errorsInProgress.delete(error);
     return fields;
   }
 
@@ -295,33 +305,34 @@ export class Codec {
     return { type: 'wrapper', head: [TAG.temporal, name, source], data: text };
   }
 
-  #create(name: string): object {
-    const given = this.#findClass(name);
-    if (typeof given !== 'function')
+  #createInstance(name: string): object {
+    const registration = this.#findClass(name);
+    if (typeof registration !== 'function')
       throw new Error(`it holds the fields of a ${name}, but meta.classes now has a decode for that class`);
-    const isErrorClass = given === Error || given.prototype instanceof Error;
-    return isErrorClass ? Reflect.construct(Error, [], given) : Object.create(given.prototype);
+    const isErrorClass = registration === Error || registration.prototype instanceof Error;
+    return isErrorClass ? Reflect.construct(Error, [], registration) : Object.create(registration.prototype);
   }
 
   #decodeInstance(name: string, data: unknown): object {
-    const given = this.#findClass(name);
-    if (typeof given !== 'function') return given.decode(data as never);
+    const registration = this.#findClass(name);
+    if (typeof registration !== 'function') return registration.decode(data as never);
     throw new Error(`it holds an encoded ${name}, but meta.classes no longer has a decode for that class`);
   }
 
   /** Within a cycle, a `decode` may keep its data, which is completed later. A copy of that data stays incomplete. */
   #checkDecoding({ className, data, instance }: Decoding): void {
-    const given = this.#findClass(className) as CustomClass;
-    if (!isSameData(given.encode(instance as never), data))
+    const registration = this.#findClass(className) as CustomClass;
+    if (!isSameData(registration.encode(instance as never), data))
       throw new Error(
         `the data of a ${className} leads back to that instance, so its \`decode\` copies it before it is complete; link such objects by id`,
       );
   }
 
   #findClass(name: string): Class | CustomClass {
-    const given = this.#byName.get(name);
-    if (given === undefined) throw new Error(`it holds an instance of ${name}, which meta.classes lacks`);
-    return given;
+    const registration = this.#classesByName.get(name);
+    if (registration === undefined)
+      throw new Error(`it holds an instance of ${name}, which meta.classes lacks`);
+    return registration;
   }
 }
 
@@ -340,7 +351,9 @@ export function decodePlain(text: string): unknown {
     refOf: (address) => address,
   });
   try {
-    const value = text.startsWith(TAGGED) ? reader.read(text.slice(TAGGED.length)) : JSON.parse(text);
+    const value = text.startsWith(TAGGED_PREFIX)
+      ? reader.read(text.slice(TAGGED_PREFIX.length))
+      : JSON.parse(text);
     for (const instance of instances) {
       // Show the name and the message of an error, but not its stack.
       delete instance.stack;
@@ -401,14 +414,14 @@ function withHidden(form: FieldsForm, hidden: readonly string[]): FieldsForm {
   return hidden.length === 0 ? form : { ...form, hidden };
 }
 
-function classOf(given: Class | CustomClass): Class {
-  return typeof given === 'function' ? given : given?.class;
+function classOf(registration: Class | CustomClass): Class {
+  return typeof registration === 'function' ? registration : registration?.class;
 }
 
-export function hasOnlyPublicFields(given: Class): boolean {
-  if (CONTAINERS.some((container) => given.prototype instanceof container)) return false;
-  for (let one = given; typeof one === 'function'; one = Object.getPrototypeOf(one))
-    if (/this\.#|[cC]lassPrivateField|__private(?:Add|Get)/.test(Function.prototype.toString.call(one)))
+export function hasOnlyPublicFields(someClass: Class): boolean {
+  if (CONTAINERS.some((container) => someClass.prototype instanceof container)) return false;
+  for (let ancestor = someClass; typeof ancestor === 'function'; ancestor = Object.getPrototypeOf(ancestor))
+    if (/this\.#|[cC]lassPrivateField|__private(?:Add|Get)/.test(Function.prototype.toString.call(ancestor)))
       return false;
   return true;
 }
@@ -423,7 +436,7 @@ function isPlain(value: object): boolean {
  */
 export const MAX_SHOWN_LENGTH = 1100 * 1024;
 
-/** Returns a value as plain JSON for display. Of a long one, only the type remains. */
+/** Returns a value as plain JSON for display. If the value is too long, only its `type` is kept. */
 export function shortText(value: unknown): string {
   if (!isLongerThan(value, MAX_SHOWN_LENGTH)) return plainText(value);
   const { type } = value as Fields;
@@ -455,7 +468,7 @@ function someJsonPart(object: object, test: (part: unknown, name?: unknown) => b
   if (Array.isArray(object)) return object.some(test);
   // Every date has the same length, and formatting one is slow.
   if (object instanceof Date) return test('1970-01-01T00:00:00.000Z');
-  if (isError(object) || isExchange(object)) return false;
+  if (isError(object) || isHttpExchange(object)) return false;
   if (object instanceof Map || object instanceof Set) {
     for (const key of object.keys())
       if (test(key) || (object instanceof Map && test(object.get(key)))) return true;

@@ -52,7 +52,7 @@ export type Actor = Pick<AnyActorRef, 'start' | 'subscribe' | 'on'> & {
   _stop(): void;
 };
 
-type Inspected = {
+type InspectionEvent = {
   readonly type: string;
   readonly actorRef: Actor;
   readonly snapshot?: Snapshot;
@@ -97,18 +97,18 @@ type System = {
   findOwn: System['get'];
   _set(systemId: string, actor: Actor): void;
   _relay: SystemHost['relay'];
-  _sendInspectionEvent(event: Inspected): void;
+  _sendInspectionEvent(event: InspectionEvent): void;
 };
 
 const RUNNING = 1;
 const STOPPED = 2;
-const WAITING: Snapshot = { status: 'active' };
+const PLACEHOLDER_SNAPSHOT: Snapshot = { status: 'active' };
 /** A placeholder logic, for an actor whose real logic is set later. */
-const BLANK = { getInitialSnapshot: () => WAITING } as unknown as AnyActorLogic;
+const PLACEHOLDER_LOGIC = { getInitialSnapshot: () => PLACEHOLDER_SNAPSHOT } as unknown as AnyActorLogic;
 
 /** Creates a new XState actor system and returns its root actor. The root's logic must be set later. */
 export function createRoot(name: string, systemId: string | undefined, host: SystemHost): Actor {
-  const root = createActor(BLANK, {
+  const root = createActor(PLACEHOLDER_LOGIC, {
     ...(systemId !== undefined && { systemId }),
     logger: (...parts) => host.log(...parts),
   }) as unknown as Actor;
@@ -117,7 +117,7 @@ export function createRoot(name: string, systemId: string | undefined, host: Sys
   const { get } = system;
   // Install the overrides with `Object.assign`. If a function literal is assigned directly to a property, V8 allocates
   // it in the old generation, and the closure would keep the step's objects in memory until the next major GC.
-  const replaced: Partial<System> = {
+  const overrides: Partial<System> = {
     host,
     getOwn: system.getAll,
     findOwn: get,
@@ -132,7 +132,7 @@ export function createRoot(name: string, systemId: string | undefined, host: Sys
           actorRef,
           _transitions.some(({ target, actions }) => target !== undefined || actions.length > 0),
         );
-        if (snapshot?.status === 'done') stopChildrenSingly(actorRef, snapshot);
+        if (snapshot?.status === 'done') stopChildrenOneByOne(actorRef, snapshot);
       }
     },
     scheduler: {
@@ -141,7 +141,7 @@ export function createRoot(name: string, systemId: string | undefined, host: Sys
       cancelAll: (source: Actor) => host.cancel(source),
     },
   };
-  Object.assign(system, replaced);
+  Object.assign(system, overrides);
   return root;
 }
 
@@ -152,14 +152,14 @@ const FEW_CHILDREN = 16;
  * Stops the children of a machine that has just finished. XState would do so next, but it copies `snapshot.children`
  * for each child, which takes two seconds for 1,000 of them. So it gets one child at a time here, and then sees none.
  */
-function stopChildrenSingly({ _actorScope: scope }: Actor, snapshot: Snapshot): void {
+function stopChildrenOneByOne({ _actorScope: scope }: Actor, snapshot: Snapshot): void {
   const { children, machine } = snapshot as Snapshot & { children: Slots; machine: AnyStateMachine };
   const all = Object.values(children);
   if (all.length <= FEW_CHILDREN) return;
   snapshot.children = {};
   scope.defer(() => Object.assign(snapshot, { children }));
   for (const child of all)
-    machine.transition({ ...snapshot, children: { child } } as never, STOP, scope as never);
+    machine.transition({ ...snapshot, children: { child } } as never, STOP_EVENT, scope as never);
 }
 
 /** Returns the actors that are registered in an actor's own system, by their `systemId`. */
@@ -177,7 +177,7 @@ export function redirectSystem(
   listAll: System['getAll'],
   refuse: (method: string) => () => never,
 ): void {
-  const replaced: Partial<System> = {
+  const overrides: Partial<System> = {
     getAll: listAll,
     get(systemId) {
       const all = listAll();
@@ -191,11 +191,11 @@ export function redirectSystem(
       cancelAll: refuse('system.scheduler.cancelAll'),
     },
   };
-  Object.assign(system, replaced);
+  Object.assign(system, overrides);
 }
 
 /** Creates a child actor. If `logic` is omitted, the child gets a placeholder logic. */
-export function createChild(parent: Actor, logic = BLANK, options: object = {}): Actor {
+export function createChild(parent: Actor, logic = PLACEHOLDER_LOGIC, options: object = {}): Actor {
   return createActor(logic, { ...options, parent: parent as unknown as AnyActorRef }) as unknown as Actor;
 }
 
@@ -224,7 +224,7 @@ class LazyChild {
       return child;
     };
     Object.setPrototypeOf(LazyChild.prototype, XStateActor.prototype);
-    for (const field of Object.keys(createActor(BLANK))) {
+    for (const field of Object.keys(createActor(PLACEHOLDER_LOGIC))) {
       if (['id', 'sessionId', 'system', '_parent'].includes(field)) continue;
       Object.defineProperty(LazyChild.prototype, field, {
         get() {
@@ -273,7 +273,7 @@ export function completeChild(child: Actor): void {
 export function deferSnapshot(actor: Actor, load: () => void): void {
   const set = (value: Snapshot) => Object.defineProperty(actor, '_snapshot', { value, writable: true });
   const get = () => {
-    set(WAITING);
+    set(PLACEHOLDER_SNAPSHOT);
     load();
     return actor._snapshot;
   };
@@ -423,8 +423,8 @@ function listActions(machine: AnyStateMachine): readonly (readonly [location: st
   for (const node of idMapOf(machine).values()) {
     const transitions = [...node.transitions, ['always', node.always ?? []] as const];
     lists.push([`${node.id} entry`, node.entry], [`${node.id} exit`, node.exit]);
-    for (const [event, some] of transitions)
-      lists.push([`${node.id} on ${event}`, some.flatMap((one) => one.actions)]);
+    for (const [event, eventTransitions] of transitions)
+      lists.push([`${node.id} on ${event}`, eventTransitions.flatMap((one) => one.actions)]);
   }
   return lists as [string, readonly Spawn[]][];
 }
@@ -443,20 +443,20 @@ export function stateById(machine: AnyStateMachine, id: string): AnyStateNode | 
  * needed because parallel states can combine into a huge number of values.
  */
 const MAX_RESOLVED = 10_000;
-const resolved = new WeakMap<AnyStateMachine, Map<string, AnyMachineSnapshot>>();
+const resolvedSnapshots = new WeakMap<AnyStateMachine, Map<string, AnyMachineSnapshot>>();
 
 /**
  * Returns a snapshot of the machine in the given state, with an empty context.
  * @throws Error if `value` names a state that the machine does not have
  */
 export function resolveValue(machine: AnyStateMachine, value: unknown): AnyMachineSnapshot {
-  const known = resolved.get(machine) ?? new Map<string, AnyMachineSnapshot>();
+  const cache = resolvedSnapshots.get(machine) ?? new Map<string, AnyMachineSnapshot>();
   const key = typeof value === 'string' ? `.${value}` : JSON.stringify(value);
-  let snapshot = known.get(key);
+  let snapshot = cache.get(key);
   if (snapshot === undefined) {
     snapshot = machine.resolveState({ value: value as never, context: {} }) as AnyMachineSnapshot;
-    if (known.size >= MAX_RESOLVED) known.clear();
-    resolved.set(machine, known.set(key, snapshot));
+    if (cache.size >= MAX_RESOLVED) cache.clear();
+    resolvedSnapshots.set(machine, cache.set(key, snapshot));
   }
   return snapshot;
 }
@@ -512,10 +512,14 @@ export function restoreOrder(snapshot: Snapshot, order: MachineRecord['order']):
 export const RESOLVED = 'xstate.promise.resolve';
 export const REJECTED = 'xstate.promise.reject';
 /** The types of the events whose `data` is the error of an invocation. */
-export const FAILURES: readonly unknown[] = [REJECTED, 'xstate.observable.error'];
+export const FAILURE_EVENT_TYPES: readonly unknown[] = [REJECTED, 'xstate.observable.error'];
 /** The types of the events that end a promise or an observable. */
-export const ENDINGS: readonly unknown[] = [RESOLVED, 'xstate.observable.complete', ...FAILURES];
-const STOP = { type: 'xstate.stop' };
+export const END_EVENT_TYPES: readonly unknown[] = [
+  RESOLVED,
+  'xstate.observable.complete',
+  ...FAILURE_EVENT_TYPES,
+];
+const STOP_EVENT = { type: 'xstate.stop' };
 
 /**
  * Classifies an actor logic as a promise, callback, observable or custom logic. Returns null for machines and reducers,
@@ -526,10 +530,12 @@ export function detectInvocationKind(logic: AnyActorLogic): InvocationKind | nul
   if (typeof logic.config !== 'function') return 'custom';
   // XState does not tag a logic with its kind, so infer the kind from the initial snapshot and one test transition.
   // Neither runs user code.
-  const first = logic.getInitialSnapshot({} as never, undefined);
-  if ('_subscription' in first) return 'observable';
+  const initialSnapshot = logic.getInitialSnapshot({} as never, undefined);
+  if ('_subscription' in initialSnapshot) return 'observable';
   try {
-    return logic.transition(first, { type: RESOLVED }, {} as never).status === 'done' ? 'promise' : 'custom';
+    return logic.transition(initialSnapshot, { type: RESOLVED }, {} as never).status === 'done'
+      ? 'promise'
+      : 'custom';
   } catch {
     return 'callback';
   }
@@ -547,7 +553,7 @@ export function withoutWork(
 ): AnyActorLogic {
   const transition: AnyActorLogic['transition'] = (snapshot, event, scope) => {
     if (snapshot.status !== 'active') return snapshot;
-    if (event.type === STOP.type) return { ...snapshot, status: 'stopped', input: undefined };
+    if (event.type === STOP_EVENT.type) return { ...snapshot, status: 'stopped', input: undefined };
     if (event.type === RESOLVED) return { ...snapshot, status: 'done', output: event.data, input: undefined };
     if (event.type === REJECTED) return { ...snapshot, status: 'error', error: event.data, input: undefined };
     if (kind !== 'callback') return logic.transition(snapshot, event, scope);
@@ -569,7 +575,7 @@ export function startWork(actor: Actor, logic: AnyActorLogic): Work {
     stop() {
       const before = actor._snapshot;
       actor._snapshot = { ...before, status: 'stopped' };
-      logic.transition(before, STOP, scope);
+      logic.transition(before, STOP_EVENT, scope);
     },
   };
 }

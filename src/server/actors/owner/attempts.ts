@@ -18,7 +18,7 @@ type AttemptsHost = {
 };
 
 /** A step whose attempts are being counted. `number` is the sequence number of its next attempt record. */
-type Counted = { readonly job: Job; readonly key: string; number: number; attempts: number };
+type CountedStep = { readonly job: Job; readonly key: string; number: number; attempts: number };
 
 /**
  * Protects against crash loops. A step that crashes or blocks its process commits nothing, so each new owner would run
@@ -31,9 +31,9 @@ export class StepAttempts {
   readonly #store: ActorStore;
   readonly #queue: JobQueue;
   readonly #host: AttemptsHost;
-  readonly #counted = new Map<Job, Counted>();
+  readonly #countedSteps = new Map<Job, CountedStep>();
   /** Steps with an earlier recorded attempt. They run one at a time, so that a crash is blamed on the right one. */
-  readonly #suspects = new Set<Counted>();
+  readonly #suspects = new Set<CountedStep>();
   /** The actors that have had a step in `#suspects`. Each of their repeated steps gets its own attempt record. */
   readonly #suspectedActors = new Set<string>();
 
@@ -48,15 +48,15 @@ export class StepAttempts {
    * @param key identifies the timer, message or invocation that triggered the job
    */
   begin(job: Job, key: string): void {
-    invariant(!this.#counted.has(job), 'the attempts of a job are counted once');
-    const counted = { job, key: `${this.#host.fingerprint} ${key}`, number: 1, attempts: 0 };
-    this.#counted.set(job, counted);
-    this.#lookUp(counted);
+    invariant(!this.#countedSteps.has(job), 'the attempts of a job are counted once');
+    const countedStep = { job, key: `${this.#host.fingerprint} ${key}`, number: 1, attempts: 0 };
+    this.#countedSteps.set(job, countedStep);
+    this.#loadAttemptRecords(countedStep);
   }
 
   /** Reports whether the attempts of this job are already being counted. */
   has(job: Job): boolean {
-    return this.#counted.has(job);
+    return this.#countedSteps.has(job);
   }
 
   /**
@@ -64,7 +64,7 @@ export class StepAttempts {
    * crashes the process, this job stays uncommitted too, and the next owner records each step separately.
    */
   coversSequence(job: Job): boolean {
-    return this.#counted.has(job) && !this.#suspectedActors.has(job.actor.name);
+    return this.#countedSteps.has(job) && !this.#suspectedActors.has(job.actor.name);
   }
 
   /**
@@ -72,63 +72,63 @@ export class StepAttempts {
    * @param isHarmless true if the step ran but committed nothing, so that later owners will run it again
    */
   finish(job: Job, isHarmless: boolean): void {
-    const counted = this.#counted.get(job);
-    if (counted === undefined) return;
-    this.#counted.delete(job);
-    if (isHarmless && counted.attempts > 0) this.#record(counted, NO_EDIT, 'harmless');
+    const countedStep = this.#countedSteps.get(job);
+    if (countedStep === undefined) return;
+    this.#countedSteps.delete(job);
+    if (isHarmless && countedStep.attempts > 0) this.#commitRecord(countedStep, NO_EDIT, 'harmless');
     const [first] = this.#suspects;
-    if (!this.#suspects.delete(counted)) return;
+    if (!this.#suspects.delete(countedStep)) return;
     // The job was removed from its queue before its turn as a suspect came. Just let its actor continue.
-    if (counted !== first) return this.#queue.schedule(job.actor);
+    if (countedStep !== first) return this.#queue.schedule(job.actor);
     const [next] = this.#suspects;
-    if (next !== undefined) this.#attempt(next);
+    if (next !== undefined) this.#beginAttempt(next);
   }
 
-  #lookUp(counted: Counted): void {
-    const { actor } = counted.job;
-    this.#store.load(actor.name, buildKey(counted), ({ storedResult }) => {
-      if (storedResult === null || storedResult === 'expired') return this.#decide(counted);
+  #loadAttemptRecords(countedStep: CountedStep): void {
+    const { actor } = countedStep.job;
+    this.#store.load(actor.name, buildKey(countedStep), ({ storedResult }) => {
+      if (storedResult === null || storedResult === 'expired') return this.#runOrSuspend(countedStep);
       const { kind } = storedResult.outcome as Extract<Outcome, { type: 'step_attempt' }>;
       if (kind === 'harmless') {
-        counted.attempts = 0;
+        countedStep.attempts = 0;
         return this.#queue.schedule(actor);
       }
-      counted.number += 1;
-      counted.attempts = kind === 'suspended' ? 0 : counted.attempts + 1;
-      this.#lookUp(counted);
+      countedStep.number += 1;
+      countedStep.attempts = kind === 'suspended' ? 0 : countedStep.attempts + 1;
+      this.#loadAttemptRecords(countedStep);
     });
   }
 
-  #decide(counted: Counted): void {
-    if (!this.#counted.has(counted.job)) return this.#queue.schedule(counted.job.actor);
-    if (counted.attempts > 0) this.#suspectedActors.add(counted.job.actor.name);
-    if (counted.attempts >= MAX_COUNTED_ATTEMPTS) return this.#suspend(counted);
-    if (counted.attempts > 0) this.#suspects.add(counted);
-    if (counted.attempts === 0 || this.#suspects.size === 1) this.#attempt(counted);
+  #runOrSuspend(countedStep: CountedStep): void {
+    if (!this.#countedSteps.has(countedStep.job)) return this.#queue.schedule(countedStep.job.actor);
+    if (countedStep.attempts > 0) this.#suspectedActors.add(countedStep.job.actor.name);
+    if (countedStep.attempts >= MAX_COUNTED_ATTEMPTS) return this.#suspend(countedStep);
+    if (countedStep.attempts > 0) this.#suspects.add(countedStep);
+    if (countedStep.attempts === 0 || this.#suspects.size === 1) this.#beginAttempt(countedStep);
   }
 
-  #attempt(counted: Counted): void {
-    counted.attempts += 1;
-    this.#record(counted, NO_EDIT, 'begun', () => this.#queue.schedule(counted.job.actor));
+  #beginAttempt(countedStep: CountedStep): void {
+    countedStep.attempts += 1;
+    this.#commitRecord(countedStep, NO_EDIT, 'begun', () => this.#queue.schedule(countedStep.job.actor));
   }
 
-  #suspend(counted: Counted): void {
-    const { job } = counted;
+  #suspend(countedStep: CountedStep): void {
+    const { job } = countedStep;
     const reason = `${MAX_COUNTED_ATTEMPTS + 1} owners started this step without finishing it; it may crash or block its process`;
-    counted.attempts = 0;
+    countedStep.attempts = 0;
     const isExternal = job.cause.type === 'message' && job.cause.message.isExternal;
     if (job.actor.row === null || isExternal) job.fault = { reason };
     else {
       const text = `${formatName(job.actor.name)} fails: ${reason}`;
-      this.#record(counted, { type: 'suspend', reason: text, source: 'actor' }, 'suspended');
+      this.#commitRecord(countedStep, { type: 'suspend', reason: text, source: 'actor' }, 'suspended');
     }
     this.#queue.schedule(job.actor);
   }
 
-  #record(counted: Counted, edit: Edit, kind: AttemptKind, reply = () => {}): void {
-    const idempotencyKey = buildKey(counted);
-    counted.number += 1;
-    this.#host.record(counted.job.actor, edit, {
+  #commitRecord(countedStep: CountedStep, edit: Edit, kind: AttemptKind, reply = () => {}): void {
+    const idempotencyKey = buildKey(countedStep);
+    countedStep.number += 1;
+    this.#host.record(countedStep.job.actor, edit, {
       idempotencyKey,
       outcome: { type: 'step_attempt', kind },
       hash: 0,
@@ -141,6 +141,6 @@ export class StepAttempts {
 }
 
 /** Builds the idempotency key of an attempt record. It contains newlines, so it cannot collide with a client's key. */
-function buildKey({ job, key, number }: Counted): IdempotencyKey {
+function buildKey({ job, key, number }: CountedStep): IdempotencyKey {
   return { clientId: `${job.actor.name}\n${key}\nattempt ${number}`, number: 0, ackedBelow: 0 };
 }

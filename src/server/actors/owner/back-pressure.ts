@@ -9,18 +9,18 @@ type BackPressureHost = Pick<OwnerHost, 'timers' | 'notify'> & {
 };
 
 /** An actor that is waiting because its step sent an event to a full mailbox. */
-type Sender = { readonly receiver: string; hasChanged(): boolean; resume(): void };
+type BlockedSender = { readonly receiver: string; hasChanged(): boolean; resume(): void };
 
-const TIMER = 'full mailboxes';
+const POLL_TIMER = 'full mailboxes';
 /** How often to check whether full mailboxes have capacity. Polling is needed because another process may own them. */
 const POLL_MS = 250;
 
 /** Blocks actors that send to a full mailbox until it has capacity. Their steps then run again. */
 export class BackPressure {
   readonly #host: BackPressureHost;
-  readonly #senders = new Map<string, Sender>();
+  readonly #blockedSenders = new Map<string, BlockedSender>();
   /** The receivers whose full mailbox has been logged, so that each is logged only once. */
-  readonly #logged = new Set<string>();
+  readonly #loggedReceivers = new Set<string>();
 
   constructor(host: BackPressureHost) {
     this.#host = host;
@@ -29,11 +29,11 @@ export class BackPressure {
   /** Delays the actor's incoming messages until the mailbox of `receiver` has capacity. Its timers wait for them. */
   holdMessage(name: string, receiver: string): void {
     const resume = () => this.#host.outbox.resume(name);
-    this.#add(`message ${name}`, { receiver, hasChanged: () => false, resume });
+    this.#blockSender(`message ${name}`, { receiver, hasChanged: () => false, resume });
   }
 
   holdsMessages(name: string): boolean {
-    return this.#senders.has(`message ${name}`);
+    return this.#blockedSenders.has(`message ${name}`);
   }
 
   /** Blocks the job's actor until the mailbox of `receiver` has capacity. The actor can still be paused or deleted. */
@@ -41,36 +41,40 @@ export class BackPressure {
     const { actor } = job;
     const { row } = actor;
     const hasChanged = () => actor.queue[0] !== job || actor.row !== row;
-    this.#add(`job ${job.id}`, { receiver, hasChanged, resume: () => this.#host.queue.schedule(actor) });
+    this.#blockSender(`job ${job.id}`, {
+      receiver,
+      hasChanged,
+      resume: () => this.#host.queue.schedule(actor),
+    });
   }
 
   /** Returns the receiver whose full mailbox blocks the job, if there is one. */
   findBlocker(job: Job): string | undefined {
-    return this.#senders.get(`job ${job.id}`)?.receiver;
+    return this.#blockedSenders.get(`job ${job.id}`)?.receiver;
   }
 
   stop(): void {
-    this.#host.timers.clear(TIMER);
+    this.#host.timers.clear(POLL_TIMER);
   }
 
-  #add(key: string, sender: Sender): void {
+  #blockSender(key: string, sender: BlockedSender): void {
     const { timers, notify } = this.#host;
     const { receiver } = sender;
-    if (this.#senders.size === 0) timers.set(TIMER, POLL_MS, () => this.#poll());
-    this.#senders.set(key, sender);
-    if (this.#logged.has(receiver)) return;
-    this.#logged.add(receiver);
+    if (this.#blockedSenders.size === 0) timers.set(POLL_TIMER, POLL_MS, () => this.#poll());
+    this.#blockedSenders.set(key, sender);
+    if (this.#loggedReceivers.has(receiver)) return;
+    this.#loggedReceivers.add(receiver);
     const text = `too many events wait for ${formatName(receiver)}, so its senders are being held back`;
     notify({ kind: 'full mailbox', actor: receiver, text });
   }
 
   #poll(): void {
     const { outbox, timers } = this.#host;
-    for (const [key, sender] of [...this.#senders]) {
+    for (const [key, sender] of [...this.#blockedSenders]) {
       if (outbox.isFull(sender.receiver) && !sender.hasChanged()) continue;
-      this.#senders.delete(key);
+      this.#blockedSenders.delete(key);
       sender.resume();
     }
-    if (this.#senders.size > 0) timers.set(TIMER, POLL_MS, () => this.#poll());
+    if (this.#blockedSenders.size > 0) timers.set(POLL_TIMER, POLL_MS, () => this.#poll());
   }
 }

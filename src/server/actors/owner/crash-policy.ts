@@ -34,10 +34,13 @@ const TICK_MS = 250;
 const TRIAL = { marginMs: 2000, firstAgeMs: 2500, laterAgeMs: 60_000 } as const;
 /** A suspect that crashes with more promises than this is not blamed yet. They may succeed if fewer run at a time. */
 const MAX_BLAMED_PROMISES = 2;
-/** Callbacks may never end, so they are limited only from this many related crashes on. */
+/**
+ * The number of related crashes after which callbacks are limited, too. They are limited only as a last resort: a
+ * callback may never end, so one that waits for a slot might never start.
+ */
 const CRASHES_TO_LIMIT_CALLBACKS = 3;
 /** Two crashes that are further apart are unrelated. */
-const RELATED_MS = 900_000;
+const RELATED_CRASH_WINDOW_MS = 900_000;
 
 /**
  * Decides which actor is to blame for an executor crash, and which invocations may run afterwards.
@@ -54,7 +57,7 @@ export class CrashPolicy {
   #trial: { readonly actor: string; readonly isShared: boolean; leftMs: number } | null = null;
   #previousSuspect: string | null = null;
   /** The current series of related crashes, with the time and the lost invocations of the latest one. */
-  #series = { crashes: 0, atMs: 0, keys: new Set<string>() };
+  #crashSeries = { crashes: 0, atMs: 0, keys: new Set<string>() };
 
   constructor(host: PolicyHost) {
     this.#host = host;
@@ -82,14 +85,14 @@ export class CrashPolicy {
     this.#tickSoon();
     if (culprit !== null) {
       this.#throttle.lift();
-      this.#series.keys.clear();
+      this.#crashSeries.keys.clear();
       return culprit;
     }
     this.#countCrash(lost);
-    if (promises > 1) this.#halve('promises', promises, ending);
+    if (promises > 1) this.#halveConcurrency('promises', promises, ending);
     else if (suspect === 'module') this.#beginTrial(this.#continueSearch(lost), lost, true);
-    else if (ending.isOutOfMemory && this.#series.crashes >= CRASHES_TO_LIMIT_CALLBACKS)
-      this.#halve('callbacks', lost.length - promises, ending);
+    else if (ending.isOutOfMemory && this.#crashSeries.crashes >= CRASHES_TO_LIMIT_CALLBACKS)
+      this.#halveConcurrency('callbacks', lost.length - promises, ending);
     if (suspect !== 'module') this.#beginTrial(suspect, lost, false);
     return null;
   }
@@ -108,20 +111,20 @@ export class CrashPolicy {
   }
 
   #countCrash(lost: readonly LostInvocation[]): void {
-    const { crashes, atMs, keys } = this.#series;
+    const { crashes, atMs, keys } = this.#crashSeries;
     const nowMs = this.#host.wallMs();
     const lostAgain = lost.filter(({ key }) => keys.has(key)).length;
-    const isSameWork = 2 * lostAgain > keys.size && nowMs - atMs < RELATED_MS;
-    this.#series = {
+    const isSameWork = 2 * lostAgain > keys.size && nowMs - atMs < RELATED_CRASH_WINDOW_MS;
+    this.#crashSeries = {
       crashes: isSameWork || this.#throttle.isActive ? crashes + 1 : 1,
       atMs: nowMs,
       keys: new Set(lost.map(({ key }) => key)),
     };
   }
 
-  #halve(kind: keyof Concurrency, running: number, { isOutOfMemory = false }: Ending): void {
+  #halveConcurrency(kind: keyof Concurrency, running: number, { isOutOfMemory = false }: Ending): void {
     if (running <= 1) return;
-    this.#throttle.halve(kind, running, { isRepeat: this.#series.crashes > 1, isOutOfMemory });
+    this.#throttle.halve(kind, running, { isRepeat: this.#crashSeries.crashes > 1, isOutOfMemory });
     const limit = counted(this.#throttle.limits[kind], kind.slice(0, -1));
     const text = `the executor crashed with ${running} ${kind} running, so it is limited to ${limit} for a while`;
     this.#host.notify({ kind: 'executor', text });
@@ -131,7 +134,9 @@ export class CrashPolicy {
     if (suspect === null || suspect.actor === '') return;
     const { actor } = suspect;
     const maxAgeMs = isShared || actor === this.#previousSuspect ? TRIAL.laterAgeMs : TRIAL.firstAgeMs;
-    const ages = lost.filter((one) => one.actor === actor && one.ageMs <= maxAgeMs).map(({ ageMs }) => ageMs);
+    const ages = lost
+      .filter((invocation) => invocation.actor === actor && invocation.ageMs <= maxAgeMs)
+      .map(({ ageMs }) => ageMs);
     this.#previousSuspect = actor;
     this.#trial = { actor, isShared, leftMs: TRIAL.marginMs + 2 * Math.max(0, ...ages) };
     const text = `${formatName(actor)} may have caused the crash, so the invocations of other actors wait briefly`;

@@ -1,5 +1,6 @@
 /** Search only if two executor crashes are at most this far apart. Slower trials would block actors too long. */
 const MAX_INTERVAL_MS = 60_000;
+/** The time that is added to each trial, because the interval between two crashes varies. */
 const MARGIN_MS = 1000;
 
 /** The search's next instruction to the scheduler of invocations. */
@@ -11,7 +12,7 @@ export type SearchStep = {
   readonly culprit?: string;
 };
 
-const OVER: SearchStep = { heldBack: new Set(), trialMs: null };
+const SEARCH_OVER: SearchStep = { heldBack: new Set(), trialMs: null };
 
 /**
  * Finds the actor whose invocation crashes the executor when the crash itself names no actor, for example because it
@@ -25,7 +26,7 @@ export class CulpritSearch {
   #heldBack: readonly string[] = [];
   /** The length of a trial: twice the time between two crashes, plus a margin. Null while no search runs. */
   #trialMs: number | null = null;
-  #crashedMs = Number.NEGATIVE_INFINITY;
+  #lastCrashMs = Number.NEGATIVE_INFINITY;
   /** Whether the executor has survived a trial in which all remaining suspects were blocked. */
   #isConfirmed = false;
   /** Whether a search has cleared all suspects. No new search then starts for this series of crashes. */
@@ -33,29 +34,29 @@ export class CulpritSearch {
 
   /** Continues the search after an executor crash. `running` names the actors that had invocations running. */
   onCrash(running: ReadonlySet<string>, nowMs: number): SearchStep {
-    const sinceMs = nowMs - this.#crashedMs;
-    const isRepeated = sinceMs <= MAX_INTERVAL_MS || this.#trialMs !== null;
-    this.#crashedMs = nowMs;
+    const intervalMs = nowMs - this.#lastCrashMs;
+    const isRepeated = intervalMs <= MAX_INTERVAL_MS || this.#trialMs !== null;
+    this.#lastCrashMs = nowMs;
     if (!isRepeated) this.#isFutile = false;
     if (!isRepeated || this.#isFutile) {
       this.#suspects = [...running];
-      return OVER;
+      return SEARCH_OVER;
     }
     const wasSearching = this.#trialMs !== null;
-    this.#trialMs ??= 2 * sinceMs + MARGIN_MS;
+    this.#trialMs ??= 2 * intervalMs + MARGIN_MS;
     this.#suspects = this.#suspects.filter((name) => running.has(name));
     const [first] = this.#suspects;
     if (first === undefined) {
       this.#isFutile = wasSearching;
-      return this.#end([...running]);
+      return this.#endSearch([...running]);
     }
-    if (this.#suspects.length === 1 && this.#isConfirmed) return { ...this.#end([]), culprit: first };
+    if (this.#suspects.length === 1 && this.#isConfirmed) return { ...this.#endSearch([]), culprit: first };
     return this.#holdBack(Math.ceil(this.#suspects.length / 2));
   }
 
   /** Continues the search after a trial without a crash. The culprit must be among the blocked actors. */
   onSurvival(): SearchStep {
-    if (this.#heldBack.length === 0) return this.#end([]);
+    if (this.#heldBack.length === 0) return this.#endSearch([]);
     this.#suspects = this.#heldBack;
     this.#isConfirmed = true;
     return this.#holdBack(Math.floor(this.#suspects.length / 2));
@@ -66,11 +67,11 @@ export class CulpritSearch {
     return { heldBack: new Set(this.#heldBack), trialMs: this.#trialMs };
   }
 
-  #end(suspects: readonly string[]): SearchStep {
+  #endSearch(suspects: readonly string[]): SearchStep {
     this.#suspects = suspects;
     this.#heldBack = [];
     this.#trialMs = null;
     this.#isConfirmed = false;
-    return OVER;
+    return SEARCH_OVER;
   }
 }

@@ -2,7 +2,7 @@ import type { OwnerHost } from './ports.ts';
 import type { JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
-const TIMER = 'actor expiry';
+const SWEEP_TIMER = 'actor expiry';
 /** The maximum number of expired actors of each type to delete per sweep. The rest wait for the next sweep. */
 const MAX_ACTORS = 200;
 /** The delay between sweeps: `busy` if the last sweep hit the `MAX_ACTORS` limit, and `idle` otherwise. */
@@ -27,11 +27,11 @@ export class ExpirySweeper {
   }
 
   stop(): void {
-    this.#host.timers.clear(TIMER);
+    this.#host.timers.clear(SWEEP_TIMER);
   }
 
   #sweepAfter(delayMs: number): void {
-    this.#host.timers.set(TIMER, delayMs, () => this.#sweep());
+    this.#host.timers.set(SWEEP_TIMER, delayMs, () => this.#sweep());
   }
 
   #sweep(): void {

@@ -1,6 +1,6 @@
 import type { OutboxMessage } from '../../../../machines/durable/changes.ts';
 import { findJsonFault } from '../../../wire/values.ts';
-import type { Returned } from '../executor/protocol.ts';
+import type { CallResult } from '../executor/protocol.ts';
 import { isClientEvent, type ValidateCall, type Validation } from '../executor/validation.ts';
 import { findRouteProblem, knowsEvent } from '../model/actor-types.ts';
 import { splitName } from '../model/record.ts';
@@ -21,10 +21,13 @@ const MAX_PROBLEM_LENGTH = 2000;
 export class ExternalValidator {
   readonly #host: OwnerHost;
   readonly #results = new WeakMap<OutboxMessage, Checked>();
-  /** The messages in whose schema an executor has died once. A second death rejects them, or it would repeat forever. */
+  /**
+   * The messages in whose schema an executor has died once. If it dies again, the message is rejected, because its
+   * validation would otherwise crash executors forever.
+   */
   readonly #suspects = new WeakSet<OutboxMessage>();
   /** The names of the timeout timers of the pending validation calls. */
-  readonly #timers = new Set<string>();
+  readonly #pendingTimers = new Set<string>();
 
   constructor(host: OwnerHost) {
     this.#host = host;
@@ -47,8 +50,8 @@ export class ExternalValidator {
   }
 
   stop(): void {
-    for (const name of this.#timers) this.#host.timers.clear(name);
-    this.#timers.clear();
+    for (const name of this.#pendingTimers) this.#host.timers.clear(name);
+    this.#pendingTimers.clear();
   }
 
   /** Runs the checks that need no user code. Returns null if the machine's schemas still have to run. */
@@ -56,16 +59,16 @@ export class ExternalValidator {
     const type = this.#host.types.get(splitName(to)[0]);
     const event: unknown = JSON.parse(text);
     if (!isClientEvent(event))
-      return invalid('an event must be an object with a type, which does not begin with "xstate."');
+      return createInvalid('an event must be an object with a type, which does not begin with "xstate."');
     const fault = findJsonFault(text, event, 'the event');
-    if (fault !== null) return invalid(fault);
+    if (fault !== null) return createInvalid(fault);
     // Accept the event if the actor type is unknown. The step that delivers it reports that error.
     if (type === undefined) return { kind: 'valid', event: text };
     const problem = findRouteProblem(type, event.type);
-    if (problem !== null) return invalid(problem);
+    if (problem !== null) return createInvalid(problem);
     if (type.schemas !== null) return null;
     if (knowsEvent(type.machine, event.type)) return { kind: 'valid', event: text };
-    return invalid(`the machine ${type.machine.id} does not know ${event.type}`);
+    return createInvalid(`the machine ${type.machine.id} does not know ${event.type}`);
   }
 
   /** Validates a message in the executor. Calls `next` when the result is recorded, or when it is time to retry. */
@@ -73,37 +76,37 @@ export class ExternalValidator {
     const { executor, timers } = this.#host;
     const [type, id] = splitName(message.to);
     const name = `schema ${executor.createId()}`;
-    const end = (checked?: Checked) => {
-      this.#timers.delete(name);
+    const finish = (checked?: Checked) => {
+      this.#pendingTimers.delete(name);
       timers.clear(name);
       if (checked !== undefined) this.#results.set(message, checked);
       next();
     };
-    this.#timers.add(name);
+    this.#pendingTimers.add(name);
     timers.set(name, SCHEMA_TIMEOUT_MS, () =>
-      end(invalid(`its schema takes more than ${SCHEMA_TIMEOUT_MS} ms`)),
+      finish(createInvalid(`its schema takes more than ${SCHEMA_TIMEOUT_MS} ms`)),
     );
     const call: ValidateCall = { type, id, field: 'event', sent: { text: message.event, format: 'encoded' } };
     executor.call<Validation>('validate', call, (returned) => {
-      if (!this.#timers.has(name)) return;
+      if (!this.#pendingTimers.has(name)) return;
       const isLost = returned.failure !== undefined && returned.isLost;
       if (!isLost || (returned.isSuspect && this.#suspects.has(message)))
-        return end(toChecked(returned, message.event));
+        return finish(toChecked(returned, message.event));
       if (returned.isSuspect) this.#suspects.add(message);
-      timers.set(name, RETRY_MS, () => end());
+      timers.set(name, RETRY_MS, () => finish());
     });
   }
 }
 
-function toChecked(returned: Returned<Validation>, given: string): Checked {
-  if (returned.failure !== undefined) return invalid(`its schema fails: ${returned.failure}`);
-  if ('issues' in returned.value) return invalid(formatIssues('event', returned.value.issues));
+function toChecked(returned: CallResult<Validation>, originalEvent: string): Checked {
+  if (returned.failure !== undefined) return createInvalid(`its schema fails: ${returned.failure}`);
+  if ('issues' in returned.value) return createInvalid(formatIssues('event', returned.value.issues));
   const { text, implicitIssues } = returned.value;
   const creationProblem = implicitIssues && formatIssues('input', implicitIssues);
-  return { kind: 'valid', event: text ?? given, creationProblem };
+  return { kind: 'valid', event: text ?? originalEvent, creationProblem };
 }
 
-function invalid(reason: string): Checked {
+function createInvalid(reason: string): Checked {
   return { kind: 'invalid', reason: reason.slice(0, MAX_PROBLEM_LENGTH) };
 }
 

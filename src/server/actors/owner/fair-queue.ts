@@ -22,7 +22,7 @@ const MAX_SIBLINGS = 4;
  */
 export class FairQueue<T> {
   readonly #root = createBranch<T>([], null);
-  readonly #places = new TransientMap<T, Branch<T>[]>();
+  readonly #branchesByItem = new TransientMap<T, Branch<T>[]>();
   readonly #inFlight = new Map<string, number>();
   readonly #quotas: readonly number[];
 
@@ -32,34 +32,34 @@ export class FairQueue<T> {
   }
 
   get size(): number {
-    return this.#places.size;
+    return this.#branchesByItem.size;
   }
 
   has(item: T): boolean {
-    return this.#places.has(item);
+    return this.#branchesByItem.has(item);
   }
 
   add(item: T, flow: Flow): void {
-    const places = this.#places.get(item) ?? [];
+    const branches = this.#branchesByItem.get(item) ?? [];
     let branch = this.#root;
     for (const key of flow) {
-      if (places.length >= MAX_SIBLINGS && countBelow(branch, places) === MAX_SIBLINGS) return;
+      if (branches.length >= MAX_SIBLINGS && countChildBranches(branch, branches) === MAX_SIBLINGS) return;
       if (!branch.children.has(key)) branch.children.set(key, createBranch([...branch.flow, key], branch));
       branch = branch.children.get(key)!;
     }
     if (branch.items.has(item)) return;
     branch.items.add(item);
-    places.push(branch);
-    this.#places.set(item, places);
+    branches.push(branch);
+    this.#branchesByItem.set(item, branches);
   }
 
   delete(item: T): void {
-    for (let branch of this.#places.get(item) ?? []) {
+    for (let branch of this.#branchesByItem.get(item) ?? []) {
       branch.items.delete(item);
       for (; branch.parent !== null && branch.items.size + branch.children.size === 0; branch = branch.parent)
         branch.parent.children.delete(branch.flow.at(-1)!);
     }
-    this.#places.delete(item);
+    this.#branchesByItem.delete(item);
   }
 
   /** Returns up to `limit` items with their flows: all of the first flow, then those of the next. They stay queued. */
@@ -112,8 +112,8 @@ export class FairQueue<T> {
   }
 }
 
-function countBelow<T>(branch: Branch<T>, places: readonly Branch<T>[]): number {
-  return places.filter(({ parent }) => parent === branch).length;
+function countChildBranches<T>(branch: Branch<T>, branches: readonly Branch<T>[]): number {
+  return branches.filter(({ parent }) => parent === branch).length;
 }
 
 function createBranch<T>(flow: Flow, parent: Branch<T> | null): Branch<T> {

@@ -160,7 +160,7 @@ export class Deduplicator {
     return (index) => {
       invariant(this.#duplicates.get(id) === waiting, 'only the request in flight releases its key');
       this.#duplicates.delete(id);
-      for (const one of waiting) one(index);
+      for (const resumeDuplicate of waiting) resumeDuplicate(index);
     };
   }
 }

@@ -5,7 +5,7 @@ import type { OwnerHost } from './ports.ts';
 import type { JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
-const TIMER = 'index fill';
+const BACKFILL_TIMER = 'index fill';
 /** The rate limit of an index backfill: the number of actors per page, and the pause between pages. */
 const PAGE = { actors: 200, pauseMs: 10 } as const;
 /** The pause before the next pass, which checks that the previous pass has missed no actor. */
@@ -30,7 +30,7 @@ export class IndexFill {
   readonly #host: OwnerHost;
   readonly #queue: JobQueue;
   #sweep: Sweep | null = null;
-  #latest: readonly string[] = [];
+  #latestPage: readonly string[] = [];
   /** The number of partition takeovers when the backfill started. A change restarts the backfill. */
   #adoptions = -1;
 
@@ -50,36 +50,36 @@ export class IndexFill {
 
   stop(): void {
     this.#sweep = null;
-    this.#host.timers.clear(TIMER);
+    this.#host.timers.clear(BACKFILL_TIMER);
   }
 
   #beginSweep(retriesFailed: boolean, pauseMs: number): void {
     const types = this.#host.types.all.filter(({ indexes }) => indexes.marks.size > 0);
     if (types.length === 0) return this.stop();
     this.#sweep = { types, after: null, retriesFailed, hasFound: false };
-    this.#pause(this.#sweep, pauseMs);
+    this.#advanceAfter(this.#sweep, pauseMs);
   }
 
-  #pause(sweep: Sweep, ms: number): void {
-    this.#host.timers.set(TIMER, ms, () => this.#advance(sweep));
+  #advanceAfter(sweep: Sweep, ms: number): void {
+    this.#host.timers.set(BACKFILL_TIMER, ms, () => this.#advance(sweep));
   }
 
   #advance(sweep: Sweep): void {
     const [type] = sweep.types;
     if (type === undefined) return sweep.hasFound ? this.#beginSweep(false, SWEEP_PAUSE_MS) : this.stop();
     // Wait while more than half a page of actors is still busy, so that the backfill slows down with the store.
-    if (2 * this.#latest.filter((name) => this.#queue.isBusy(name)).length > PAGE.actors)
-      return this.#pause(sweep, PAGE.pauseMs);
+    if (2 * this.#latestPage.filter((name) => this.#queue.isBusy(name)).length > PAGE.actors)
+      return this.#advanceAfter(sweep, PAGE.pauseMs);
     const select = ({ stamp }: ActorSummary) =>
       isStale(type.indexes, stamp) || (sweep.retriesFailed && hasFailed(stamp));
     this.#store.find(type.name, select, sweep.after, PAGE.actors, (names) => {
       if (sweep !== this.#sweep) return;
       for (const name of names) this.#queue.submit(name, { type: 'index' });
-      this.#latest = names;
+      this.#latestPage = names;
       sweep.hasFound ||= names.length > 0;
       sweep.after = names[PAGE.actors - 1] ?? null;
       if (sweep.after === null) sweep.types.shift();
-      this.#pause(sweep, PAGE.pauseMs);
+      this.#advanceAfter(sweep, PAGE.pauseMs);
     });
   }
 }

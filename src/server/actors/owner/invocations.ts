@@ -79,7 +79,7 @@ const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as co
  * Rate limits for recovery after a failover. Every `tickMs`, the new owner loads up to `actors` unfinished actors and
  * restarts up to `starts` invocations.
  */
-const RESUMING = { tickMs: 25, actors: 100, starts: 25 } as const;
+const RECOVERY_RATE = { tickMs: 25, actors: 100, starts: 25 } as const;
 
 /**
  * Decides when the executor starts and stops promises, callbacks and observables. An invocation starts after the step that invoked it commits, and is
@@ -105,25 +105,25 @@ export class Invocations {
   readonly #sources = new Map<string, Source>();
   readonly #windDown = new WindDown();
   readonly #crashPolicy: CrashPolicy;
-  /** Invocations that may not start yet, because their actor is moving or `#crashPolicy` holds it back. */
+  /** The invocations that may not start yet, because their actor is moving or `#crashPolicy` holds it back. */
   readonly #parked = new Set<OpenInvocation>();
   /**
    * The names of the actors that still need to be recovered after a failover. They are loaded from the end of the list.
    */
-  #unread: string[] = [];
+  #unrecovered: string[] = [];
   /**
    * The number of actors currently being loaded for recovery. It is subtracted from the next tick's quota
    * (`RESUMING.actors`), so that recovery does not starve client requests.
    */
-  #reading = 0;
+  #recoveringCount = 0;
   /** The number of invocations that recovery may still restart in the current tick. */
-  #budget: number = RESUMING.starts;
+  #restartBudget: number = RECOVERY_RATE.starts;
   /**
    * Invocations that recovery is restarting, but whose new attempt is not yet committed. They count against the next
    * tick's quota (`RESUMING.starts`), so recovery slows down when the store is slow.
    */
   readonly #resuming = new Set<OpenInvocation>();
-  #weight = 0;
+  #probationWeight = 0;
   #isTicking = false;
   #isStopping = false;
 
@@ -166,13 +166,13 @@ export class Invocations {
    */
   recover(names: readonly string[]): void {
     if (names.length === 0) return;
-    this.#unread = names.toReversed().concat(this.#unread);
+    this.#unrecovered = names.toReversed().concat(this.#unrecovered);
     this.#tick();
   }
 
   /** Called when one of the actors passed to `recover` has been loaded and its recovery step has run. */
   onRecovered(): void {
-    this.#reading -= 1;
+    this.#recoveringCount -= 1;
   }
 
   /**
@@ -188,10 +188,10 @@ export class Invocations {
     step: number | null,
   ): void {
     if (row?.needsRecovery !== true && step === null && !this.#actors.has(name)) return;
-    const wanted = listInvocations(row, name);
+    const committed = listInvocations(row, name);
     const actor: InvokingActor = this.#actors.get(name) ?? { name, index: 0, open: new Map(), commits: 0 };
     actor.commits += 1;
-    const unstarted = wanted.filter(({ key }) => {
+    const unstarted = committed.filter(({ key }) => {
       const open = actor.open.get(key);
       if (open !== undefined) open.seenInCommit = actor.commits;
       return open === undefined || open.phase === 'starting';
@@ -199,14 +199,14 @@ export class Invocations {
     const ended = [...actor.open.values()].filter(({ seenInCommit }) => seenInCommit !== actor.commits);
     // Order matters here. Deliver events before stopping, because an exit action may send a final event. Stop before
     // starting, because a new invocation may need a resource that the old one holds.
-    this.#host.executor.send({ type: 'follow', name, isInvoking: wanted.length > 0, step });
-    for (const open of ended) this.#stop(open);
+    this.#host.executor.send({ type: 'follow', name, isInvoking: committed.length > 0, step });
+    for (const open of ended) this.#removeInvocation(open);
     this.#dispatch();
     for (const child of unstarted) {
       const open = actor.open.get(child.key);
       const source = sources?.get(child.key);
       // `source` is missing if the row was written without a step. The actor's recovery step adds the invocation later.
-      if (open === undefined && source !== undefined) this.#add(actor, child, row!, source);
+      if (open === undefined && source !== undefined) this.#addInvocation(actor, child, row!, source);
       else if (open?.phase === 'starting' && isSameAttempt(open.invocation, child.invocation))
         this.#start(open, row!);
     }
@@ -251,7 +251,7 @@ export class Invocations {
   onSettled({ id, outcome, retriedError }: Extract<ActorReport, { type: 'settled' }>): void {
     const open = this.#running.get(id);
     if (open === undefined) return;
-    this.#end(open, outcome);
+    this.#endAttempt(open, outcome);
     if (retriedError !== undefined && !this.#host.executor.isDraining) this.#retry(open, retriedError);
     this.#dispatch();
   }
@@ -274,7 +274,7 @@ export class Invocations {
       }));
     const culprit = this.#crashPolicy.onCrash(ending, lost);
     for (const open of started) {
-      this.#end(open);
+      this.#endAttempt(open);
       // If a step caused the crash, only that step fails. The actor may stay active, so restart its invocations too.
       if (open.actor.name === culprit?.actor && culprit.id === 0) continue;
       open.phase = 'waiting';
@@ -314,24 +314,24 @@ export class Invocations {
    */
   release(): void {
     this.#isStopping = true;
-    for (const one of this.#listOpen()) if (one.phase !== 'waiting') this.#markSurvived(one);
+    for (const tracked of this.#listOpen()) if (tracked.phase !== 'waiting') this.#markSurvived(tracked);
     this.work();
   }
 
   /** Resets the crash counts of running invocations whose actors are being handed over to another process. */
   drain(): void {
-    for (const one of this.#listMoving()) {
-      if (one.phase !== 'waiting') this.#markSurvived(one);
+    for (const tracked of this.#listMoving()) {
+      if (tracked.phase !== 'waiting') this.#markSurvived(tracked);
     }
     this.work();
   }
 
   /** Schedules the cancellation of all invocations whose actors are being handed over to another process. */
   drop(): void {
-    for (const one of this.#listMoving()) {
-      this.#stop(one);
-      this.#actors.delete(one.actor.name);
-      this.#host.executor.send({ type: 'follow', name: one.actor.name, isInvoking: false, step: null });
+    for (const tracked of this.#listMoving()) {
+      this.#removeInvocation(tracked);
+      this.#actors.delete(tracked.actor.name);
+      this.#host.executor.send({ type: 'follow', name: tracked.actor.name, isInvoking: false, step: null });
     }
     this.#dispatch();
     this.#host.wake();
@@ -350,7 +350,7 @@ export class Invocations {
     this.#isStopping = true;
     this.#host.timers.clear('invocations');
     this.#crashPolicy.stop();
-    for (const one of this.#listOpen()) this.#stop(one);
+    for (const tracked of this.#listOpen()) this.#removeInvocation(tracked);
     this.#actors.clear();
     this.#unsaved.clear();
   }
@@ -372,7 +372,7 @@ export class Invocations {
     this.#dispatch();
   }
 
-  #add(
+  #addInvocation(
     actor: InvokingActor,
     child: ChildRecord & { invocation: Invocation },
     row: ActorRow,
@@ -405,7 +405,7 @@ export class Invocations {
     if (invocation.epoch === epochOf(actor.name) && !isWaiting) {
       const mayStart = !this.#isStopping && holds(actor.name) && !this.#mustWait(open);
       if (mayStart && this.#slots.take(source)) return this.#start(open, row);
-      this.#save(open, { attempts: attempts - 1, isWaiting: true });
+      this.#updateInvocation(open, { attempts: attempts - 1, isWaiting: true });
     } else if (retryMs !== undefined) {
       // Cap the wait at one full back-off period, in case the previous owner's clock was ahead of ours.
       return this.#backOff(open, Math.min(retryMs - wallMs(), computeBackoffMs(source, failures)));
@@ -421,7 +421,7 @@ export class Invocations {
     const { epochOf, holds } = this.#host;
     const isInherited = ({ actor, invocation }: OpenInvocation) => invocation.epoch !== epochOf(actor.name);
     while (!this.#isStopping) {
-      const open = this.#slots.next((one) => this.#budget > 0 || !isInherited(one));
+      const open = this.#slots.next((tracked) => this.#restartBudget > 0 || !isInherited(tracked));
       if (open === undefined) break;
       const { actor, invocation } = open;
       if (!holds(actor.name)) {
@@ -433,21 +433,21 @@ export class Invocations {
         this.#parked.add(open);
         continue;
       }
-      if (this.#weight + probationWeight(invocation) > PROBATION.capacity) {
+      if (this.#probationWeight + probationWeight(invocation) > PROBATION.capacity) {
         this.#slots.release(open.source);
         this.#addSuspect(open);
         continue;
       }
       if (isInherited(open)) {
-        this.#budget -= 1;
+        this.#restartBudget -= 1;
         this.#resuming.add(open);
         this.#tickSoon();
       }
       open.phase = 'starting';
       open.weight = probationWeight(invocation);
-      this.#weight += open.weight;
+      this.#probationWeight += open.weight;
       const [attempts, crashes] = [invocation.attempts + 1, countCrashes(invocation) || undefined];
-      this.#save(open, {
+      this.#updateInvocation(open, {
         epoch: epochOf(actor.name),
         attempts,
         crashes,
@@ -458,17 +458,17 @@ export class Invocations {
   }
 
   #tickSoon(): void {
-    if (!this.#isTicking) this.#host.timers.set('invocations', RESUMING.tickMs, () => this.#tick());
+    if (!this.#isTicking) this.#host.timers.set('invocations', RECOVERY_RATE.tickMs, () => this.#tick());
     this.#isTicking = true;
   }
 
   #tick(): void {
     this.#isTicking = false;
     if (this.#isStopping) return;
-    for (const name of this.#takeUnread()) this.#host.submit(name, { type: 'recover' });
+    for (const name of this.#takeUnrecovered()) this.#host.submit(name, { type: 'recover' });
     // Restart the invocations suspected of causing crashes last, after all actors have been loaded. Otherwise the same
     // invocations would be running at every unrelated crash, and would be blamed for it.
-    for (let capacity = PROBATION.capacity - this.#weight; this.#unread.length === 0; ) {
+    for (let capacity = PROBATION.capacity - this.#probationWeight; this.#unrecovered.length === 0; ) {
       const next = this.#suspects.first;
       if (next === undefined) break;
       if (next.phase === 'waiting') {
@@ -478,16 +478,16 @@ export class Invocations {
       }
       this.#suspects.takeFirst();
     }
-    this.#budget = RESUMING.starts - this.#resuming.size;
-    if (this.#unread.length + this.#suspects.size + this.#resuming.size > 0) this.#tickSoon();
+    this.#restartBudget = RECOVERY_RATE.starts - this.#resuming.size;
+    if (this.#unrecovered.length + this.#suspects.size + this.#resuming.size > 0) this.#tickSoon();
     this.#dispatch();
   }
 
-  #takeUnread(): readonly string[] {
-    const names = this.#unread
-      .splice(Math.max(0, this.#unread.length - (RESUMING.actors - this.#reading)))
+  #takeUnrecovered(): readonly string[] {
+    const names = this.#unrecovered
+      .splice(Math.max(0, this.#unrecovered.length - (RECOVERY_RATE.actors - this.#recoveringCount)))
       .filter((name) => this.#host.holds(name));
-    this.#reading += names.length;
+    this.#recoveringCount += names.length;
     return names.reverse();
   }
 
@@ -497,16 +497,16 @@ export class Invocations {
   }
 
   #endProbation(open: OpenInvocation): void {
-    this.#weight -= open.weight;
+    this.#probationWeight -= open.weight;
     open.weight = 0;
   }
 
   #markSurvived(open: OpenInvocation): void {
     this.#endProbation(open);
-    if (open.invocation.crashes !== undefined) this.#save(open, { crashes: undefined });
+    if (open.invocation.crashes !== undefined) this.#updateInvocation(open, { crashes: undefined });
   }
 
-  #save(open: OpenInvocation, change: Partial<Invocation>): void {
+  #updateInvocation(open: OpenInvocation, change: Partial<Invocation>): void {
     const { name } = open.actor;
     open.invocation = { ...open.invocation, ...change };
     this.#unsaved.set(name, (this.#unsaved.get(name) ?? new Map()).set(open.child.key, open.invocation));
@@ -545,15 +545,15 @@ export class Invocations {
   #retry(open: OpenInvocation, error: string): void {
     const failures = (open.invocation.failures ?? 0) + 1;
     // Add jitter so that invocations that failed together do not all retry at once.
-    const share = 0.5 + ((hash(failures, open.child.key) >>> 8) % 1000) / 2000;
+    const jitter = 0.5 + ((hash(failures, open.child.key) >>> 8) % 1000) / 2000;
     const ms = Math.ceil(
-      this.#host.types.environment.scaleDelay(share * computeBackoffMs(open.source, failures)),
+      this.#host.types.environment.scaleDelay(jitter * computeBackoffMs(open.source, failures)),
     );
     const retryMs = this.#host.wallMs() + ms;
     this.#host.measure?.({ kind: 'retry', source: open.source.name });
     this.#host.timers.clear(`probation ${open.child.key}`);
     this.#endProbation(open);
-    this.#save(open, { failures, error, retryMs, isWaiting: true, crashes: undefined });
+    this.#updateInvocation(open, { failures, error, retryMs, isWaiting: true, crashes: undefined });
     this.#backOff(open, ms);
   }
 
@@ -567,7 +567,7 @@ export class Invocations {
   }
 
   /** Releases the invocation's concurrency slot, and stops its attempt. A pending promise has its signal aborted. */
-  #end(open: OpenInvocation, outcome: AttemptOutcome = 'stopped'): void {
+  #endAttempt(open: OpenInvocation, outcome: AttemptOutcome = 'stopped'): void {
     const { timers, executor, measure, wallMs } = this.#host;
     const { child, source, phase, attemptId, beganMs } = open;
     open.phase = 'ended';
@@ -586,12 +586,12 @@ export class Invocations {
     measure?.({ kind: 'attempt', source: source.name, outcome, ms });
   }
 
-  #stop(open: OpenInvocation): void {
+  #removeInvocation(open: OpenInvocation): void {
     open.actor.open.delete(open.child.key);
     this.#unsaved.get(open.actor.name)?.delete(open.child.key);
     this.#host.timers.clear(`probation ${open.child.key}`);
     this.#endProbation(open);
-    this.#end(open);
+    this.#endAttempt(open);
   }
 }
 

@@ -1,12 +1,12 @@
 import type { ActorSummary } from '../../../../machines/durable/changes.ts';
-import { type ActorType, hasWork } from '../model/actor-types.ts';
-import { isActiveIn, isLater } from '../model/migration.ts';
+import { type ActorType, hasTimersOrInvocations } from '../model/actor-types.ts';
+import { isActiveIn, isLaterVersion } from '../model/migration.ts';
 import { resolveNodes } from '../model/xstate-internals.ts';
 import type { OwnerHost } from './ports.ts';
 import type { JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
-const TIMER = 'actor migration';
+const MIGRATION_TIMER = 'actor migration';
 /** The rate limit of the background migration: the number of actors per page, and the pause between pages. */
 const PAGE = { actors: 50, pauseMs: 100 } as const;
 
@@ -21,7 +21,7 @@ export class MigrationPass {
   /** The actor types still to scan. `#after` is the name of the last actor scanned in the first of them. */
   #types: ActorType[] = [];
   #after: string | null = null;
-  #latest: readonly string[] = [];
+  #latestPage: readonly string[] = [];
   /** The number of partition takeovers when this scan started. A later takeover causes another scan. */
   #adoptions: number | null = null;
 
@@ -32,15 +32,15 @@ export class MigrationPass {
   }
 
   start(): void {
-    if (this.#host.types.all.some(canStartWork)) this.#pause();
+    if (this.#host.types.all.some(canStartWork)) this.#advanceSoon();
   }
 
   stop(): void {
-    this.#host.timers.clear(TIMER);
+    this.#host.timers.clear(MIGRATION_TIMER);
   }
 
-  #pause(): void {
-    this.#host.timers.set(TIMER, PAGE.pauseMs, () => this.#advance());
+  #advanceSoon(): void {
+    this.#host.timers.set(MIGRATION_TIMER, PAGE.pauseMs, () => this.#advance());
   }
 
   #advance(): void {
@@ -51,29 +51,29 @@ export class MigrationPass {
       this.#types = this.#host.types.all.filter(canStartWork);
     }
     const [type] = this.#types;
-    if (type === undefined) return share && this.#pause();
+    if (type === undefined) return share && this.#advanceSoon();
     // Wait while more than half a page of actors is still busy, so that the scan slows down with the store.
-    if (2 * this.#latest.filter((name) => this.#queue.isBusy(name)).length > PAGE.actors)
-      return this.#pause();
+    if (2 * this.#latestPage.filter((name) => this.#queue.isBusy(name)).length > PAGE.actors)
+      return this.#advanceSoon();
     const select = (summary: ActorSummary) => summary.status === 'active' && mayStartWork(type, summary);
     this.#store.find(type.name, select, this.#after, PAGE.actors, (names) => {
       for (const name of names) this.#queue.submit(name, { type: 'migrate', onlyToStart: true });
-      this.#latest = names;
+      this.#latestPage = names;
       this.#after = names[PAGE.actors - 1] ?? null;
       if (this.#after === null) this.#types.shift();
       if (names.length === 0) this.#advance();
-      else this.#pause();
+      else this.#advanceSoon();
     });
   }
 }
 
 function canStartWork({ machine, childrenHaveWork }: ActorType): boolean {
-  return childrenHaveWork || hasWork(machine);
+  return childrenHaveWork || hasTimersOrInvocations(machine);
 }
 
 /** Reports whether actors with this version and state could enter a new state when the current code loads them. */
 function mayStartWork({ machine, version, childrenHaveWork }: ActorType, summary: ActorSummary): boolean {
-  if (summary.version !== version) return isLater(version, summary.version);
+  if (summary.version !== version) return isLaterVersion(version, summary.version);
   // The summary does not show the versions and states of children, so assume that a child may start work.
   if (childrenHaveWork) return true;
   const value = JSON.parse(summary.value);

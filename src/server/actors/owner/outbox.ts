@@ -10,16 +10,16 @@ import { FairQueue, type Flow } from './fair-queue.ts';
 import type { ActorStore } from './store.ts';
 
 /** A receiver's mailbox counts as full once this many messages, or this many characters of events, are waiting. */
-const FULL = { messages: 100_000, characters: 1_000_000_000 } as const;
+const MAILBOX_LIMIT = { messages: 100_000, characters: 1_000_000_000 } as const;
 /** The limit on messages loaded into memory, for all receivers together. The last batch may exceed it. */
-const IN_MEMORY = { messages: 4096, characters: 16_000_000 } as const;
+const MEMORY_BUDGET = { messages: 4096, characters: 16_000_000 } as const;
 /** The fraction of the free memory budget that one batch may use, so that a busy receiver cannot starve the others. */
-const WINDOW_SHARE = 1 / 16;
+const BATCH_SHARE = 1 / 16;
 /** The limits on loaded messages for the levels of a flow: in total, from one type to another, and from one sender. */
-const QUOTAS = [IN_MEMORY.messages, IN_MEMORY.messages / 2, IN_MEMORY.messages / 4];
+const FLOW_QUOTAS = [MEMORY_BUDGET.messages, MEMORY_BUDGET.messages / 2, MEMORY_BUDGET.messages / 4];
 
 /** A batch of one receiver's messages, from the time it is read from the store until its deliveries are committed. */
-type Window = {
+type MessageBatch = {
   readonly flow: Flow;
   /** The number of messages in the batch whose delivery has not finished. */
   open: number;
@@ -39,7 +39,7 @@ type Mailbox = { -readonly [Field in Exclude<keyof MailboxCounts, 'sender'>]: Ma
   /** Whether there are dead letters that this owner has not yet tried to redeliver. */
   hasUntried: boolean;
   /** The id of the latest dead letter that this owner has failed to redeliver. The next read starts after it. */
-  tried: string | null;
+  lastTriedId: string | null;
   /** Set after a `retry`: the next batch begins with the oldest dead letter. */
   isRetryDue: boolean;
   /** Set while the dead letters are offered because of a `retry`, which includes the refused ones. */
@@ -48,7 +48,7 @@ type Mailbox = { -readonly [Field in Exclude<keyof MailboxCounts, 'sender'>]: Ma
   isBlocked: boolean;
   /** The number of uncommitted changes that discard messages of this mailbox. */
   discards: number;
-  window: Window | null;
+  batch: MessageBatch | null;
   /** The dead-letter reasons already logged for this receiver, so that each is logged only once. */
   logged?: Set<string>;
 };
@@ -74,7 +74,7 @@ export type OutboxHost = {
  * with the sender's step and deleted atomically with the receiver's step, so it is processed exactly once. Each
  * receiver gets its messages in commit order. If it cannot process one yet, all later ones wait.
  *
- * Messages stay in the store. For each receiver, the outbox keeps only counts and at most one batch (`Window`). It
+ * Messages stay in the store. For each receiver, the outbox keeps only counts and at most one batch (`MessageBatch`). It
  * reads the next batch after the previous one is committed, so it always reads the oldest messages and needs no cursor.
  *
  * A message whose event type the receiver does not know becomes a dead letter, and later messages overtake it. New code
@@ -86,9 +86,9 @@ export class Outbox {
   readonly #host: OutboxHost;
   readonly #mailboxes = new Map<string, Mailbox>();
   /** The mailboxes that have messages to load and are waiting for memory budget. */
-  readonly #ready = new FairQueue<Mailbox>(QUOTAS);
-  readonly #free: { messages: number; characters: number } = { ...IN_MEMORY };
-  #isFilling = false;
+  readonly #ready = new FairQueue<Mailbox>(FLOW_QUOTAS);
+  readonly #freeBudget: { messages: number; characters: number } = { ...MEMORY_BUDGET };
+  #isLoadingBatches = false;
 
   constructor(store: Pick<ActorStore, 'readMessages' | 'share'>, host: OutboxHost) {
     this.#store = store;
@@ -121,7 +121,7 @@ export class Outbox {
       mailbox.hasUntried ||= deadLetters > 0;
       this.#joinFlow(mailbox, flowOf(to, sender));
     }
-    this.#fill();
+    this.#loadBatches();
   }
 
   /** Reports whether an actor's mailbox is full, even if another process owns the actor. */
@@ -139,7 +139,7 @@ export class Outbox {
     if (mailbox === undefined || !hasUndelivered(mailbox)) return false;
     mailbox.timerDueMs = dueMs;
     for (const kind of new Set(waiting)) this.#joinFlow(mailbox, flowOf(name, `${kind}/`));
-    this.#fill();
+    this.#loadBatches();
     return true;
   }
 
@@ -166,12 +166,12 @@ export class Outbox {
     if (!mailbox?.isBlocked) return;
     mailbox.isBlocked = false;
     this.#schedule(mailbox);
-    this.#fill();
+    this.#loadBatches();
   }
 
   /** Reports whether delivery to this actor has stopped, so that its queued messages must stay in the store. */
   isHolding(name: string): boolean {
-    return this.#mailboxes.get(name)?.window?.isHolding === true;
+    return this.#mailboxes.get(name)?.batch?.isHolding === true;
   }
 
   /**
@@ -191,13 +191,13 @@ export class Outbox {
       if (isDeletion) this.#logLoss(mailbox, discarded);
       mailbox.discards += 1;
       mailbox.isBlocked = false;
-      if (mailbox.window !== null) mailbox.window.isHolding = true;
+      if (mailbox.batch !== null) mailbox.batch.isHolding = true;
       return { discarded };
     }
     if (cause.type === 'retry' && mailbox !== undefined) {
       mailbox.isRetryDue = true;
       this.#schedule(mailbox);
-      this.#fill();
+      this.#loadBatches();
     }
     if (writesOf(result).emitted !== undefined) this.resume(name);
     return null;
@@ -213,46 +213,46 @@ export class Outbox {
     invariant(mailbox !== undefined, 'a mailbox is kept until its deliveries and discards have finished');
     if (cause.type === 'message') {
       countDelivery(mailbox, cause.message, change);
-      const { window } = mailbox;
-      invariant(window !== null, 'a batch is kept until its deliveries have finished');
-      window.open -= 1;
-      if (window.open === 0) this.#close(mailbox);
+      const { batch } = mailbox;
+      invariant(batch !== null, 'a batch is kept until its deliveries have finished');
+      batch.open -= 1;
+      if (batch.open === 0) this.#closeBatch(mailbox);
     } else {
-      Object.assign(mailbox, { deadLetters: 0, hasUntried: false, isRetrying: false, tried: null });
+      Object.assign(mailbox, { deadLetters: 0, hasUntried: false, isRetrying: false, lastTriedId: null });
       if (change.discarded === 'all') Object.assign(mailbox, { waiting: 0, characters: 0 });
       mailbox.discards -= 1;
     }
     this.#schedule(mailbox);
-    this.#fill();
+    this.#loadBatches();
   }
 
   /** Forgets the mailboxes for which `isKept` returns false. Their messages remain in the store. */
   retain(isKept: (name: string) => boolean): void {
     for (const [name, mailbox] of this.#mailboxes) {
       if (isKept(name)) continue;
-      this.#close(mailbox);
+      this.#closeBatch(mailbox);
       this.#ready.delete(mailbox);
       this.#mailboxes.delete(name);
     }
-    this.#fill();
+    this.#loadBatches();
   }
 
   #settleMessage(mailbox: Mailbox, message: OutboxMessage, result: StepResult): MailboxChange | null {
     if (holdsMessage(result)) {
-      const { window } = mailbox;
-      invariant(window !== null, 'a batch is kept until its deliveries have finished');
-      mailbox.isBlocked ||= !window.isHolding;
-      window.isHolding = true;
+      const { batch } = mailbox;
+      invariant(batch !== null, 'a batch is kept until its deliveries have finished');
+      mailbox.isBlocked ||= !batch.isHolding;
+      batch.isHolding = true;
       return null;
     }
     if (result.kind !== 'deadLetter') return { taken: [message.id] };
-    this.#log(mailbox, message, result.reason);
-    if (message.isDeadLetter) mailbox.tried = message.id;
+    this.#logDeadLetter(mailbox, message, result.reason);
+    if (message.isDeadLetter) mailbox.lastTriedId = message.id;
     if (result.isRefused && !message.isRefused) return { kept: [message.id], isRefused: true };
     return message.isDeadLetter ? null : { kept: [message.id] };
   }
 
-  #log(mailbox: Mailbox, { from, to, isExternal }: OutboxMessage, reason: string): void {
+  #logDeadLetter(mailbox: Mailbox, { from, to, isExternal }: OutboxMessage, reason: string): void {
     mailbox.logged ??= new Set();
     if (mailbox.logged.has(reason)) return;
     mailbox.logged.add(reason);
@@ -272,18 +272,18 @@ export class Outbox {
 
   #isFull(name: string): boolean {
     const { waiting = 0, characters = 0 } = this.#mailboxes.get(name) ?? {};
-    return waiting >= FULL.messages || characters >= FULL.characters;
+    return waiting >= MAILBOX_LIMIT.messages || characters >= MAILBOX_LIMIT.characters;
   }
 
   #joinFlow(mailbox: Mailbox, flow: Flow): void {
     mailbox.flow = flow;
-    if (mailbox.window !== null) this.#host.setMessageFlow(mailbox.to, flow);
+    if (mailbox.batch !== null) this.#host.setMessageFlow(mailbox.to, flow);
     this.#schedule(mailbox);
   }
 
   /** Queues a mailbox for loading its next batch if it has messages to deliver, and forgets it if it is empty. */
   #schedule(mailbox: Mailbox): void {
-    const isBusy = mailbox.window !== null || mailbox.discards > 0;
+    const isBusy = mailbox.batch !== null || mailbox.discards > 0;
     if (!isBusy && !mailbox.isBlocked && hasUndelivered(mailbox))
       return this.#ready.add(mailbox, mailbox.flow);
     this.#ready.delete(mailbox);
@@ -293,61 +293,61 @@ export class Outbox {
     mailbox.timerDueMs = null;
   }
 
-  /** Loads batches while the memory budget lasts. `#isFilling` stops recursion if the store responds synchronously. */
-  #fill(): void {
-    if (this.#isFilling) return;
-    this.#isFilling = true;
-    while (this.#free.characters > 0) {
+  /** Loads batches while the memory budget lasts. `#isLoadingBatches` stops recursion if the store responds synchronously. */
+  #loadBatches(): void {
+    if (this.#isLoadingBatches) return;
+    this.#isLoadingBatches = true;
+    while (this.#freeBudget.characters > 0) {
       const next = this.#ready.take();
       if (next === undefined) break;
-      if (next[0].discards === 0) this.#open(...next);
+      if (next[0].discards === 0) this.#openBatch(...next);
     }
-    this.#isFilling = false;
+    this.#isLoadingBatches = false;
   }
 
-  #open(mailbox: Mailbox, flow: Flow): void {
-    invariant(mailbox.window === null, 'a receiver has at most one batch in memory');
+  #openBatch(mailbox: Mailbox, flow: Flow): void {
+    invariant(mailbox.batch === null, 'a receiver has at most one batch in memory');
     if (mailbox.isRetryDue)
-      Object.assign(mailbox, { isRetryDue: false, isRetrying: true, hasUntried: true, tried: null });
-    const { to, hasUntried: isDeadLetter, tried } = mailbox;
+      Object.assign(mailbox, { isRetryDue: false, isRetrying: true, hasUntried: true, lastTriedId: null });
+    const { to, hasUntried: isDeadLetter, lastTriedId } = mailbox;
     const count = isDeadLetter ? mailbox.deadLetters : mailbox.waiting;
-    const limit = Math.max(1, Math.min(count, Math.ceil(this.#free.messages * WINDOW_SHARE)));
-    const characters = Math.ceil(this.#free.characters * WINDOW_SHARE);
-    const window: Window = { flow, open: 0, messages: 0, characters: 0, isHolding: false };
-    mailbox.window = window;
-    this.#resize(window, limit, isDeadLetter ? characters : estimateSize(mailbox, limit, characters));
-    const after = isDeadLetter ? tried : null;
+    const limit = Math.max(1, Math.min(count, Math.ceil(this.#freeBudget.messages * BATCH_SHARE)));
+    const characters = Math.ceil(this.#freeBudget.characters * BATCH_SHARE);
+    const batch: MessageBatch = { flow, open: 0, messages: 0, characters: 0, isHolding: false };
+    mailbox.batch = batch;
+    this.#resizeBatch(batch, limit, isDeadLetter ? characters : estimateSize(mailbox, limit, characters));
+    const after = isDeadLetter ? lastTriedId : null;
     this.#store.readMessages({ to, isDeadLetter, after, limit, characters }, (messages) => {
-      if (mailbox.window !== window) return;
-      window.open = messages.length;
+      if (mailbox.batch !== batch) return;
+      batch.open = messages.length;
       const size = messages.reduce((sum, { event }) => sum + event.length, 0);
-      this.#resize(window, messages.length, size);
+      this.#resizeBatch(batch, messages.length, size);
       const last = messages.findIndex((message) => !this.#host.deliver(message));
       this.#host.setMessageFlow(to, mailbox.flow);
-      if (last !== -1) window.open = last + 1;
+      if (last !== -1) batch.open = last + 1;
       if (messages.length === 0) {
         Object.assign(
           mailbox,
           isDeadLetter ? { hasUntried: false, isRetrying: false } : { waiting: 0, characters: 0 },
         );
-        this.#close(mailbox);
+        this.#closeBatch(mailbox);
         this.#schedule(mailbox);
       }
-      this.#fill();
+      this.#loadBatches();
     });
   }
 
-  #close(mailbox: Mailbox): void {
-    if (mailbox.window !== null) this.#resize(mailbox.window, 0, 0);
-    mailbox.window = null;
+  #closeBatch(mailbox: Mailbox): void {
+    if (mailbox.batch !== null) this.#resizeBatch(mailbox.batch, 0, 0);
+    mailbox.batch = null;
   }
 
-  #resize(window: Window, messages: number, characters: number): void {
-    this.#ready.charge(window.flow, messages - window.messages);
-    this.#free.messages -= messages - window.messages;
-    this.#free.characters -= characters - window.characters;
-    window.messages = messages;
-    window.characters = characters;
+  #resizeBatch(batch: MessageBatch, messages: number, characters: number): void {
+    this.#ready.charge(batch.flow, messages - batch.messages);
+    this.#freeBudget.messages -= messages - batch.messages;
+    this.#freeBudget.characters -= characters - batch.characters;
+    batch.messages = messages;
+    batch.characters = characters;
   }
 }
 
@@ -368,12 +368,12 @@ function createMailbox(to: string): Mailbox {
     characters: 0,
     deadLetters: 0,
     hasUntried: false,
-    tried: null,
+    lastTriedId: null,
     isRetryDue: false,
     isRetrying: false,
     isBlocked: false,
     discards: 0,
-    window: null,
+    batch: null,
   };
 }
 

@@ -20,7 +20,7 @@ import { keyOfMessage, RETENTION_MS } from '../../wire/idempotency.ts';
 import type { Loss } from '../executor/executor.ts';
 import type { ActorReport, JobCause, StepReport } from '../executor/protocol.ts';
 import { parseView, splitName } from '../model/record.ts';
-import { FAILURES } from '../model/xstate-internals.ts';
+import { FAILURE_EVENT_TYPES } from '../model/xstate-internals.ts';
 import { buildHistoryStep } from '../step/history.ts';
 import { encodeCause } from '../step/recorded-cause.ts';
 import { type StepResult, writesOf } from '../step/result.ts';
@@ -51,7 +51,11 @@ type CompletedJob = {
   readonly result: StepReport;
 };
 /** A write that is not yet committed. */
-type Pending = { readonly done: CompletedJob; readonly change: ActorChange; readonly bytes: number };
+type PendingWrite = {
+  readonly completed: CompletedJob;
+  readonly change: ActorChange;
+  readonly bytes: number;
+};
 
 /** Backpressure limits: no new steps run while the uncommitted writes reach either this count or this total size. */
 const MAX_PENDING = 10_000;
@@ -83,21 +87,21 @@ export class Owner {
   readonly #attempts: StepAttempts;
   readonly #scheduler: StepScheduler;
   /** The names of actors already logged as unreadable, so that each is logged only once. */
-  readonly #unreadable = new Set<string>();
+  readonly #loggedUnreadable = new Set<string>();
   /** The messages from the executor that `work` has not handled yet. */
   #inbox: (ActorReport | Loss)[] = [];
   /** The writes that `work` has not sent to the store yet. */
-  #unsent: Pending[] = [];
-  #pending = 0;
+  #unsentWrites: PendingWrite[] = [];
+  #pendingWrites = 0;
   #pendingBytes = 0;
   readonly #notices: Notice[] = [];
   /** The wall-clock time at which this owner last took over actors from another process. */
   #takenOverMs: number;
   #isWorking = false;
 
-  constructor(store: ActorStore, given: OwnerHost) {
+  constructor(store: ActorStore, ownerHost: OwnerHost) {
     // Skip wake-ups while `work` is running, because it checks for remaining work before it returns.
-    const host = { ...given, wake: () => (this.#isWorking ? undefined : given.wake()) };
+    const host = { ...ownerHost, wake: () => (this.#isWorking ? undefined : ownerHost.wake()) };
     const queue = new JobQueue(store, host);
     const epochOf = (name: string) => store.epochOf(name);
     this.#store = store;
@@ -113,8 +117,8 @@ export class Owner {
     this.#migration = new MigrationPass(store, host, queue);
     this.#indexFill = new IndexFill(store, host, queue);
     this.#validator = new ExternalValidator(host);
-    const readMessages: ActorStore['readMessages'] = (query, done) =>
-      store.readMessages(query, (messages) => this.#validator.checkAll(messages, () => done(messages)));
+    const readMessages: ActorStore['readMessages'] = (query, completed) =>
+      store.readMessages(query, (messages) => this.#validator.checkAll(messages, () => completed(messages)));
     this.#outbox = new Outbox(
       { readMessages, ...(store.share && { share: store.share }) },
       {
@@ -187,8 +191,8 @@ export class Owner {
 
   /** Logs that this process cannot load an actor's stored state. Each actor is logged only once. */
   reportUnreadable(actor: string, text: string): void {
-    if (this.#unreadable.has(actor)) return;
-    this.#unreadable.add(actor);
+    if (this.#loggedUnreadable.has(actor)) return;
+    this.#loggedUnreadable.add(actor);
     this.#host.notify({ kind: 'failed actor', actor, text });
   }
 
@@ -229,12 +233,15 @@ export class Owner {
     this.#isWorking = false;
     for (const notice of this.#notices.splice(0)) notify(notice);
     const hasSteps = this.#hasCapacity && limit > 0 && this.#scheduler.hasWork;
-    if (hasSteps || this.#inbox.length + this.#unsent.length > 0 || this.#invocations.hasUnsaved) wake();
+    if (hasSteps || this.#inbox.length + this.#unsentWrites.length > 0 || this.#invocations.hasUnsaved)
+      wake();
   }
 
   /** Lists the actors for which a handover still waits: a promise runs, or its result is not committed yet. */
   listAwaited(timeout: StopTimeout): readonly string[] {
-    return this.#invocations.runningPromises.filter((one) => isAwaited(one, timeout)).map(({ name }) => name);
+    return this.#invocations.runningPromises
+      .filter((message) => isAwaited(message, timeout))
+      .map(({ name }) => name);
   }
 
   /**
@@ -293,7 +300,7 @@ export class Owner {
   }
 
   get #hasCapacity(): boolean {
-    return this.#pending < MAX_PENDING && this.#pendingBytes < MAX_PENDING_BYTES;
+    return this.#pendingWrites < MAX_PENDING && this.#pendingBytes < MAX_PENDING_BYTES;
   }
 
   #readInbox(): void {
@@ -330,7 +337,7 @@ export class Owner {
   #submitEvent({ name, cause }: Extract<ActorReport, { type: 'event' }>): void {
     const isRepeat = this.#invocations.isInheritedPromise(name, cause.from);
     // The shutdown itself may have caused a failure. The invocation then stays open, and the next owner runs it again.
-    const isLeftOpen = this.#host.executor.isDraining && FAILURES.includes(cause.eventType);
+    const isLeftOpen = this.#host.executor.isDraining && FAILURE_EVENT_TYPES.includes(cause.eventType);
     if (isLeftOpen || !this.#queue.submit(name, cause, undefined, isRepeat))
       this.#host.executor.send({ type: 'release', eventIds: [cause.eventId] });
   }
@@ -350,11 +357,11 @@ export class Owner {
   }
 
   /** Applies a job's result to the in-memory actor, and queues its write. */
-  #complete(job: Job, cause: JobCause | Edit, given: StepResult | StepReport): void {
+  #complete(job: Job, cause: JobCause | Edit, jobResult: StepResult | StepReport): void {
     const { executor, measure } = this.#host;
     const { actor } = job;
     const before = actor.row ?? null;
-    const report = 'timeMs' in given ? given : this.#describeResult(actor, cause, given);
+    const report = 'timeMs' in jobResult ? jobResult : this.#describeResult(actor, cause, jobResult);
     const result = refuseDuringDeploy(this.#host, actor.name, cause, report);
     if (cause.type === 'recover') this.#invocations.onRecovered();
     else if (cause.type === 'invocation') executor.send({ type: 'release', eventIds: [cause.eventId] });
@@ -371,22 +378,22 @@ export class Owner {
     }
     if (row === null || emitted !== undefined) {
       actor.index = row === null ? 0 : null;
-      actor.latest = result;
+      actor.latestReport = result;
     }
     if (cause.type === 'suspend' && result.kind === 'suspended')
       executor.send({ type: 'suspended', name: actor.name, fault: cause });
     if (result.failure?.isUnreadable) this.reportUnreadable(actor.name, result.failure.text);
-    const done = { job, cause, before, result };
-    const change = this.#buildChange(done);
+    const completed = { job, cause, before, result };
+    const change = this.#buildChange(completed);
     if (change === null) {
       // An external event with nothing to commit. Replying releases duplicates that wait for its idempotency key.
       job.request?.reply({ type: 'write_ok' }, 0);
-      return this.#finish(done);
+      return this.#finish(completed);
     }
     const bytes = bytesOf(change);
-    this.#pending += 1;
+    this.#pendingWrites += 1;
     this.#pendingBytes += bytes;
-    this.#unsent.push({ done, change, bytes });
+    this.#unsentWrites.push({ completed, change, bytes });
   }
 
   /** Builds the `StepReport` (time, row delta, history entry) for a job that ran in the node, not the executor. */
@@ -400,9 +407,9 @@ export class Owner {
   }
 
   #commit(): void {
-    const pending = this.#unsent;
+    const pending = this.#unsentWrites;
     if (pending.length === 0) return;
-    this.#unsent = [];
+    this.#unsentWrites = [];
     let next = 0;
     this.#store.commit(
       pending.map(({ change }) => change),
@@ -432,7 +439,8 @@ export class Owner {
     if (history !== undefined) change.step = history;
     // The event that a suspended actor keeps is as old as its job.
     if (sent.length > 0)
-      change.sent = result.kind === 'stepped' ? sent : sent.map((one) => ({ ...one, sentMs: job.timeMs }));
+      change.sent =
+        result.kind === 'stepped' ? sent : sent.map((message) => ({ ...message, sentMs: job.timeMs }));
     const settled = this.#outbox.settle(name, cause, result);
     if (settled !== null) Object.assign(change, settled);
     // Write nothing, unless a recovery must wait for the actor's earlier writes to commit before it starts invocations.
@@ -450,14 +458,14 @@ export class Owner {
   /** Builds the idempotency record of a request. Returns undefined if a retry must execute the request again. */
   #buildRecord(
     name: string,
-    { idempotencyKey, plain, hash, outcome: own }: Request,
+    { idempotencyKey, plain, hash, outcome: presetOutcome }: Request,
     cause: JobCause | Edit,
     result: StepResult,
   ): ActorChange['request'] {
     const refusal = result.kind === 'refused' ? result.error : undefined;
     if (idempotencyKey === null || refusal?.code === ERROR.temporarilyUnavailable) return undefined;
     if (cause.type === 'message' && result.kind !== 'stepped') return undefined;
-    const outcome = own ?? outcomeWithoutStep(cause, result);
+    const outcome = presetOutcome ?? outcomeWithoutStep(cause, result);
     const record = outcome === undefined ? { idempotencyKey, hash } : { idempotencyKey, hash, outcome };
     if (plain === undefined) return record;
     if (refusal !== undefined)
@@ -470,26 +478,26 @@ export class Owner {
    * Runs the side effects of a committed write: starts invocations and timers, sends messages, and replies to the
    * client.
    */
-  #onCommitted({ done, change, bytes }: Pending, index: number): void {
-    const { job, cause, before, result } = done;
+  #onCommitted({ completed, change, bytes }: PendingWrite, index: number): void {
+    const { job, cause, before, result } = completed;
     const { actor, request } = job;
     const { name, row, emitted } = change;
-    invariant(this.#pending > 0, 'the store commits each write once');
-    this.#pending -= 1;
+    invariant(this.#pendingWrites > 0, 'the store commits each write once');
+    this.#pendingWrites -= 1;
     this.#pendingBytes -= bytes;
     if (row !== undefined) {
       invariant(actor.writes > 0, 'an actor counts its uncommitted writes');
       actor.writes -= 1;
-      if (actor.latest === result && row !== null) actor.index = index;
+      if (actor.latestReport === result && row !== null) actor.index = index;
       this.#invocations.follow(name, row, result, result.isRetained ? job.id : null);
       this.#invocations.noteStep(name, emitted === undefined ? (actor.index ?? 0) : index);
       if (row?.dueMs != null) this.#timers.pollAt(row.dueMs);
-      if (row !== null && emitted !== undefined) this.#traceStep(done, row, emitted);
+      if (row !== null && emitted !== undefined) this.#traceStep(completed, row, emitted);
     }
     if (request?.storedResult === null)
       request.reply(outcomeWithoutStep(cause, result) ?? outcomeOf(change), index);
     else if (request !== undefined) respondToRetry(request, before, index);
-    this.#finish(done, change);
+    this.#finish(completed, change);
     if (this.#queue.length > 0) this.#host.wake();
   }
 

@@ -36,7 +36,7 @@ export type LoadedActor = {
   /** The commit index of the actor's latest step, or null while that step is uncommitted. */
   index: number | null;
   /** The result of the actor's latest step. When this result is committed, `index` is updated. */
-  latest: StepReport | null;
+  latestReport: StepReport | null;
   /** The actor's jobs that have no result yet, oldest first. */
   queue: Job[];
   /** The number of jobs at the front of `queue` that have been sent to the executor. */
@@ -55,7 +55,10 @@ export type LoadedActor = {
   loads: number;
   /** The flow in which its messages wait for the executor. The outbox sets it. */
   messageFlow: Flow;
-  /** The outbox knows the actor's next message, if that was stored by this wall-clock time. */
+  /**
+   * The wall-clock time of the latest scan of the actor's mailbox. The outbox knows the actor's next message if that
+   * was stored by then.
+   */
   scannedMs: number;
   /** The number of uncommitted writes to this actor's row. */
   writes: number;
@@ -64,7 +67,10 @@ export type LoadedActor = {
 /** An actor counts as slow if its steps in one batch take at least this long. */
 const SLOW_MS = 50;
 const SLOW_TIMER = 'slow actors';
-/** An actor waits in the flows of its first jobs, so that a request need not wait with it in a broadcast. */
+/**
+ * The number of an actor's queued jobs whose flows it waits in. With only the flow of its first job, a request behind a
+ * broadcast's message would wait for all other receivers of that broadcast.
+ */
 const LOOKAHEAD_JOBS = 512;
 const NO_SENDER: Flow = ['message', ''];
 
@@ -79,15 +85,15 @@ export class JobQueue {
   readonly #actors = new TransientMap<string, LoadedActor>();
   /** The scheduled actors whose next job has not been examined yet. Some jobs finish without the executor. */
   #arrived: LoadedActor[] = [];
-  /** The actors that wait for the executor or are in its batch. Slow actors wait separately, in `#slow`. */
-  readonly #ready = new FairQueue<LoadedActor>();
-  readonly #slow = new FairQueue<LoadedActor>();
+  /** The actors that wait for the executor or are in its batch. Slow actors wait separately, in `#slowActors`. */
+  readonly #fastActors = new FairQueue<LoadedActor>();
+  readonly #slowActors = new FairQueue<LoadedActor>();
   /**
    * Set while slow actors must wait. After a slow actor has run, the other actors get the executor for equally long.
    */
   #isSlowWaiting = false;
   /** Whether a fast actor has run since a slow actor last ran. If not, slow actors need not wait. */
-  #hasCompany = false;
+  #hasFastActorRun = false;
 
   constructor(store: ActorStore, host: OwnerHost) {
     this.#store = store;
@@ -96,7 +102,7 @@ export class JobQueue {
 
   /** The number of actors that are waiting to run. */
   get length(): number {
-    return this.#arrived.length + this.#ready.size + this.#slow.size;
+    return this.#arrived.length + this.#fastActors.size + this.#slowActors.size;
   }
 
   get hasArrivals(): boolean {
@@ -105,7 +111,7 @@ export class JobQueue {
 
   /** Whether any actor is ready to be sent to the executor. */
   get hasReadyActors(): boolean {
-    return this.#ready.size > 0 || (this.#slow.size > 0 && !this.#isSlowWaiting);
+    return this.#fastActors.size > 0 || (this.#slowActors.size > 0 && !this.#isSlowWaiting);
   }
 
   /** Whether all jobs have finished, including their commits. */
@@ -184,7 +190,10 @@ export class JobQueue {
     if (this.#queueOf(actor).has(actor)) this.#queueOf(actor).add(actor, flow);
   }
 
-  /** Has the store report the actor's next message, and schedules the actor after that. False if that is not needed. */
+  /**
+   * Asks the store to report the actor's next message, and then schedules the actor. Returns false if no scan is
+   * needed.
+   */
   scanMailbox(actor: LoadedActor, untilMs: number): boolean {
     const { share } = this.#store;
     if (share === undefined || actor.scannedMs >= untilMs) return false;
@@ -213,7 +222,7 @@ export class JobQueue {
     this.#host.wake();
   }
 
-  /** Removes and returns the newly scheduled actors. The caller must pass each to `schedule` or `lineUp`. */
+  /** Removes and returns the newly scheduled actors. The caller must pass each to `schedule` or `enqueueForExecutor`. */
   takeArrivals(): readonly LoadedActor[] {
     const arrived = this.#arrived;
     if (arrived.length > 0) this.#arrived = [];
@@ -221,7 +230,7 @@ export class JobQueue {
   }
 
   /** Adds an actor to the queue for the executor. */
-  lineUp(actor: LoadedActor): void {
+  enqueueForExecutor(actor: LoadedActor): void {
     let previousType = '';
     for (const job of actor.queue.slice(0, LOOKAHEAD_JOBS)) {
       if (job.cause.type !== previousType) this.#queueOf(actor).add(actor, flowOf(job));
@@ -234,9 +243,9 @@ export class JobQueue {
    * `endSequence`.
    */
   nextActors(limit: number): ReadonlyMap<LoadedActor, Flow> {
-    if (this.#slow.size > 0 && !this.#isSlowWaiting) return this.#slow.peek(1);
-    this.#hasCompany ||= this.#ready.size > 0;
-    return this.#ready.peek(limit);
+    if (this.#slowActors.size > 0 && !this.#isSlowWaiting) return this.#slowActors.peek(1);
+    this.#hasFastActorRun ||= this.#fastActors.size > 0;
+    return this.#fastActors.peek(limit);
   }
 
   /** Removes an actor from the queue for the executor, and lets the other flows go first. */
@@ -253,8 +262,8 @@ export class JobQueue {
     actor.latestStepMs = ms / jobs;
     actor.isSlow = ms >= SLOW_MS;
     if (!actor.isSlow) return;
-    this.#isSlowWaiting = this.#hasCompany || this.#ready.size > 0;
-    this.#hasCompany = false;
+    this.#isSlowWaiting = this.#hasFastActorRun || this.#fastActors.size > 0;
+    this.#hasFastActorRun = false;
     if (!this.#isSlowWaiting) return;
     timers.set(SLOW_TIMER, ms, () => {
       this.#isSlowWaiting = false;
@@ -276,7 +285,7 @@ export class JobQueue {
   }
 
   #queueOf({ isSlow }: LoadedActor): FairQueue<LoadedActor> {
-    return isSlow ? this.#slow : this.#ready;
+    return isSlow ? this.#slowActors : this.#fastActors;
   }
 }
 
@@ -290,7 +299,7 @@ function createLoadedActor(name: string): LoadedActor {
     name,
     row: undefined,
     index: 0,
-    latest: null,
+    latestReport: null,
     queue: [],
     running: 0,
     isScheduled: false,

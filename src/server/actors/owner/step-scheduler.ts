@@ -48,12 +48,12 @@ type RunningSequence = {
 };
 
 /** The size limits of one batch for the executor. A batch always has at least one step, however large. */
-const BATCH = { actors: 256, steps: 1000, characters: 2_000_000 } as const;
+const BATCH_LIMIT = { actors: 256, steps: 1000, characters: 2_000_000 } as const;
 const MAX_SEQUENCE_STEPS = 128;
 /** A dummy step context for `pause`, `remove` and `discard`, which never run the user's machine. */
 const NO_CONTEXT = createIdleContext(0);
-const STOPPING: readonly Job['cause']['type'][] = ['pause', 'remove', 'suspend'];
-const EVENTS: readonly Job['cause']['type'][] = ['send', 'message', 'invocation'];
+const STOPPING_CAUSES: readonly Job['cause']['type'][] = ['pause', 'remove', 'suspend'];
+const EVENT_CAUSES: readonly Job['cause']['type'][] = ['send', 'message', 'invocation'];
 const SWEEP_TIMER = 'waiting jobs';
 /** The interval between checks for jobs that wait too long. A job counts as old once two checks have seen it. */
 const SWEEP_MS = 125;
@@ -91,13 +91,14 @@ export class StepScheduler {
   /** Runs the jobs that need no user code. If the executor is idle, also sends it the steps of up to `limit` actors. */
   run(limit: number): void {
     const { queue, executor, observer, timers } = this.#host;
-    for (const actor of queue.takeArrivals()) if (this.#advance(actor) !== null) queue.lineUp(actor);
+    for (const actor of queue.takeArrivals())
+      if (this.#advance(actor) !== null) queue.enqueueForExecutor(actor);
     if (!this.#isSweepDue && !queue.isIdle) {
       this.#isSweepDue = true;
       timers.set(SWEEP_TIMER, SWEEP_MS, () => this.#sweep());
     }
     if (limit === 0 || !queue.hasReadyActors || !this.#maySendBatch) return;
-    const batch = this.#buildBatch(queue.nextActors(Math.min(limit, BATCH.actors)));
+    const batch = this.#buildBatch(queue.nextActors(Math.min(limit, BATCH_LIMIT.actors)));
     if (batch.length === 0) return;
     this.#batch = batch;
     executor.send({
@@ -109,7 +110,7 @@ export class StepScheduler {
 
   /** Runs an internal update at once, before the actor's queued jobs. The actor must have no steps in the executor. */
   runEdit(job: Job): void {
-    const { cause, result = UNCHANGED } = this.#decide(job);
+    const { cause, result = UNCHANGED } = this.#resolveJob(job);
     this.#host.complete(job, cause, result);
   }
 
@@ -118,15 +119,16 @@ export class StepScheduler {
     const batch = this.#batch ?? [];
     this.#batch = null;
     for (const [position, running] of batch.entries()) {
-      const done = reports[position] ?? [];
-      const taken = this.#takeReports(running, done);
+      const sequenceReports = reports[position] ?? [];
+      const taken = this.#takeReports(running, sequenceReports);
       let reported = 0;
-      for (const [at, report] of done.entries()) {
+      for (const [at, report] of sequenceReports.entries()) {
         reported += countOrders(report);
         const { id } = running.sequence.steps[reported - 1]!;
         if (report.isRetained && at >= taken) this.#host.executor.send({ type: 'discard', step: id });
       }
-      if (running.jobs.length > 0 && done.length > 0) this.#continue(running.actor, done[taken]);
+      if (running.jobs.length > 0 && sequenceReports.length > 0)
+        this.#rescheduleActor(running.actor, sequenceReports[taken]);
     }
   }
 
@@ -138,19 +140,19 @@ export class StepScheduler {
     const { queue, executor } = this.#host;
     const batch = (this.#batch ?? []).filter(({ jobs }) => jobs.length > 0);
     const id = culprit?.id;
-    const guilty = batch.flatMap(({ jobs }) => jobs).find((job) => job.id === id);
+    const crashedJob = batch.flatMap(({ jobs }) => jobs).find((job) => job.id === id);
     const wasAbandoned = (this.#batch ?? []).some(({ sequence }) =>
       sequence.steps.some((order) => order.id === id),
     );
     this.#batch = null;
     this.#lostId = executor.createId();
-    if (guilty !== undefined) guilty.fault = { reason: ending.reason, stack: ending.stack };
+    if (crashedJob !== undefined) crashedJob.fault = { reason: ending.reason, stack: ending.stack };
     for (const { actor } of batch) actor.running = 0;
     for (const actor of queue.waiting)
       this.#removeJobs(actor, (job) =>
-        job.cause.type === 'invocation' && job !== guilty ? UNCHANGED : null,
+        job.cause.type === 'invocation' && job !== crashedJob ? UNCHANGED : null,
       );
-    return guilty !== undefined || wasAbandoned;
+    return crashedJob !== undefined || wasAbandoned;
   }
 
   stop(): void {
@@ -162,11 +164,11 @@ export class StepScheduler {
    * Reschedules an actor after its steps have run, or applies backpressure if one has sent to a full mailbox.
    * @param overflow the discarded result of the step that sent to a full mailbox, if any
    */
-  #continue(actor: LoadedActor, overflow: StepReport | undefined): void {
+  #rescheduleActor(actor: LoadedActor, overflow: StepReport | undefined): void {
     const { queue, complete } = this.#host;
     const [job] = actor.queue;
     if (overflow === undefined || job === undefined) return queue.schedule(actor);
-    const receiver = this.#findFull(actor, overflow);
+    const receiver = this.#findFullReceiver(actor, overflow);
     if (receiver === undefined) return queue.schedule(actor);
     if (job.request === undefined && job.cause.type !== 'message')
       return this.#backPressure.holdJob(job, receiver);
@@ -183,7 +185,7 @@ export class StepScheduler {
   }
 
   /** Returns a receiver of the step's events whose mailbox is full. The actor itself is exempt, to avoid a deadlock. */
-  #findFull({ name }: LoadedActor, report: StepReport): string | undefined {
+  #findFullReceiver({ name }: LoadedActor, report: StepReport): string | undefined {
     return writesOf(report).sent?.find(({ to }) => to !== name && this.#host.outbox.isFull(to))?.to;
   }
 
@@ -193,7 +195,7 @@ export class StepScheduler {
     if (jobs.length === 0) return 0;
     invariant(actor.row === sequence.row, 'a row stays as it is during its sequence', () => actor.name);
     invariant(actor.running === jobs.length, 'an actor counts the jobs that the executor runs for it');
-    const overflow = reports.findIndex((report) => this.#findFull(actor, report) !== undefined);
+    const overflow = reports.findIndex((report) => this.#findFullReceiver(actor, report) !== undefined);
     const taken = overflow === -1 ? reports : reports.slice(0, overflow);
     actor.running = 0;
     actor.queue.splice(
@@ -221,13 +223,13 @@ export class StepScheduler {
     let steps = 0;
     let characters = 0;
     for (const [actor, flow] of actors) {
-      if (steps >= BATCH.steps || characters >= BATCH.characters) break;
+      if (steps >= BATCH_LIMIT.steps || characters >= BATCH_LIMIT.characters) break;
       const first = this.#advance(actor);
       if (first === null) {
         this.#host.queue.endSequence(actor, flow);
         continue;
       }
-      const running = this.#buildSequence(actor, flow, first, BATCH.characters - characters);
+      const running = this.#buildSequence(actor, flow, first, BATCH_LIMIT.characters - characters);
       batch.push(running);
       steps += running.jobs.length;
       characters += running.jobs.reduce((sum, job) => sum + estimateSize(job), 0);
@@ -264,8 +266,9 @@ export class StepScheduler {
 
   #canFollow(job: Job, first: Job): boolean {
     const { id, actor, cause, request, isRepeat } = job;
-    // A step such as `resume` or `import` can bring overdue timers. An event only sets later ones.
-    if (!EVENTS.includes(first.cause.type) || followsTimer(job)) return false;
+    // A step such as `resume` or `import` can make timers overdue, which must fire before the next job. An event sets
+    // only future timers, so other jobs may follow it in one sequence.
+    if (!EVENT_CAUSES.includes(first.cause.type) || followsTimer(job)) return false;
     if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversSequence(first))
       return false;
     if (request !== undefined && request.storedResult !== null) return false;
@@ -284,7 +287,7 @@ export class StepScheduler {
     for (let job = actor.queue[0]; job !== undefined; job = actor.queue[0]) {
       if (followsTimer(job) && !this.#orderAroundTimer(job)) return null;
       if (job !== actor.queue[0]) continue;
-      const { cause, result } = this.#decide(job);
+      const { cause, result } = this.#resolveJob(job);
       if (result !== undefined) {
         actor.queue.shift();
         complete(job, cause, result);
@@ -301,8 +304,8 @@ export class StepScheduler {
   }
 
   /**
-   * Puts ahead of an actor's first job what must precede it: the messages that were stored before the next timer was
-   * due, and after them that timer.
+   * Reorders an actor's queue when a timer was due before its first job. Two things must precede that job: the messages
+   * that were stored before the next timer was due, and after them that timer.
    * @returns false if the actor must wait for the store
    */
   #orderAroundTimer(job: Job): boolean {
@@ -311,7 +314,7 @@ export class StepScheduler {
     const { name } = actor;
     const [timer] = parseDetails(actor.row!, name).timers ?? [];
     if (timer === undefined || timer.key === job.timerAhead) return true;
-    const messages = actor.queue.filter((one) => one.cause.type === 'message');
+    const messages = actor.queue.filter((other) => other.cause.type === 'message');
     const later = outbox.isHolding(name) ? undefined : messages.find(followsTimer);
     const earlier = messages.slice(0, later && messages.indexOf(later));
     const isDeadLetter = later?.cause.type === 'message' && later.cause.message.isDeadLetter;
@@ -321,11 +324,12 @@ export class StepScheduler {
       actor.queue = [...new Set([...ahead, ...actor.queue])];
       return true;
     }
-    const waiting = actor.queue.map((one) => one.cause.type);
+    const waiting = actor.queue.map((other) => other.cause.type);
     if (!queue.holds(name) || (later === undefined && outbox.delaysTimer(name, timer.dueMs, waiting))) {
-      // Repairs never wait. Nor does an event if only a repair can unblock the messages.
+      // A repair never waits for the earlier messages. Nor does an event if those messages are blocked until a repair,
+      // because it could wait forever.
       const isStuck = outbox.isBlocked(name) && !this.#backPressure.holdsMessages(name);
-      if (isStuck || !EVENTS.includes(cause.type)) return true;
+      if (isStuck || !EVENT_CAUSES.includes(cause.type)) return true;
       this.#host.freeTimerQuota(name);
       // The next job schedules the actor again. A synchronous store has queued it already.
       if (actor.queue.length > waiting.length) queue.schedule(actor);
@@ -339,7 +343,7 @@ export class StepScheduler {
   }
 
   /** Resolves a job against the actor's current state. Returns a `result` too, unless the job needs the executor. */
-  #decide(job: Job): { readonly cause: JobCause | Edit; readonly result?: StepResult } {
+  #resolveJob(job: Job): { readonly cause: JobCause | Edit; readonly result?: StepResult } {
     const { types, outbox, wallMs } = this.#host;
     const { actor, request } = job;
     const { name, row = null, index } = actor;
@@ -361,16 +365,16 @@ export class StepScheduler {
       return { cause, result: UNCHANGED };
     if (cause.type === 'retry') return { cause: { ...cause, hasDeadLetters: outbox.hasDeadLetters(name) } };
     if (cause.type === 'expire' && cause.index !== index) return { cause, result: UNCHANGED };
-    const given = cause.type === 'expire' ? ({ type: 'remove' } as const) : cause;
-    if (given.type !== 'pause' && given.type !== 'remove' && given.type !== 'discard')
-      return { cause: given };
-    if (given.type !== 'pause' && this.#host.reserveDeletion?.(name, given.type) === false) {
+    const finalCause = cause.type === 'expire' ? ({ type: 'remove' } as const) : cause;
+    if (finalCause.type !== 'pause' && finalCause.type !== 'remove' && finalCause.type !== 'discard')
+      return { cause: finalCause };
+    if (finalCause.type !== 'pause' && this.#host.reserveDeletion?.(name, finalCause.type) === false) {
       const text =
         `nothing was deleted: the disk or the memory of a member has no space to record this deletion for ${formatName(name)} now. ` +
         'Delete in parts, smaller actors or keys first; each part frees space within seconds. Or add disk space';
-      return { cause: given, result: refuse(ERROR.temporarilyUnavailable, text) };
+      return { cause: finalCause, result: refuse(ERROR.temporarilyUnavailable, text) };
     }
-    return { cause: given, result: step(types, name, row, { type: given.type }, NO_CONTEXT) };
+    return { cause: finalCause, result: step(types, name, row, { type: finalCause.type }, NO_CONTEXT) };
   }
 
   /** Returns the job's trigger. An event id from a crashed executor becomes `LOST_EVENT`, since ids get reused. */
@@ -435,8 +439,8 @@ export class StepScheduler {
   /** Runs a waiting `pause`, `remove` or `suspend` job ahead of the actor's other jobs, even those in the executor. */
   #overtake(actor: LoadedActor, isOld: (job: Job) => boolean): void {
     for (const job of actor.queue) {
-      if (!isOld(job) || !STOPPING.includes(job.cause.type)) continue;
-      const { cause, result = UNCHANGED } = this.#decide(job);
+      if (!isOld(job) || !STOPPING_CAUSES.includes(job.cause.type)) continue;
+      const { cause, result = UNCHANGED } = this.#resolveJob(job);
       if (writesOf(result).row === undefined) continue;
       this.#abandonSequence(actor);
       actor.queue.splice(actor.queue.indexOf(job), 1);
@@ -476,7 +480,7 @@ export class StepScheduler {
 
   /** Ignores the results of the actor's steps that are running in the executor. Their jobs stay queued. */
   #abandonSequence(actor: LoadedActor): void {
-    const running = this.#batch?.find((one) => one.actor === actor && one.jobs.length > 0);
+    const running = this.#batch?.find((other) => other.actor === actor && other.jobs.length > 0);
     if (running === undefined) return;
     running.jobs = [];
     actor.running = 0;

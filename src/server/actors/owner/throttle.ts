@@ -2,7 +2,10 @@
 export type Concurrency = { readonly promises: number; readonly callbacks: number };
 
 const UNLIMITED: Concurrency = { promises: Number.POSITIVE_INFINITY, callbacks: Number.POSITIVE_INFINITY };
-/** How long reduced limits stay as they are. A signal may come from an operator, so it costs the least. */
+/**
+ * How long reduced limits stay as they are. The time is shortest after a signal, which may have come from an operator
+ * rather than from a lack of memory.
+ */
 const HOLD_MS = { signal: 2000, fullHeap: 15_000, fullHeapAgain: 60_000, max: 600_000 } as const;
 /** After that time, the limits double at this interval. */
 const RAISE_MS = 1000;
@@ -15,7 +18,7 @@ const RAISE_MS = 1000;
 export class Throttle {
   limits = UNLIMITED;
   /** The limits right after the latest crash. */
-  #reduced = UNLIMITED;
+  #reducedLimits = UNLIMITED;
   #holdMs = 0;
   /** The time until the limits are raised next. */
   #leftMs = 0;
@@ -34,15 +37,18 @@ export class Throttle {
     crash: { readonly isRepeat: boolean; readonly isOutOfMemory: boolean },
   ): void {
     if (!crash.isRepeat) {
-      this.#reduced = UNLIMITED;
+      this.#reducedLimits = UNLIMITED;
       this.#holdMs = 0;
-    } else if (this.limits !== this.#reduced) this.#holdMs *= 2;
+    } else if (this.limits !== this.#reducedLimits) this.#holdMs *= 2;
     const heapMs = crash.isRepeat ? HOLD_MS.fullHeapAgain : HOLD_MS.fullHeap;
     const minMs = crash.isOutOfMemory ? heapMs : HOLD_MS.signal;
     this.#holdMs = Math.min(HOLD_MS.max, Math.max(this.#holdMs, minMs));
     this.#leftMs = this.#holdMs;
-    this.#reduced = { ...this.#reduced, [kind]: Math.min(this.#reduced[kind], Math.ceil(running / 2)) };
-    this.limits = this.#reduced;
+    this.#reducedLimits = {
+      ...this.#reducedLimits,
+      [kind]: Math.min(this.#reducedLimits[kind], Math.ceil(running / 2)),
+    };
+    this.limits = this.#reducedLimits;
   }
 
   /** Counts time that the executor has run without a crash. */

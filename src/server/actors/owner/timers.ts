@@ -5,11 +5,11 @@ import type { OwnerHost } from './ports.ts';
 import type { JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
-const TIMER = 'actor timers';
+const POLL_TIMER = 'actor timers';
 /** The maximum interval between polls while a timer is pending. It limits the delay if the wall clock jumps. */
 const MAX_WAIT_MS = 500;
 /** After an outage, a million timers may be due at once. These limits count their actors. */
-const LIMIT = { perPoll: 1000, waiting: 100_000, loadedPerType: 1000 } as const;
+const DUE_ACTOR_LIMIT = { perPoll: 1000, waiting: 100_000, loadedPerType: 1000 } as const;
 
 /** Polls the store for actors with due timers, and queues a job for each. A single process timer serves all actors. */
 export class TimerPoller {
@@ -17,12 +17,12 @@ export class TimerPoller {
   readonly #host: OwnerHost;
   readonly #queue: JobQueue;
   /** The wall-clock time of the next scheduled poll, or Infinity if none is scheduled. */
-  #plannedMs = Number.POSITIVE_INFINITY;
+  #nextPollMs = Number.POSITIVE_INFINITY;
   /** Only one poll runs at a time. Each result plans another poll, so overlapping ones would pile up in a slow store. */
   #isPolling = false;
   /** The reported actors that have no job for that report yet, each with the time of its poll. */
   readonly #due = new Map<string, number>();
-  readonly #waiting = new FairQueue<string>([LIMIT.loadedPerType]);
+  readonly #waiting = new FairQueue<string>([DUE_ACTOR_LIMIT.loadedPerType]);
   /** The actors with an unfinished job. A busy actor is reported after each step, and must not use up the quota. */
   readonly #loaded = new Set<string>();
 
@@ -34,18 +34,18 @@ export class TimerPoller {
 
   /** Schedules a poll at the wall-clock time `dueMs`, unless an earlier poll is already scheduled. */
   pollAt(dueMs: number): void {
-    if (dueMs >= this.#plannedMs) return;
+    if (dueMs >= this.#nextPollMs) return;
     const { timers, wallMs } = this.#host;
-    this.#plannedMs = dueMs;
+    this.#nextPollMs = dueMs;
     if (this.#isPolling) return;
-    timers.set(TIMER, Math.max(1, Math.min(MAX_WAIT_MS, dueMs - wallMs())), () => this.#poll());
+    timers.set(POLL_TIMER, Math.max(1, Math.min(MAX_WAIT_MS, dueMs - wallMs())), () => this.#poll());
   }
 
   /** Queues a job that fires the actor's timers up to `untilMs`, once its type is below its quota. */
   add(name: string, untilMs: number): void {
     this.#due.set(name, Math.max(untilMs, this.#due.get(name) ?? untilMs));
     if (!this.#loaded.has(name)) this.#waiting.add(name, flowOf(name));
-    this.#submit();
+    this.#submitWaiting();
   }
 
   /** Stops counting an actor toward its type's quota, because its job has finished or is blocked. */
@@ -53,14 +53,14 @@ export class TimerPoller {
     if (!this.#loaded.delete(name)) return;
     this.#waiting.charge(flowOf(name), -1);
     if (this.#due.has(name)) this.#waiting.add(name, flowOf(name));
-    this.#submit();
+    this.#submitWaiting();
   }
 
   stop(): void {
-    this.#host.timers.clear(TIMER);
+    this.#host.timers.clear(POLL_TIMER);
   }
 
-  #submit(): void {
+  #submitWaiting(): void {
     for (let next = this.#waiting.take(); next !== undefined; next = this.#waiting.take()) {
       const [name, flow] = next;
       const untilMs = this.#due.get(name);
@@ -75,14 +75,15 @@ export class TimerPoller {
   #poll(): void {
     invariant(!this.#isPolling, 'only one poll runs at a time');
     const nowMs = this.#host.wallMs();
-    this.#plannedMs = Number.POSITIVE_INFINITY;
-    if (this.#host.lacksSpace?.() || this.#due.size >= LIMIT.waiting) return this.pollAt(nowMs + MAX_WAIT_MS);
+    this.#nextPollMs = Number.POSITIVE_INFINITY;
+    if (this.#host.lacksSpace?.() || this.#due.size >= DUE_ACTOR_LIMIT.waiting)
+      return this.pollAt(nowMs + MAX_WAIT_MS);
     this.#isPolling = true;
-    this.#store.dueTimers(nowMs, LIMIT.perPoll, (names, nextMs) => {
+    this.#store.dueTimers(nowMs, DUE_ACTOR_LIMIT.perPoll, (names, nextMs) => {
       for (const name of names) this.add(name, nowMs);
-      const dueMs = Math.min(this.#plannedMs, nextMs ?? Number.POSITIVE_INFINITY);
+      const dueMs = Math.min(this.#nextPollMs, nextMs ?? Number.POSITIVE_INFINITY);
       this.#isPolling = false;
-      this.#plannedMs = Number.POSITIVE_INFINITY;
+      this.#nextPollMs = Number.POSITIVE_INFINITY;
       this.pollAt(dueMs);
     });
   }

@@ -22,17 +22,17 @@ export type RunningPromise = {
 };
 
 /** A part whose promises are all younger than this will probably move soon, so new promises can wait for that. */
-const LONG_MS = 1000;
+const LONG_PROMISE_MS = 1000;
 /** A promise is allowed to take this many times as long as expected. */
-const MARGIN = 2;
+const DURATION_MARGIN = 2;
 /** With each result, the weight of a source's earlier durations is multiplied by this. */
-const DECAY = 0.9;
+const DURATION_DECAY = 0.9;
 /** The share of its timeout by which a handover is extended at most, for promises that have started during it. */
-const OVERTIME = 0.5;
+const MAX_OVERTIME_SHARE = 0.5;
 
 /** Reports whether a handover still waits for a promise. One that started during it gets the timeout from its start. */
 export function isAwaited({ ageMs }: RunningPromise, { timeoutMs, leftMs }: StopTimeout): boolean {
-  return leftMs > 0 || (ageMs < timeoutMs && -leftMs < OVERTIME * timeoutMs);
+  return leftMs > 0 || (ageMs < timeoutMs && -leftMs < MAX_OVERTIME_SHARE * timeoutMs);
 }
 
 /**
@@ -42,27 +42,30 @@ export function isAwaited({ ageMs }: RunningPromise, { timeoutMs, leftMs }: Stop
  */
 export class WindDown {
   /** The longest recent duration of each source's successful attempts. */
-  readonly #recentMs = new Map<Source, number>();
+  readonly #recentDurationMs = new Map<Source, number>();
   #handover: Handover | null = null;
   /** The age of the oldest running promise of each part, and of each source. */
-  readonly #oldestMs = new Map<number | Source, number>();
+  readonly #oldestAgeMs = new Map<number | Source, number>();
 
   get isActive(): boolean {
     return this.#handover !== null;
   }
 
   noteDuration(source: Source, ms: number): void {
-    this.#recentMs.set(source, Math.max(ms, DECAY * (this.#recentMs.get(source) ?? 0)));
+    this.#recentDurationMs.set(
+      source,
+      Math.max(ms, DURATION_DECAY * (this.#recentDurationMs.get(source) ?? 0)),
+    );
   }
 
   /** @param handover null once no actors are waiting to move */
   update(handover: Handover | null, running: readonly RunningPromise[]): void {
     this.#handover = handover;
-    this.#oldestMs.clear();
+    this.#oldestAgeMs.clear();
     for (const { name, source, ageMs, hasEnded } of running) {
       if (hasEnded) continue;
       for (const key of [source, handover?.partOf(name) ?? null])
-        if (key !== null) this.#oldestMs.set(key, Math.max(ageMs, this.#oldestMs.get(key) ?? 0));
+        if (key !== null) this.#oldestAgeMs.set(key, Math.max(ageMs, this.#oldestAgeMs.get(key) ?? 0));
     }
   }
 
@@ -71,12 +74,12 @@ export class WindDown {
     const part = this.#handover?.partOf(name) ?? null;
     if (this.#handover === null || part === null) return false;
     const { timeoutMs, leftMs } = this.#handover;
-    const partMs = this.#oldestMs.get(part) ?? 0;
-    if (partMs < LONG_MS) return true;
-    const recentMs = this.#recentMs.get(source);
-    if (recentMs !== undefined) return MARGIN * recentMs >= Math.min(partMs, leftMs);
+    const partMs = this.#oldestAgeMs.get(part) ?? 0;
+    if (partMs < LONG_PROMISE_MS) return true;
+    const recentMs = this.#recentDurationMs.get(source);
+    if (recentMs !== undefined) return DURATION_MARGIN * recentMs >= Math.min(partMs, leftMs);
     // A source without any result may need the whole timeout. Only its running promises say something about it.
-    if (leftMs + OVERTIME * timeoutMs < timeoutMs) return true;
-    return MARGIN * (this.#oldestMs.get(source) ?? 0) >= leftMs;
+    if (leftMs + MAX_OVERTIME_SHARE * timeoutMs < timeoutMs) return true;
+    return DURATION_MARGIN * (this.#oldestAgeMs.get(source) ?? 0) >= leftMs;
   }
 }

@@ -49,11 +49,11 @@ export class ActorTracer {
 
   /** @param run executes the step. It receives the step's trace context (W3C Trace Context), if tracing is enabled */
   step(name: string, cause: Cause, run: (traceparent?: string) => LiveResult): LiveResult {
-    if (isInspection(cause) || tracer() === undefined) return run();
+    if (isInspection(cause) || getTracer() === undefined) return run();
     const [type, id] = splitName(name);
     const span = startSpan(`step ${type}`, parseTraceparent(cause.traceparent))!;
     this.#span = span;
-    const result = within(span, () => run(formatTraceparent(span)));
+    const result = runInSpan(span, () => run(formatTraceparent(span)));
     if (span.isRecording()) {
       const { event } = result;
       const { row } = writesOf(result);
@@ -89,16 +89,16 @@ export class ActorTracer {
     });
     return {
       traceparent: formatTraceparent(span),
-      run: (call) => within(span, call),
+      run: (call) => runInSpan(span, call),
       end(outcome, error) {
         span.setAttribute('actorum.invocation.outcome', outcome);
-        end(span, outcome === 'rejected' || outcome === 'timeout' ? describeError(error) : undefined);
+        endSpan(span, outcome === 'rejected' || outcome === 'timeout' ? describeError(error) : undefined);
       },
     };
   }
 
   #endStep(failure: string | undefined): void {
-    if (this.#span !== undefined) end(this.#span, failure);
+    if (this.#span !== undefined) endSpan(this.#span, failure);
     this.#span = undefined;
   }
 }
@@ -113,27 +113,32 @@ export function traceRequest<Result extends { readonly outcome: ClientOutcome }>
   headers: { readonly [name: string]: unknown } | null,
   request: (op: ActorOperation) => Promise<Result>,
 ): Promise<Result> {
-  const remote = parseTraceparent(headers?.traceparent);
-  if (tracer() === undefined)
-    return request(remote === undefined ? op : { ...op, traceparent: headers?.traceparent as string });
+  const remoteParent = parseTraceparent(headers?.traceparent);
+  if (getTracer() === undefined)
+    return request(remoteParent === undefined ? op : { ...op, traceparent: headers?.traceparent as string });
   // Use the active span as the parent only if HTTP instrumentation created it for this request. Any other active span
   // is left over from node startup.
   const active = trace.getActiveSpan();
-  const own = active?.spanContext();
-  const isOwn =
-    headers === null || (remote === undefined ? active?.isRecording() : own?.traceId === remote.traceId);
-  const kind = headers === null || isOwn ? SpanKind.INTERNAL : SpanKind.SERVER;
-  const span = startSpan(`${op.type} ${op.actor}`, isOwn ? own : remote, kind)!;
+  const activeContext = active?.spanContext();
+  const isActiveSpanOfRequest =
+    headers === null ||
+    (remoteParent === undefined ? active?.isRecording() : activeContext?.traceId === remoteParent.traceId);
+  const kind = headers === null || isActiveSpanOfRequest ? SpanKind.INTERNAL : SpanKind.SERVER;
+  const span = startSpan(
+    `${op.type} ${op.actor}`,
+    isActiveSpanOfRequest ? activeContext : remoteParent,
+    kind,
+  )!;
   span.setAttributes(buildAttributes(op.actor, op.id));
   const traceparent = formatTraceparent(span);
   return request(traceparent === undefined ? op : { ...op, traceparent }).then((response) => {
-    end(span, response.outcome.type === 'error' ? response.outcome.text : undefined);
+    endSpan(span, response.outcome.type === 'error' ? response.outcome.text : undefined);
     return response;
   });
 }
 
 /** Returns the tracer, or undefined if no OpenTelemetry SDK has been registered. */
-function tracer(): Tracer | undefined {
+function getTracer(): Tracer | undefined {
   const provider = trace.getTracerProvider() as Partial<ProxyTracerProvider>;
   return (provider.getDelegateTracer ?? provider.getTracer)?.call(provider, 'actorum');
 }
@@ -147,18 +152,18 @@ function startSpan(
   parent: SpanContext | undefined,
   kind = SpanKind.INTERNAL,
 ): Span | undefined {
-  return tracer()?.startSpan(
+  return getTracer()?.startSpan(
     name,
     { kind },
     parent ? trace.setSpanContext(ROOT_CONTEXT, parent) : ROOT_CONTEXT,
   );
 }
 
-function within<T>(span: Span, call: () => T): T {
+function runInSpan<T>(span: Span, call: () => T): T {
   return context.with(trace.setSpan(ROOT_CONTEXT, span), call);
 }
 
-function end(span: Span, failure: string | undefined): void {
+function endSpan(span: Span, failure: string | undefined): void {
   if (failure !== undefined) span.setStatus({ code: SpanStatusCode.ERROR, message: failure });
   span.end();
 }
@@ -168,18 +173,18 @@ function buildAttributes(type: string, id: string): Attributes {
 }
 
 /** Matches a `traceparent` header (W3C Trace Context, section 3.2). Versions after 00 may have extra fields. */
-const TRACEPARENT =
+const TRACEPARENT_PATTERN =
   /^(?:00(?=.{53}$)|(?!00|ff)[\da-f]{2})-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:-.{0,200})?$/;
 
 function parseTraceparent(traceparent: unknown): SpanContext | undefined {
   if (typeof traceparent !== 'string') return undefined;
-  const [, traceId = '', spanId = '', flags = ''] = TRACEPARENT.exec(traceparent) ?? [];
+  const [, traceId = '', spanId = '', flags = ''] = TRACEPARENT_PATTERN.exec(traceparent) ?? [];
   const parent = { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true };
   return isSpanContextValid(parent) ? parent : undefined;
 }
 
 function formatTraceparent(span: Span): string | undefined {
-  const own = span.spanContext();
-  if (!isSpanContextValid(own)) return undefined;
-  return `00-${own.traceId}-${own.spanId}-${own.traceFlags.toString(16).padStart(2, '0')}`;
+  const spanContext = span.spanContext();
+  if (!isSpanContextValid(spanContext)) return undefined;
+  return `00-${spanContext.traceId}-${spanContext.spanId}-${spanContext.traceFlags.toString(16).padStart(2, '0')}`;
 }

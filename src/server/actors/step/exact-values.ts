@@ -22,7 +22,7 @@ import type { Codec, Refs } from '../model/values.ts';
  * Bytes need no second copy, because their Base64 is exact.
  */
 
-export const EXACT_VALUES = v.object({
+export const EXACT_VALUES_SCHEMA = v.object({
   places: v.array(v.object({ path: v.array(v.string()), hash: v.number() })),
   bytes: v.optional(
     v.array(
@@ -38,7 +38,7 @@ export const EXACT_VALUES = v.object({
   /** The list of the values at those places. An export has no format number, so another encoding needs another name. */
   tagged: v.string(),
 });
-type ExactValues = v.InferOutput<typeof EXACT_VALUES>;
+type ExactValues = v.InferOutput<typeof EXACT_VALUES_SCHEMA>;
 type Fields = { [name: string]: unknown };
 type Path = readonly string[];
 
@@ -67,7 +67,10 @@ export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactVa
   return { ...found, tagged: codec.encode(values, String, refs, Number.POSITIVE_INFINITY) };
 }
 
-/** Reports whether JSON keeps an object, apart from its values. An import would take one with XState's marker for a ref. */
+/**
+ * Reports whether JSON keeps an object, apart from its values. An object with XState's marker field does not count,
+ * because an import would mistake it for a ref.
+ */
 function isJsonContainer(value: object): boolean {
   const prototype = Object.getPrototypeOf(value);
   if (prototype === Array.prototype)
@@ -77,7 +80,7 @@ function isJsonContainer(value: object): boolean {
 }
 
 /**
- * Puts the listed values back, in place, and returns them.
+ * Restores the listed values, in place, and returns them.
  * @throws Error if they have an instance of an unregistered class
  */
 export function applyExactValues(
@@ -89,7 +92,8 @@ export function applyExactValues(
   const values = codec.decode(tagged, refs) as readonly unknown[];
   const missing = unset.filter(([, path]) => {
     const holder = readPath(root, path.slice(0, -1));
-    // The client's copy has such a field already, but as the last one.
+    // The client may already have revived this field, but as the last key of its object. Delete it, so that
+    // `insertUnset` can restore the original order.
     return (
       isFields(holder) && readPath(root, path) === undefined && Reflect.deleteProperty(holder, path.at(-1)!)
     );
@@ -102,27 +106,28 @@ export function applyExactValues(
     if (typeof base64 !== 'string' || crc32(base64) !== checksum) continue;
     define(readPath(root, path.slice(0, -1)) as object, path.at(-1)!, decodeBytes(kind, base64));
   }
-  // Find all holders first. A path must not lead through a restored ref, into an actor.
+  // Find all holders before restoring any value. Otherwise a later path could lead through a restored ref, and write
+  // into an actor.
   const holders = places.map(({ path, hash }) =>
     hashJson(readPath(root, path)) === hash ? readPath(root, path.slice(0, -1)) : undefined,
   );
-  for (const [at, { path }] of places.entries()) {
-    const holder = holders[at];
-    if (typeof holder === 'object' && holder !== null) define(holder, path.at(-1)!, values[at]);
+  for (const [index, { path }] of places.entries()) {
+    const holder = holders[index];
+    if (typeof holder === 'object' && holder !== null) define(holder, path.at(-1)!, values[index]);
   }
   return values;
 }
 
 /** Adds the unset fields at their positions, so that each object keeps the order of its keys. */
 function insertUnset(root: object, unset: ExactValues['unset']): void {
-  const orders = new Map<Fields, { readonly names: string[]; readonly first: number }>();
+  const keyOrders = new Map<Fields, { readonly names: string[]; readonly first: number }>();
   for (const [position, path] of unset) {
     const holder = readPath(root, path.slice(0, -1)) as Fields;
-    const order = orders.get(holder) ?? { names: Object.keys(holder), first: position };
+    const order = keyOrders.get(holder) ?? { names: Object.keys(holder), first: position };
     order.names.splice(position, 0, path.at(-1)!);
-    orders.set(holder, order);
+    keyOrders.set(holder, order);
   }
-  for (const [holder, { names, first }] of orders) {
+  for (const [holder, { names, first }] of keyOrders) {
     for (const name of names.slice(first)) {
       const value = Object.hasOwn(holder, name) ? holder[name] : undefined;
       delete holder[name];

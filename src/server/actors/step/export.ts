@@ -11,8 +11,8 @@ import { load } from './restore.ts';
 
 type Fields = { [name: string]: unknown };
 /** A key of a parent's `children`, or a position among the children that it does not list. */
-type Place = string | number;
-type Family = { readonly listed: [slot: string, Actor][]; readonly unlisted: Actor[] };
+type ChildSlot = string | number;
+type ChildLists = { readonly listed: [slot: string, Actor][]; readonly unlisted: Actor[] };
 
 /** The maximum size of an import. */
 export const MAX_IMPORT_BYTES = 128 * 1024 * 1024;
@@ -20,8 +20,8 @@ export const MAX_IMPORT_BYTES = 128 * 1024 * 1024;
 const MAX_EXPORT_BYTES = MAX_IMPORT_BYTES - 1024;
 
 /**
- * Returns a stored actor as the JSON of an `ExportedActor`, after its migrations. It uses up `live`. What XState's format
- * lacks is in fields named `actorum`, which XState ignores.
+ * Returns a stored actor as the JSON of an `ExportedActor`, after its migrations. `live` cannot be used afterwards.
+ * Data for which XState's format has no place goes into fields named `actorum`, which XState ignores.
  * @throws Error if the current code cannot read the actor, or if the export would be too large to import
  */
 export function exportActor(live: LiveActor, row: ActorRow): JsonText {
@@ -40,20 +40,22 @@ export function exportActor(live: LiveActor, row: ActorRow): JsonText {
 class Exporter {
   readonly #live: LiveActor;
   /** The path from the root to each actor. */
-  readonly #paths = new Map<Actor | undefined, readonly Place[]>();
-  readonly #families = new Map<Actor | undefined, Family>();
+  readonly #paths = new Map<Actor | undefined, readonly ChildSlot[]>();
+  readonly #childLists = new Map<Actor | undefined, ChildLists>();
 
   constructor(live: LiveActor) {
     this.#live = live;
-    this.#add(live.root, []);
+    this.#addActor(live.root, []);
     const stored = live.stored?.index.all.map(({ key }) => key) ?? [];
     for (const key of new Set([...stored, ...live.children.keys()])) {
       const child = live.loadChild(key)?.actor as Actor;
       const parent = xstate.parentOf(child)!;
-      const { listed, unlisted } = this.#families.get(parent)!;
+      const { listed, unlisted } = this.#childLists.get(parent)!;
       // XState lists the result of a `spawnChild` without an id as "undefined".
-      const slot = [child.id, 'undefined'].find((one) => xstate.childrenOf(parent)[one] === child);
-      this.#add(child, [...(this.#paths.get(parent) ?? []), slot ?? unlisted.length]);
+      const slot = [child.id, 'undefined'].find(
+        (candidate) => xstate.childrenOf(parent)[candidate] === child,
+      );
+      this.#addActor(child, [...(this.#paths.get(parent) ?? []), slot ?? unlisted.length]);
       if (slot === undefined) unlisted.push(child);
       else listed.push([slot, child]);
     }
@@ -62,31 +64,37 @@ class Exporter {
   write(): JsonText {
     const live = this.#live;
     const snapshot = this.#persist(live.root);
-    const timers = [...live.timers.map((timer) => this.#persistTimer(timer)), ...this.#listFired()];
+    const timers = [...live.timers.map((timer) => this.#persistTimer(timer)), ...this.#listFiredTimers()];
     const values = listExactValues(live.types.codec, { snapshot, timers }, this.#refs);
     if (values !== undefined) snapshot.actorum = { ...(snapshot.actorum as Fields), values };
     return richText({ snapshot, timers });
   }
 
-  /** Gives each ref that the codec finds its marker as JSON. That also reaches the refs within class instances. */
+  /**
+   * Gives each ref that the codec finds a `toJSON` that returns XState's marker for a ref. The codec's traversal is
+   * used because it also reaches the refs within class instances.
+   */
   readonly #refs: Refs = {
     refOf: () => ({}),
     addressOf: (value) => {
       const address = this.#live.addressOf(value);
       if (address === undefined) return undefined;
-      const marker = JSON.stringify({ xstate$$type: 1, ...this.#locate(address) });
+      const marker = JSON.stringify({ xstate$$type: 1, ...this.#describeRef(address) });
       Object.assign(value, { toJSON: () => JSON.parse(marker) });
       return [marker];
     },
   };
 
-  #add(actor: Actor, path: readonly Place[]): void {
+  #addActor(actor: Actor, path: readonly ChildSlot[]): void {
     this.#paths.set(actor, path);
-    this.#families.set(actor, { listed: [], unlisted: [] });
+    this.#childLists.set(actor, { listed: [], unlisted: [] });
   }
 
-  /** XState reads only the `id` of a ref, and looks it up among the children of its holder. */
-  #locate([name, child]: readonly string[]): Fields {
+  /**
+   * Returns the fields of a ref's marker. XState reads only `id`, and looks it up among the children of the ref's
+   * holder. The other fields let an import find any actor.
+   */
+  #describeRef([name, child]: readonly string[]): Fields {
     const live = this.#live;
     if (name !== live.name) return { id: name, child, isDurable: true };
     const path = this.#paths.get(live.findActor(child)) ?? null;
@@ -103,12 +111,12 @@ class Exporter {
       return omitUndefined({ ...actor.logic.getPersistedSnapshot(snapshot as never), $lost: undefined });
     // The copy lacks the fields that could not be stored, whose getters throw.
     const { status, value, context, output, error }: xstate.Snapshot = { ...snapshot };
-    const { listed, unlisted } = this.#families.get(actor)!;
+    const { listed, unlisted } = this.#childLists.get(actor)!;
     const history = Object.entries(xstate.saveHistory(snapshot) ?? {});
     const invokes = xstate.isRunning(actor)
       ? xstate.activeNodes(snapshot).flatMap(({ invoke }) => invoke)
       : [];
-    const own = omitUndefined({
+    const extraFields = omitUndefined({
       // An empty version is written too. Without one, an import assumes that the snapshot fits the current code.
       version: machine === null ? unread?.version : live.versionOf(actor, machine),
       order: xstate.saveOrder(snapshot),
@@ -124,7 +132,7 @@ class Exporter {
       error,
       historyValue: Object.fromEntries(history.map(([name, ids]) => [name, ids.map((id) => ({ id }))])),
       children: Object.fromEntries(listed.map(([slot, child]) => [slot, this.#persistChild(child, slot)])),
-      actorum: unlessEmpty(own),
+      actorum: unlessEmpty(extraFields),
     });
   }
 
@@ -134,7 +142,7 @@ class Exporter {
     const isRunning = xstate.isRunning(child);
     const isImplied =
       snapshot.status !== 'active' || (isRunning && xstate.isRunning(xstate.parentOf(child)!));
-    const own = omitUndefined({
+    const extraFields = omitUndefined({
       id: child.id === slot ? undefined : child.id,
       isRunning: isImplied ? undefined : isRunning,
       isUnread: this.#live.children.get(child.sessionId)?.unread && true,
@@ -145,7 +153,7 @@ class Exporter {
       src: child.src,
       systemId,
       syncSnapshot: isSynced,
-      actorum: unlessEmpty(own),
+      actorum: unlessEmpty(extraFields),
     });
   }
 
@@ -165,18 +173,18 @@ class Exporter {
   }
 
   /** Lists the active `after`s without a timer. An import would otherwise start them again. */
-  #listFired(actor = this.#live.root): readonly Fields[] {
+  #listFiredTimers(actor = this.#live.root): readonly Fields[] {
     const live = this.#live;
     const key = live.keyOf(actor);
-    const { listed, unlisted } = this.#families.get(actor)!;
+    const { listed, unlisted } = this.#childLists.get(actor)!;
     const afters = xstate.isRunning(actor) ? [...xstate.listAfters(xstate.snapshotOf(actor))] : [];
-    const own = afters
+    const firedTimers = afters
       .filter((event) => !live.timers.some(({ id, from }) => id === event && from === key))
       .map((event) =>
         omitUndefined({ event, due: null, child: unlessEmpty([...(this.#paths.get(actor) ?? [])]) }),
       );
     const children = [...listed.map(([, child]) => child), ...unlisted];
-    return [...own, ...children.flatMap((child) => this.#listFired(child))];
+    return [...firedTimers, ...children.flatMap((child) => this.#listFiredTimers(child))];
   }
 }
 

@@ -4,7 +4,7 @@ import { richText } from '../../../client/wire/rich-json.ts';
 import { replaceObjects } from '../../../util/containers.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import { ChildIndex } from '../model/details.ts';
-import { isError, isExchange, isRejection, selectFields } from '../model/error-fields.ts';
+import { isError, isHttpExchange, isRejection, selectFields } from '../model/error-fields.ts';
 import { parseDetails, splitName } from '../model/record.ts';
 import { isLongerThan, MAX_SHOWN_LENGTH } from '../model/values.ts';
 import { REJECTED, RESOLVED } from '../model/xstate-internals.ts';
@@ -46,8 +46,8 @@ export function buildHistoryStep(
     earlierEvents: earlier.length > 0 ? jsonList(earlier) : undefined,
     event: formatEvent(types, name, cause, before, result.event),
   });
-  const fitting = DEFAULT_LIMIT.characters / (text.length + row.view.length + emitted.length);
-  return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(fitting)) };
+  const stepsWithinSizeLimit = DEFAULT_LIMIT.characters / (text.length + row.view.length + emitted.length);
+  return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(stepsWithinSizeLimit)) };
 }
 
 /** Serializes a history entry as JSON. */
@@ -64,9 +64,12 @@ export function formatEvent(
   event: StepResult['event'],
 ): JsonText {
   // Prefer the event's original text, because the machine may have modified the event object.
-  const sent = eventTextOf(cause);
-  const isPlain = sent.startsWith('{') && sent.length <= MAX_SHOWN_LENGTH;
-  if (isPlain) return sent.includes('"$types":') ? richText(JSON.parse(sent)) : (sent as JsonText);
+  const originalText = eventTextOf(cause);
+  const isPlain = originalText.startsWith('{') && originalText.length <= MAX_SHOWN_LENGTH;
+  if (isPlain)
+    return originalText.includes('"$types":')
+      ? richText(JSON.parse(originalText))
+      : (originalText as JsonText);
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
   try {
     shown = describeEvent(types, name, cause, before, event) ?? shown;
@@ -80,11 +83,13 @@ export function formatEvent(
 
 /** Removes credentials from an event before it enters the history. Errors and HTTP responses can contain them. */
 function hideSecrets<T>({ codec }: ActorTypes, event: T): T {
-  return replaceObjects(event, (given) => {
-    const one = isError(given) || isRejection(given) ? codec.cleanErrors(given) : given;
-    if (!isExchange(one) || isError(one)) return one;
-    const names = Object.keys(one).filter((name) => !name.startsWith('_'));
-    return codec.cleanErrors(Object.fromEntries(selectFields(one, names, (value) => codec.canStore(value))));
+  return replaceObjects(event, (value) => {
+    const cleaned = isError(value) || isRejection(value) ? codec.cleanErrors(value) : value;
+    if (!isHttpExchange(cleaned) || isError(cleaned)) return cleaned;
+    const names = Object.keys(cleaned).filter((name) => !name.startsWith('_'));
+    return codec.cleanErrors(
+      Object.fromEntries(selectFields(cleaned, names, (value) => codec.canStore(value))),
+    );
   });
 }
 

@@ -7,9 +7,9 @@ import type { Issue } from '../model/schemas.ts';
 import { describeError, Unstorable } from '../model/values.ts';
 import type { Actor, Snapshot } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
-import { applyExactValues, EXACT_VALUES } from './exact-values.ts';
+import { applyExactValues, EXACT_VALUES_SCHEMA } from './exact-values.ts';
 import type { LiveActor } from './live-actor.ts';
-import { checkValue, enter, markLost, restore } from './restore.ts';
+import { checkValue, markLost, restore, startStateWork } from './restore.ts';
 import { save } from './save.ts';
 
 /**
@@ -19,50 +19,50 @@ import { save } from './save.ts';
 
 type Path = Issue['path'];
 
-const OBJECT = v.custom<{ readonly [name: string]: unknown }>(
+const OBJECT_SCHEMA = v.custom<{ readonly [name: string]: unknown }>(
   (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
   'it must be an object',
 );
 /** A path from the root: keys of `children`, and positions in `actorum.unlisted`. */
-const PLACES = v.array(v.union([v.string(), v.number()]));
-const TIMER = v.strictObject({
+const ACTOR_PATH_SCHEMA = v.array(v.union([v.string(), v.number()]));
+const TIMER_SCHEMA = v.strictObject({
   event: v.union([v.string(), v.looseObject({ type: v.string() })]),
   due: v.nullable(v.pipe(v.number('it must be a time in Unix milliseconds'), v.minValue(0), v.finite())),
   id: v.optional(v.string()),
-  child: v.optional(PLACES, []),
+  child: v.optional(ACTOR_PATH_SCHEMA, []),
   isShadowed: v.optional(v.literal(true)),
   to: v.optional(v.unknown()),
 });
-const BODY = v.strictObject(
+const BODY_SCHEMA = v.strictObject(
   {
-    snapshot: OBJECT,
-    timers: v.optional(v.array(TIMER), []),
+    snapshot: OBJECT_SCHEMA,
+    timers: v.optional(v.array(TIMER_SCHEMA), []),
     promises: v.optional(v.picklist(['restart', 'fail'])),
   },
   'the fields are snapshot, timers and promises',
 );
-const STATUS = v.object({ status: v.picklist(['active', 'done', 'error', 'stopped']) });
-const FAMILY = v.object({
-  children: v.optional(OBJECT, {}),
+const STATUS_SCHEMA = v.object({ status: v.picklist(['active', 'done', 'error', 'stopped']) });
+const CHILDREN_SCHEMA = v.object({
+  children: v.optional(OBJECT_SCHEMA, {}),
   actorum: v.optional(
     v.object({
       version: v.optional(v.string()),
       order: v.optional(v.array(v.string())),
-      unlisted: v.optional(v.array(OBJECT), []),
+      unlisted: v.optional(v.array(OBJECT_SCHEMA), []),
       /** The ids of the active `invoke`s that have no child. */
       stopped: v.optional(v.array(v.string()), []),
-      values: v.optional(EXACT_VALUES),
+      values: v.optional(EXACT_VALUES_SCHEMA),
     }),
     {},
   ),
 });
-const MACHINE = v.object({
-  value: v.union([v.string(), OBJECT]),
-  context: OBJECT,
+const MACHINE_SCHEMA = v.object({
+  value: v.union([v.string(), OBJECT_SCHEMA]),
+  context: OBJECT_SCHEMA,
   historyValue: v.nullish(v.record(v.string(), v.array(v.object({ id: v.string() }))), {}),
 });
-const CHILD = v.object({
-  snapshot: OBJECT,
+const CHILD_SCHEMA = v.object({
+  snapshot: OBJECT_SCHEMA,
   src: v.string('it must be a name from setup({ actors })'),
   systemId: v.nullish(v.string()),
   syncSnapshot: v.nullish(v.boolean()),
@@ -79,19 +79,19 @@ const CHILD = v.object({
     {},
   ),
 });
-const REF = v.object({
+const REF_SCHEMA = v.object({
   xstate$$type: v.literal(1),
   id: v.string(),
   /** Null for a child that no longer exists. */
-  path: v.nullish(PLACES),
+  path: v.nullish(ACTOR_PATH_SCHEMA),
   /** Whether `id` names another durable actor, and `child` one of its children. */
   isDurable: v.optional(v.boolean()),
   child: v.optional(v.string()),
 });
 const GENERATED_ID = /^x:(\d{1,15})$/;
 
-/** A part of a snapshot does not fit the machine. */
-export class Misfit extends Unstorable {
+/** Thrown if a part of an imported snapshot does not fit the machine. */
+export class SnapshotMismatch extends Unstorable {
   readonly issue: Issue;
 
   constructor(path: Path, message: string) {
@@ -101,10 +101,10 @@ export class Misfit extends Unstorable {
 }
 
 /** Begins the `state` of an import that `packImport` has converted. No text of the codec begins with it. */
-const PACKED = 'row\n';
+const PACKED_PREFIX = 'row\n';
 
 export function isPacked(state: string): boolean {
-  return state.startsWith(PACKED);
+  return state.startsWith(PACKED_PREFIX);
 }
 
 /**
@@ -123,8 +123,8 @@ export function importActor(live: LiveActor, state: string): void {
 }
 
 /**
- * Checks an `ImportedActor`. It uses up `live`, and runs no action.
- * @throws Misfit for the first part that does not fit the machine
+ * Checks an `ImportedActor`. It runs no action, and `live` cannot be used afterwards.
+ * @throws SnapshotMismatch for the first part that does not fit the machine
  */
 export function checkImport(live: LiveActor, body: unknown): void {
   try {
@@ -143,8 +143,8 @@ export function packImport(live: LiveActor, body: unknown): string {
   try {
     const failing = new Importer(live).build(body).map(({ sessionId }) => sessionId);
     const { view, details, ...rest } = save(live);
-    // Within JSON, the two long texts would be escaped once more.
-    return PACKED + [JSON.stringify({ failing, rest }), view, details].join('\n');
+    // Keep the two long texts outside the JSON, where they would be escaped a second time.
+    return PACKED_PREFIX + [JSON.stringify({ failing, rest }), view, details].join('\n');
   } finally {
     live.phase = 'discarded';
   }
@@ -152,7 +152,7 @@ export function packImport(live: LiveActor, body: unknown): string {
 
 /** Loads the result of `packImport`, and returns the open promises that must fail. */
 function unpackImport(live: LiveActor, state: string): readonly Actor[] {
-  const [head = '', view, ...details] = state.slice(PACKED.length).split('\n');
+  const [head = '', view, ...details] = state.slice(PACKED_PREFIX.length).split('\n');
   const { failing, rest } = JSON.parse(head);
   if (restore(live, { ...rest, view, details: details.join('\n') }).hasChanged)
     throw new Unstorable('the node that has read the snapshot runs other code; import it after the deploy');
@@ -161,14 +161,14 @@ function unpackImport(live: LiveActor, state: string): readonly Actor[] {
 }
 
 /** The root or a descendant, with its persisted snapshot and the path of that in the request. */
-type Part = {
+type ImportNode = {
   readonly actor: Actor;
   /** Null for a finished child that the exporting code could not read. */
   readonly logic: AnyActorLogic | null;
   readonly persisted: Snapshot;
   readonly path: Path;
-  readonly parent: Part | null;
-  readonly children: Map<string | number, Part>;
+  readonly parent: ImportNode | null;
+  readonly children: Map<string | number, ImportNode>;
   readonly isRunning: boolean;
   /** The events of its active `after`s that the request has not listed. */
   readonly unsetAfters: Set<string>;
@@ -177,12 +177,12 @@ type Part = {
 class Importer {
   readonly #live: LiveActor;
   /** Parents precede their children. */
-  readonly #parts: Part[] = [];
+  readonly #nodes: ImportNode[] = [];
   readonly #systemIds: Set<string | undefined>;
   /** The objects within the exact values of an export. None of them stands for a ref. */
-  readonly #exact = new Set<object>();
+  readonly #exactObjects = new Set<object>();
   /** The fields that the original of a child could not store, and that the request has not filled in. */
-  readonly #lost = new Map<Actor, { readonly [field: string]: string }>();
+  readonly #lostFields = new Map<Actor, { readonly [field: string]: string }>();
   /** The id that the root had in its former process, once a ref has shown it. */
   #rootId: string | undefined;
 
@@ -194,51 +194,53 @@ class Importer {
   /** Returns the open promises that must fail. */
   build(body: unknown): readonly Actor[] {
     const live = this.#live;
-    const { snapshot, promises } = parse(BODY, body, []);
+    const { snapshot, promises } = parse(BODY_SCHEMA, body, []);
     if (snapshot.status !== 'active' && snapshot.status !== 'done')
-      throw new Misfit(
+      throw new SnapshotMismatch(
         ['snapshot', 'status'],
         `it is ${JSON.stringify(snapshot.status)}; it must be "active" or "done"`,
       );
     // A ref can point to any actor, so all of them must exist before the first one gets its data.
-    const root = this.#add(live.root, live.type.machine, snapshot, ['snapshot'], null, true);
+    const root = this.#addNode(live.root, live.type.machine, snapshot, ['snapshot'], null, true);
     this.#restoreValues(root, body);
     live.phase = 'loading';
-    for (const part of this.#parts) this.#fill(part);
-    for (const [child, lost] of this.#lost) markLost(child, lost);
-    const running = this.#parts.filter(({ isRunning }) => isRunning);
+    for (const imported of this.#nodes) this.#fillSnapshot(imported);
+    for (const [child, lost] of this.#lostFields) markLost(child, lost);
+    const running = this.#nodes.filter(({ isRunning }) => isRunning);
     for (const { actor } of running) actor.start();
     // XState would start the finished children of an actor again, so it gets them only now.
-    for (const { actor, children } of this.#parts) {
+    for (const { actor, children } of this.#nodes) {
       for (const [slot, child] of children)
         if (typeof slot === 'string') define(xstate.childrenOf(actor), slot, child.actor);
     }
     live.phase = 'stepping';
 
-    const { timers } = parse(BODY, body, []);
+    const { timers } = parse(BODY_SCHEMA, body, []);
     for (const [position, timer] of timers.entries()) this.#setTimer(timer, ['timers', position]);
     for (const { actor, unsetAfters } of running)
-      for (const node of listActive(actor)) enter(live, actor, node, [...unsetAfters]);
+      for (const node of listActiveStates(actor)) startStateWork(live, actor, node, [...unsetAfters]);
 
-    const open = running.filter(({ logic }) => logic && xstate.detectInvocationKind(logic) === 'promise');
-    if (open[0] !== undefined && promises === undefined)
-      throw new Misfit(
-        open[0].path.slice(0, -1),
+    const openPromises = running.filter(
+      ({ logic }) => logic && xstate.detectInvocationKind(logic) === 'promise',
+    );
+    if (openPromises[0] !== undefined && promises === undefined)
+      throw new SnapshotMismatch(
+        openPromises[0].path.slice(0, -1),
         'this promise is open, and may have done its work; set "promises" to "restart" to run it again, or to "fail" to reject it',
       );
-    return promises === 'fail' ? open.map(({ actor }) => actor) : [];
+    return promises === 'fail' ? openPromises.map(({ actor }) => actor) : [];
   }
 
-  #add(
+  #addNode(
     actor: Actor,
-    logic: Part['logic'],
+    logic: ImportNode['logic'],
     given: object,
     path: Path,
-    parent: Part | null,
+    parent: ImportNode | null,
     mayRun: boolean,
-  ): Part {
-    const isRunning = parse(STATUS, given, path).status === 'active' && mayRun;
-    const part: Part = {
+  ): ImportNode {
+    const isRunning = parse(STATUS_SCHEMA, given, path).status === 'active' && mayRun;
+    const imported: ImportNode = {
       actor,
       logic,
       persisted: given as Snapshot,
@@ -248,57 +250,59 @@ class Importer {
       unsetAfters: new Set(),
       isRunning,
     };
-    this.#parts.push(part);
+    this.#nodes.push(imported);
     if (!isRunning) xstate.markEnded(actor);
     const machine = xstate.machineOf(logic);
     if (logic !== null && machine === null) {
       if ('historyValue' in given)
-        throw new Misfit(path, `it belongs to a machine, and "${actor.src}" is none`);
-      return part;
+        throw new SnapshotMismatch(path, `it belongs to a machine, and "${actor.src}" is none`);
+      return imported;
     }
-    const { children, actorum: own } = parse(FAMILY, given, path);
-    if (machine === null) this.#live.adoptUnread(actor, { status: 'stopped' }, own);
-    else this.#setState(part, machine, own);
-    const invokes = isRunning ? listActive(actor).flatMap(({ invoke }) => invoke) : [];
+    const { children, actorum: extraFields } = parse(CHILDREN_SCHEMA, given, path);
+    if (machine === null) this.#live.adoptUnread(actor, { status: 'stopped' }, extraFields);
+    else this.#setState(imported, machine, extraFields);
+    const invokes = isRunning ? listActiveStates(actor).flatMap(({ invoke }) => invoke) : [];
     for (const [id, child] of Object.entries(children))
       this.#addChild(
-        part,
+        imported,
         id,
         child,
         invokes.find((invoke) => invoke.id === id),
       );
-    for (const [position, child] of own.unlisted.entries()) this.#addChild(part, position, child, undefined);
+    for (const [position, child] of extraFields.unlisted.entries())
+      this.#addChild(imported, position, child, undefined);
     const awaited = invokes.find(
-      ({ id, onDone }) => onDone !== undefined && !part.children.has(id) && !own.stopped.includes(id),
+      ({ id, onDone }) =>
+        onDone !== undefined && !imported.children.has(id) && !extraFields.stopped.includes(id),
     );
     if (awaited !== undefined)
-      throw new Misfit(
+      throw new SnapshotMismatch(
         [...path, 'children', awaited.id],
         `the state waits for this child; add it, such as {"src": "${awaited.src}", "snapshot": {"status": "active", "input": …}}`,
       );
-    return part;
+    return imported;
   }
 
-  #setState(part: Part, machine: AnyStateMachine, { version, order }: MachineRecord): void {
-    const { actor, logic, persisted, path } = part;
-    const present = this.#live.versionOf(actor, machine);
-    if (version !== undefined && version !== present)
-      throw new Misfit(
+  #setState(imported: ImportNode, machine: AnyStateMachine, { version, order }: MachineRecord): void {
+    const { actor, logic, persisted, path } = imported;
+    const currentVersion = this.#live.versionOf(actor, machine);
+    if (version !== undefined && version !== currentVersion)
+      throw new SnapshotMismatch(
         [...path, 'actorum', 'version'],
-        `it is "${version}", but this code has "${present}", and an import runs no migration; export the actor with this code`,
+        `it is "${version}", but this code has "${currentVersion}", and an import runs no migration; export the actor with this code`,
       );
-    const { value, historyValue } = parse(MACHINE, persisted, path);
-    const resolved = resolveState(machine, value, part);
+    const { value, historyValue } = parse(MACHINE_SCHEMA, persisted, path);
+    const resolved = resolveState(machine, value, imported);
     xstate.setLogic(actor, logic!, {
       ...resolved,
       ...xstate.restoreOrder(resolved, order),
       historyValue: resolveHistory(machine, historyValue, path),
     });
-    for (const event of xstate.listAfters(resolved)) part.unsetAfters.add(event);
+    for (const event of xstate.listAfters(resolved)) imported.unsetAfters.add(event);
   }
 
   #addChild(
-    parent: Part,
+    parent: ImportNode,
     place: string | number,
     given: unknown,
     invoke: AnyStateNode['invoke'][number] | undefined,
@@ -309,20 +313,21 @@ class Importer {
       ...(typeof place === 'string' ? ['children'] : ['actorum', 'unlisted']),
       place,
     ];
-    const { snapshot, src, systemId, syncSnapshot, actorum: own } = parse(CHILD, given, path);
-    const { id = String(place), isRunning = parent.isRunning } = own;
-    const above = xstate.machineOf(parent.logic);
-    const logic = above === null || own.isUnread ? null : live.types.findLogic(above, src);
-    if (logic === undefined) throw new Misfit([...path, 'src'], `setup({ actors }) lacks "${src}"`);
+    const { snapshot, src, systemId, syncSnapshot, actorum: extraFields } = parse(CHILD_SCHEMA, given, path);
+    const { id = String(place), isRunning = parent.isRunning } = extraFields;
+    const parentMachine = xstate.machineOf(parent.logic);
+    const logic =
+      parentMachine === null || extraFields.isUnread ? null : live.types.findLogic(parentMachine, src);
+    if (logic === undefined) throw new SnapshotMismatch([...path, 'src'], `setup({ actors }) lacks "${src}"`);
     if (invoke !== undefined && invoke.src !== src)
-      throw new Misfit(
+      throw new SnapshotMismatch(
         [...path, 'src'],
         `it is "${src}", but the state invokes "${invoke.src}" under this id`,
       );
     const actor = xstate.createChild(parent.actor, undefined, { id, src });
     if (logic !== null) live.adopt(actor, logic);
-    live.spawned = Math.max(live.spawned, numberOf(id) ?? 0);
-    const part = this.#add(
+    live.spawned = Math.max(live.spawned, parseGeneratedId(id) ?? 0);
+    const imported = this.#addNode(
       actor,
       logic,
       snapshot,
@@ -330,22 +335,25 @@ class Importer {
       parent,
       isRunning && logic !== null,
     );
-    parent.children.set(place, part);
-    const lost = Object.entries(own.lost ?? {}).filter(([field]) => snapshot[field] === undefined);
-    if (lost.length > 0) this.#lost.set(actor, Object.fromEntries(lost));
-    if (own.isRunning === undefined && !isRunning && snapshot.status === 'active')
+    parent.children.set(place, imported);
+    const lost = Object.entries(extraFields.lost ?? {}).filter(([field]) => snapshot[field] === undefined);
+    if (lost.length > 0) this.#lostFields.set(actor, Object.fromEntries(lost));
+    if (extraFields.isRunning === undefined && !isRunning && snapshot.status === 'active')
       Object.assign(snapshot, { status: 'stopped' });
-    if (!part.isRunning) return;
+    if (!imported.isRunning) return;
     if (
       invoke === undefined &&
       parent.isRunning &&
       typeof place === 'string' &&
       src.startsWith(xstate.INLINE_INVOKE)
     )
-      throw new Misfit(path, 'no active state invokes this child; remove it, or correct the state value');
+      throw new SnapshotMismatch(
+        path,
+        'no active state invokes this child; remove it, or correct the state value',
+      );
     const registered = invoke === undefined ? (systemId ?? undefined) : invoke.systemId;
     if (registered !== undefined && this.#systemIds.has(registered))
-      throw new Misfit([...path, 'systemId'], `another actor has the systemId "${registered}"`);
+      throw new SnapshotMismatch([...path, 'systemId'], `another actor has the systemId "${registered}"`);
     this.#systemIds.add(registered);
     xstate.link(
       actor,
@@ -354,14 +362,14 @@ class Importer {
     );
   }
 
-  #fill(part: Part): void {
-    const { actor, logic, persisted, path } = part;
+  #fillSnapshot(imported: ImportNode): void {
+    const { actor, logic, persisted, path } = imported;
     if (logic !== null && xstate.machineOf(logic) === null) {
-      const data = this.#reviveRefs(part, persisted, path);
+      const data = this.#reviveRefs(imported, persisted, path);
       return xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data));
     }
     const { status, value, context, output, error } = persisted;
-    const data = this.#reviveRefs(part, { context, output, error }, path);
+    const data = this.#reviveRefs(imported, { context, output, error }, path);
     xstate.setLogic(actor, actor.logic, {
       value,
       ...xstate.snapshotOf(actor),
@@ -371,8 +379,8 @@ class Importer {
     });
   }
 
-  #restoreValues(root: Part, body: unknown): void {
-    const { values } = parse(FAMILY, root.persisted, root.path).actorum;
+  #restoreValues(root: ImportNode, body: unknown): void {
+    const { values } = parse(CHILDREN_SCHEMA, root.persisted, root.path).actorum;
     if (values === undefined) return;
     const path = [...root.path, 'actorum', 'values'];
     try {
@@ -380,53 +388,54 @@ class Importer {
         addressOf: () => undefined,
         refOf: ([marker = '']) => this.#reviveRefs(root, JSON.parse(marker), path),
       });
-      replaceObjects(restored, (one) => {
-        this.#exact.add(one);
-        return one;
+      replaceObjects(restored, (object) => {
+        this.#exactObjects.add(object);
+        return object;
       });
     } catch (error) {
-      throw error instanceof Misfit ? error : new Misfit(path, describeError(error));
+      throw error instanceof SnapshotMismatch ? error : new SnapshotMismatch(path, describeError(error));
     }
   }
 
-  #reviveRefs<T>(holder: Part, value: T, path: Path): T {
-    return replaceObjects(value, (one) => {
-      if (!('xstate$$type' in one) || this.#exact.has(one) || !v.is(REF, one)) return one;
-      const ref = this.#findRef(holder, one);
+  #reviveRefs<T>(holder: ImportNode, value: T, path: Path): T {
+    return replaceObjects(value, (object) => {
+      if (!('xstate$$type' in object) || this.#exactObjects.has(object) || !v.is(REF_SCHEMA, object))
+        return object;
+      const ref = this.#findRef(holder, object);
       if (ref !== undefined) return ref;
-      throw new Misfit(
-        [...path, ...findPath(value, one)],
-        one.path === undefined
-          ? `no single actor of the snapshot has the id "${one.id}"; give this ref a path, replace it with null, or set its id to the TYPE/ID of a durable actor`
-          : `the snapshot has no actor at the path ${JSON.stringify(one.path)}`,
+      throw new SnapshotMismatch(
+        [...path, ...findPath(value, object)],
+        object.path === undefined
+          ? `no single actor of the snapshot has the id "${object.id}"; give this ref a path, replace it with null, or set its id to the TYPE/ID of a durable actor`
+          : `the snapshot has no actor at the path ${JSON.stringify(object.path)}`,
       );
     });
   }
 
-  #findPart(places: v.InferOutput<typeof PLACES>): Part | undefined {
-    return places.reduce((part, place) => part?.children.get(place), this.#parts[0]);
+  #findNode(places: v.InferOutput<typeof ACTOR_PATH_SCHEMA>): ImportNode | undefined {
+    return places.reduce((imported, place) => imported?.children.get(place), this.#nodes[0]);
   }
 
-  #findRef(holder: Part, ref: v.InferOutput<typeof REF>): object | undefined {
+  #findRef(holder: ImportNode, ref: v.InferOutput<typeof REF_SCHEMA>): object | undefined {
     const live = this.#live;
     if (ref.path === null) return live.refOf([live.name, 'ended']);
-    if (ref.path !== undefined) return this.#findPart(ref.path)?.actor;
+    if (ref.path !== undefined) return this.#findNode(ref.path)?.actor;
     return ref.isDurable ? this.#findDurable(ref) : this.#findById(holder, ref);
   }
 
-  #findDurable({ id, child }: v.InferOutput<typeof REF>): object | undefined {
+  #findDurable({ id, child }: v.InferOutput<typeof REF_SCHEMA>): object | undefined {
     const name = this.#live.types.resolveAddress(id);
     if (name === null) return undefined;
     return this.#live.refOf(child === undefined ? [name] : [name, child]);
   }
 
   /** XState writes only the id of a ref, which means a child of its holder. Any other id must be unique. */
-  #findById(holder: Part, ref: v.InferOutput<typeof REF>): object | undefined {
+  #findById(holder: ImportNode, ref: v.InferOutput<typeof REF_SCHEMA>): object | undefined {
     const live = this.#live;
     const { id } = ref;
     if (holder.children.has(id)) return holder.children.get(id)?.actor;
     if (id === this.#rootId) return live.root;
-    const [first, second] = this.#parts.filter(({ actor }) => actor.id === id);
+    const [first, second] = this.#nodes.filter(({ actor }) => actor.id === id);
     if (first !== undefined) return second === undefined ? first.actor : undefined;
     const durable = this.#findDurable(ref);
     if (durable !== undefined) return durable;
@@ -435,33 +444,38 @@ class Importer {
     return live.root;
   }
 
-  /** A snapshot lacks the id of its root. If XState has generated that id, it is lower than those of all children. */
+  /**
+   * Reports whether an unknown id may be that of the root, which a snapshot does not record. If XState has generated
+   * the root's id, its number is lower than those of all children.
+   */
   #mayBeRoot(id: string): boolean {
-    const number = numberOf(id);
+    const number = parseGeneratedId(id);
     if (number === undefined) return splitName(this.#live.name).includes(id);
-    return this.#parts.every(({ actor }) => number < (numberOf(actor.id) ?? Number.POSITIVE_INFINITY));
+    return this.#nodes.every(
+      ({ actor }) => number < (parseGeneratedId(actor.id) ?? Number.POSITIVE_INFINITY),
+    );
   }
 
-  #setTimer(timer: v.InferOutput<typeof TIMER>, path: Path): void {
+  #setTimer(timer: v.InferOutput<typeof TIMER_SCHEMA>, path: Path): void {
     const live = this.#live;
-    const sender = this.#findPart(timer.child);
+    const sender = this.#findNode(timer.child);
     if (sender === undefined || !(sender.isRunning || timer.isShadowed))
-      throw new Misfit([...path, 'child'], `no actor runs at ${JSON.stringify(timer.child)}`);
+      throw new SnapshotMismatch([...path, 'child'], `no actor runs at ${JSON.stringify(timer.child)}`);
     const { actor } = sender;
     const given = this.#reviveRefs(sender, { event: timer.event, to: timer.to }, path);
     const event = typeof given.event === 'string' ? { type: given.event } : given.event;
     const target = (given.to ?? actor) as Actor;
-    if (timer.to !== undefined) parse(REF, timer.to, [...path, 'to']);
+    if (timer.to !== undefined) parse(REF_SCHEMA, timer.to, [...path, 'to']);
     const isAfter = event.type.startsWith('xstate.');
     const machine = xstate.machineOf(target.logic);
     if (isAfter) {
       if (target !== actor || !sender.unsetAfters.delete(event.type))
-        throw new Misfit(
+        throw new SnapshotMismatch(
           [...path, 'event'],
           `it is "${event.type}"; the active timers without a deadline are ${JSON.stringify([...sender.unsetAfters])}`,
         );
     } else if (typeof timer.event === 'string' && machine !== null && !knowsEvent(machine, event.type))
-      throw new Misfit([...path, 'event'], `the machine ${machine.id} does not know ${event.type}`);
+      throw new SnapshotMismatch([...path, 'event'], `the machine ${machine.id} does not know ${event.type}`);
     const { due: dueMs, isShadowed } = timer;
     const id = isAfter ? event.type : timer.id;
     if (dueMs !== null)
@@ -477,21 +491,21 @@ function parse<Schema extends v.GenericSchema>(
   const result = v.safeParse(schema, value, { abortEarly: true });
   if (result.success) return result.output;
   const [{ path: inner = [], message, input }] = result.issues;
-  throw new Misfit(
+  throw new SnapshotMismatch(
     [...path, ...inner.map(({ key }) => key as string)],
     input === undefined ? 'it is missing' : message,
   );
 }
 
-function resolveState(machine: AnyStateMachine, value: unknown, { path, persisted }: Part): Snapshot {
+function resolveState(machine: AnyStateMachine, value: unknown, { path, persisted }: ImportNode): Snapshot {
   let resolved: Snapshot;
   try {
     resolved = xstate.resolveValue(machine, checkValue(machine.root, value)) as unknown as Snapshot;
   } catch (error) {
-    throw new Misfit([...path, 'value'], describeError(error));
+    throw new SnapshotMismatch([...path, 'value'], describeError(error));
   }
   if (['active', 'done'].includes(persisted.status) && persisted.status !== resolved.status)
-    throw new Misfit(
+    throw new SnapshotMismatch(
       [...path, 'status'],
       `it is "${persisted.status}", but in this state the machine is "${resolved.status}"`,
     );
@@ -500,31 +514,31 @@ function resolveState(machine: AnyStateMachine, value: unknown, { path, persiste
 
 function resolveHistory(
   machine: AnyStateMachine,
-  given: v.InferOutput<typeof MACHINE>['historyValue'],
-  above: Path,
+  given: v.InferOutput<typeof MACHINE_SCHEMA>['historyValue'],
+  parentPath: Path,
 ): object {
   const entries = Object.entries(given).map(([id, states]) => {
-    const path = [...above, 'historyValue', id];
+    const path = [...parentPath, 'historyValue', id];
     const history = xstate.stateById(machine, id);
     if (history?.type !== 'history')
-      throw new Misfit(path, `the machine ${machine.id} has no such history state`);
+      throw new SnapshotMismatch(path, `the machine ${machine.id} has no such history state`);
     const isWithin = (node?: AnyStateNode): boolean =>
       node !== undefined && (node.parent === history.parent || isWithin(node.parent));
     const nodes = states.map((state, position) => {
       const node = xstate.stateById(machine, state.id);
       if (isWithin(node) && node?.type !== 'history') return node;
-      throw new Misfit([...path, position], `${history.parent?.id} has no state "${state.id}"`);
+      throw new SnapshotMismatch([...path, position], `${history.parent?.id} has no state "${state.id}"`);
     });
     return [id, nodes];
   });
   return Object.fromEntries(entries);
 }
 
-function listActive(actor: Actor): readonly AnyStateNode[] {
+function listActiveStates(actor: Actor): readonly AnyStateNode[] {
   return xstate.activeNodes(xstate.snapshotOf(actor));
 }
 
-function numberOf(id: string): number | undefined {
+function parseGeneratedId(id: string): number | undefined {
   const digits = GENERATED_ID.exec(id)?.[1];
   return digits === undefined ? undefined : Number(digits);
 }

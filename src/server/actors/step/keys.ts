@@ -15,7 +15,7 @@ function hashText(text: string): string {
  */
 export class DerivedKeys {
   readonly #cause: readonly string[];
-  /** How often the step has started each piece of work. */
+  /** How often the step has started each piece of work. The count tells identical pieces apart. */
   readonly #counts = new Map<string, number>();
 
   /** @param cause identifies a timer, a message or the result of a promise. Only one committed step may have it */
@@ -23,7 +23,10 @@ export class DerivedKeys {
     this.#cause = cause;
   }
 
-  /** @param work says what is started. Its position does not count, because a restored step may start other work, too */
+  /**
+   * @param work describes what is started. The key does not depend on its position in the step, because a restored step
+   *   may start other work before it
+   */
   create(work: readonly unknown[]): string {
     const digest = hashText(JSON.stringify([this.#cause, work])).slice(0, KEY_DIGITS);
     const count = this.#counts.get(digest) ?? 0;

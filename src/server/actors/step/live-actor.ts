@@ -16,7 +16,7 @@ import {
   splitName,
   type TimerRecord,
 } from '../model/record.ts';
-import { type Refs, refusing, shortText, Unstorable } from '../model/values.ts';
+import { createThrowingStub, type Refs, shortText, Unstorable } from '../model/values.ts';
 import type { Actor } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import { DerivedKeys } from './keys.ts';
@@ -25,7 +25,7 @@ import { DerivedKeys } from './keys.ts';
 export type Address = readonly [name: string, child?: string];
 
 /** The two time budgets of a step. Only the time charged to `user` counts against the step timeout. */
-export type Account = 'user' | 'runtime';
+export type TimeAccount = 'user' | 'runtime';
 
 /** Consecutive events that share an in-memory actor and one save. */
 export type SaveGroup = {
@@ -51,7 +51,7 @@ export type StepContext = {
   readonly traceparent?: string;
   readonly group?: SaveGroup | undefined;
   /** Charges the time from now on to an account, and returns the previous one. Omitted where steps have no deadline. */
-  readonly chargeTo?: ((account: Account) => Account) | undefined;
+  readonly chargeTo?: ((account: TimeAccount) => TimeAccount) | undefined;
   /** Receives the output of XState's `log` action. */
   log(name: string, text: string): void;
   /**
@@ -112,9 +112,10 @@ const MANY_CHILDREN = 20;
  * The maximum number of microsteps per step. A step that exceeds it is assumed to be in an infinite loop, and fails.
  */
 const MAX_MICROSTEPS = 100_000;
-const SWEEP_EVERY = 1000;
+/** The number of new weak refs between two sweeps for those whose targets have been garbage-collected. */
+const REF_SWEEP_INTERVAL = 1000;
 const ADDRESS = Symbol('address');
-const UNREAD = {
+const UNREAD_LOGIC = {
   getPersistedSnapshot: ({ value, children, ...data }: xstate.Snapshot) => data,
 } as unknown as AnyActorLogic;
 
@@ -163,21 +164,21 @@ export class LiveActor implements xstate.SystemHost, Refs {
   #delayedEvents: Map<Actor, DelayedEvents> | null = null;
   /** The number of children that this step has started or stopped. */
   #childActions = 0;
-  #remote: Map<string, object> | null = null;
+  #remoteRefs: Map<string, object> | null = null;
   #labels: WeakMap<object, number> | null = null;
   /** Refs to other actors that arrived after the step, by `sessionId`. Reusing them keeps `===` on refs working. */
-  #later: Map<string, WeakRef<object>> | null = null;
+  #lateRefs: Map<string, WeakRef<object>> | null = null;
   /** The actors that took a transition for the event being delivered. */
-  #moved: Actor[] = [];
+  #transitionedActors: Actor[] = [];
   #microsteps = 0;
-  #keys = 0;
+  #keyCount = 0;
   /** Set if the step has a stored cause. Otherwise its keys come from its token. */
   #derivedKeys: DerivedKeys | null = null;
   /** The timers that this step has set. Their delays count from `#delaysFromMs`. */
   readonly #newTimers: { dueMs: number }[] = [];
   #delaysFromMs: number;
   /** The most recent `type/id` name that `system.get` failed to resolve. `onSendTo` reports it as an error. */
-  #unknown: string | null = null;
+  #unresolvedName: string | null = null;
   #fault: Error | null = null;
 
   constructor(types: ActorTypes, type: ActorType, name: string, context: StepContext) {
@@ -194,11 +195,11 @@ export class LiveActor implements xstate.SystemHost, Refs {
   beginNextStep(): void {
     this.#microsteps = 0;
     this.#childActions = 0;
-    this.#unknown = null;
+    this.#unresolvedName = null;
   }
 
   /** Runs a function, and charges its time to an account. */
-  runAs<T>(account: Account, run: () => T): T {
+  runAs<T>(account: TimeAccount, run: () => T): T {
     const { chargeTo } = this.#context;
     if (chargeTo === undefined) return run();
     const before = chargeTo(account);
@@ -229,7 +230,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   create(input: unknown): void {
     xstate.initialize(this.root, this.type.machine, input);
     this.root.start();
-    this.#check();
+    this.#throwIfFailed();
   }
 
   /**
@@ -238,10 +239,10 @@ export class LiveActor implements xstate.SystemHost, Refs {
    * @returns false if the event was for the root actor and triggered no transition
    */
   deliver(to: Address, event: AnyEventObject): boolean {
-    this.#moved = [];
+    this.#transitionedActors = [];
     this.#route(to, event);
-    this.#check();
-    return this.#moved.includes(this.root) || to[0] !== this.name || to[1] !== undefined;
+    this.#throwIfFailed();
+    return this.#transitionedActors.includes(this.root) || to[0] !== this.name || to[1] !== undefined;
   }
 
   /**
@@ -251,7 +252,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   offer(receiver: Actor, event: AnyEventObject): boolean {
     if (!xstate.isRunning(receiver)) return false;
     this.deliver(this.#addressOfKey(this.keyOf(receiver)), event);
-    return this.#moved.includes(receiver) || xstate.machineOf(receiver.logic) === null;
+    return this.#transitionedActors.includes(receiver) || xstate.machineOf(receiver.logic) === null;
   }
 
   /**
@@ -260,7 +261,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
    */
   fire(timer: TimerRecord): true {
     this.deriveKeysFrom('timer', timer.key);
-    this.timers = this.timers.filter((one) => one !== timer);
+    this.timers = this.timers.filter((other) => other !== timer);
     // Match XState's behavior: once a timer fires, other timers with the same id can no longer be cancelled.
     this.#shadowTimers(timer);
     const to = (timer.to as Address) ?? this.#addressOfKey(timer.from);
@@ -296,8 +297,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   /** Returns the child with the given key, or undefined if there is none. Returns the root if `key` is undefined. */
   findActor(key: string | undefined): Actor | undefined {
     if (key === undefined) return this.root;
-    const known = this.#refs?.get(key);
-    if (known !== undefined) return known;
+    const existing = this.#refs?.get(key);
+    if (existing !== undefined) return existing;
     const record = this.stored?.index.get(key);
     return record && this.findStored(record);
   }
@@ -373,8 +374,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   adoptUnread(child: Actor, snapshot: xstate.Snapshot, { version, history, order }: MachineRecord): void {
     const record = this.stored?.index.get(child.sessionId);
     const unread = { version, history, order };
-    this.children.set(child.sessionId, { actor: child, logic: UNREAD, record, unread });
-    xstate.setLogic(child, UNREAD, { ...snapshot, children: {} });
+    this.children.set(child.sessionId, { actor: child, logic: UNREAD_LOGIC, record, unread });
+    xstate.setLogic(child, UNREAD_LOGIC, { ...snapshot, children: {} });
   }
 
   onActor(child: Actor): void {
@@ -386,7 +387,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     const id = xstate.lacksId(child) ? `x:${++this.spawned}` : child.id;
     const key =
       this.#deriveChildKey(child) ??
-      this.#createKey(`${this.name}/${id}/`, (one) => this.findActor(one) !== undefined);
+      this.#createKey(`${this.name}/${id}/`, (candidate) => this.findActor(candidate) !== undefined);
     xstate.identify(child, id, key);
     this.adopt(this.#addRef(child), child.logic);
   }
@@ -396,7 +397,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
   }
 
   onMicrostep(actor: Actor, isTaken: boolean): void {
-    if (isTaken && this.#moved.at(-1) !== actor) this.#moved.push(actor);
+    if (isTaken && this.#transitionedActors.at(-1) !== actor) this.#transitionedActors.push(actor);
     this.#microsteps += 1;
     if (this.#microsteps <= MAX_MICROSTEPS) return;
     this.fail(
@@ -411,15 +412,17 @@ export class LiveActor implements xstate.SystemHost, Refs {
    * the sender.
    */
   onSendTo(actor: Actor, to: unknown): void {
-    if (to !== actor || this.#unknown === null) return;
-    const [type] = splitName(this.#unknown);
-    this.#fault ??= new Error(`it sends an event to ${this.#unknown}, and there is no actor type "${type}"`);
+    if (to !== actor || this.#unresolvedName === null) return;
+    const [type] = splitName(this.#unresolvedName);
+    this.#fault ??= new Error(
+      `it sends an event to ${this.#unresolvedName}, and there is no actor type "${type}"`,
+    );
   }
 
   find(systemId: string): unknown {
     if (typeof systemId !== 'string' || !systemId.includes('/')) return undefined;
     const name = this.types.resolveAddress(systemId);
-    this.#unknown = name === null ? systemId : null;
+    this.#unresolvedName = name === null ? systemId : null;
     return name === null ? undefined : this.refOf([name]);
   }
 
@@ -440,19 +443,19 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (to === undefined) throw new Error(`it delays ${event.type} for an actor that it has not spawned`);
     const from = this.keyOf(source);
     const ms = Math.max(0, delayMs) || 0;
-    this.#followClock();
+    this.#rebaseTimers();
     const timer = {
       key:
         this.#derivedKeys?.create(['timer', stableIdOf(source), id, to[0], event?.type]) ??
-        this.#createKey('', (key) => this.timers.some((one) => one.key === key)),
+        this.#createKey('', (key) => this.timers.some((other) => other.key === key)),
       dueMs: this.#delaysFromMs + this.types.environment.scaleDelay(ms),
       id: id === undefined ? undefined : String(id),
       type: event?.type === id ? undefined : String(event?.type),
       from,
       to: target === source ? undefined : (to as readonly string[]),
     };
-    if (!isBare(event)) this.addDelayedEvents(source, { [timer.key]: event });
-    // The model checker reuses the keys of timers that have fired.
+    if (!hasOnlyType(event)) this.addDelayedEvents(source, { [timer.key]: event });
+    // The model checker reuses the keys of timers that have fired, so remove any event that an earlier timer has left.
     else delete this.findDelayedEvents(source)?.[timer.key];
     this.#shadowTimers(timer);
     this.#newTimers.push(timer);
@@ -468,14 +471,14 @@ export class LiveActor implements xstate.SystemHost, Refs {
   ): void {
     this.schedule(source, target, event, 0, fixed.isShadowed ? undefined : fixed.id);
     const timer = this.#newTimers.pop() as TimerRecord;
-    this.timers = [...this.timers.filter((one) => one !== timer), { ...timer, ...fixed }];
+    this.timers = [...this.timers.filter((other) => other !== timer), { ...timer, ...fixed }];
     this.timers.sort((a, b) => a.dueMs - b.dueMs);
   }
 
   cancel(source: Actor, id?: string): void {
     const from = this.keyOf(source);
     this.timers = this.timers.filter(
-      (one) => one.from !== from || one.isShadowed || (id !== undefined && one.id !== id),
+      (timer) => timer.from !== from || timer.isShadowed || (id !== undefined && timer.id !== id),
     );
   }
 
@@ -503,23 +506,23 @@ export class LiveActor implements xstate.SystemHost, Refs {
   /** Returns an actor ref for an address. A ref to another top-level actor supports `send`, but not `getSnapshot`. */
   refOf(address: readonly string[]): object {
     const [name = '', key] = address;
-    const own = name === this.name ? this.findActor(key) : undefined;
-    if (own !== undefined) return own;
-    this.#remote ??= new Map();
+    const localActor = name === this.name ? this.findActor(key) : undefined;
+    if (localActor !== undefined) return localActor;
+    this.#remoteRefs ??= new Map();
     const sessionId = key ?? name;
-    const ref = this.#remote.get(sessionId) ??
-      this.#later?.get(sessionId)?.deref() ?? {
+    const ref = this.#remoteRefs.get(sessionId) ??
+      this.#lateRefs?.get(sessionId)?.deref() ?? {
         [ADDRESS]: address,
         id: sessionId,
         sessionId,
         send: (event: AnyEventObject) => this.relay(undefined, ref as Actor, event),
         toJSON: () => ({ xstate$$type: 1, id: sessionId }),
-        getSnapshot: refusing(
+        getSnapshot: createThrowingStub(
           () =>
             new Error(`${sessionId} is another durable actor, so its snapshot is not here; send it an event`),
         ),
       };
-    this.#remote.set(sessionId, ref);
+    this.#remoteRefs.set(sessionId, ref);
     return ref;
   }
 
@@ -528,43 +531,46 @@ export class LiveActor implements xstate.SystemHost, Refs {
    * copy of the actor. XState compares refs by identity, so a copy must see only one ref per actor.
    */
   withOwnRefs<T>(value: T, limit?: number): T {
-    const toOwnRef = (one: object) => {
-      const address = this.addressOf(one);
-      if (address === undefined) return one;
-      const own = address[0] === this.name ? this.findActor(address[1]) : undefined;
-      return own ?? (this.phase === 'ended' ? this.#remember(one as Actor, address) : this.refOf(address));
+    const toOwnRef = (object: object) => {
+      const address = this.addressOf(object);
+      if (address === undefined) return object;
+      const localActor = address[0] === this.name ? this.findActor(address[1]) : undefined;
+      return (
+        localActor ??
+        (this.phase === 'ended' ? this.#internRef(object as Actor, address) : this.refOf(address))
+      );
     };
     return replaceObjects(value, toOwnRef, limit);
   }
 
   /** Returns this copy's one ref with this `sessionId`. Refs are held weakly, because a callback may run for days. */
-  #remember(ref: Actor, [name]: Address): object {
-    this.#later ??= new Map();
+  #internRef(ref: Actor, [name]: Address): object {
+    this.#lateRefs ??= new Map();
     // Without its row, a copy decodes refs to its own children as remote ones, which have no snapshot.
     const isChild = name === this.name && !(ADDRESS in ref);
-    const remote = isChild ? undefined : this.#remote?.get(ref.sessionId);
-    const known = remote ?? this.#later.get(ref.sessionId)?.deref();
-    if (known !== undefined) return known;
-    const own = this.#redirect(ref, isChild);
-    this.#later.set(ref.sessionId, new WeakRef(own));
-    if (this.#later.size % SWEEP_EVERY === 0)
-      for (const [sessionId, weak] of this.#later)
-        if (weak.deref() === undefined) this.#later.delete(sessionId);
-    return own;
+    const remote = isChild ? undefined : this.#remoteRefs?.get(ref.sessionId);
+    const existing = remote ?? this.#lateRefs.get(ref.sessionId)?.deref();
+    if (existing !== undefined) return existing;
+    const wrapped = this.#wrapForeignRef(ref, isChild);
+    this.#lateRefs.set(ref.sessionId, new WeakRef(wrapped));
+    if (this.#lateRefs.size % REF_SWEEP_INTERVAL === 0)
+      for (const [sessionId, weak] of this.#lateRefs)
+        if (weak.deref() === undefined) this.#lateRefs.delete(sessionId);
+    return wrapped;
   }
 
   /** Wraps the ref of another copy, so that it sends through this one. */
-  #redirect(ref: Actor, isChild: boolean): Actor {
+  #wrapForeignRef(ref: Actor, isChild: boolean): Actor {
     const overrides = {
       send: (event: AnyEventObject) => this.relay(undefined, ref, event),
       ...(isChild && { system: this.root.system }),
     };
-    const own = new Proxy(ref, {
+    const proxy = new Proxy(ref, {
       get: (_, name) => Reflect.get(Object.hasOwn(overrides, name) ? overrides : ref, name),
       set: (_, name, value) => Reflect.set(overrides, name, value),
     });
-    if (isChild) this.#onRef?.(own);
-    return own;
+    if (isChild) this.#onRef?.(proxy);
+    return proxy;
   }
 
   /**
@@ -573,17 +579,17 @@ export class LiveActor implements xstate.SystemHost, Refs {
    */
   observe(actor: Actor): void {
     if (!this.types.environment.runsActions) xstate.skipOwnActions(actor);
-    const note = (kind: LiveActor['notifications'][number][1], value?: unknown) => {
+    const recordNotification = (kind: LiveActor['notifications'][number][1], value?: unknown) => {
       if (this.phase === 'stepping') this.notifications.push([actor, kind, value]);
     };
     actor.subscribe({
-      next: (snapshot) => note('next', snapshot),
-      error: (error) => note('error', error),
-      complete: () => note('complete'),
+      next: (snapshot) => recordNotification('next', snapshot),
+      error: (error) => recordNotification('error', error),
+      complete: () => recordNotification('complete'),
     });
     actor.on('*', (event) => {
       if (actor === this.root) this.#recordEmitted(event);
-      note('emit', event);
+      recordNotification('emit', event);
     });
   }
 
@@ -618,8 +624,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
     for (let position = 0; position < this.timers.length; position += 1) {
       const timer = this.timers[position]!;
       if (timer.from !== from || timer.id !== id || timer.isShadowed) continue;
-      const own = this.#newTimers.includes(timer) ? timer : { ...timer };
-      this.timers[position] = Object.assign(own, { isShadowed: true } as const);
+      const mutableTimer = this.#newTimers.includes(timer) ? timer : { ...timer };
+      this.timers[position] = Object.assign(mutableTimer, { isShadowed: true } as const);
     }
   }
 
@@ -627,11 +633,11 @@ export class LiveActor implements xstate.SystemHost, Refs {
    * Makes the step's timers count from the current time, because the machine may have computed a delay from
    * `Date.now()`. All of them shift by the same amount, so their order depends only on their delays.
    */
-  #followClock(): void {
-    const passedMs = (this.#context.wallMs?.() ?? 0) - this.#delaysFromMs;
-    if (passedMs <= 0) return;
-    this.#delaysFromMs += passedMs;
-    for (const timer of this.#newTimers) timer.dueMs += passedMs;
+  #rebaseTimers(): void {
+    const elapsedMs = (this.#context.wallMs?.() ?? 0) - this.#delaysFromMs;
+    if (elapsedMs <= 0) return;
+    this.#delaysFromMs += elapsedMs;
+    for (const timer of this.#newTimers) timer.dueMs += elapsedMs;
     if (this.#newTimers.length > 0) this.timers.sort((a, b) => a.dueMs - b.dueMs);
   }
 
@@ -645,7 +651,10 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (actor !== undefined) xstate.post(actor, event);
   }
 
-  /** The input is part of the key: a restored step that starts a child with another input does different work. */
+  /**
+   * Derives the key of a new child. Its input is part of the key, because a restored step that starts a child with
+   * another input does different work.
+   */
   #deriveChildKey(child: Actor): string | undefined {
     if (this.#derivedKeys === null) return undefined;
     const id = xstate.lacksId(child) ? 'x' : child.id;
@@ -671,12 +680,12 @@ export class LiveActor implements xstate.SystemHost, Refs {
    */
   #createKey(prefix: string, isUsed: (key: string) => boolean): string {
     const { token } = this.#context;
-    let number = token === '' ? 0 : this.#keys++;
+    let number = token === '' ? 0 : this.#keyCount++;
     while (token === '' && isUsed(`${prefix}.${number}`)) number += 1;
     return `${prefix}${token}.${number}`;
   }
 
-  #check(): void {
+  #throwIfFailed(): void {
     if (this.#fault !== null) throw this.#fault;
     const { status, error } = xstate.snapshotOf(this.root);
     if (status === 'error') throw error;
@@ -689,6 +698,6 @@ function stableIdOf({ id, sessionId }: Actor): string {
 }
 
 /** Reports whether an event consists of its type. */
-function isBare(event: AnyEventObject): boolean {
+function hasOnlyType(event: AnyEventObject): boolean {
   return typeof event?.type === 'string' && event.constructor === Object && Object.keys(event).length === 1;
 }

@@ -7,7 +7,7 @@ import type { Declaration } from '../model/record.ts';
  */
 
 /** The `after`, `invoke` and `spawnChild` declarations of one machine, before and after a deploy. */
-export type Change = {
+export type DeclarationChange = {
   readonly before: readonly Declaration[];
   /** The ids of the declarations in `before` whose timer or child is running. */
   readonly running: ReadonlySet<string>;
@@ -24,26 +24,26 @@ export type Change = {
 };
 
 /** Thrown if a running timer or child cannot be matched unambiguously to a declaration in the new code. */
-class Unclear extends Error {}
+class AmbiguousMatch extends Error {}
 
 /** A matching rule: returns the fields that must be equal in two declarations, or undefined if it does not apply. */
-type Evidence = (one: Declaration) => readonly unknown[] | undefined;
+type MatchRule = (one: Declaration) => readonly unknown[] | undefined;
 
-const unchanged: Evidence = ({ kind, name, src, logic, targets, body }) =>
+const unchangedRule: MatchRule = ({ kind, name, src, logic, targets, body }) =>
   kind === 'after' ? [name, targets, body] : [src, logic, targets, body];
-const sameTransitions: Evidence = ({ targets, body }) => [targets, body];
+const sameTransitionsRule: MatchRule = ({ targets, body }) => [targets, body];
 
-/** The rules for matching an old `after` to a new one, strongest first. `CHILD_EVIDENCE` does the same for children. */
-const TIMER_EVIDENCE: readonly Evidence[] = [
-  unchanged,
-  sameTransitions,
+/** The rules for matching an old `after` to a new one, strongest first. `CHILD_RULES` does the same for children. */
+const TIMER_RULES: readonly MatchRule[] = [
+  unchangedRule,
+  sameTransitionsRule,
   ({ targets, actions }) => actions && [targets, actions],
   ({ name, targets }) => [name, targets],
   ({ targets }) => (targets.length > 0 ? [targets] : undefined),
 ];
-const CHILD_EVIDENCE: readonly Evidence[] = [
+const CHILD_RULES: readonly MatchRule[] = [
   ({ name, src }) => (name === undefined ? undefined : [name, src]),
-  unchanged,
+  unchangedRule,
   ({ src, logic, body }) => [src, logic, body],
   ({ src, logic, targets }) => [src, logic, targets],
   ({ src, targets, body }) => [src, targets, body],
@@ -56,15 +56,14 @@ const CHILD_EVIDENCE: readonly Evidence[] = [
  * @returns the new id for each old id. A timer or child without an entry is stopped
  * @throws Error if a match is ambiguous. The message says how a migration can resolve it
  */
-export function matchDeclarations(change: Change): ReadonlyMap<string, string> {
+export function matchDeclarations(change: DeclarationChange): ReadonlyMap<string, string> {
   const matcher = new Matcher(change);
-  matcher.applySettled();
-  matcher.dropLeft();
+  matcher.applyMigrationMatches();
+  matcher.dropExitedStates();
   matcher.pairRebuilt();
-  for (const evidence of TIMER_EVIDENCE) matcher.pairBy('after', evidence);
-  for (const kind of ['invoke', 'spawn'] as const)
-    for (const evidence of CHILD_EVIDENCE) matcher.pairBy(kind, evidence);
-  if (!change.isReplaced) matcher.checkRest();
+  for (const rule of TIMER_RULES) matcher.pairBy('after', rule);
+  for (const kind of ['invoke', 'spawn'] as const) for (const rule of CHILD_RULES) matcher.pairBy(kind, rule);
+  if (!change.isReplaced) matcher.checkUnmatched();
   return matcher.matches;
 }
 
@@ -81,33 +80,33 @@ export function formatDeclaration({ kind, id, src, targets, actions }: Declarati
 
 class Matcher {
   readonly matches = new Map<string, string>();
-  readonly #change: Change;
+  readonly #change: DeclarationChange;
   /** The old and new declarations that are still unmatched. Old ones with a running timer or child come first. */
-  readonly #old: Set<Declaration>;
-  readonly #new: Set<Declaration>;
+  readonly #unmatchedOld: Set<Declaration>;
+  readonly #unmatchedNew: Set<Declaration>;
   /** Maps an old declaration to a new one that is similar, but too different to take over its timer or child. */
-  readonly #doubts = new Map<Declaration, Declaration>();
+  readonly #doubtfulMatches = new Map<Declaration, Declaration>();
 
-  constructor(change: Change) {
+  constructor(change: DeclarationChange) {
     const { before, after, running } = change;
     this.#change = change;
-    this.#old = new Set([...before.filter(({ id }) => running.has(id)), ...before]);
-    this.#new = new Set(after);
+    this.#unmatchedOld = new Set([...before.filter(({ id }) => running.has(id)), ...before]);
+    this.#unmatchedNew = new Set(after);
   }
 
-  applySettled(): void {
-    for (const old of this.#old) {
+  applyMigrationMatches(): void {
+    for (const old of this.#unmatchedOld) {
       const to = this.#change.settled.get(old.id);
       if (to === undefined) continue;
       // Look up an `invoke` only by its explicit id. A generated id is a position, which a later deploy may change.
-      const next = [...this.#new].find(
+      const next = [...this.#unmatchedNew].find(
         ({ kind, id, name }) => kind === old.kind && (kind === 'after' ? id : name) === to,
       );
       if (next !== undefined) this.#pair(old, next);
-      else if (to === null || !this.#change.running.has(old.id)) this.#old.delete(old);
+      else if (to === null || !this.#change.running.has(old.id)) this.#unmatchedOld.delete(old);
       else {
         const wanted = old.kind === 'after' ? 'after with that event' : `${old.kind} with that explicit id`;
-        throw new Unclear(
+        throw new AmbiguousMatch(
           `a migration gives its ${formatDeclaration(old)} to "${to}", and its state has no free ${wanted}: correct the entry in "running"`,
         );
       }
@@ -119,13 +118,13 @@ class Matcher {
    * An exception is named logic that the new state also invokes: restarting it would repeat its call under a new
    * idempotency key.
    */
-  dropLeft(): void {
+  dropExitedStates(): void {
     const { states, isReplaced, after } = this.#change;
-    for (const old of this.#old) {
+    for (const old of this.#unmatchedOld) {
       const state = states.get(old.state);
       if (state === 'kept' || (state === undefined && !isReplaced)) continue;
       const isRepeated = ({ id, src }: Declaration) => src === old.src && (id === old.id || !isReplaced);
-      if (old.src === undefined || !after.some(isRepeated)) this.#old.delete(old);
+      if (old.src === undefined || !after.some(isRepeated)) this.#unmatchedOld.delete(old);
     }
   }
 
@@ -136,65 +135,68 @@ class Matcher {
   pairRebuilt(): void {
     const { after, inactive } = this.#change;
     const groupOf = ({ kind, state }: Declaration) => `${kind} ${state}`;
-    for (const group of new Set([...this.#old].map(groupOf))) {
-      const olds = sortById([...this.#old].filter((one) => groupOf(one) === group));
-      const news = sortById([...this.#new].filter((one) => groupOf(one) === group));
-      if (!isSame(olds.map(structureOf), news.map(structureOf))) continue;
-      const isPermutation = isSame(olds.map(codeOf).sort(), news.map(codeOf).sort());
+    for (const group of new Set([...this.#unmatchedOld].map(groupOf))) {
+      const oldOnes = sortById([...this.#unmatchedOld].filter((one) => groupOf(one) === group));
+      const newOnes = sortById([...this.#unmatchedNew].filter((one) => groupOf(one) === group));
+      if (!isSame(oldOnes.map(structureOf), newOnes.map(structureOf))) continue;
+      const isPermutation = isSame(oldOnes.map(codeOf).sort(), newOnes.map(codeOf).sort());
       const hasMoved = (old: Declaration, next: Declaration) => {
         if (codeOf(old) === codeOf(next)) return false;
         if (old.isOpaque) return isPermutation;
         return [...after, ...inactive].some((one) => codeOf(one) === codeOf(old));
       };
-      const pairs = zip(olds, news);
+      const pairs = zip(oldOnes, newOnes);
       if (pairs.some(([old, next]) => hasMoved(old, next))) continue;
       for (const [old, next] of pairs) this.#pair(old, next);
     }
   }
 
   /** Matches the old and new declarations that agree under one rule. Ambiguous matches are left for later rules. */
-  pairBy(kind: Declaration['kind'], evidence: Evidence): void {
+  pairBy(kind: Declaration['kind'], rule: MatchRule): void {
     const keyOf = (one: Declaration) => {
-      const fields = one.kind === kind ? evidence(one) : undefined;
+      const fields = one.kind === kind ? rule(one) : undefined;
       return fields && JSON.stringify([this.#scopeOf(one), fields]);
     };
-    for (const key of new Set([...this.#old].map(keyOf))) {
+    for (const key of new Set([...this.#unmatchedOld].map(keyOf))) {
       if (key === undefined) continue;
-      const olds = [...this.#old].filter((one) => keyOf(one) === key);
-      const news = [...this.#new].filter((one) => keyOf(one) === key);
-      const isIdentical = evidence === unchanged || evidence === sameTransitions;
-      const isUnique = olds.length === 1 && news.length === 1;
+      const oldOnes = [...this.#unmatchedOld].filter((one) => keyOf(one) === key);
+      const newOnes = [...this.#unmatchedNew].filter((one) => keyOf(one) === key);
+      const isIdentical = rule === unchangedRule || rule === sameTransitionsRule;
+      const isUnique = oldOnes.length === 1 && newOnes.length === 1;
       if (!isUnique && !isIdentical) continue;
-      for (const [old, next] of isUnique ? zip(olds, news) : pairTwins(olds, news)) {
+      for (const [old, next] of isUnique ? zip(oldOnes, newOnes) : pairIdentical(oldOnes, newOnes)) {
         if (this.#mayContinue(old, next)) this.#pair(old, next);
         else {
-          this.#doubts.set(old, next);
-          this.#old.delete(old);
+          this.#doubtfulMatches.set(old, next);
+          this.#unmatchedOld.delete(old);
         }
       }
     }
   }
 
-  /** Throws `Unclear` if a running timer or child is still unmatched, and stopping it could be a mistake. */
-  checkRest(): void {
+  /** Throws `AmbiguousMatch` if a running timer or child is still unmatched, and stopping it could be a mistake. */
+  checkUnmatched(): void {
     const { running, before, states } = this.#change;
     for (const id of running)
       if (!before.some((one) => one.id === id))
-        throw new Unclear(`it does not record what "${id}" stands for`);
-    for (const [old, next] of this.#doubts) if (running.has(old.id)) throw buildUnclear(old, [next]);
-    for (const old of this.#old) {
+        throw new AmbiguousMatch(`it does not record what "${id}" stands for`);
+    for (const [old, next] of this.#doubtfulMatches)
+      if (running.has(old.id)) throw buildAmbiguousMatch(old, [next]);
+    for (const old of this.#unmatchedOld) {
       if (!running.has(old.id)) continue;
-      const candidates = [...this.#new].filter((one) => one.kind === old.kind && this.#resembles(old, one));
+      const candidates = [...this.#unmatchedNew].filter(
+        (one) => one.kind === old.kind && this.#resembles(old, one),
+      );
       // A state that loses its invocation could wait forever, so a migration must stop the invocation explicitly.
       const isAwaited = old.kind !== 'after' && states.get(old.state) === 'kept';
-      if (candidates.length > 0 || isAwaited) throw buildUnclear(old, candidates);
+      if (candidates.length > 0 || isAwaited) throw buildAmbiguousMatch(old, candidates);
     }
   }
 
   #pair(old: Declaration, next: Declaration): void {
     this.matches.set(old.id, next.id);
-    this.#old.delete(old);
-    this.#new.delete(next);
+    this.#unmatchedOld.delete(old);
+    this.#unmatchedNew.delete(next);
   }
 
   /** Returns the state within which a declaration may be matched. All states that were left or entered share null. */
@@ -237,10 +239,11 @@ class Matcher {
             one.state === like.state && codeOf(one) === codeOf(like) && isSame(one.targets, like.targets),
         )
         .map(({ name }) => name);
-    const olds = listDelays(this.#change.before, old);
-    const news = listDelays(this.#change.after, next);
-    const hasChanged = olds.some((one) => !news.includes(one)) && news.some((one) => !olds.includes(one));
-    return hasChanged && olds.indexOf(old.name) !== news.indexOf(next.name);
+    const oldOnes = listDelays(this.#change.before, old);
+    const newOnes = listDelays(this.#change.after, next);
+    const hasChanged =
+      oldOnes.some((one) => !newOnes.includes(one)) && newOnes.some((one) => !oldOnes.includes(one));
+    return hasChanged && oldOnes.indexOf(old.name) !== newOnes.indexOf(next.name);
   }
 
   /** Reports whether the unmatched declaration `next` could be a heavily edited version of `old`. */
@@ -260,10 +263,13 @@ class Matcher {
  * Pairs declarations that look identical. Those without functions are interchangeable, and are paired in order.
  * Functions with the same source can capture different variables, so those are paired only if no id has changed.
  */
-function pairTwins(olds: readonly Declaration[], news: readonly Declaration[]): ReturnType<typeof zip> {
+function pairIdentical(
+  oldOnes: readonly Declaration[],
+  newOnes: readonly Declaration[],
+): ReturnType<typeof zip> {
   const idsOf = (all: readonly Declaration[]) => sortById(all).map(({ id }) => id);
-  if (isSame(idsOf(olds), idsOf(news))) return zip(sortById(olds), sortById(news));
-  return olds.every(({ hasCode, logic }) => !hasCode && logic === undefined) ? zip(olds, news) : [];
+  if (isSame(idsOf(oldOnes), idsOf(newOnes))) return zip(sortById(oldOnes), sortById(newOnes));
+  return oldOnes.every(({ hasCode, logic }) => !hasCode && logic === undefined) ? zip(oldOnes, newOnes) : [];
 }
 
 /** Returns the parts of a declaration that no compiler changes. */
@@ -280,28 +286,29 @@ function sortById(all: readonly Declaration[]): readonly Declaration[] {
 }
 
 function zip(
-  olds: readonly Declaration[],
-  news: readonly Declaration[],
+  oldOnes: readonly Declaration[],
+  newOnes: readonly Declaration[],
 ): (readonly [Declaration, Declaration])[] {
-  return olds.slice(0, news.length).map((old, position) => [old, news[position]!]);
+  return oldOnes.slice(0, newOnes.length).map((old, position) => [old, newOnes[position]!]);
 }
 
 function isSame(one: readonly string[], other: readonly string[]): boolean {
   return one.length === other.length && one.every((item, position) => item === other[position]);
 }
 
-function buildUnclear(old: Declaration, candidates: readonly Declaration[]): Unclear {
+function buildAmbiguousMatch(old: Declaration, candidates: readonly Declaration[]): AmbiguousMatch {
   const [first] = candidates;
   const problem =
     first === undefined
       ? `the code no longer has its running ${formatDeclaration(old)}`
       : `it is unclear whether its running ${formatDeclaration(old)} has become the ${candidates.map(formatDeclaration).join(' or the ')}`;
-  const heir = old.kind === 'after' ? first?.id : (first?.name ?? `ID OF THE NEW ${old.kind.toUpperCase()}`);
+  const successorId =
+    old.kind === 'after' ? first?.id : (first?.name ?? `ID OF THE NEW ${old.kind.toUpperCase()}`);
   const choice =
     first === undefined
       ? 'null } to stop it'
-      : `${JSON.stringify(heir)} } to continue it, or with null to stop it`;
-  return new Unclear(
+      : `${JSON.stringify(successorId)} } to continue it, or with null to stop it`;
+  return new AmbiguousMatch(
     `${problem}: let the migration of a later version return running: { ${JSON.stringify(old.id)}: ${choice}`,
   );
 }

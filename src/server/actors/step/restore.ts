@@ -9,7 +9,7 @@ import { isActiveIn, type Migration, runMigrations } from '../model/migration.ts
 import {
   type ChildData,
   type ChildRecord,
-  DAMAGED,
+  DAMAGED_MESSAGE,
   type Details,
   decodeView,
   isDamaged,
@@ -17,7 +17,7 @@ import {
   parseDetails,
   type TimerRecord,
 } from '../model/record.ts';
-import { describeError, refusing, Unstorable } from '../model/values.ts';
+import { createThrowingStub, describeError, Unstorable } from '../model/values.ts';
 import type { Actor, Slots, Snapshot } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import type { LiveActor, StoredChildren } from './live-actor.ts';
@@ -69,7 +69,7 @@ export function restore(live: LiveActor, row: ActorRow, replacement?: Replacemen
     return created;
   });
   const start = () =>
-    loader.toStart.map(([actor, node, ids]) => enter(live, actor, node, ids)).includes(true);
+    loader.toStart.map(([actor, node, ids]) => startStateWork(live, actor, node, ids)).includes(true);
   return { hasChanged: loader.hasChanged, dropped: loader.dropped, start };
 }
 
@@ -106,10 +106,10 @@ class Loader implements StoredChildren {
   readonly #invokes = new Map<ChildRecord, AnyStateNode['invoke'][number] | null>();
   readonly #spawns = new Map<ChildRecord, string | null>();
   readonly #addedSystemIds = new Set<string>();
-  #running: readonly ChildRecord[] | undefined;
+  #runningChildren: readonly ChildRecord[] | undefined;
 
   constructor(live: LiveActor, row: ActorRow, replacement: Replacement | undefined) {
-    if (isDamaged(row)) throw new Error(DAMAGED);
+    if (isDamaged(row)) throw new Error(DAMAGED_MESSAGE);
     this.details = parseDetails(row, live.name);
     this.index = ChildIndex.of(this.details);
     this.source = { view: row.view, index: this.index };
@@ -136,7 +136,7 @@ class Loader implements StoredChildren {
     const live = this.#live;
     live.phase = 'ended';
     live.root.logic = live.type.machine;
-    xstate.deferSnapshot(live.root, () => this.#loadLater(() => this.#loadRoot()));
+    xstate.deferSnapshot(live.root, () => this.#loadOnFirstUse(() => this.#loadRoot()));
     this.#registerChildren();
   }
 
@@ -151,7 +151,7 @@ class Loader implements StoredChildren {
     // The ref may outlive `release`. It keeps the row in memory only if it needs it.
     const source = sharesData(record) ? this.source : null;
     return xstate.createLazyChild(parent, record.id, record.key, (child) =>
-      this.#loadLater(() => {
+      this.#loadOnFirstUse(() => {
         xstate.completeChild(child);
         this.#loadChild(child, record, source);
       }),
@@ -175,7 +175,7 @@ class Loader implements StoredChildren {
   }
 
   /** Loads a part of the actor on its first use, which may be in the middle of a step or after it. */
-  #loadLater(load: () => void): void {
+  #loadOnFirstUse(load: () => void): void {
     const live = this.#live;
     const { phase } = live;
     if (phase !== 'loading') this.#isForStep = phase === 'stepping';
@@ -219,7 +219,7 @@ class Loader implements StoredChildren {
       return;
     const key = this.#live.keyOf(actor);
     const { index } = this;
-    const slots = createLazySlots(this.#live, () => index.below(key));
+    const slots = createLazySlots(this.#live, () => index.childrenOf(key));
     xstate.snapshotOf(actor).children = slots;
     this.#lazySlots ??= new Set();
     this.#lazySlots.add(slots);
@@ -241,7 +241,12 @@ class Loader implements StoredChildren {
     const machine = xstate.machineOf(logic)!;
     const { version, chain } = actor === live.root ? live.type : live.types.findVersions(machine);
     const isOutdated = (record.version ?? '') !== version;
-    let current: Migration = { value: record.value, context: data.context, settled: NONE_SETTLED, start: [] };
+    let current: Migration = {
+      value: record.value,
+      context: data.context,
+      settled: NO_MIGRATION_MATCHES,
+      start: [],
+    };
     let { declared } = record;
     if (isOutdated && (replacement?.value === undefined || replacement.context === undefined)) {
       const migrate = (value: unknown, context: unknown) =>
@@ -254,14 +259,17 @@ class Loader implements StoredChildren {
       this.hasChanged = true;
     }
     if (replacement !== undefined) current = { ...current, ...replacement };
-    const isMoved = replacement?.value !== undefined;
-    const resolved = resolve(machine, isMoved ? checkValue(machine.root, current.value) : current.value);
+    const isStateReplaced = replacement?.value !== undefined;
+    const resolved = resolveOrExplain(
+      machine,
+      isStateReplaced ? checkValue(machine.root, current.value) : current.value,
+    );
     const status = data.status === 'active' ? resolved.status : data.status;
     const historyValue = loadHistory(machine, record, isOutdated || replacement !== undefined);
     const { output, error } = data;
     const snapshot = {
       ...resolved,
-      ...(!isMoved && xstate.restoreOrder(resolved, record.order)),
+      ...(!isStateReplaced && xstate.restoreOrder(resolved, record.order)),
       status,
       context: current.context,
       output,
@@ -272,10 +280,10 @@ class Loader implements StoredChildren {
     xstate.setLogic(actor, logic, snapshot);
     const nodes = xstate.activeNodes(resolved);
     const entered = nodes.filter(({ path }) => wasDone || !isActiveIn(record.value, path));
-    if (data.status === 'active' && !isMoved && !this.#ended.has(actor))
+    if (data.status === 'active' && !isStateReplaced && !this.#ended.has(actor))
       checkCompletion(actor, resolved, entered);
     if (data.status === 'active' && status !== 'active') this.#noteDropped(actor, declared, new Map());
-    if (status !== 'active') this.#end(actor);
+    if (status !== 'active') this.#markEnded(actor);
     if (this.#ended.has(actor)) return;
 
     for (const node of nodes) {
@@ -284,18 +292,19 @@ class Loader implements StoredChildren {
     }
     this.hasChanged ||= entered.length > 0;
     if (this.#isLazy || live.timers.length + this.index.all.length === 0) return;
-    const present = [...nodes.flatMap(describeState), ...describeSpawns(machine)];
+    const currentDeclarations = [...nodes.flatMap(describeState), ...describeSpawns(machine)];
     // A deploy leaves most children as they are, and matching thousands of them is slow.
     const isUntouched =
-      actor !== live.root && !isOutdated && JSON.stringify(declared) === JSON.stringify(present);
-    if ((this.#isSameCode || isUntouched) && !isMoved) return this.#rebindChildren(actor, nodes, (id) => id);
+      actor !== live.root && !isOutdated && JSON.stringify(declared) === JSON.stringify(currentDeclarations);
+    if ((this.#isSameCode || isUntouched) && !isStateReplaced)
+      return this.#rebindChildren(actor, nodes, (id) => id);
     const matches = matchMachine(machine, nodes, entered, {
-      before: declared ?? present,
+      before: declared ?? currentDeclarations,
       running: this.#listRunning(actor),
       settled: current.settled,
-      isReplaced: isMoved,
+      isReplaced: isStateReplaced,
     });
-    if (!isMoved) this.#noteDropped(actor, declared, matches);
+    if (!isStateReplaced) this.#noteDropped(actor, declared, matches);
     this.hasChanged ||= [...this.#listRunning(actor)].some((id) => matches.get(id) !== id);
     this.#rebindTimers(actor, matches);
     this.#rebindChildren(actor, nodes, (id) => matches.get(id));
@@ -312,11 +321,13 @@ class Loader implements StoredChildren {
     const invoke = this.#invokes.get(record);
     const spawn = this.#spawns.get(record);
     const isDropped = invoke === null || (spawn === null && !record.hasEnded);
-    if (record.hasEnded || isDropped || this.#isCutOff(parent)) this.#end(actor);
+    if (record.hasEnded || isDropped || this.#wasStoppedByLoading(parent)) this.#markEnded(actor);
     const hasEnded = this.#ended.has(actor);
     const src = String(invoke?.src ?? spawn ?? record.src);
-    const above = live.machineAbove(actor);
-    const logic = live.children.get(parent.sessionId)?.unread ? undefined : live.types.findLogic(above, src);
+    const parentMachine = live.machineAbove(actor);
+    const logic = live.children.get(parent.sessionId)?.unread
+      ? undefined
+      : live.types.findLogic(parentMachine, src);
     actor.src = src;
     if (invoke) xstate.identify(actor, invoke.id, record.key);
     if (!hasEnded)
@@ -337,7 +348,8 @@ class Loader implements StoredChildren {
         this.#loadMachine(actor, logic, { ...record, declared }, data as Snapshot);
       else xstate.setLogic(actor, actor.logic, xstate.restoreSnapshot(actor, logic, data as Snapshot));
     } catch (error) {
-      // The parent can read a finished child, and would take the data of another version for its own.
+      // A finished child may stay unreadable, unless it has another version: its parent can still read it, and would
+      // misinterpret that data.
       if (!hasEnded || (record.hasEnded && !isDropped && this.#hasOtherVersion(record, logic)))
         throw new Error(`its child "${record.id}" is incompatible: ${(error as Error).message}`);
       // A failed migration may have changed `data`.
@@ -357,8 +369,8 @@ class Loader implements StoredChildren {
 
   #findSystemId(actor: Actor, record: ChildRecord, logic: AnyActorLogic | undefined): string | undefined {
     if (this.#isSameCode) return undefined;
-    this.#running ??= this.index.all.filter(({ hasEnded }) => !hasEnded);
-    const systemId = findAddedSystemId(this.#live.machineAbove(actor), record, logic, this.#running);
+    this.#runningChildren ??= this.index.all.filter(({ hasEnded }) => !hasEnded);
+    const systemId = findAddedSystemId(this.#live.machineAbove(actor), record, logic, this.#runningChildren);
     if (systemId === undefined || this.#addedSystemIds.has(systemId)) return undefined;
     this.#addedSystemIds.add(systemId);
     return systemId;
@@ -368,11 +380,11 @@ class Loader implements StoredChildren {
    * Reports whether this actor was stopped during loading (by a code change, for example), in which case its children
    * must stop too. The children of an actor that failed on its own keep running, as in XState.
    */
-  #isCutOff(actor: Actor): boolean {
+  #wasStoppedByLoading(actor: Actor): boolean {
     return this.#ended.has(actor) && !this.#live.children.get(actor.sessionId)?.record?.hasEnded;
   }
 
-  #end(actor: Actor): void {
+  #markEnded(actor: Actor): void {
     this.#ended.add(actor);
     xstate.markEnded(actor);
     if (!this.#isLazy) this.#live.cancel(actor);
@@ -382,7 +394,7 @@ class Loader implements StoredChildren {
   #listRunning(actor: Actor): ReadonlySet<string> {
     const key = this.#live.keyOf(actor);
     const timers = this.#live.timers.filter((timer) => timer.from === key && isAfter(timer));
-    const children = this.index.below(key).filter(({ hasEnded }) => !hasEnded);
+    const children = this.index.childrenOf(key).filter(({ hasEnded }) => !hasEnded);
     return new Set([
       ...timers.map(({ id }) => id!),
       ...children.filter(({ isInvoked }) => isInvoked).map(({ id }) => id),
@@ -392,35 +404,39 @@ class Loader implements StoredChildren {
 
   #noteDropped(actor: Actor, declared: Details['declared'], matches: ReadonlyMap<string, string>): void {
     const running = this.#listRunning(actor);
-    for (const one of declared ?? [])
-      if (running.has(one.id) && !matches.has(one.id)) this.dropped.push(formatDeclaration(one));
+    for (const declaration of declared ?? [])
+      if (running.has(declaration.id) && !matches.has(declaration.id))
+        this.dropped.push(formatDeclaration(declaration));
   }
 
   #rebindTimers(actor: Actor, matches: ReadonlyMap<string, string>): void {
     const live = this.#live;
     const key = live.keyOf(actor);
-    const isOwn = (timer: TimerRecord) => timer.from === key && isAfter(timer);
+    const isAfterOfActor = (timer: TimerRecord) => timer.from === key && isAfter(timer);
     live.timers = live.timers
-      .filter((timer) => !isOwn(timer) || matches.has(timer.id!))
-      .map((timer) => (isOwn(timer) ? { ...timer, id: matches.get(timer.id!) } : timer));
+      .filter((timer) => !isAfterOfActor(timer) || matches.has(timer.id!))
+      .map((timer) => (isAfterOfActor(timer) ? { ...timer, id: matches.get(timer.id!) } : timer));
   }
 
   /** Links stored children to their declarations in the current code. They keep their idempotency keys. */
   #rebindChildren(
     actor: Actor,
     nodes: readonly AnyStateNode[],
-    follow: (id: string) => string | undefined,
+    mapId: (id: string) => string | undefined,
   ): void {
-    for (const record of this.index.below(this.#live.keyOf(actor))) {
-      if (isSpawnedInline(record)) this.#spawns.set(record, follow(record.src) ?? null);
+    for (const record of this.index.childrenOf(this.#live.keyOf(actor))) {
+      if (isSpawnedInline(record)) this.#spawns.set(record, mapId(record.src) ?? null);
       if (!record.isInvoked) continue;
-      const invoke = nodes.flatMap((node) => node.invoke).find(({ id }) => id === follow(record.id));
+      const invoke = nodes.flatMap((node) => node.invoke).find(({ id }) => id === mapId(record.id));
       this.#invokes.set(record, invoke ?? null);
     }
   }
 }
 
-/** A lazy `snapshot.children` is searched for this many reads of a child, and then filled. */
+/**
+ * The number of reads after which a lazy `snapshot.children` creates all its refs. Until then, each read searches the
+ * stored records.
+ */
 const MAX_SEARCHES = 8;
 
 /** Returns the `snapshot.children` of a stored machine. It creates the refs to all children only if they are listed. */
@@ -449,7 +465,7 @@ function createLazySlots(live: LiveActor, listRecords: () => readonly ChildRecor
   return new Proxy(slots, traps);
 }
 
-const NONE_SETTLED: Migration['settled'] = new Map();
+const NO_MIGRATION_MATCHES: Migration['settled'] = new Map();
 
 function isAfter({ id }: TimerRecord): boolean {
   return id?.startsWith('xstate.after.') === true;
@@ -469,11 +485,11 @@ export function checkValue(node: AnyStateNode, value: unknown): unknown {
   const parts =
     typeof value === 'string' ? [[value, undefined] as const] : isObject ? Object.entries(value) : null;
   const names = Object.keys(node.states).filter((name) => node.states[name]?.type !== 'history');
-  const isOne = node.type !== 'compound' || parts?.length === 1;
-  if (parts === null || !isOne || parts.some(([name]) => !names.includes(name))) {
+  const hasValidCount = node.type !== 'compound' || parts?.length === 1;
+  if (parts === null || !hasValidCount || parts.some(([name]) => !names.includes(name))) {
     const where = node.path.length === 0 ? `the machine ${node.id}` : `the state ${node.path.join('.')}`;
-    const known = names.length === 0 ? 'it has none' : `its states are ${names.join(', ')}`;
-    throw new Unstorable(`${where} has no state ${JSON.stringify(value)}; ${known}`);
+    const hint = names.length === 0 ? 'it has none' : `its states are ${names.join(', ')}`;
+    throw new Unstorable(`${where} has no state ${JSON.stringify(value)}; ${hint}`);
   }
   const given = new Map(parts);
   const regions = names.filter((name) => node.type === 'parallel' || given.has(name));
@@ -512,7 +528,7 @@ function checkCompletion(actor: Actor, resolved: Snapshot, entered: readonly Any
   }
 }
 
-function resolve(machine: AnyStateMachine, value: unknown): Snapshot {
+function resolveOrExplain(machine: AnyStateMachine, value: unknown): Snapshot {
   try {
     return xstate.resolveValue(machine, value) as unknown as Snapshot;
   } catch {
@@ -534,9 +550,9 @@ function loadHistory(machine: AnyStateMachine, { history }: MachineRecord, mayFo
     const nodes = states.map((state) => xstate.stateById(machine, state));
     if (!nodes.includes(undefined)) return [[id, nodes] as const];
     if (mayForget || xstate.stateById(machine, id) === undefined) return [];
-    const gone = states[nodes.indexOf(undefined)];
+    const missingState = states[nodes.indexOf(undefined)];
     throw new Error(
-      `its history has the state ${gone}, which the machine lacks: give the machine a later version`,
+      `its history has the state ${missingState}, which the machine lacks: give the machine a later version`,
     );
   });
   return Object.fromEntries(entries);
@@ -547,7 +563,12 @@ function loadHistory(machine: AnyStateMachine, { history }: MachineRecord, mayFo
  * @param ids if given, only the timers and invocations with these ids start
  * @returns whether anything was started
  */
-export function enter(live: LiveActor, actor: Actor, node: AnyStateNode, ids?: readonly string[]): boolean {
+export function startStateWork(
+  live: LiveActor,
+  actor: Actor,
+  node: AnyStateNode,
+  ids?: readonly string[],
+): boolean {
   let hasStarted = false;
   const { machine } = node;
   const args = { context: xstate.snapshotOf(actor).context, event: { type: 'xstate.init' }, self: actor };
@@ -581,7 +602,7 @@ export function markLost(child: Actor, lost: NonNullable<ChildData['$lost']>): v
   const snapshot = xstate.snapshotOf(child);
   snapshot.$lost = lost;
   for (const [name, text] of Object.entries(lost)) {
-    const get = refusing(() => new Unstorable(text));
+    const get = createThrowingStub(() => new Unstorable(text));
     Object.defineProperty(snapshot, name, { get, enumerable: false, configurable: true });
   }
 }

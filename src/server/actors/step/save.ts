@@ -48,7 +48,7 @@ export function save(live: LiveActor, indexed?: Indexed): ActorRow {
 }
 
 /** A finished child that no chain of `snapshot.children` reaches. It is stored only while something refers to it. */
-type Unlisted = {
+type UnlistedChild = {
   readonly position: number;
   readonly stored: ChildRecord | undefined;
   /** The keys of the finished children that it lists itself. */
@@ -67,8 +67,8 @@ class Saver {
     this.#live = live;
     this.#isActive = xstate.snapshotOf(live.root).status === 'active';
     this.#timers = live.timers.filter(({ to, from }) => {
-      if (to === undefined) return this.#runs(from);
-      return this.#runs(to[0] === live.name ? to[1] : undefined);
+      if (to === undefined) return this.#isRunning(from);
+      return this.#isRunning(to[0] === live.name ? to[1] : undefined);
     });
   }
 
@@ -106,7 +106,7 @@ class Saver {
   }
 
   /** Reports whether the child with this key, or the root, still runs. It loads no child. */
-  #runs(key: string | undefined): boolean {
+  #isRunning(key: string | undefined): boolean {
     if (!this.#isActive) return false;
     const { root, children, stored } = this.#live;
     if (key === undefined) return xstate.isRunning(root);
@@ -119,24 +119,24 @@ class Saver {
     const { stored, children } = this.#live;
     if (children.size === 0 && !stored?.index.all.length) return [];
     const records: (ChildRecord | undefined)[] = [];
-    const unlisted = new Map<string, Unlisted>();
+    const unlisted = new Map<string, UnlistedChild>();
     const add = (
       place: Pick<ChildRecord, 'key' | 'parent' | 'slot' | 'hasEnded'>,
       unchanged?: ChildRecord,
     ) => {
       const { key, parent, slot, hasEnded } = place;
-      const above = parent === undefined ? undefined : unlisted.get(parent);
-      if (!hasEnded || (slot !== undefined && above === undefined)) {
+      const unlistedParent = parent === undefined ? undefined : unlisted.get(parent);
+      if (!hasEnded || (slot !== undefined && unlistedParent === undefined)) {
         records.push(unchanged ?? this.#saveChild(key));
         return;
       }
-      if (slot !== undefined) above?.listed.push(key);
+      if (slot !== undefined) unlistedParent?.listed.push(key);
       unlisted.set(key, { position: records.length, stored: unchanged, listed: [] });
       records.push(undefined);
     };
     const addChanged = (key: string) => {
       const parent = this.#live.keyOf(xstate.parentOf(this.#live.findActor(key)!));
-      add({ key, parent, slot: this.#findSlot(key), hasEnded: !this.#runs(key) });
+      add({ key, parent, slot: this.#findSlot(key), hasEnded: !this.#isRunning(key) });
     };
     const rootSlots = this.#listSlots(undefined);
     for (const record of stored?.index.all ?? []) {
@@ -155,7 +155,7 @@ class Saver {
   /** Fills in the records of the unlisted children that a ref, a timer or a stored child of theirs still needs. */
   #addReferenced(
     records: (ChildRecord | undefined)[],
-    unlisted: Map<string, Unlisted>,
+    unlisted: Map<string, UnlistedChild>,
     referenced: readonly string[],
   ): void {
     const kept = records.filter((record) => record !== undefined);
@@ -199,12 +199,12 @@ class Saver {
     const live = this.#live;
     const child = live.loadChild(key)!;
     const { actor, logic, invocation, unread } = child;
-    const runs = this.#runs(key);
+    const isRunning = this.#isRunning(key);
     const parent = xstate.parentOf(actor)!;
     const snapshot = xstate.snapshotOf(actor);
     const src =
       typeof actor.src === 'string' ? actor.src : live.types.findSrc(live.machineAbove(actor), logic);
-    if (src === undefined && runs) {
+    if (src === undefined && isRunning) {
       const advice = 'add its logic to setup({ actors }), so that another node can find it';
       throw new Unstorable(`its child "${actor.id}" cannot be stored: ${advice}`);
     }
@@ -217,26 +217,26 @@ class Saver {
       key,
       id: actor.id,
       src: src ?? '',
-      data: this.#encodeData(child, runs, this.#collectRefs(referenced)),
+      data: this.#encodeData(child, isRunning, this.#collectRefs(referenced)),
       parent: live.keyOf(parent),
       slot,
-      systemId: runs ? systemId : undefined,
+      systemId: isRunning ? systemId : undefined,
       isInvoked: states.some(({ invoke }) => invoke.some(({ id }) => id === slot)),
       isSynced,
-      hasEnded: !runs,
+      hasEnded: !isRunning,
       value: snapshot.value as Json | undefined,
       version: (machine && live.types.findVersions(machine).version) || undefined,
       history: xstate.saveHistory(snapshot),
       order: xstate.saveOrder(snapshot),
       ...unread,
-      declared: machine && runs ? this.#addDeclarations(actor) : undefined,
-      invocation: runs ? invocation : undefined,
+      declared: machine && isRunning ? this.#addDeclarations(actor) : undefined,
+      invocation: isRunning ? invocation : undefined,
       refs: referenced.length === 0 ? undefined : [...new Set(referenced)],
     };
   }
 
   /** Encodes the `ChildData` of a child. */
-  #encodeData({ actor, logic, invocation }: LiveChild, runs: boolean, refs: Refs): string {
+  #encodeData({ actor, logic, invocation }: LiveChild, isRunning: boolean, refs: Refs): string {
     const { codec } = this.#live.types;
     const snapshot = xstate.snapshotOf(actor);
     const all =
@@ -254,19 +254,26 @@ class Saver {
     };
     // The parent has already received the child's results in events, and rarely reads these fields from the child.
     // So if one cannot be stored, drop it instead of failing the step. Reading a dropped field throws an error.
-    const results = [...(runs ? [] : ['output', 'error', 'input']), ...(invocation ? ['context'] : [])];
-    // The estimate is of the JSON that a value shows, which can be longer than what the codec stores.
-    const huge = results.filter((name) => isLongerThan(data[name], 1.5 * MAX_ROW_LENGTH));
+    const optionalFields = [
+      ...(isRunning ? [] : ['output', 'error', 'input']),
+      ...(invocation ? ['context'] : []),
+    ];
+    // Allow a margin, because the estimate measures the JSON that a value shows, which can be longer than what the
+    // codec stores.
+    const oversizedFields = optionalFields.filter((name) => isLongerThan(data[name], 1.5 * MAX_ROW_LENGTH));
     try {
-      const text = huge.length === 0 ? encode() : null;
+      const text = oversizedFields.length === 0 ? encode() : null;
       if (text !== null && text.length <= MAX_ROW_LENGTH) return text;
     } catch (fault) {
       if (!(fault instanceof Unstorable)) throw fault;
     }
-    for (const name of results) {
+    for (const name of optionalFields) {
       const pathOf = (path: string) => `${name}${path} of the child "${actor.id}"`;
       try {
-        if (huge.includes(name) || codec.encode(data[name], pathOf, this.#live).length > MAX_ROW_LENGTH)
+        if (
+          oversizedFields.includes(name) ||
+          codec.encode(data[name], pathOf, this.#live).length > MAX_ROW_LENGTH
+        )
           throw new TooLong();
       } catch (fault) {
         if (!(fault instanceof Unstorable)) throw fault;
@@ -316,8 +323,10 @@ class Saver {
     if (stored === undefined && this.#declarations === undefined) return undefined;
     const used = new Set<number>();
     for (const { declared } of children) if (declared !== undefined) used.add(declared);
-    const known = [...new Map([...(stored ?? []), ...(this.#declarations ?? [])])];
-    return used.size === 0 ? undefined : known.filter(([key]) => used.has(key)).sort(([a], [b]) => a - b);
+    const allDeclarations = [...new Map([...(stored ?? []), ...(this.#declarations ?? [])])];
+    return used.size === 0
+      ? undefined
+      : allDeclarations.filter(([key]) => used.has(key)).sort(([a], [b]) => a - b);
   }
 }
 

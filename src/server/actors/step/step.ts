@@ -19,9 +19,9 @@ import { type ActorType, type ActorTypes, knowsEvent, listEventTypes } from '../
 import { MAX_EVENT_PARTS } from '../model/capture.ts';
 import { hideCredentials } from '../model/error-fields.ts';
 import { computeFields, hasFailed, isStale, refillFields } from '../model/indexes.ts';
-import { isActiveIn, isLater } from '../model/migration.ts';
+import { isActiveIn, isLaterVersion } from '../model/migration.ts';
 import {
-  DAMAGED,
+  DAMAGED_MESSAGE,
   eventTypeOf,
   type Invocation,
   isDamaged,
@@ -37,8 +37,8 @@ import {
 } from '../model/record.ts';
 import { describeError, Unstorable } from '../model/values.ts';
 import {
-  ENDINGS,
-  FAILURES,
+  END_EVENT_TYPES,
+  FAILURE_EVENT_TYPES,
   isRunning,
   machineOf,
   REJECTED,
@@ -129,7 +129,7 @@ type MachineRun = Diagnostics &
 export type LiveResult = StepResult & Thrown & { readonly forInvocations?: InvocationUpdate | undefined };
 
 const stepper = createStepper(durableActorMachine);
-const RESTING = new Map(
+const RESTING_SNAPSHOTS = new Map(
   (['absent', 'active', 'paused', 'done', 'suspended'] satisfies Resting[]).map((value) => [
     value,
     stepper.machine.resolveState({ value, context: { isExplicit: false, step: null } }),
@@ -164,28 +164,28 @@ export function step(
   if ('onlyToStart' in cause && (row === null || resting !== 'active' || isCurrent(types, name, row)))
     return UNCHANGED;
   const isExplicit = type.isExplicit && types.environment.enforcesExplicitCreation;
-  const before = stepper.at(RESTING.get(resting)!, {
+  const before = stepper.at(RESTING_SNAPSHOTS.get(resting)!, {
     isExplicit,
     step: null,
   });
   const chartEvent = toChartEvent(type, row, cause);
   let { snapshot, effects } = stepper.step(before, chartEvent);
-  let ran: MachineRun | null = null;
+  let machineRun: MachineRun | null = null;
   if (effects[0]?.type === 'run') {
     const run = () => runMachine(types, type, name, row, resting, cause, context, fault);
     const seed = () => `${name} ${context.token} ${row?.view}`;
-    ran = types.environment.runStep(context.nowMs, seed, run);
-    ({ effects } = stepper.step(snapshot, ran));
+    machineRun = types.environment.runStep(context.nowMs, seed, run);
+    ({ effects } = stepper.step(snapshot, machineRun));
   }
-  const result = applyEffects(effects, row, ran, () =>
-    buildRefusal(type, name, row, chartEvent.type as CauseType, ran),
+  const result = applyEffects(effects, row, machineRun, () =>
+    buildRefusal(type, name, row, chartEvent.type as CauseType, machineRun),
   );
   if (row !== null && isDamaged(row) && (result.kind === 'stepped' || result.kind === 'suspended'))
     return isRequestType(cause.type)
-      ? refuse(ERROR.abort, `${formatName(name)} cannot change: ${DAMAGED}`)
+      ? refuse(ERROR.abort, `${formatName(name)} cannot change: ${DAMAGED_MESSAGE}`)
       : HELD;
-  if (ran === null || ran.type === 'step.taken') return result;
-  return { event: ran.event, failure: ran.failure, thrown: ran.thrown, ...result };
+  if (machineRun === null || machineRun.type === 'step.taken') return result;
+  return { event: machineRun.event, failure: machineRun.failure, thrown: machineRun.thrown, ...result };
 }
 
 function toChartEvent(
@@ -197,28 +197,32 @@ function toChartEvent(
     return { type: 'retry', hasDeadLetters: 'hasDeadLetters' in cause && cause.hasDeadLetters };
   if (cause.type === 'import') return { type: 'create' };
   if (cause.type !== 'recover') return { type: cause.type };
-  return { type: 'recover', isOutdated: row !== null && isLater(version, row.summary.version) };
+  return { type: 'recover', isOutdated: row !== null && isLaterVersion(version, row.summary.version) };
 }
 
 /** Carries out what the chart has decided. The first effect determines the kind of the result. */
 function applyEffects(
   [effect, next]: readonly DurableActorEffect[],
   row: ActorRow | null,
-  ran: MachineRun | null,
+  machineRun: MachineRun | null,
   refuseRequest: () => StepResult,
 ): LiveResult {
   switch (effect?.type) {
     case 'write':
-      invariant(ran?.type === 'step.taken', 'only a step that was taken is written');
-      return next?.type === 'pause' && ran.result.kind === 'stepped'
-        ? { ...ran.result, row: pausedRow(ran.result.row) }
-        : ran.result;
+      invariant(machineRun?.type === 'step.taken', 'only a step that was taken is written');
+      return next?.type === 'pause' && machineRun.result.kind === 'stepped'
+        ? { ...machineRun.result, row: pausedRow(machineRun.result.row) }
+        : machineRun.result;
     case 'suspend':
-      invariant(row !== null && ran?.type === 'step.failed', 'only a failed step suspends its actor');
-      return suspend(row, ran.failure);
+      invariant(row !== null && machineRun?.type === 'step.failed', 'only a failed step suspends its actor');
+      return suspend(row, machineRun.failure);
     case 'keep':
-      invariant(ran?.type === 'step.unknown', 'only an unknown event becomes a dead letter');
-      return { kind: 'deadLetter', reason: ran.reason, ...(ran.isRefused && { isRefused: true }) };
+      invariant(machineRun?.type === 'step.unknown', 'only an unknown event becomes a dead letter');
+      return {
+        kind: 'deadLetter',
+        reason: machineRun.reason,
+        ...(machineRun.isRefused && { isRefused: true }),
+      };
     case 'pause':
       return recordRepair(row && pausedRow(row));
     case 'discard':
@@ -319,7 +323,8 @@ function runMachine(
 ): MachineRun {
   const unsaved = context.group?.live;
   const instances: LiveActor[] = unsaved ? [unsaved] : [];
-  const begin = (own: StepContext) => instances[instances.push(new LiveActor(types, type, name, own)) - 1]!;
+  const createInstance = (instanceContext: StepContext) =>
+    instances[instances.push(new LiveActor(types, type, name, instanceContext)) - 1]!;
   let event: AnyEventObject | undefined;
   let isIgnored = false;
   let isReading = false;
@@ -328,9 +333,9 @@ function runMachine(
     let row = stored;
     if (row === null) {
       // Save the new actor and reload it before delivering its first event. Otherwise the event could mutate the
-      // initial context object, which is shared by all actors of this machine.
-      // Its token must differ from that of every step. Those end with a number in base 36, so a letter alone would not do.
-      const first = begin({ ...context, token: context.token && `${context.token}_c` });
+      // initial context object, which is shared by all actors of this machine. The creation's token must differ from
+      // that of every step. Those end with a number in base 36, so the suffix needs the underscore.
+      const first = createInstance({ ...context, token: context.token && `${context.token}_c` });
       if (cause.type === 'message') first.deriveKeysFrom('creation', cause.message.id);
       if (cause.type === 'import') importActor(first, cause.state);
       else first.create(resolveInput(first, cause));
@@ -338,7 +343,7 @@ function runMachine(
     }
     if (!isCreation(cause)) {
       unsaved?.beginNextStep();
-      const live = unsaved ?? begin(context);
+      const live = unsaved ?? createInstance(context);
       const replacement =
         cause.type === 'replace' ? (types.codec.decode(cause.state, live) as Replacement) : undefined;
       isReading = replacement === undefined;
@@ -359,7 +364,7 @@ function runMachine(
         return { type: 'step.unknown', reason, isRefused: true, event };
       }
       if (isIgnored && cause.type === 'recover' && !isCurrent(types, name, row))
-        return { type: 'step.taken', isFinal: false, result: refresh(live, row) };
+        return { type: 'step.taken', isFinal: false, result: restamp(live, row) };
       // Commit an ignored message as a step anyway. No client gets a response, so only the history can show it.
       if (isIgnored && cause.type !== 'message') return { type: 'step.ignored', event, row };
       if (!upgrade.hasChanged && context.group?.defer(live)) {
@@ -367,15 +372,15 @@ function runMachine(
         return { type: 'step.taken', isFinal: false, result: { kind: 'merged', event } };
       }
       row = saveIndexed(live);
-      for (const one of upgrade.dropped)
-        live.log(`its ${one} has stopped, because this code does not continue it`);
+      for (const description of upgrade.dropped)
+        live.log(`its ${description} has stopped, because this code does not continue it`);
     }
     context.chargeTo?.('runtime');
     const last = instances.at(-1)!;
-    const both = <T>(listOf: (live: LiveActor) => T[]) =>
+    const collectFromAll = <T>(listOf: (live: LiveActor) => T[]) =>
       instances.length === 1 ? listOf(last) : instances.flatMap(listOf);
-    const emitted = both((live) => live.emitted);
-    const forCallbacks = both((live) => live.forCallbacks);
+    const emitted = collectFromAll((live) => live.emitted);
+    const forCallbacks = collectFromAll((live) => live.forCallbacks);
     const watched = stored?.needsRecovery ? last : null;
     const result: Stepped & LiveResult = {
       kind: 'stepped',
@@ -386,7 +391,7 @@ function runMachine(
       sent: buildMessages(instances, context),
       forInvocations:
         watched !== null || forCallbacks.length > 0
-          ? { live: watched, forCallbacks, rows: [stored ?? row, row], ended: both(listEnded) }
+          ? { live: watched, forCallbacks, rows: [stored ?? row, row], ended: collectFromAll(listEnded) }
           : undefined,
     };
     checkSize(result);
@@ -395,12 +400,12 @@ function runMachine(
     return { type: 'step.taken', isFinal: snapshotOf(last.root).status !== 'active', result };
   } catch (error) {
     isReading ||= error instanceof UnreadableChild;
-    const on = hasType(event) && cause.type !== 'invocation' ? event.type : describeCause(stored, cause);
-    const what = isReading ? 'cannot be read by this code' : `fails on ${on}`;
+    const trigger = hasType(event) && cause.type !== 'invocation' ? event.type : describeCause(stored, cause);
+    const what = isReading ? 'cannot be read by this code' : `fails on ${trigger}`;
     const text = `${formatName(name)} ${what}: ${describeError(error).slice(0, MAX_REASON_LENGTH).replaceAll('\n', ' ')}`;
-    const isOwn = isReading || fault !== null || error instanceof Unstorable;
+    const isRuntimeError = isReading || fault !== null || error instanceof Unstorable;
     const stack =
-      !isOwn && error instanceof Error && typeof error.stack === 'string'
+      !isRuntimeError && error instanceof Error && typeof error.stack === 'string'
         ? hideCredentials(error.stack)
         : fault?.stack;
     const failure = { text, isUnreadable: isReading, stack };
@@ -415,10 +420,10 @@ function runMachine(
 }
 
 /**
- * Stores for the current code an actor that a deploy has not changed. Otherwise each group of restarted invocations
- * would load and match all of its children again.
+ * Stores an actor that a deploy has not changed, with the fingerprint of the current code. Otherwise each group of
+ * restarted invocations would load and match all of its children again.
  */
-function refresh(live: LiveActor, { fields, summary: { stamp } }: ActorRow): StepResult {
+function restamp(live: LiveActor, { fields, summary: { stamp } }: ActorRow): StepResult {
   return { kind: 'updated', row: save(live, { fields, stamp }) };
 }
 
@@ -434,7 +439,7 @@ export function keepEvent(
   event: AnyEventObject,
   result: LiveResult,
 ): LiveResult {
-  if (!hasType(event) || ENDINGS.includes(event.type)) return result;
+  if (!hasType(event) || END_EVENT_TYPES.includes(event.type)) return result;
   try {
     const message: OutboxMessage = {
       id: live.createMessageId(to, event, 0),
@@ -495,10 +500,10 @@ function resolveInput({ types, type, name }: LiveActor, cause: Cause): unknown {
 /** An event for the machine. `run` delivers it, and reports whether it had an effect. */
 type Delivery = { readonly event: AnyEventObject; run(): boolean };
 /** The reason why the current code cannot handle a message, which then becomes a dead letter. */
-type Unknown = { readonly unknown: string };
+type UnknownMessage = { readonly unknown: string };
 
 /** Returns the event that `cause` should deliver, or null if there is none. */
-function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | null {
+function prepareDelivery(live: LiveActor, cause: Cause): Delivery | UnknownMessage | null {
   const { codec, environment } = live.types;
   if (cause.type === 'timer') {
     const timer = live.timers.find(({ key }) => key === cause.key);
@@ -516,8 +521,9 @@ function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | nu
     if (source === undefined || !isRunning(source)) return null;
     const event = live.withOwnRefs(cause.event, MAX_EVENT_PARTS);
     // An invocation ends once. Its other events are not stored, and each attempt may send different ones.
-    if (to[1] === from && ENDINGS.includes(event?.type)) live.deriveKeysFrom(event.type, source.sessionId);
-    if (FAILURES.includes(event?.type)) codec.noteRejection(event.data, live);
+    if (to[1] === from && END_EVENT_TYPES.includes(event?.type))
+      live.deriveKeysFrom(event.type, source.sessionId);
+    if (FAILURE_EVENT_TYPES.includes(event?.type)) codec.noteRejection(event.data, live);
     return { event, run: () => live.deliver(to, event) };
   }
   if (cause.type === 'message') return prepareMessage(live, { ...cause.message, event: eventTextOf(cause) });
@@ -529,7 +535,7 @@ function prepareDelivery(live: LiveActor, cause: Cause): Delivery | Unknown | nu
 function prepareMessage(
   live: LiveActor,
   { id, event: text, child, invocation }: OutboxMessage,
-): Delivery | Unknown {
+): Delivery | UnknownMessage {
   if (live.types.environment.lacksMessages) return { unknown: 'this build knows no events of other actors' };
   let event: AnyEventObject;
   try {
@@ -603,19 +609,19 @@ function buildRefusal(
   name: string,
   row: ActorRow | null,
   cause: CauseType,
-  ran: MachineRun | null,
+  machineRun: MachineRun | null,
 ): StepResult {
   const title = formatName(name);
-  const shown = ran?.type === 'step.ignored' ? ran.row : row;
-  if (shown === null && ran === null) {
+  const shown = machineRun?.type === 'step.ignored' ? machineRun.row : row;
+  if (shown === null && machineRun === null) {
     const advice = cause === 'send' ? '; its type requires explicit creation, so create it with PUT' : '';
     return refuse(ERROR.keyDoesNotExist, `${title} does not exist${advice}`);
   }
   const { value = null, status = 'error', output } = shown === null ? {} : parseView(shown);
   const accepts =
-    status === 'active' && !ran?.failure?.isUnreadable ? listEventTypes(type.machine, value) : [];
+    status === 'active' && !machineRun?.failure?.isUnreadable ? listEventTypes(type.machine, value) : [];
   const refused = (text: string) => refuse(ERROR.abort, text, { refusal: { value, accepts } });
-  if (ran?.failure !== undefined) return refused(ran.failure.text);
+  if (machineRun?.failure !== undefined) return refused(machineRun.failure.text);
   if (cause === 'create') return refused(`${title} exists already`);
   if (status === 'paused') return refused(`${title} is paused; resume it first`);
   if (cause === 'retry')
@@ -628,7 +634,7 @@ function buildRefusal(
     return refused(`${output}. It is suspended until it is retried, replaced or deleted`);
   if (cause === 'migrate') return refused(`${title} needs no migration`);
   if (cause === 'fire') return refused(`${title} has no such timer; it may have fired or been cancelled`);
-  const event = String(ran?.event?.type);
+  const event = String(machineRun?.event?.type);
   const where = status === 'active' ? stateText(value) || status : status;
   const why = accepts.includes(event)
     ? `a guard refuses this ${event}`
@@ -743,12 +749,12 @@ export function applyEdit(
     return suspend(row, { text: reason, isUnreadable: false, stack });
   }
   const { children = [] } = parseDetails(row, name);
-  const counted = children.map((child) => {
+  const updatedChildren = children.map((child) => {
     const invocation = child.invocation && edit.invocations.get(child.key);
     return invocation === undefined ? child : { ...child, invocation };
   });
-  if (counted.every((child, position) => child === children[position])) return UNCHANGED;
-  return { kind: 'updated', row: withDetails(row, { children: counted }, name) };
+  if (updatedChildren.every((child, position) => child === children[position])) return UNCHANGED;
+  return { kind: 'updated', row: withDetails(row, { children: updatedChildren }, name) };
 }
 
 /**

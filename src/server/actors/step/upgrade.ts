@@ -4,7 +4,7 @@ import { listStates } from '../model/actor-types.ts';
 import { describeSpawns, describeState, pathOf } from '../model/declarations.ts';
 import type { ChildRecord, Declaration } from '../model/record.ts';
 import { listSpawns } from '../model/xstate-internals.ts';
-import { type Change, matchDeclarations } from './matching.ts';
+import { type DeclarationChange, matchDeclarations } from './matching.ts';
 
 /** This file has helpers for loading a stored actor after a deploy has changed its machine. */
 
@@ -17,7 +17,7 @@ export function matchMachine(
   machine: AnyStateMachine,
   nodes: readonly AnyStateNode[],
   entered: readonly AnyStateNode[],
-  stored: Omit<Change, 'after' | 'inactive' | 'states'>,
+  stored: Omit<DeclarationChange, 'after' | 'inactive' | 'states'>,
 ): ReadonlyMap<string, string> {
   const inactive = listStates(machine.root).filter((node) => !nodes.includes(node));
   return matchDeclarations({
@@ -43,7 +43,7 @@ export function renameTargets(
 ): readonly Declaration[] {
   const states = listStates(machine.root);
   const paths = new Set(states.map(pathOf));
-  const targets = new Set(states.flatMap(describeState).flatMap((one) => one.targets));
+  const targets = new Set(states.flatMap(describeState).flatMap((declaration) => declaration.targets));
   const rename = (target: string): string => {
     if (paths.has(target)) return target;
     const value = (target.split('.') as Json[]).reduceRight((inner, key) => ({ [key as string]: inner }));
@@ -55,8 +55,10 @@ export function renameTargets(
       return target;
     }
   };
-  return declarations.map((one) =>
-    one.kind === 'spawn' ? one : { ...one, targets: [...new Set(one.targets.map(rename))].sort() },
+  return declarations.map((declaration) =>
+    declaration.kind === 'spawn'
+      ? declaration
+      : { ...declaration, targets: [...new Set(declaration.targets.map(rename))].sort() },
   );
 }
 
@@ -72,14 +74,14 @@ export function findAddedSystemId(
   running: readonly ChildRecord[],
 ): string | undefined {
   if (!listSpawns(parent).some(({ systemId }) => systemId !== undefined)) return undefined;
-  const isSole = () => !running.some((one) => one !== child && one.src === child.src);
+  const isSole = () => !running.some((other) => other !== child && other.src === child.src);
   const actions = listSpawns(parent).filter(
     ({ src, id }) =>
       (src === child.src || src === logic) && (typeof id === 'string' ? id === child.id : isSole()),
   );
   const [systemId, ...others] = new Set(actions.map((action) => action.systemId));
   if (typeof systemId !== 'string' || others.length > 0) return undefined;
-  return running.some((one) => one.systemId === systemId) ? undefined : systemId;
+  return running.some((other) => other.systemId === systemId) ? undefined : systemId;
 }
 
 /** Returns the paths of the innermost states of a state value. */

@@ -287,16 +287,18 @@ export class Worker {
     this.#share = share;
   }
 
-  /**
-   * Lets the promises run out in the partitions that will move, and repeats that until they have moved.
-   * @returns the busy partitions, if any partition will move
-   */
-  #windDown({ owner, session }: Ownership): readonly number[] {
-    if (this.partitions <= this.#share && !this.#isLeaving) {
-      owner.windDown(null);
-      return [];
-    }
-    const busy = this.#listBusy();
+  get #isHandingOver(): boolean {
+    return this.#isLeaving || this.partitions > this.#share;
+  }
+
+  /** Lists the partitions in which a handover waits for promises. There are none without a handover. */
+  #listBusyForHandover(): readonly number[] {
+    return this.#isHandingOver ? this.#listBusy() : [];
+  }
+
+  /** Lets the promises run out in the partitions that will move, and repeats that until they have moved. */
+  #windDown({ owner, session }: Ownership, busy: readonly number[]): void {
+    if (!this.#isHandingOver) return owner.windDown(null);
     const { idle, waiting } = splitSurplus(this.#chart.snapshot.context.held, this.#share, busy);
     const surplus = new Set([...idle, ...waiting].map(([partition]) => partition));
     // A leaving worker has a share only if no other one stays. It then releases all its partitions together.
@@ -307,12 +309,12 @@ export class Worker {
     };
     owner.windDown({ partOf, ...this.#stopTimeout });
     session.timers.set('wind-down', PROMISES_POLL_MS, () => this.#pollPromises());
-    return busy;
   }
 
   #pollPromises(): void {
     if (this.#ownership === null) return;
-    const busy = this.#windDown(this.#ownership);
+    const busy = this.#listBusyForHandover();
+    this.#windDown(this.#ownership, busy);
     if (splitSurplus(this.#chart.snapshot.context.held, this.#share, busy).idle.length > 0) this.rebalance();
   }
 
@@ -541,7 +543,9 @@ export class Worker {
       owned: owners.flatMap((one, partition) => (one === session.id ? partition : [])),
     };
     this.#setShare(shareOf(renewal));
-    this.#tell({ type: 'renewed', ...renewal, busy: this.#windDown(ownership) });
+    const busy = this.#listBusyForHandover();
+    this.#windDown(ownership, busy);
+    this.#tell({ type: 'renewed', ...renewal, busy });
   }
 
   async #acquire({ session, store }: Ownership, share: number): Promise<void> {

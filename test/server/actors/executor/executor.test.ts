@@ -22,7 +22,7 @@ import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { listInvocations, parseDetails } from '../../../../src/server/actors/model/record.ts';
 import { MAX_COUNTED_ATTEMPTS } from '../../../../src/server/actors/owner/attempts.ts';
 import { CulpritSearch } from '../../../../src/server/actors/owner/culprit-search.ts';
-import type { Account } from '../../../../src/server/actors/step/live-actor.ts';
+import type { TimeAccount } from '../../../../src/server/actors/step/live-actor.ts';
 import { Schedule, simulatedTimers } from '../../../../src/testing/simulator/schedule.ts';
 import { SOAK } from '../../../support/more.ts';
 import { MemoryOwner, tickingClock } from '../memory-owner.ts';
@@ -660,7 +660,7 @@ it("bisection finds the invocation that crashes the executor from shared code, a
 });
 
 it("charges only a machine's own work to the deadline of its step", async () => {
-  let account: Account = 'user';
+  let account: TimeAccount = 'user';
   const sandbox: Sandbox = {
     ...NO_SANDBOX,
     as(_task, call) {

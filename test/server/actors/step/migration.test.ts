@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, fromPromise, raise, setup, spawnChild } from 'xstate';
 import { MODULE_MACHINES } from '../../../../src/runtime/introspection/machines.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
-import { isLater } from '../../../../src/server/actors/model/migration.ts';
+import { isLaterVersion } from '../../../../src/server/actors/model/migration.ts';
 import { parseDetails } from '../../../../src/server/actors/model/record.ts';
 import { show } from '../../../../src/server/actors/step/step.ts';
 import { STILL } from '../../../../src/server/testing/scenario/world.ts';
@@ -140,7 +140,7 @@ describe('migrations', () => {
   it('order versions by their numbers', () => {
     const ordered = ['', '1', '2', 'v9', '10', '10.1', '10.1.2'];
     for (const [i, version] of ordered.entries())
-      expect(ordered.filter((other) => isLater(version, other))).toEqual(ordered.slice(0, i));
+      expect(ordered.filter((other) => isLaterVersion(version, other))).toEqual(ordered.slice(0, i));
   });
 });
 
