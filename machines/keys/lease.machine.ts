@@ -79,7 +79,10 @@ export const leaseMachine = setup({
     refuseDuplicate: effects(() => [{ type: 'refuse', outcome: LEASE_EXISTS }]),
   },
   guards: {
-    /** More than a TTL has passed since the latest renewal. Times are rounded down, so exactly one is not enough. */
+    /**
+     * More than a TTL has passed since the latest renewal. Times are rounded down, so a difference of exactly one TTL
+     * could be slightly less in real time.
+     */
     isOverdue: guard('expire', 'keepAlive', ({ dueMs }, { nowMs }) => nowMs > dueMs),
     /** More than a TTL has passed since the latest renewal in the log, and since the latest in the leader's memory. */
     isOverdueAtLeader: guard(

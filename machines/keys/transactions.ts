@@ -20,7 +20,10 @@ export type KeyCounter = (typeof COUNTERS)[number];
 export type Comparison = { readonly range: KeyRange; readonly operator: ComparisonOperator } & (
   | { readonly field: KeyCounter; readonly operand: number }
   | { readonly field: 'lease'; readonly operand: string | null }
-  /** It never holds for a missing key. An operand with an encoding is compared as bytes, and any other as JSON. */
+  /**
+   * A comparison of the value never holds for a missing key. An operand with an encoding is compared as bytes, and any
+   * other as JSON.
+   */
   | { readonly field: 'value'; readonly operand: Content }
 );
 
@@ -90,7 +93,7 @@ export type RefusalReason =
   | 'leaseNotFound'
   | 'tooLarge';
 
-/** The most comparisons of a transaction, and the most steps of each branch. */
+/** The maximum number of comparisons in a transaction, and of steps in each branch. */
 export const MAX_STEPS = 128;
 
 /** Returns the transaction that always runs these steps. */
@@ -103,7 +106,7 @@ export function listSteps(step: Step): Exclude<Step, Transaction>[] {
   if (step.type !== 'txn') return [step];
   const steps = [...step.success, ...step.failure];
   // `flatMap` is slow, and few transactions are nested.
-  return steps.every((one) => one.type !== 'txn') ? steps : steps.flatMap(listSteps);
+  return steps.every((inner) => inner.type !== 'txn') ? steps : steps.flatMap(listSteps);
 }
 
 export function isReadOnly(transaction: Transaction): boolean {

@@ -3,7 +3,7 @@ import type { Json } from '../json.ts';
 /** Bytes as a string with one code unit for each. Such strings compare as their bytes do. */
 export type Bytes = string;
 
-/** The keys from `from` up to, and without, `to`. Null is the end of the key space. */
+/** The keys from `from` (inclusive) to `to` (exclusive). If `to` is null, the range has no upper bound. */
 export type KeyRange = { readonly from: Bytes; readonly to: Bytes | null };
 
 /**
@@ -69,7 +69,7 @@ export function rangeOfKey(key: Bytes): KeyRange {
 }
 
 export function rangeOfPrefix(prefix: Bytes): KeyRange {
-  // No byte is as high as this code unit.
+  // This code unit is higher than any byte, so the range covers every key with the prefix.
   return { from: prefix, to: `${prefix}\u0100` };
 }
 

@@ -7,14 +7,23 @@ import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
 import { isProtocol, loadUnderTest } from '../maelstrom/protocol/load.ts';
 import { CONSISTENCY_MODELS, type ConsistencyModel } from '../testing/histories/index.ts';
 import { check } from '../testing/model-check/check.ts';
-import { inParts, type TestSubject, testOf } from '../testing/model-check/counterexample.ts';
+import {
+  formatRegressionTest,
+  splitComposedActor,
+  type TestSubject,
+} from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
 import { PROTOCOLS, type ProtocolSearch } from '../testing/model-check/models/index.ts';
 import { ProtocolCheck } from '../testing/model-check/protocol/check.ts';
 import { recordTrace } from '../testing/model-check/protocol/counterexample.ts';
 import { predictBound, suggestBound } from '../testing/model-check/protocol/growth.ts';
 import { formatResult, summarize } from '../testing/model-check/protocol/report.ts';
-import { combine, type FinishedSearch, findDecisive, formatReport } from '../testing/model-check/report.ts';
+import {
+  combineResults,
+  type FinishedSearch,
+  findDecisive,
+  formatReport,
+} from '../testing/model-check/report.ts';
 import type { CheckResult, Progress as SearchProgress } from '../testing/model-check/result.ts';
 import { counted, formatNumber } from '../util/format.ts';
 import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
@@ -153,14 +162,14 @@ export async function checkCommand(args: readonly string[], loadServerTools = NO
     const finished = runSearches(subject, given);
     const text = formatReport(subject.name, finished, (monotonicMs() - began) / 1000);
     printDetail(given, all.length > 0 ? `\n${text}` : text);
-    reports.push({ verdict: combine(finished).verdict, text });
+    reports.push({ verdict: combineResults(finished).verdict, text });
     all.push(...finished);
     const { result, model, code } = findDecisive(finished);
     if (result.verdict !== 'violated') continue;
     offerTest(toJson(result, model), code, given);
     break;
   }
-  const [model, total] = inParts(findDecisive(all).model, combine(all));
+  const [model, total] = splitComposedActor(findDecisive(all).model, combineResults(all));
   if (given.json) process.stdout.write(`${jsonText(toJson(total, model))}\n`);
   const decisive = reports.filter(({ verdict }) => verdict === total.verdict);
   printVerdict(
@@ -219,11 +228,12 @@ function followProgress(progress: Progress, label: string, deadlineMs: number, {
 
 /** Writes a violation as a test if `--test` asks for that, and otherwise mentions the option. */
 function offerTest(
-  result: Parameters<typeof testOf>[0],
+  result: Parameters<typeof formatRegressionTest>[0],
   code: Search['code'],
   { test, json, quiet }: RunOptions,
 ): void {
-  if (test !== undefined) writing('--test', test, () => writeFileSync(test, testOf(result, code(test))));
+  if (test !== undefined)
+    writing('--test', test, () => writeFileSync(test, formatRegressionTest(result, code(test))));
   if (json || quiet) return;
   if (test !== undefined) process.stdout.write(`Wrote a test. Run it with: npx vitest run ${test}\n`);
   else if (result.trace.length > 0) process.stdout.write('--test FILE saves these steps as a test.\n');

@@ -1,13 +1,16 @@
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
-import { searchForever } from './liveness.ts';
+import { searchLiveness } from './liveness.ts';
 import type { Model } from './model.ts';
 import { ProtocolCheck, type ProtocolCheckOptions } from './protocol/check.ts';
 import { type ProtocolResult, summarize } from './protocol/report.ts';
 import type { CheckResult, SearchOptions } from './result.ts';
 import { Search } from './search.ts';
 
-/** The most states for properties of whole runs, whose graph is kept in memory: about 1 GB. */
-const MAX_GRAPH = 1_000_000;
+/**
+ * The maximum number of states in a search for `eventually` properties. It keeps its whole graph in memory, which takes
+ * about 1 GB at this size.
+ */
+const MAX_LIVENESS_STATES = 1_000_000;
 
 /**
  * Explores every state that a system can reach, under every ordering of messages, timeouts and crashes.
@@ -36,15 +39,25 @@ function checkModel(model: Model, options: SearchOptions): CheckResult {
   if (violation !== null) return { ...result, verdict: 'violated', property: violation.property };
   if (!complete) return { ...result, verdict: 'unknown', property: null };
   if (never[0] !== undefined) return { ...result, verdict: 'violated', property: never[0] };
-  let isKnown = true;
+  let isLivenessComplete = true;
   for (const property of model.properties.filter(({ kind }) => kind === 'eventually')) {
-    const most = Math.min(options.maxStates ?? MAX_GRAPH, MAX_GRAPH);
-    const run = searchForever(model, property, most, () => options.onProgress?.(progress) === true);
-    if (run.violation !== null) {
-      const { cycle, ...rest } = run.violation;
+    const maxStates = Math.min(options.maxStates ?? MAX_LIVENESS_STATES, MAX_LIVENESS_STATES);
+    const liveness = searchLiveness(
+      model,
+      property,
+      maxStates,
+      () => options.onProgress?.(progress) === true,
+    );
+    if (liveness.violation !== null) {
+      const { cycle, ...rest } = liveness.violation;
       return { ...result, verdict: 'violated', property: property.name, violation: rest, cycle };
     }
-    isKnown &&= run.complete;
+    isLivenessComplete &&= liveness.complete;
   }
-  return { ...result, complete: isKnown, verdict: isKnown ? 'holds' : 'unknown', property: null };
+  return {
+    ...result,
+    complete: isLivenessComplete,
+    verdict: isLivenessComplete ? 'holds' : 'unknown',
+    property: null,
+  };
 }

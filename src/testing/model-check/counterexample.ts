@@ -4,19 +4,22 @@ import { eventText as drawnText } from '../../runtime/introspection/labels.ts';
 import { jsonText, type Model, type Sent, snapshotText } from './model.ts';
 import type { CheckResult, TraceStep, Violation } from './result.ts';
 
-/** A violation for people: in words, and as a test to paste. */
+/** Formats a violation in two ways: as a readable trace, and as a test that the user can paste. */
 
 const DETAIL_WIDTH = 60;
 
-/** The model and its result as people see them: an actor that consists of several machines is split into these. */
-export function inParts(model: Model, result: CheckResult): readonly [Model, CheckResult] {
+/**
+ * Prepares a model and its result for display. If the model's only actor consists of several machines, each of them
+ * becomes an actor of the trace.
+ */
+export function splitComposedActor(model: Model, result: CheckResult): readonly [Model, CheckResult] {
   const { violation, cycle } = result;
   const {
     split,
-    actors: [whole = ''],
+    actors: [composedActor = ''],
   } = model;
   if (split === undefined || violation === null) return [model, result];
-  const worldOf = (world: Violation['start']) => ({ ...world, actors: split(world.actors[whole]) });
+  const worldOf = (world: Violation['start']) => ({ ...world, actors: split(world.actors[composedActor]) });
   const stepOf = (step: TraceStep): TraceStep => {
     const { to, event } = step.event as Sent<unknown>;
     return { ...step, actor: to, event, world: worldOf(step.world) };
@@ -32,8 +35,10 @@ export function inParts(model: Model, result: CheckResult): readonly [Model, Che
   ];
 }
 
-/** The other actors that a step has changed. Only durable actors change together. */
-function alsoChanged(
+/**
+ * Lists the actors that a step has changed besides its own. Only a durable actor and its children change in one step.
+ */
+function listOtherChangedActors(
   model: Model,
   before: Violation['start'],
   { actor, world }: TraceStep,
@@ -47,7 +52,7 @@ function alsoChanged(
 /** The trace in words, one line for each step: the actor, what it gets, and its state after that. */
 export function formatTrace(model: Model, { violation, cycle }: CheckResult): string {
   if (violation === null) return '';
-  const lines = formatSteps(linesOf(model, violation.start, [...violation.trace, ...(cycle ?? [])]));
+  const lines = formatSteps(toLines(model, violation.start, [...violation.trace, ...(cycle ?? [])]));
   if (cycle === null) return lines.join('\n');
   const end = cycle.length === 0 ? '      and nothing more can happen' : '      and then, forever:';
   return lines.toSpliced(violation.trace.length, 0, end).join('\n');
@@ -65,11 +70,11 @@ export function formatSteps(lines: readonly Line[]): string[] {
 
 type Line = readonly [actor: string, event: string, state: string];
 
-function linesOf(model: Model, start: Violation['start'], steps: readonly TraceStep[]): readonly Line[] {
+function toLines(model: Model, start: Violation['start'], steps: readonly TraceStep[]): readonly Line[] {
   return steps.map((step, i) => {
     const { actor, event, world } = step;
     const before = steps[i - 1]?.world ?? start;
-    const others = alsoChanged(model, before, step).map(
+    const others = listOtherChangedActors(model, before, step).map(
       (name) => `; ${name}: ${model.show(world.actors[name])}`,
     );
     const text = model.describe?.(event, before.actors[actor]) ?? eventText(event, before.actors[actor]);
@@ -86,16 +91,20 @@ export function eventText(event: unknown, before: unknown): string {
   if (type === 'xstate.init') return 'is created';
   if (type === 'actorum.message')
     return eventText({ ...(fields.event as object), from: fields.from }, before);
-  if (type === 'actorum.timer') return ownText(String(fields.id), before) ?? `after the delay "${fields.id}"`;
+  if (type === 'actorum.timer')
+    return describeXStateEvent(String(fields.id), before) ?? `after the delay "${fields.id}"`;
   const sender = fields.from === undefined ? 'by' : 'from';
   const { [sender]: by, actorId: _id, ...details } = fields;
-  const text = Object.values(details).every((one) => one === undefined) ? '' : ` ${jsonText(details)}`;
-  const short = text.length > DETAIL_WIDTH ? `${text.slice(0, DETAIL_WIDTH)}…` : text;
-  return `${ownText(type, before) ?? type}${by === undefined ? '' : ` from ${by}`}${short}`;
+  const text = Object.values(details).every((value) => value === undefined) ? '' : ` ${jsonText(details)}`;
+  const shortened = text.length > DETAIL_WIDTH ? `${text.slice(0, DETAIL_WIDTH)}…` : text;
+  return `${describeXStateEvent(type, before) ?? type}${by === undefined ? '' : ` from ${by}`}${shortened}`;
 }
 
-/** An event of XState as a drawing of the machine has it: `after 5 s`, `load done`. Null for other events. */
-function ownText(type: string, state: unknown): string | null {
+/**
+ * Describes one of XState's own events as a drawing of the machine labels it, such as `after 5 s` or `load done`.
+ * Returns null for other events.
+ */
+function describeXStateEvent(type: string, state: unknown): string | null {
   const { snapshot } = (state ?? {}) as { readonly snapshot?: AnyMachineSnapshot };
   if (!type.startsWith('xstate.') || snapshot === undefined) return null;
   const nodes: readonly AnyStateNode[] = snapshot._nodes;
@@ -116,19 +125,19 @@ export type TestSubject = {
 };
 
 /**
- * A test for vitest that fails until the system is fixed. It repeats the trace, if there is one that breaks a property of single
- * states. Otherwise it checks the whole system again.
+ * Returns the source of a Vitest test that fails until the system is fixed. If a finite trace violates the property,
+ * the test replays it. Otherwise it checks the whole system again.
  * @param result as `--json` prints it
  */
-export function testOf(
+export function formatRegressionTest(
   result: { readonly property: string | null; readonly trace: readonly object[]; readonly cycle?: unknown },
   subject: TestSubject,
 ): string {
-  const isRepeatable = result.trace.length > 0 && result.cycle === undefined;
-  const imported = [...subject.imports, isRepeatable ? 'replay' : 'check'].join(', ');
+  const isReplayable = result.trace.length > 0 && result.cycle === undefined;
+  const imported = [...subject.imports, isReplayable ? 'replay' : 'check'].join(', ');
   const steps = result.trace.map((step) => `    ${jsonText(step)},`);
   const options = subject.options === undefined ? '' : `, ${JSON.stringify(subject.options)}`;
-  const body = isRepeatable
+  const body = isReplayable
     ? `  const steps = [\n${steps.join('\n')}\n  ];\n  expect(replay(${subject.model}, steps${options})).toBeNull();`
     : `  expect(check(${subject.model}${options}).property).toBeNull();`;
   const imports = [`import { ${imported} } from 'actorum/testing';`, "import { expect, it } from 'vitest';"];

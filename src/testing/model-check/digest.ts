@@ -6,17 +6,17 @@
 import { fmix32 } from '../../util/hash.ts';
 import { UsageError } from '../../util/usage.ts';
 
-/** Other names for the actors. A symmetry swaps names everywhere, in values and in keys. */
-export type Names = ReadonlyMap<string, string>;
+/** A permutation of the actors' names. A symmetry applies it everywhere, in values and in keys. */
+export type Renaming = ReadonlyMap<string, string>;
 
 const SEED_A = 0x9e3779b9 | 0;
 const SEED_B = 0x7f4a7c15 | 0;
-const NUMBER = new Float64Array(1);
-const WORDS = new Int32Array(NUMBER.buffer);
+const FLOAT_VIEW = new Float64Array(1);
+const FLOAT_WORDS = new Int32Array(FLOAT_VIEW.buffer);
 
-let a = 0;
-let b = 0;
-let renamed: Names | null = null;
+let stateA = 0;
+let stateB = 0;
+let currentRenaming: Renaming | null = null;
 let isExact = false;
 
 /**
@@ -25,27 +25,27 @@ let isExact = false;
  */
 export function digest(
   value: unknown,
-  names: Names | null,
+  names: Renaming | null,
   words: Int32Array,
   index: number,
   exactly = false,
 ): void {
-  a = SEED_A;
-  b = SEED_B;
-  renamed = names;
+  stateA = SEED_A;
+  stateB = SEED_B;
+  currentRenaming = names;
   isExact = exactly;
   try {
     fold(value);
   } catch (error) {
-    // The stack is full.
+    // A cyclic value overflows the stack, which throws a RangeError.
     if (!(error instanceof RangeError)) throw error;
     throw new UsageError(
       'a context, an event or an input of the system contains itself',
       'refer to the other part by a name or an id',
     );
   }
-  words[index] = finish(a, b);
-  words[index + 1] = finish(b, a);
+  words[index] = finalize(stateA, stateB);
+  words[index + 1] = finalize(stateB, stateA);
 }
 
 /** Whether two values have the same hash. */
@@ -56,15 +56,15 @@ export function isSame(one: unknown, other: unknown): boolean {
   return words[0] === words[2] && words[1] === words[3];
 }
 
-function finish(one: number, other: number): number {
+function finalize(one: number, other: number): number {
   return fmix32(one ^ (other >>> 16));
 }
 
 function mix(word: number): void {
-  a = Math.imul(a ^ word, 0xcc9e2d51);
-  a = (a << 15) | (a >>> 17);
-  b = Math.imul((b + word) | 0, 0x1b873593) ^ a;
-  b = (b << 13) | (b >>> 19);
+  stateA = Math.imul(stateA ^ word, 0xcc9e2d51);
+  stateA = (stateA << 15) | (stateA >>> 17);
+  stateB = Math.imul((stateB + word) | 0, 0x1b873593) ^ stateA;
+  stateB = (stateB << 13) | (stateB >>> 19);
 }
 
 function mixText(text: string): void {
@@ -72,15 +72,18 @@ function mixText(text: string): void {
   for (let i = 0; i < text.length; i += 1) mix(text.charCodeAt(i));
 }
 
-/** A text after the exchange of names. */
-function nameOf(text: string): string {
-  if (renamed === null) return text;
-  const name = renamed.get(text);
+/**
+ * Returns a string with the current renaming applied. Throws if a name is only a part of it, because that part could
+ * not be renamed.
+ */
+function applyRenaming(text: string): string {
+  if (currentRenaming === null) return text;
+  const name = currentRenaming.get(text);
   if (name !== undefined) return name;
-  const hidden = text.split(/[^A-Za-z0-9_]+/).find((word) => renamed!.has(word));
-  if (hidden === undefined) return text;
+  const embeddedName = text.split(/[^A-Za-z0-9_]+/).find((word) => currentRenaming!.has(word));
+  if (embeddedName === undefined) return text;
   throw new UsageError(
-    `"${text}" contains the name "${hidden}" of a symmetric actor`,
+    `"${text}" contains the name "${embeddedName}" of a symmetric actor`,
     'keep the name as a text of its own, or declare no symmetry',
   );
 }
@@ -92,15 +95,15 @@ function fold(value: unknown): void {
         mix(1);
         mix(value);
       } else {
-        NUMBER[0] = value;
+        FLOAT_VIEW[0] = value;
         mix(2);
-        mix(WORDS[0]!);
-        mix(WORDS[1]!);
+        mix(FLOAT_WORDS[0]!);
+        mix(FLOAT_WORDS[1]!);
       }
       return;
     case 'string':
       mix(3);
-      return mixText(nameOf(value));
+      return mixText(applyRenaming(value));
     case 'boolean':
       return mix(value ? 4 : 5);
     case 'object':
@@ -123,7 +126,7 @@ function foldObject(value: object): void {
   } else if (value instanceof Map || value instanceof Set) {
     foldUnordered([...value], fold);
   } else if (value instanceof Error) {
-    // As in JSON: a trace can be repeated from its JSON.
+    // Hash an error as `jsonText` writes it, so that a trace can be replayed from its JSON.
     fold(String(value));
   } else if (typeof (value as { readonly toJSON?: unknown }).toJSON === 'function') {
     fold((value as { toJSON(): unknown }).toJSON());
@@ -131,7 +134,7 @@ function foldObject(value: object): void {
     const fields = value as { readonly [name: string]: unknown };
     const names = Object.keys(fields).filter((name) => fields[name] !== undefined);
     foldUnordered(names, (name) => {
-      mixText(nameOf(name));
+      mixText(applyRenaming(name));
       fold(fields[name]);
     });
   }
@@ -145,21 +148,21 @@ function foldExactly(value: object): void {
   fold(value instanceof Map || value instanceof Set ? [...value] : Object.entries(value));
 }
 
-/** The sum of the items' own hashes does not depend on their order. */
+/** Hashes a collection as the sum of its items' hashes, which does not depend on their order. */
 function foldUnordered<T>(items: readonly T[], foldItem: (item: T) => void): void {
-  const beforeA = a;
-  const beforeB = b;
+  const beforeA = stateA;
+  const beforeB = stateB;
   let sumA = 0;
   let sumB = 0;
   for (const item of items) {
-    a = SEED_B;
-    b = SEED_A;
+    stateA = SEED_B;
+    stateB = SEED_A;
     foldItem(item);
-    sumA = (sumA + finish(a, b)) | 0;
-    sumB = (sumB + finish(b, a)) | 0;
+    sumA = (sumA + finalize(stateA, stateB)) | 0;
+    sumB = (sumB + finalize(stateB, stateA)) | 0;
   }
-  a = beforeA;
-  b = beforeB;
+  stateA = beforeA;
+  stateB = beforeB;
   mix(11);
   mix(items.length);
   mix(sumA);

@@ -24,22 +24,22 @@ export class Fingerprint {
   }
 
   /** Replaces a part by another one. */
-  exchange(hashes: Int32Array, before: number, after: number): void {
+  replace(hashes: Int32Array, before: number, after: number): void {
     if (before === after) return;
     this.subtract(hashes, before);
     this.add(hashes, after);
   }
 
   /**
-   * The symmetry with the least fingerprint. All states that differ only in the names of their actors have this fingerprint in
-   * common.
+   * Returns the symmetry with the lowest fingerprint. States that differ only in the names of their actors share that
+   * fingerprint, so the search visits only one of them.
    */
-  least(): number {
+  findCanonicalSymmetry(): number {
     const { words } = this;
     let least = 0;
     for (let i = 2; i < words.length; i += 2) {
-      const [one, other] = [words[i]!, words[least]!];
-      if (one < other || (one === other && words[i + 1]! < words[least + 1]!)) least = i;
+      const [candidate, best] = [words[i]!, words[least]!];
+      if (candidate < best || (candidate === best && words[i + 1]! < words[least + 1]!)) least = i;
     }
     return least / 2;
   }

@@ -1,7 +1,10 @@
-/** The integers in a block. Each block has twice as many as the one before, from 64 kB up to 16 MB. */
-const BLOCK = { first: 1 << 14, largest: 1 << 22 } as const;
+/** The number of integers in a block. Each block has twice as many as the one before, from 64 kB up to 16 MB. */
+const BLOCK_LENGTH = { first: 1 << 14, largest: 1 << 22 } as const;
 
-/** A queue of records of integers, in blocks. */
+/**
+ * The states that a search has yet to expand. It is a queue of `StateRecord`s, stored in large blocks of integers to
+ * avoid an object for each state.
+ */
 export class Frontier {
   readonly #blocks: Int32Array[] = [];
   readonly #ends: number[] = [];
@@ -13,15 +16,15 @@ export class Frontier {
   reserve(length: number): void {
     if (this.offset + length > this.block.length) {
       if (this.#blocks.length > 0) this.#ends[this.#blocks.length - 1] = this.offset;
-      const doubled = Math.min(BLOCK.largest, 2 * this.block.length);
-      this.block = new Int32Array(Math.max(BLOCK.first, doubled, length));
+      const doubled = Math.min(BLOCK_LENGTH.largest, 2 * this.block.length);
+      this.block = new Int32Array(Math.max(BLOCK_LENGTH.first, doubled, length));
       this.#blocks.push(this.block);
       this.offset = 0;
     }
   }
 
   /** Adds the record that was written into the reserved space. */
-  keep(length: number): void {
+  commit(length: number): void {
     this.offset += length;
   }
 
@@ -33,22 +36,25 @@ export class Frontier {
   }
 }
 
-const ORIGINS_PER_BLOCK = 1 << 16;
+const LINKS_PER_BLOCK = 1 << 16;
 
-/** How each state was reached first: the number of the state before it, and the step from there. 6 bytes a state. */
-export class Origins {
-  readonly #before: Uint32Array[] = [];
+/**
+ * Records how each state was first reached, so that a trace can be rebuilt: its parent state, and the step from there.
+ * That takes 6 bytes per state.
+ */
+export class ParentLinks {
+  readonly #parents: Uint32Array[] = [];
   readonly #steps: Uint16Array[] = [];
   #size = 0;
 
-  add(before: number, step: number): void {
-    const index = this.#size % ORIGINS_PER_BLOCK;
+  add(parent: number, step: number): void {
+    const index = this.#size % LINKS_PER_BLOCK;
     if (index === 0) {
-      this.#before.push(new Uint32Array(ORIGINS_PER_BLOCK));
-      this.#steps.push(new Uint16Array(ORIGINS_PER_BLOCK));
+      this.#parents.push(new Uint32Array(LINKS_PER_BLOCK));
+      this.#steps.push(new Uint16Array(LINKS_PER_BLOCK));
     }
-    const last = this.#before.length - 1;
-    this.#before[last]![index] = before;
+    const last = this.#parents.length - 1;
+    this.#parents[last]![index] = parent;
     this.#steps[last]![index] = step;
     this.#size += 1;
   }
@@ -56,10 +62,10 @@ export class Origins {
   /** The steps from the first state to the state with this number. */
   stepsTo(state: number): readonly number[] {
     const steps: number[] = [];
-    for (let at = state; at > 0; ) {
-      const part = Math.floor(at / ORIGINS_PER_BLOCK);
-      steps.push(this.#steps[part]![at % ORIGINS_PER_BLOCK]!);
-      at = this.#before[part]![at % ORIGINS_PER_BLOCK]!;
+    for (let current = state; current > 0; ) {
+      const blockIndex = Math.floor(current / LINKS_PER_BLOCK);
+      steps.push(this.#steps[blockIndex]![current % LINKS_PER_BLOCK]!);
+      current = this.#parents[blockIndex]![current % LINKS_PER_BLOCK]!;
     }
     return steps.reverse();
   }

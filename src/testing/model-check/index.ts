@@ -1,7 +1,7 @@
 /** The exhaustive check of models and protocols. docs/testing.md explains the method. */
 
 export { check } from './check.ts';
-export type { Names as Symmetry } from './digest.ts';
+export type { Renaming as Symmetry } from './digest.ts';
 export type { ExternalEvent, Model, Outcome, Property, Sent, Witness, World } from './model.ts';
 export type { Limit as ProtocolLimit, ProtocolSearch } from './models/index.ts';
 export { PROTOCOLS, type Protocol } from './models/index.ts';

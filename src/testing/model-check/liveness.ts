@@ -1,11 +1,12 @@
 import { least, min } from 'd3-array';
-import { Effects } from './effects.ts';
 import type { Model, Property, World } from './model.ts';
 import type { TraceStep, Violation } from './result.ts';
+import { TransitionCache } from './transition-cache.ts';
 
 /**
- * Looks for runs in which a property never holds, although every message arrives, once, and every timeout that stays possible comes
- * (weak fairness). Such a run ends in a state without anything to do, or goes round in a part of the graph for ever.
+ * Searches for fair runs in which a property never holds. In a fair run, every message arrives once, and every timeout
+ * that stays enabled fires (weak fairness). Such a run either ends in a state without steps, or cycles in a part of the
+ * graph forever.
  *
  * The search stops at states in which the property holds. In the graph of the others, it finds the strongly connected
  * components (Tarjan 1972). A run can stay in a component if it can take, inside it, each event that is possible in all of its
@@ -18,72 +19,73 @@ type State = {
   readonly messages: readonly number[];
 };
 type Edge = { readonly event: number; readonly to: number; readonly isFair: boolean };
-type Node = {
+type GraphNode = {
   readonly state: State;
   edges: readonly Edge[];
-  readonly before: number;
-  readonly by: number;
+  readonly parent: number;
+  readonly viaEvent: number;
 };
 
 export type LivenessResult<L, S, E> = {
   readonly states: number;
-  /** Whether all runs were looked at. */
+  /** Whether all runs were explored. */
   readonly complete: boolean;
   readonly violation: (Violation<L, S, E> & { readonly cycle: readonly TraceStep<L, S, E>[] }) | null;
 };
 
-/** @param isCutOff asked now and then whether to stop before `maxStates` */
-export function searchForever<L, E, S>(
+/** @param isCutOff called periodically; if it returns true, the search stops before `maxStates` */
+export function searchLiveness<L, E, S>(
   model: Model<L, E, S>,
   property: Property<L, S, E>,
   maxStates: number,
   isCutOff: () => boolean = () => false,
 ): LivenessResult<L, S, E> {
-  return new Graph(model, property).search(maxStates, isCutOff);
+  return new LivenessGraph(model, property).search(maxStates, isCutOff);
 }
 
-const ASK_EVERY = 1 << 10;
+/** The number of explored states between two calls of `isCutOff`. */
+const CUTOFF_CHECK_INTERVAL = 1 << 10;
 
-class Graph<L, E, S> {
+class LivenessGraph<L, E, S> {
   readonly #model: Model<L, E, S>;
   readonly #isRepeatable: Model<L, E, S>['isRepeatable'];
   readonly #property: Property<L, S, E>;
-  readonly #effects: Effects<L, E, S>;
-  readonly #nodes: Node[] = [];
+  readonly #transitions: TransitionCache<L, E, S>;
+  readonly #nodes: GraphNode[] = [];
   readonly #ids = new Map<string, number>();
 
   constructor(model: Model<L, E, S>, property: Property<L, S, E>) {
     this.#model = { ...model, isRepeatable: () => false };
     this.#isRepeatable = model.isRepeatable;
     this.#property = property;
-    this.#effects = new Effects(this.#model, model.symmetries.slice(0, 1));
+    this.#transitions = new TransitionCache(this.#model, model.symmetries.slice(0, 1));
   }
 
   search(maxStates: number, isCutOff: () => boolean): LivenessResult<L, S, E> {
-    const { locals, shared, sent } = this.#effects.first();
+    const { locals, shared, sent } = this.#transitions.initialState();
     this.#idOf({ locals, shared, messages: sent }, -1, -1);
     let explored = 0;
     while (explored < this.#nodes.length && explored < maxStates) {
-      if (explored % ASK_EVERY === ASK_EVERY - 1 && isCutOff()) break;
+      if (explored % CUTOFF_CHECK_INTERVAL === CUTOFF_CHECK_INTERVAL - 1 && isCutOff()) break;
       const node = this.#nodes[explored]!;
       node.edges = this.#edgesOf(explored, node.state);
       explored += 1;
     }
     // A state that was not explored has no edges yet, so it only looks as if a run ended there.
-    const traps = this.#components().filter(
-      (nodes) => nodes.every((id) => id < explored) && this.#canStay(nodes),
+    const fairComponents = this.#findComponents().filter(
+      (nodes) => nodes.every((id) => id < explored) && this.#hasFairRun(nodes),
     );
     // States are numbered breadth first, so the lowest number has the shortest trace.
-    const component = least(traps, (nodes) => min(nodes));
+    const component = least(fairComponents, (nodes) => min(nodes));
     return {
       states: this.#nodes.length,
       complete: explored === this.#nodes.length,
-      violation: component === undefined ? null : this.#describe(component),
+      violation: component === undefined ? null : this.#buildViolation(component),
     };
   }
 
   /** The number of a state; -1 if the property holds in it. */
-  #idOf(state: State, before: number, by: number): number {
+  #idOf(state: State, parent: number, viaEvent: number): number {
     const messages = [...state.messages]
       .sort((one, other) => one - other)
       .filter((message, i, all) => message !== all[i - 1] || !this.#isMerged(message));
@@ -92,7 +94,7 @@ class Graph<L, E, S> {
     if (known !== undefined) return known;
     const id = this.#property.holds(this.#worldOf(state)) ? -1 : this.#nodes.length;
     this.#ids.set(key, id);
-    if (id >= 0) this.#nodes.push({ state: { ...state, messages }, edges: [], before, by });
+    if (id >= 0) this.#nodes.push({ state: { ...state, messages }, edges: [], parent, viaEvent });
     return id;
   }
 
@@ -101,56 +103,69 @@ class Graph<L, E, S> {
    * it gets a response would have endless states.
    */
   #isMerged(message: number): boolean {
-    return this.#isRepeatable(this.#effects.events.values[message]!.event);
+    return this.#isRepeatable(this.#transitions.events.values[message]!.event);
   }
 
   #edgesOf(from: number, { locals, shared, messages }: State): readonly Edge[] {
     const edges: Edge[] = [];
-    const take = (event: number, after: number, left: readonly number[], isFair: boolean) => {
-      const actor = this.#effects.receivers[event]!;
-      for (const { local, sent, note, error } of this.#effects.of(actor, locals[actor]!, event)) {
+    const addEdges = (
+      event: number,
+      after: number,
+      remainingMessages: readonly number[],
+      isFair: boolean,
+    ) => {
+      const actor = this.#transitions.receivers[event]!;
+      for (const { local, sent, note, error } of this.#transitions.transitionsOf(
+        actor,
+        locals[actor]!,
+        event,
+      )) {
         if (error !== null) continue;
         const next = {
           locals: locals.map((one, i) => (i === actor ? local : one)),
-          shared: note === 0 ? after : this.#effects.record(after, actor, note),
-          messages: [...left, ...sent],
+          shared: note === 0 ? after : this.#transitions.record(after, actor, note),
+          messages: [...remainingMessages, ...sent],
         };
         edges.push({ event, to: this.#idOf(next, from, event), isFair });
       }
     };
     for (const [i, message] of messages.entries()) {
-      if (messages[i - 1] !== message) take(message, shared, messages.toSpliced(i, 1), true);
+      if (messages[i - 1] !== message) addEdges(message, shared, messages.toSpliced(i, 1), true);
     }
     for (const [actor, local] of locals.entries()) {
-      for (const event of this.#effects.timeoutsOf(actor, local)) take(event, shared, messages, true);
+      for (const event of this.#transitions.timeoutsOf(actor, local)) addEdges(event, shared, messages, true);
     }
-    for (const { event, shared: after, isCertain } of this.#effects.externalEventsOf(shared)) {
-      take(event, after, messages, isCertain);
+    for (const { event, shared: after, isCertain } of this.#transitions.externalEventsOf(shared)) {
+      addEdges(event, after, messages, isCertain);
     }
     return edges;
   }
 
-  /** Whether a run can stay in this component for ever, and nothing that is always possible is left out. */
-  #canStay(component: readonly number[]): boolean {
+  /**
+   * Whether a fair run can stay in this component forever. That requires an edge inside it for each event that is
+   * enabled in all of its states.
+   */
+  #hasFairRun(component: readonly number[]): boolean {
     const inside = new Set(component);
-    let always: ReadonlySet<number> | null = null;
+    let alwaysEnabled: ReadonlySet<number> | null = null;
     const taken = new Set<number>();
     for (const id of component) {
       const { edges } = this.#nodes[id]!;
       const fair = new Set(edges.filter(({ isFair }) => isFair).map(({ event }) => event));
-      always = always === null ? fair : new Set([...fair].filter((event) => always!.has(event)));
+      alwaysEnabled =
+        alwaysEnabled === null ? fair : new Set([...fair].filter((event) => alwaysEnabled!.has(event)));
       for (const { event, to } of edges) if (inside.has(to)) taken.add(event);
     }
-    return [...(always ?? [])].every((event) => taken.has(event));
+    return [...(alwaysEnabled ?? [])].every((event) => taken.has(event));
   }
 
   /** Tarjan's algorithm, without recursion. */
-  #components(): readonly (readonly number[])[] {
+  #findComponents(): readonly (readonly number[])[] {
     const found: number[][] = [];
     const order = new Int32Array(this.#nodes.length).fill(-1);
-    const low = new Int32Array(this.#nodes.length);
-    const isOpen = new Uint8Array(this.#nodes.length);
-    const open: number[] = [];
+    const lowLink = new Int32Array(this.#nodes.length);
+    const isOnStack = new Uint8Array(this.#nodes.length);
+    const stack: number[] = [];
     let count = 0;
     for (let root = 0; root < this.#nodes.length; root += 1) {
       if (order[root] !== -1) continue;
@@ -159,37 +174,37 @@ class Graph<L, E, S> {
         const top = path[path.length - 1]!;
         const { id } = top;
         if (top.edge === 0) {
-          order[id] = low[id] = count;
+          order[id] = lowLink[id] = count;
           count += 1;
-          open.push(id);
-          isOpen[id] = 1;
+          stack.push(id);
+          isOnStack[id] = 1;
         }
         const { to } = this.#nodes[id]!.edges[top.edge] ?? { to: null };
         top.edge += 1;
         if (to !== null) {
           if (to < 0) continue;
           if (order[to] === -1) path.push({ id: to, edge: 0 });
-          else if (isOpen[to] === 1) low[id] = Math.min(low[id]!, order[to]!);
+          else if (isOnStack[to] === 1) lowLink[id] = Math.min(lowLink[id]!, order[to]!);
           continue;
         }
         path.pop();
         const parent = path[path.length - 1];
-        if (parent !== undefined) low[parent.id] = Math.min(low[parent.id]!, low[id]!);
-        if (low[id] !== order[id]) continue;
-        const component = open.splice(open.lastIndexOf(id));
-        for (const one of component) isOpen[one] = 0;
+        if (parent !== undefined) lowLink[parent.id] = Math.min(lowLink[parent.id]!, lowLink[id]!);
+        if (lowLink[id] !== order[id]) continue;
+        const component = stack.splice(stack.lastIndexOf(id));
+        for (const one of component) isOnStack[one] = 0;
         found.push(component);
       }
     }
     return found;
   }
 
-  #describe(component: readonly number[]): LivenessResult<L, S, E>['violation'] {
+  #buildViolation(component: readonly number[]): LivenessResult<L, S, E>['violation'] {
     const entry = min(component)!;
     const trace: TraceStep<L, S, E>[] = [];
-    for (let id = entry; id > 0; id = this.#nodes[id]!.before) {
-      const { by, state } = this.#nodes[id]!;
-      trace.push(this.#stepOf(by, state));
+    for (let id = entry; id > 0; id = this.#nodes[id]!.parent) {
+      const { viaEvent, state } = this.#nodes[id]!;
+      trace.push(this.#stepOf(viaEvent, state));
     }
     return {
       property: this.#property.name,
@@ -199,31 +214,32 @@ class Graph<L, E, S> {
     };
   }
 
-  /** The shortest way from a state back to it inside the component; empty if the run ends there. */
+  /** The shortest cycle from a state back to it inside the component; empty if the run ends there. */
   #cycleFrom(entry: number, inside: ReadonlySet<number>): readonly TraceStep<L, S, E>[] {
     const reached = new Map<number, readonly Edge[]>([[entry, []]]);
     for (const [id, path] of reached) {
       for (const edge of this.#nodes[id]!.edges) {
-        const way = [...path, edge];
-        if (edge.to === entry) return way.map(({ event, to }) => this.#stepOf(event, this.#nodes[to]!.state));
-        if (inside.has(edge.to) && !reached.has(edge.to)) reached.set(edge.to, way);
+        const extendedPath = [...path, edge];
+        if (edge.to === entry)
+          return extendedPath.map(({ event, to }) => this.#stepOf(event, this.#nodes[to]!.state));
+        if (inside.has(edge.to) && !reached.has(edge.to)) reached.set(edge.to, extendedPath);
       }
     }
     return [];
   }
 
   #stepOf(event: number, state: State): TraceStep<L, S, E> {
-    const { to, event: content } = this.#effects.events.values[event]!;
+    const { to, event: content } = this.#transitions.events.values[event]!;
     return { actor: to, event: content, cause: 'message', world: this.#worldOf(state) };
   }
 
   #worldOf({ locals, shared, messages }: State): World<L, S, E> {
     return {
       actors: Object.fromEntries(
-        this.#model.actors.map((name, i) => [name, this.#effects.locals.values[locals[i]!]!]),
+        this.#model.actors.map((name, i) => [name, this.#transitions.locals.values[locals[i]!]!]),
       ),
-      shared: this.#effects.shared.values[shared]!,
-      messages: messages.map((id) => this.#effects.events.values[id]!),
+      shared: this.#transitions.shared.values[shared]!,
+      messages: messages.map((id) => this.#transitions.events.values[id]!),
     };
   }
 }

@@ -1,5 +1,5 @@
 import { stateText } from '../../runtime/plain-data.ts';
-import type { Names } from './digest.ts';
+import type { Renaming } from './digest.ts';
 
 export { stateText };
 
@@ -34,7 +34,7 @@ export type ExternalEvent<E, S> = Sent<E> & {
 export type Model<L = unknown, E = unknown, S = unknown> = {
   readonly actors: readonly string[];
   /** The permutations of actor names under which the system behaves the same. The first is the identity. */
-  readonly symmetries: readonly Names[];
+  readonly symmetries: readonly Renaming[];
   /** The actor's first state, with the messages that it sends at once. */
   start(actor: string): Outcome<L, E>;
   readonly shared: S;
@@ -106,9 +106,12 @@ export type Witness<L = unknown, S = unknown, E = unknown> = {
   readonly holds: (world: World<L, S, E>) => boolean;
 };
 
-/** All exchanges of names within the groups. Actors of a group must behave the same, whatever their names are. */
-export function symmetries(groups: readonly (readonly string[])[]): readonly Names[] {
-  let all: Names[] = [new Map()];
+/**
+ * Returns all permutations of the names within each group. Actors of a group must behave the same, whatever their names
+ * are.
+ */
+export function symmetries(groups: readonly (readonly string[])[]): readonly Renaming[] {
+  let all: Renaming[] = [new Map()];
   for (const group of groups) {
     all = all.flatMap((names) =>
       permutations(group).map(

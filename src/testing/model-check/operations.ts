@@ -2,8 +2,9 @@ import type { HistoryEvent } from '../histories/history.ts';
 import { checkLinearizability } from '../histories/linearizability.ts';
 
 /**
- * The operations of clients on one register, with what linearizability needs to know of their order: how many operations had
- * completed when one began, and the how many-th to complete it was. Runs that differ in nothing else have the same value.
+ * The operations of clients on one register, with what linearizability needs to know of their order: `since` is the
+ * number of operations that had completed when one began, and `until` is its own position among the completions. Real
+ * times would make equivalent runs look like different states.
  */
 export type Operation = {
   readonly kind: 'write' | 'read';
@@ -19,7 +20,7 @@ export type Operations = readonly Operation[];
 
 /** Begins an operation. */
 export function invoke(operations: Operations, kind: Operation['kind'], number: number): Operations {
-  return [...operations, { kind, number, value: null, since: completed(operations), until: null }];
+  return [...operations, { kind, number, value: null, since: countCompleted(operations), until: null }];
 }
 
 /** Completes an operation, if it is still open. */
@@ -29,20 +30,22 @@ export function complete(
   number: number,
   value: number | null,
 ): Operations {
-  const until = completed(operations) + 1;
-  return operations.map((one) =>
-    one.kind === kind && one.number === number && one.until === null ? { ...one, value, until } : one,
+  const until = countCompleted(operations) + 1;
+  return operations.map((operation) =>
+    operation.kind === kind && operation.number === number && operation.until === null
+      ? { ...operation, value, until }
+      : operation,
   );
 }
 
-function completed(operations: Operations): number {
+function countCompleted(operations: Operations): number {
   return operations.filter(({ until }) => until !== null).length;
 }
 
 /** Whether each operation took effect at one moment between its beginning and its end, or at any later one if it is open. */
 export function isLinearizable(operations: Operations): boolean {
-  const moments = operations.flatMap((one, process) => {
-    const { kind: f, number, value, since, until } = one;
+  const moments = operations.flatMap((operation, process) => {
+    const { kind: f, number, value, since, until } = operation;
     const shared = { process, f, key: 'x', node: '' };
     const begins = {
       at: 2 * since + 1,
@@ -52,7 +55,7 @@ export function isLinearizable(operations: Operations): boolean {
     return until === null ? [begins] : [begins, { at: 2 * until, event: end }];
   });
   const events: HistoryEvent[] = moments
-    .sort((one, other) => one.at - other.at)
+    .sort((operation, other) => operation.at - other.at)
     .map(({ at, event }, index) => ({ ...event, index, timeMs: at }));
   return checkLinearizability(events).verdict !== 'illegal';
 }

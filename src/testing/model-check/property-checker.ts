@@ -1,16 +1,16 @@
-import type { Effects } from './effects.ts';
 import type { Model, Property, World } from './model.ts';
 import type { Found } from './result.ts';
 import type { StateRecord } from './state-record.ts';
 import { PairMap } from './tables.ts';
+import type { TransitionCache } from './transition-cache.ts';
 
 /**
- * Checks the properties of a model in the records of a search. Most properties do not read the messages. So most records need no
- * check: their actors and shared state were seen together before.
+ * Checks the properties of a model in the records of a search. As long as no property reads the messages, a record that
+ * differs from an earlier one only in its messages needs no check. That is true of most records.
  */
 export class PropertyChecker<L, E, S> {
   readonly #names: readonly string[];
-  readonly #effects: Effects<L, E, S>;
+  readonly #transitions: TransitionCache<L, E, S>;
   readonly #seen = new PairMap();
   readonly #always: readonly Property<L, S, E>[];
   /** The `sometimes` properties, and the witnesses of the others, that no state has satisfied yet. */
@@ -18,9 +18,9 @@ export class PropertyChecker<L, E, S> {
   /** Whether a property has ever read the messages. */
   #readsMessages = false;
 
-  constructor({ actors, properties }: Model<L, E, S>, effects: Effects<L, E, S>) {
+  constructor({ actors, properties }: Model<L, E, S>, transitions: TransitionCache<L, E, S>) {
     this.#names = actors;
-    this.#effects = effects;
+    this.#transitions = transitions;
     this.#always = properties.filter(({ kind }) => kind === 'always');
     this.#goals = properties.flatMap((property) => {
       if (property.kind === 'sometimes') return [property];
@@ -37,22 +37,22 @@ export class PropertyChecker<L, E, S> {
   }
 
   /** The property that does not hold in this record; null if all do. */
-  brokenIn(record: StateRecord): string | null {
+  findViolation(record: StateRecord): string | null {
     if (!this.#isNew(record)) return null;
     const world = this.worldOf(record);
     this.#goals = this.#goals.filter(({ holds }) => !holds(world));
     return this.#always.find(({ holds }) => !holds(world))?.name ?? null;
   }
 
-  /** The property that a record breaks which is known to break one. */
-  firstBroken(record: StateRecord): string {
+  /** Returns the name of the violated property, for a record that is known to violate one. */
+  nameViolation(record: StateRecord): string {
     const world = this.worldOf(record);
     return this.#always.find(({ holds }) => !holds(world))?.name ?? 'a property';
   }
 
   #isNew(record: StateRecord): boolean {
     if (this.#readsMessages) return true;
-    const { shared, locals } = this.#effects;
+    const { shared, locals } = this.#transitions;
     const sharedRow = record.sharedState * shared.width;
     let a = shared.hashes[sharedRow]!;
     let b = shared.hashes[sharedRow + 1]!;
@@ -67,13 +67,13 @@ export class PropertyChecker<L, E, S> {
   }
 
   worldOf(record: StateRecord): World<L, S, E> {
-    const { locals, shared, events } = this.#effects;
+    const { locals, shared, events } = this.#transitions;
     const ids = record.copyMessages();
     const actors: { [name: string]: L } = {};
     for (const [index, name] of this.#names.entries()) {
       actors[name] = locals.values[record.actorState(index)]!;
     }
-    const read = () => {
+    const readMessages = () => {
       this.#readsMessages = true;
       return Array.from(ids, (id) => events.values[id]!);
     };
@@ -81,7 +81,7 @@ export class PropertyChecker<L, E, S> {
       actors,
       shared: shared.values[record.sharedState]!,
       get messages() {
-        return read();
+        return readMessages();
       },
     };
   }

@@ -36,8 +36,8 @@ export function replay<L, E, S>(
       if (error instanceof Error && !isUsageError(error)) return error.message;
       throw error;
     }
-    const broken = states.flatMap((state) => always.filter(({ holds }) => !holds(state)))[0];
-    if (broken !== undefined) return broken.name;
+    const violated = states.flatMap((state) => always.filter(({ holds }) => !holds(state)))[0];
+    if (violated !== undefined) return violated.name;
   }
   return null;
 }
@@ -56,22 +56,22 @@ function statesAfter<L, E, S>(
   event: unknown,
 ): State<L, E, S>[] {
   const local = state.actors[actor]!;
-  const isIt = (one: Sent<E>) => one.to === actor && isSame(one.event, event);
-  const take = (found: E, from: State<L, E, S>, messages = from.messages) =>
+  const isRequestedStep = (one: Sent<E>) => one.to === actor && isSame(one.event, event);
+  const applyEvent = (found: E, from: State<L, E, S>, messages = from.messages) =>
     model.step(actor, local, found).map((outcome) => withOutcome(model, from, actor, outcome, messages));
-  const message = state.messages.find(isIt);
+  const message = state.messages.find(isRequestedStep);
   if (message !== undefined) {
     const isKept = model.isRepeatable(message.event);
-    return take(
+    return applyEvent(
       message.event,
       state,
       isKept ? state.messages : state.messages.filter((one) => one !== message),
     );
   }
   const timeout = model.timeouts(actor, local).find((one) => isSame(one, event));
-  if (timeout !== undefined) return take(timeout, state);
-  const external = model.externalEvents(state.shared).find(isIt);
-  return external === undefined ? [] : take(external.event, { ...state, shared: external.shared });
+  if (timeout !== undefined) return applyEvent(timeout, state);
+  const external = model.externalEvents(state.shared).find(isRequestedStep);
+  return external === undefined ? [] : applyEvent(external.event, { ...state, shared: external.shared });
 }
 
 function withOutcome<L, E, S>(

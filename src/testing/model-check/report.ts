@@ -1,5 +1,5 @@
 import { counted } from '../../util/format.ts';
-import { formatTrace, inParts } from './counterexample.ts';
+import { formatTrace, splitComposedActor } from './counterexample.ts';
 import type { Model, Property, World } from './model.ts';
 import type { CheckResult } from './result.ts';
 
@@ -24,12 +24,15 @@ export function findDecisive<S extends FinishedSearch>(searches: readonly S[]): 
   );
 }
 
-/** Several searches as one. A property is exercised if one search has both checked it and reached its witness. */
-export function combine(searches: readonly FinishedSearch[]): CheckResult {
+/**
+ * Combines the results of several searches. A property is exercised if one search has both checked it and reached its
+ * witness.
+ */
+export function combineResults(searches: readonly FinishedSearch[]): CheckResult {
   const isExercised = (name: string) =>
     searches.some(
       ({ model, result }) =>
-        model.properties.some((one) => one.name === name) && !result.unexercised.includes(name),
+        model.properties.some((property) => property.name === name) && !result.unexercised.includes(name),
     );
   return {
     ...findDecisive(searches).result,
@@ -45,15 +48,18 @@ export function combine(searches: readonly FinishedSearch[]): CheckResult {
 function listProperties(searches: readonly FinishedSearch[]): readonly Property[] {
   const all = searches.flatMap(({ model }) => model.properties);
   if (searches.length === 1) return all;
-  return [...new Map(all.map((one) => [one.name, one])).values()].sort((a, b) =>
+  return [...new Map(all.map((property) => [property.name, property])).values()].sort((a, b) =>
     a.kind.localeCompare(b.kind),
   );
 }
 
-/** The combined result for people. @param name the protocol or the scenario */
+/**
+ * Formats the combined result for the terminal.
+ * @param name the protocol or the scenario
+ */
 export function formatReport(name: string, searches: readonly FinishedSearch[], seconds: number): string {
   const decisive = findDecisive(searches);
-  const { verdict, property, states, depth, violation } = combine(searches);
+  const { verdict, property, states, depth, violation } = combineResults(searches);
   const time = `(${seconds.toFixed(1)} s)`;
   const size = `${counted(states, 'state')}, up to ${counted(depth, 'step')} from the start ${time}`;
   if (verdict === 'holds')
@@ -80,7 +86,7 @@ ${covered} See "If the check does not finish" in docs/test-your-actors.md.
 }
 
 function formatProperties(searches: readonly FinishedSearch[]): string {
-  const { unexercised } = combine(searches);
+  const { unexercised } = combineResults(searches);
   const { builtIn } = findDecisive(searches).model;
   const properties = listProperties(searches);
   const row = (label: string, text: string) => `  ${label.padEnd(unexercised.length > 0 ? 15 : 12)}${text}`;
@@ -96,14 +102,14 @@ function formatProperties(searches: readonly FinishedSearch[]): string {
   return [headline, ...rows, ...(builtIn ?? []).map((claim) => row('always', claim))].join('\n');
 }
 
-/** A longer list would push the verdict off the screen. */
-const SHOWN_SEARCHES = 8;
+/** The number of searches that a report lists. A longer list would push the verdict off the screen. */
+const MAX_SHOWN_SEARCHES = 8;
 
 function formatBounds(searches: readonly FinishedSearch[], size: string): string {
   const warning = 'A run beyond these limits may still violate a property.';
   if (searches.length === 1)
     return `Explored all reachable states: ${size}\nLimits: ${searches[0]?.bounds}. ${warning}`;
-  const shown = searches.slice(0, SHOWN_SEARCHES);
+  const shown = searches.slice(0, MAX_SHOWN_SEARCHES);
   const width = Math.max(...shown.map(({ title = '' }) => title.length));
   const rows = shown.map(({ title = '', bounds }) => `  ${title.padEnd(width)}  ${bounds}`);
   if (shown.length < searches.length)
@@ -114,7 +120,7 @@ function formatBounds(searches: readonly FinishedSearch[], size: string): string
 }
 
 function formatViolation(search: FinishedSearch): string {
-  const [model, result] = inParts(search.model, search.result);
+  const [model, result] = splitComposedActor(search.model, search.result);
   const { property, violation, cycle } = result;
   const { prelude = [] } = model;
   let what = model.properties.some(({ name }) => name === property) ? 'does not hold' : 'an actor fails';

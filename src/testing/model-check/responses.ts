@@ -1,9 +1,9 @@
 import { UsageError } from '../../util/usage.ts';
-import { DEAD, type Effects, isSettled, NOTHING_LEFT, RESPONDS } from './effects.ts';
 import type { Fingerprint } from './fingerprint.ts';
 import { MAX_MESSAGES, type StateRecord } from './state-record.ts';
+import { changesNothing, DEAD, NOTHING_LEFT, RESPONDS, type TransitionCache } from './transition-cache.ts';
 
-/** The capacity of a record for the responses that follow from one step. */
+/** The maximum number of immediate responses that one step may cause. Each record reserves space for them. */
 export const MAX_RESPONSES = 1024;
 
 /** A message whose receiver responded without changing, and the event that replaces it: see `Model.remainder`. */
@@ -19,19 +19,19 @@ export class Responder {
   firstNewMessage = 0;
   /** The responses of the latest step, for a trace; null during the search. */
   log: ImmediateResponse[] | null = null;
-  readonly #effects: Effects<never, never, never>;
+  readonly #transitions: TransitionCache<never, never, never>;
 
-  constructor(effects: Effects<never, never, never>) {
-    this.#effects = effects;
+  constructor(transitions: TransitionCache<never, never, never>) {
+    this.#transitions = transitions;
   }
 
   /** Adds messages to a record, without copies of those that stay in flight. */
   send(record: StateRecord, sent: readonly number[]): void {
     for (let i = 0; i < sent.length; i += 1) {
       const message = sent[i]!;
-      const receiver = this.#effects.receivers[message]!;
-      if (this.#effects.outcomeOf(record.actorState(receiver), message) === DEAD) continue;
-      if (!this.#effects.kept[message] || !record.hasMessage(message)) record.addMessage(message);
+      const receiver = this.#transitions.receivers[message]!;
+      if (this.#transitions.outcomeOf(record.actorState(receiver), message) === DEAD) continue;
+      if (!this.#transitions.isRepeatable[message] || !record.hasMessage(message)) record.addMessage(message);
     }
   }
 
@@ -46,30 +46,30 @@ export class Responder {
    */
   settle(record: StateRecord, changedActor: number, fingerprint: Fingerprint): void {
     const countBefore = record.messageCount;
-    let hasHoles = false;
+    let hasGaps = false;
     for (let k = changedActor < 0 ? this.firstNewMessage : 0; k < record.messageCount; k += 1) {
       const message = record.message(k);
       if (message === NOTHING_LEFT) continue;
-      const receiver = this.#effects.receivers[message]!;
+      const receiver = this.#transitions.receivers[message]!;
       const isNew = k >= this.firstNewMessage;
-      if ((!isNew && receiver !== changedActor) || !this.#effects.kept[message]) continue;
+      if ((!isNew && receiver !== changedActor) || !this.#transitions.isRepeatable[message]) continue;
       const local = record.actorState(receiver);
-      if (this.#effects.outcomeOf(local, message) !== RESPONDS) continue;
+      if (this.#transitions.outcomeOf(local, message) !== RESPONDS) continue;
       const firstResponse = record.messageCount;
-      let hasEnded = true;
-      for (const effect of this.#effects.of(receiver, local, message)) {
-        if (isSettled(effect, local)) this.send(record, effect.sent);
-        else hasEnded = false;
+      let onlyResponds = true;
+      for (const transition of this.#transitions.transitionsOf(receiver, local, message)) {
+        if (changesNothing(transition, local)) this.send(record, transition.sent);
+        else onlyResponds = false;
       }
-      const rest = hasEnded ? this.#effects.remainderOf(local, message) : message;
+      const rest = onlyResponds ? this.#transitions.remainderOf(local, message) : message;
       this.log?.push({ event: message, sent: Array.from(record.copyMessages(firstResponse)), rest });
       if (rest === message) continue;
-      const isKnown = rest === NOTHING_LEFT || record.hasMessage(rest);
-      record.setMessage(k, isKnown ? NOTHING_LEFT : rest);
-      hasHoles ||= isKnown;
+      const isRedundant = rest === NOTHING_LEFT || record.hasMessage(rest);
+      record.setMessage(k, isRedundant ? NOTHING_LEFT : rest);
+      hasGaps ||= isRedundant;
       if (isNew) continue;
-      fingerprint.subtract(this.#effects.events.hashes, message);
-      if (!isKnown) fingerprint.add(this.#effects.events.hashes, rest);
+      fingerprint.subtract(this.#transitions.events.hashes, message);
+      if (!isRedundant) fingerprint.add(this.#transitions.events.hashes, rest);
     }
     if (record.messageCount - countBefore > MAX_RESPONSES)
       throw new Error(`one step leads to more than ${MAX_RESPONSES} messages`);
@@ -79,10 +79,10 @@ export class Responder {
         'limit how often an actor resends a message',
       );
     }
-    if (hasHoles) this.#closeHoles(record);
+    if (hasGaps) this.#removeGaps(record);
   }
 
-  #closeHoles(record: StateRecord): void {
+  #removeGaps(record: StateRecord): void {
     const { messageCount } = record;
     const { firstNewMessage } = this;
     record.messageCount = 0;

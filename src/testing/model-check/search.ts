@@ -1,13 +1,21 @@
 import { isMemoryNearlyFull, residentBytes } from '../../host/memory.ts';
-import { DEAD, type Effect, Effects, IDLE, isSettled, RESPONDS, WAITS } from './effects.ts';
 import { Fingerprint } from './fingerprint.ts';
-import { Frontier, Origins } from './frontier.ts';
+import { Frontier, ParentLinks } from './frontier.ts';
 import type { Model } from './model.ts';
 import { PropertyChecker } from './property-checker.ts';
 import { type ImmediateResponse, MAX_RESPONSES, Responder } from './responses.ts';
 import type { Found, Progress, SearchOptions, TraceStep, Violation } from './result.ts';
 import { StateRecord } from './state-record.ts';
-import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
+import {
+  changesNothing,
+  DEAD,
+  IDLE,
+  RESPONDS,
+  type Transition,
+  TransitionCache,
+  WAITS,
+} from './transition-cache.ts';
+import { ALL_AWAKE, flagsAfterStep, TOUCHED_SHARED, VisitedStates } from './visited-states.ts';
 
 /**
  * Explores every state that a system can reach, breadth first, so a violation is found with a shortest trace.
@@ -21,33 +29,35 @@ import { ALL_AWAKE, notesAfter, States, TOUCHED } from './states.ts';
  * leads nowhere new.
  */
 
+/** The number of step codes that each event reserves, one for each of its outcomes. A trace stores only these codes. */
 const MAX_OUTCOMES = 8;
-const PROGRESS_EVERY = 1 << 11;
+/** The number of expanded states between two reports of progress, each of which also checks the memory. */
+const PROGRESS_INTERVAL = 1 << 11;
 
 export class Search<L, E, S> {
   readonly #options: SearchOptions;
-  /** For each symmetry, the place of each actor after the exchange of names. */
-  readonly #places: readonly (readonly number[])[];
-  readonly #effects: Effects<L, E, S>;
-  readonly #visited = new States();
+  /** For each symmetry, the index that each actor has after the renaming. */
+  readonly #actorPermutations: readonly (readonly number[])[];
+  readonly #transitions: TransitionCache<L, E, S>;
+  readonly #visited = new VisitedStates();
   readonly #checker: PropertyChecker<L, E, S>;
-  #next = new Frontier();
-  readonly #origins = new Origins();
+  #nextLevel = new Frontier();
+  readonly #parents = new ParentLinks();
   #steps = 0;
   #depth = 0;
   /** The record whose steps are taken now, and its fingerprint under each symmetry. */
   #current: StateRecord;
-  readonly #sums: Fingerprint;
+  readonly #fingerprint: Fingerprint;
   /** The record after the step that is taken now, and its fingerprints. */
   readonly #successor: StateRecord;
-  readonly #sumsAfter: Fingerprint;
+  readonly #successorFingerprint: Fingerprint;
   readonly #responder: Responder;
-  /** The step to repeat for a trace, and the record after it; -1 during the search. */
-  #wanted = -1;
-  #repeated: Taken | null = null;
+  /** While a trace is built, the code of the step to replay, and then its result. The code is -1 during the search. */
+  #replayStep = -1;
+  #replayedStep: ReplayedStep | null = null;
   #failure: { readonly steps: readonly number[] } | null = null;
-  #isCut = false;
-  /** How many states have no more steps to take. That is also the number of the current state. */
+  #isCutOff = false;
+  /** The number of states that have been expanded, which is also the number of the current state. */
   #expanded = 0;
 
   constructor(model: Model<L, E, S>, options: SearchOptions = {}) {
@@ -56,22 +66,22 @@ export class Search<L, E, S> {
     this.#options = options;
     this.#current = new StateRecord(actors.length);
     this.#successor = new StateRecord(actors.length);
-    this.#places = symmetries.map((names) =>
+    this.#actorPermutations = symmetries.map((names) =>
       actors.map((actor) => actors.indexOf(names.get(actor) ?? actor)),
     );
-    this.#effects = new Effects(model, symmetries);
-    this.#responder = new Responder(this.#effects as never);
-    this.#sums = new Fingerprint(symmetries.length);
-    this.#sumsAfter = new Fingerprint(symmetries.length);
-    this.#checker = new PropertyChecker(model, this.#effects);
+    this.#transitions = new TransitionCache(model, symmetries);
+    this.#responder = new Responder(this.#transitions as never);
+    this.#fingerprint = new Fingerprint(symmetries.length);
+    this.#successorFingerprint = new Fingerprint(symmetries.length);
+    this.#checker = new PropertyChecker(model, this.#transitions);
   }
 
   run(): Found<L, S, E> {
     const first = this.#begin();
-    while (this.#expanded < this.#visited.size && this.#failure === null && !this.#isCut) {
+    while (this.#expanded < this.#visited.size && this.#failure === null && !this.#isCutOff) {
       const before = this.#visited.size;
-      const level = this.#next;
-      this.#next = new Frontier();
+      const level = this.#nextLevel;
+      this.#nextLevel = new Frontier();
       this.#expandAll(level);
       if (this.#visited.size > before) this.#depth += 1;
     }
@@ -79,7 +89,7 @@ export class Search<L, E, S> {
     return {
       ...progress,
       complete: this.#failure === null && progress.open === 0,
-      violation: this.#failure && this.#trace(first, this.#failure.steps),
+      violation: this.#failure && this.#buildTrace(first, this.#failure.steps),
       ...this.#checker.listMissed(),
     };
   }
@@ -91,10 +101,10 @@ export class Search<L, E, S> {
       for (let offset = 0; offset < part.end; offset += this.#current.length) {
         this.#expand(this.#current.open(part.block, offset));
         this.#expanded += 1;
-        this.#isCut = this.#visited.size >= maxStates;
-        if (this.#expanded % PROGRESS_EVERY === 0)
-          this.#isCut ||= onProgress?.(this.#progress()) === true || isMemoryNearlyFull();
-        if (this.#isCut || this.#failure !== null) return;
+        this.#isCutOff = this.#visited.size >= maxStates;
+        if (this.#expanded % PROGRESS_INTERVAL === 0)
+          this.#isCutOff ||= onProgress?.(this.#progress()) === true || isMemoryNearlyFull();
+        if (this.#isCutOff || this.#failure !== null) return;
       }
     }
   }
@@ -110,41 +120,41 @@ export class Search<L, E, S> {
     };
   }
 
-  /** Adds the first state. @returns its record, and the responses to the first messages */
-  #begin(): Settled {
-    const { locals, shared, sent } = this.#effects.first();
+  /** Adds the initial state. Returns its record, and the responses to the first messages. */
+  #begin(): RecordWithResponses {
+    const { locals, shared, sent } = this.#transitions.initialState();
     const record = this.#beginSuccessor(sent.length);
     for (const [actor, local] of locals.entries()) record.setActorState(actor, local);
     record.sharedState = shared;
     const responses: ImmediateResponse[] = [];
     this.#responder.log = responses;
     this.#responder.send(record, sent);
-    this.#responder.settle(record, -1, this.#sums);
+    this.#responder.settle(record, -1, this.#fingerprint);
     this.#responder.log = null;
     this.#computeFingerprints(record);
-    record.finish(this.#sums.least());
-    this.#visited.visit(this.#sums.words, record.symmetry, ALL_AWAKE);
-    this.#origins.add(0, 0);
-    if (this.#checker.brokenIn(record) !== null) this.#failure = { steps: [] };
-    this.#next.keep(record.length);
+    record.finish(this.#fingerprint.findCanonicalSymmetry());
+    this.#visited.visit(this.#fingerprint.words, record.symmetry, ALL_AWAKE);
+    this.#parents.add(0, 0);
+    if (this.#checker.findViolation(record) !== null) this.#failure = { steps: [] };
+    this.#nextLevel.commit(record.length);
     return { record: record.copy(), responses };
   }
 
   /** Begins a record at the end of the queue, with space for these messages and the responses to them. */
   #beginSuccessor(messageCount: number): StateRecord {
-    this.#next.reserve(this.#successor.lengthWith(messageCount + MAX_RESPONSES));
-    this.#successor.begin(this.#next.block, this.#next.offset);
+    this.#nextLevel.reserve(this.#successor.lengthWith(messageCount + MAX_RESPONSES));
+    this.#successor.begin(this.#nextLevel.block, this.#nextLevel.offset);
     return this.#successor;
   }
 
   #computeFingerprints(record: StateRecord): void {
-    const { locals, shared, events } = this.#effects;
-    const sums = this.#sums;
-    sums.words.fill(0);
+    const { locals, shared, events } = this.#transitions;
+    const fingerprint = this.#fingerprint;
+    fingerprint.words.fill(0);
     for (let actor = 0; actor < record.actorCount; actor += 1)
-      sums.add(locals.hashes, record.actorState(actor));
-    sums.add(shared.hashes, record.sharedState);
-    for (let k = 0; k < record.messageCount; k += 1) sums.add(events.hashes, record.message(k));
+      fingerprint.add(locals.hashes, record.actorState(actor));
+    fingerprint.add(shared.hashes, record.sharedState);
+    for (let k = 0; k < record.messageCount; k += 1) fingerprint.add(events.hashes, record.message(k));
   }
 
   /** Takes every step from a record. */
@@ -152,90 +162,103 @@ export class Search<L, E, S> {
     this.#current = record;
     this.#computeFingerprints(record);
     const { sharedState: shared, symmetry } = record;
-    // For a trace, every step may be the one that is wanted.
-    const notes = this.#wanted >= 0 ? ALL_AWAKE : this.#visited.notesOf(this.#sums.words, symmetry);
-    const places = this.#places[symmetry]!;
-    const isTouched = (notes & TOUCHED) !== 0;
-    let code = 0;
+    // While a trace is built, no step may be skipped, because any of them can be the one to replay.
+    const flags =
+      this.#replayStep >= 0 ? ALL_AWAKE : this.#visited.flagsOf(this.#fingerprint.words, symmetry);
+    const permutation = this.#actorPermutations[symmetry]!;
+    const isTouched = (flags & TOUCHED_SHARED) !== 0;
+    let stepCode = 0;
     for (let k = 0; k < record.messageCount; k += 1) {
       const event = record.message(k);
-      const actor = this.#effects.receivers[event]!;
-      const sleeps = ((notes >>> places[actor]!) & 1) === 0;
+      const actor = this.#transitions.receivers[event]!;
+      const isAsleep = ((flags >>> permutation[actor]!) & 1) === 0;
       const local = record.actorState(actor);
-      const isKept = this.#effects.kept[event]!;
+      const isKept = this.#transitions.isRepeatable[event]!;
       // The responses to a message that changes nothing are in flight already: see `Responder.settle`.
-      const isIdle = isKept ? this.#effects.outcomeOf(local, event) === IDLE : record.hasMessage(event, k);
-      if (!isIdle && !(sleeps && !isTouched)) {
-        const effects = this.#effects.of(actor, local, event);
-        for (let i = 0; i < effects.length; i += 1) {
-          const effect = effects[i]!;
-          const isWanted = !(isKept && isSettled(effect, local)) && (!sleeps || effect.note !== 0);
-          if (isWanted) this.#take(effect, actor, event, shared, k, code + i);
+      const isIdle = isKept
+        ? this.#transitions.outcomeOf(local, event) === IDLE
+        : record.hasMessage(event, k);
+      if (!isIdle && !(isAsleep && !isTouched)) {
+        const transitions = this.#transitions.transitionsOf(actor, local, event);
+        for (let i = 0; i < transitions.length; i += 1) {
+          const transition = transitions[i]!;
+          const isWanted =
+            !(isKept && changesNothing(transition, local)) && (!isAsleep || transition.note !== 0);
+          if (isWanted) this.#takeStep(transition, actor, event, shared, k, stepCode + i);
         }
       }
-      code += MAX_OUTCOMES;
+      stepCode += MAX_OUTCOMES;
     }
     for (let actor = 0; actor < record.actorCount; actor += 1) {
       const local = record.actorState(actor);
-      const sleeps = ((notes >>> places[actor]!) & 1) === 0;
-      for (const event of this.#effects.timeoutsOf(actor, local)) {
-        if (!(sleeps && !isTouched)) {
-          this.#takeAll(this.#effects.of(actor, local, event), actor, event, shared, TIMEOUT, sleeps, code);
+      const isAsleep = ((flags >>> permutation[actor]!) & 1) === 0;
+      for (const event of this.#transitions.timeoutsOf(actor, local)) {
+        if (!(isAsleep && !isTouched)) {
+          this.#takeAll(
+            this.#transitions.transitionsOf(actor, local, event),
+            actor,
+            event,
+            shared,
+            TIMEOUT,
+            isAsleep,
+            stepCode,
+          );
         }
-        code += MAX_OUTCOMES;
+        stepCode += MAX_OUTCOMES;
       }
     }
-    for (const { event, shared: after } of this.#effects.externalEventsOf(shared)) {
-      const actor = this.#effects.receivers[event]!;
-      if (isTouched || ((notes >>> places[actor]!) & 1) === 1) {
-        const effects = this.#effects.of(actor, record.actorState(actor), event);
-        this.#takeAll(effects, actor, event, after, EXTERNAL, false, code);
+    for (const { event, shared: after } of this.#transitions.externalEventsOf(shared)) {
+      const actor = this.#transitions.receivers[event]!;
+      if (isTouched || ((flags >>> permutation[actor]!) & 1) === 1) {
+        const transitions = this.#transitions.transitionsOf(actor, record.actorState(actor), event);
+        this.#takeAll(transitions, actor, event, after, EXTERNAL, false, stepCode);
       }
-      code += MAX_OUTCOMES;
+      stepCode += MAX_OUTCOMES;
     }
   }
 
-  /** @param sleeps whether only the outcomes that touch the shared state are needed */
+  /** @param isAsleep whether only the outcomes that touch the shared state are needed */
   #takeAll(
-    effects: readonly Effect[],
+    transitions: readonly Transition[],
     actor: number,
     event: number,
     shared: number,
     cause: number,
-    sleeps: boolean,
-    code: number,
+    isAsleep: boolean,
+    stepCode: number,
   ): void {
-    for (let i = 0; i < effects.length; i += 1) {
-      const effect = effects[i]!;
-      if (!sleeps || effect.note !== 0) this.#take(effect, actor, event, shared, cause, code + i);
+    for (let i = 0; i < transitions.length; i += 1) {
+      const transition = transitions[i]!;
+      if (!isAsleep || transition.note !== 0)
+        this.#takeStep(transition, actor, event, shared, cause, stepCode + i);
     }
   }
 
   /** Takes one step, and adds the state after it if it is new. */
-  #take(
-    effect: Effect,
+  #takeStep(
+    transition: Transition,
     actor: number,
     event: number,
     sharedBefore: number,
     cause: number,
-    code: number,
+    stepCode: number,
   ): void {
-    const { local, sent, note, error } = effect;
+    const { local, sent, note, error } = transition;
     const current = this.#current;
     const before = current.actorState(actor);
     if (error !== null) {
-      if (this.#wanted < 0) this.#fail(code);
-      else if (this.#wanted === code)
-        this.#repeated = { record: current.copy(), event, cause, responses: [], error: error.message };
+      if (this.#replayStep < 0) this.#fail(stepCode);
+      else if (this.#replayStep === stepCode)
+        this.#replayedStep = { record: current.copy(), event, cause, responses: [], error: error.message };
       return;
     }
     if (local === before && sent.length === 0 && note === 0) return;
     this.#steps += 1;
-    const shared = note === 0 ? sharedBefore : this.#effects.record(sharedBefore, actor, note);
-    const sums = this.#sumsAfter;
-    sums.words.set(this.#sums.words);
-    sums.exchange(this.#effects.shared.hashes, current.sharedState, shared);
-    sums.exchange(this.#effects.locals.hashes, before, local);
+    const shared = note === 0 ? sharedBefore : this.#transitions.record(sharedBefore, actor, note);
+    const fingerprint = this.#successorFingerprint;
+    fingerprint.words.set(this.#fingerprint.words);
+    fingerprint.replace(this.#transitions.shared.hashes, current.sharedState, shared);
+    fingerprint.replace(this.#transitions.locals.hashes, before, local);
     const successor = this.#beginSuccessor(current.messageCount + sent.length);
     for (let i = 0; i < current.actorCount; i += 1) successor.setActorState(i, current.actorState(i));
     successor.setActorState(actor, local);
@@ -243,74 +266,76 @@ export class Search<L, E, S> {
     let respondingActor = -1;
     for (let k = 0; k < current.messageCount; k += 1) {
       const message = current.message(k);
-      const isForActor = local !== before && this.#effects.receivers[message] === actor;
-      const outcome = isForActor ? this.#effects.outcomeOf(local, message) : WAITS;
+      const isForActor = local !== before && this.#transitions.receivers[message] === actor;
+      const outcome = isForActor ? this.#transitions.outcomeOf(local, message) : WAITS;
       if (outcome === RESPONDS) respondingActor = actor;
-      if (outcome !== DEAD && (k !== cause || this.#effects.kept[message])) successor.addMessage(message);
-      else sums.subtract(this.#effects.events.hashes, message);
+      if (outcome !== DEAD && (k !== cause || this.#transitions.isRepeatable[message]))
+        successor.addMessage(message);
+      else fingerprint.subtract(this.#transitions.events.hashes, message);
     }
     const responder = this.#responder;
     responder.firstNewMessage = successor.messageCount;
-    if (this.#wanted >= 0) responder.log = [];
+    if (this.#replayStep >= 0) responder.log = [];
     responder.send(successor, sent);
-    responder.settle(successor, respondingActor, sums);
+    responder.settle(successor, respondingActor, fingerprint);
     let receivers = 0;
     for (let k = responder.firstNewMessage; k < successor.messageCount; k += 1) {
       const message = successor.message(k);
-      sums.add(this.#effects.events.hashes, message);
-      receivers |= 1 << this.#effects.receivers[message]!;
+      fingerprint.add(this.#transitions.events.hashes, message);
+      receivers |= 1 << this.#transitions.receivers[message]!;
     }
-    // The steps of earlier actors were possible before this one, and lead to the same state in the other order. Not so if one of
-    // them has just got a message.
+    // Partial-order reduction with sleep sets. The steps of actors with lower indexes were enabled before this step,
+    // and lead to the same state in the other order, so those actors may sleep. An actor that has just received a
+    // message has new steps, and stays awake.
     const asleep = this.#options.partialOrder === false ? 0 : ((1 << actor) - 1) & ~receivers;
-    const symmetry = sums.least();
+    const symmetry = fingerprint.findCanonicalSymmetry();
     successor.finish(symmetry);
-    if (this.#wanted >= 0) {
-      if (this.#wanted !== code) return;
-      this.#repeated = { record: successor.copy(), event, cause, responses: responder.log ?? [] };
+    if (this.#replayStep >= 0) {
+      if (this.#replayStep !== stepCode) return;
+      this.#replayedStep = { record: successor.copy(), event, cause, responses: responder.log ?? [] };
       return;
     }
     // If several steps lead to a state, an actor sleeps in it only if it may sleep after all of them.
     const isTouched = cause === EXTERNAL || note !== 0;
-    const notes = notesAfter(asleep, this.#places[symmetry]!, isTouched, this.#depth + 1);
-    if (!this.#visited.visit(sums.words, symmetry, notes)) return;
-    this.#next.keep(successor.length);
-    this.#origins.add(this.#expanded, code);
-    if (this.#checker.brokenIn(successor) !== null) this.#fail(code);
+    const flags = flagsAfterStep(asleep, this.#actorPermutations[symmetry]!, isTouched, this.#depth + 1);
+    if (!this.#visited.visit(fingerprint.words, symmetry, flags)) return;
+    this.#nextLevel.commit(successor.length);
+    this.#parents.add(this.#expanded, stepCode);
+    if (this.#checker.findViolation(successor) !== null) this.#fail(stepCode);
   }
 
   /** A step from the current state leads to a violation. */
   #fail(step: number): void {
-    this.#failure ??= { steps: [...this.#origins.stepsTo(this.#expanded), step] };
+    this.#failure ??= { steps: [...this.#parents.stepsTo(this.#expanded), step] };
   }
 
   /** Repeats the steps that lead to a violation. */
-  #trace(first: Settled, steps: readonly number[]): Violation<L, S, E> {
-    const taken: Taken[] = [];
+  #buildTrace(first: RecordWithResponses, steps: readonly number[]): Violation<L, S, E> {
+    const taken: ReplayedStep[] = [];
     let { record } = first;
-    for (const code of steps) {
-      this.#wanted = code;
+    for (const stepCode of steps) {
+      this.#replayStep = stepCode;
       this.#expand(record);
-      taken.push(this.#repeated!);
-      record = this.#repeated!.record;
+      taken.push(this.#replayedStep!);
+      record = this.#replayedStep!.record;
     }
     return {
-      property: taken.at(-1)?.error ?? this.#checker.firstBroken(record),
+      property: taken.at(-1)?.error ?? this.#checker.nameViolation(record),
       start: this.#checker.worldOf(first.record),
-      trace: traceOf(first, taken, this.#effects, this.#checker),
+      trace: toTraceSteps(first, taken, this.#transitions, this.#checker),
     };
   }
 }
 
-/** What causes a step, if it is not the delivery of the message at a place in the record. */
+/** The causes of a step other than a delivery, whose cause is the index of its message in the record. */
 const TIMEOUT = -1;
 const EXTERNAL = -2;
 
 /** A record, and the responses that were added to it at once. */
-type Settled = { readonly record: StateRecord; readonly responses: readonly ImmediateResponse[] };
+type RecordWithResponses = { readonly record: StateRecord; readonly responses: readonly ImmediateResponse[] };
 
 /** A step that the search has taken again, and the record after it. */
-type Taken = Settled & {
+type ReplayedStep = RecordWithResponses & {
   readonly event: number;
   readonly cause: number;
   /** The error that the actor has thrown. */
@@ -318,18 +343,18 @@ type Taken = Settled & {
 };
 
 /**
- * The steps of a trace for people. Responses that changed nothing else were no steps of the search. Those that a later
- * step needs are added, and messages are shown as they were sent.
+ * Converts replayed steps to the trace that users see. The search adds immediate responses without taking a step, so
+ * those that a later step needs are inserted here. Simplified messages are shown as they were sent.
  */
-function traceOf<L, E, S>(
-  first: Settled,
-  taken: readonly Taken[],
-  effects: Effects<L, E, S>,
+function toTraceSteps<L, E, S>(
+  first: RecordWithResponses,
+  taken: readonly ReplayedStep[],
+  transitions: TransitionCache<L, E, S>,
   checker: PropertyChecker<L, E, S>,
 ): readonly TraceStep<L, S, E>[] {
-  /** A message that was simplified, and what it was. */
+  /** Maps each simplified message to its original. */
   const originals = new Map<number, number>();
-  const listResponses = ({ record, responses }: Settled) =>
+  const listResponses = ({ record, responses }: RecordWithResponses) =>
     responses.map((response) => {
       const event = originals.get(response.event) ?? response.event;
       if (response.rest !== response.event) originals.set(response.rest, event);
@@ -347,7 +372,7 @@ function traceOf<L, E, S>(
   for (const { event, sent, rest, cause, record } of steps.reverse()) {
     if (sent !== null && !sent.some((id) => needed.has(id))) continue;
     needed.add(event).add(rest);
-    const { to, event: content } = effects.events.values[event]!;
+    const { to, event: content } = transitions.events.values[event]!;
     const kind = cause === TIMEOUT ? 'timeout' : cause === EXTERNAL ? 'outside' : 'message';
     trace.push({ actor: to, event: content, cause: kind, world: checker.worldOf(record) });
   }

@@ -1,4 +1,5 @@
-const FULL = 0.72;
+/** The fraction of the slots that may be used before a table grows. */
+const MAX_LOAD_FACTOR = 0.72;
 const INITIAL_CAPACITY = 1024;
 
 /** Spreads two words over the slots of a table. */
@@ -21,16 +22,16 @@ export class PairMap {
   get(a: number, b: number): number {
     const slots = this.#slots;
     for (let slot = slotOf(a, b, this.#mask); ; slot = (slot + 1) & this.#mask) {
-      const at = slot * 3;
-      const value = slots[at + 2]!;
+      const offset = slot * 3;
+      const value = slots[offset + 2]!;
       if (value === 0) return -1;
-      if (slots[at] === a && slots[at + 1] === b) return value - 1;
+      if (slots[offset] === a && slots[offset + 1] === b) return value - 1;
     }
   }
 
   /** Adds a pair that the map does not have. */
   add(a: number, b: number, value: number): void {
-    if (this.#size > (this.#mask + 1) * FULL) this.#grow();
+    if (this.#size > (this.#mask + 1) * MAX_LOAD_FACTOR) this.#grow();
     this.#put(a, b, value + 1);
     this.#size += 1;
   }
@@ -47,8 +48,8 @@ export class PairMap {
     const old = this.#slots;
     this.#mask = this.#mask * 2 + 1;
     this.#slots = new Int32Array((this.#mask + 1) * 3);
-    for (let at = 0; at < old.length; at += 3) {
-      if (old[at + 2] !== 0) this.#put(old[at]!, old[at + 1]!, old[at + 2]!);
+    for (let offset = 0; offset < old.length; offset += 3) {
+      if (old[offset + 2] !== 0) this.#put(old[offset]!, old[offset + 1]!, old[offset + 2]!);
     }
   }
 }

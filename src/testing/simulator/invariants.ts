@@ -7,7 +7,7 @@ import { isMember, isSoleVoter } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { inWords } from '../../util/usage.ts';
-import { checkDerivedState, decides, findMembership } from '../model-check/models/raft-derived-state.ts';
+import { checkDerivedState, findMembership, isQuorumOf } from '../model-check/models/raft-derived-state.ts';
 import { Reference } from './reference.ts';
 
 /** The part of a Raft snapshot that the invariants check. */
@@ -333,7 +333,7 @@ export function disjointQuorums(
   for (let set = 0; set < 2 ** nodes.length; set += 1) {
     const these = nodes.filter((_, position) => (set >> position) % 2 === 1);
     const others = nodes.filter((_, position) => (set >> position) % 2 === 0);
-    if (decides(a, these) && decides(b, others)) return [these, others];
+    if (isQuorumOf(a, these) && isQuorumOf(b, others)) return [these, others];
   }
   return null;
 }

@@ -1,7 +1,11 @@
 import { expect, it } from 'vitest';
 import { check } from '../../../src/testing/model-check/check.ts';
 import type { Model, Property } from '../../../src/testing/model-check/model.ts';
-import { combine, type FinishedSearch, formatReport } from '../../../src/testing/model-check/report.ts';
+import {
+  combineResults,
+  type FinishedSearch,
+  formatReport,
+} from '../../../src/testing/model-check/report.ts';
 import { PLANTED } from './planted.ts';
 
 /** A search of one actor that counts to `limit`. */
@@ -31,16 +35,16 @@ const NOT_THREE: Property = {
 };
 
 it('a property is exercised if one of its searches reaches its witness', () => {
-  expect(combine([countTo(1, NOT_THREE), countTo(2, NOT_THREE)]).unexercised).toEqual([]);
+  expect(combineResults([countTo(1, NOT_THREE), countTo(2, NOT_THREE)]).unexercised).toEqual([]);
 });
 
 it('a search does not exercise a property that it does not check', () => {
-  expect(combine([countTo(1, NOT_THREE), countTo(2)]).unexercised).toEqual([NOT_THREE.name]);
+  expect(combineResults([countTo(1, NOT_THREE), countTo(2)]).unexercised).toEqual([NOT_THREE.name]);
 });
 
 it('a counterexample takes precedence over a goal that an earlier search has missed', () => {
   const missed = countTo(1, { kind: 'sometimes', name: 'impossible', holds: () => false });
-  expect(combine([missed, countTo(3, NOT_THREE)]).property).toBe(NOT_THREE.name);
+  expect(combineResults([missed, countTo(3, NOT_THREE)]).property).toBe(NOT_THREE.name);
 });
 
 it('a Raft counterexample shows its setup, its steps and the final logs as plain text', () => {

@@ -17,8 +17,8 @@ import { createStepper } from '../../../runtime/step.ts';
 import type { ExternalEvent, Model, Outcome, Property, Sent } from '../model.ts';
 
 /**
- * One key of the conflict store at each node, with version vectors: clients write without having seen anything, or after a read.
- * Nodes send each other what has changed, and compare what they have.
+ * A model of one key of the conflict store, with version vectors. Clients write blindly, or after a read. Nodes send
+ * each other what has changed, and compare what they have.
  */
 
 export type GossipLimits = {
@@ -54,7 +54,7 @@ type Note = { readonly value: number; readonly saw: readonly number[] };
 
 const KEY = '"x"';
 
-const CONCURRENT: Property<Node, GossipWorld, Event> = {
+const SIBLINGS_GOAL: Property<Node, GossipWorld, Event> = {
   kind: 'sometimes',
   name: 'two concurrent writes stand beside each other at every node',
   holds: ({ actors }) => Object.values(actors).every(({ versions }) => read(versions).length > 1),
@@ -67,18 +67,18 @@ export function gossipModel(
 ): Model<Node, Event, GossipWorld> {
   const nodes = Array.from({ length: count }, (_, i) => `n${i + 1}`);
   const [links, registers] = [createStepper(gossipMachine), createStepper(register)];
-  const acquainted = links.step(
+  const acquaintedLink = links.step(
     links.start({ intervalMs: 1, startDelayMs: 1, replyTimeoutMs: 1, seed: 1 }).snapshot,
     { type: 'peer.met' },
   ).snapshot;
 
-  const change = (node: Node, event: Parameters<typeof registers.step>[1]): Node => {
+  const stepRegister = (node: Node, event: Parameters<typeof registers.step>[1]): Node => {
     const { snapshot, effects } = registers.step(
       registers.at(registers.start(undefined).snapshot, { versions: node.versions, vc: null }),
       event,
     );
-    const isSpent = effects.some(({ type }) => type === 'number.spent');
-    return { ...node, versions: snapshot.context.versions, floor: node.floor + (isSpent ? 1 : 0) };
+    const hasUsedNumber = effects.some(({ type }) => type === 'number.spent');
+    return { ...node, versions: snapshot.context.versions, floor: node.floor + (hasUsedNumber ? 1 : 0) };
   };
   const ownerOf = (id: string, { floor }: Node) => ({
     node: id,
@@ -87,17 +87,26 @@ export function gossipModel(
     incarnationId: 'a',
     floor,
   });
-  const take = (id: string, node: Node, items: readonly Item[]): Node =>
+  const mergeItems = (id: string, node: Node, items: readonly Item[]): Node =>
     items.reduce(
-      (now, item) =>
+      (current, item) =>
         item.kind === 'vv'
-          ? change(now, { type: 'versions.merged', versions: item.versions, owner: ownerOf(id, now) })
-          : now,
+          ? stepRegister(current, {
+              type: 'versions.merged',
+              versions: item.versions,
+              owner: ownerOf(id, current),
+            })
+          : current,
       node,
     );
 
   /** Passes an event to the chart for one peer, or for all. */
-  function tell(id: string, node: Node, names: readonly string[], event: GossipEvent): Outcome<Node, Event> {
+  function stepLinks(
+    id: string,
+    node: Node,
+    names: readonly string[],
+    event: GossipEvent,
+  ): Outcome<Node, Event> {
     const sent: Sent<Event>[] = [];
     const peers = { ...node.peers };
     for (const peer of names) {
@@ -113,14 +122,14 @@ export function gossipModel(
 
   return {
     actors: nodes,
-    // The names of the nodes order the entries of a version vector.
+    // The model has no symmetry, because the names of the nodes order the entries of a version vector.
     symmetries: [new Map()],
     shared: { ...limits, current: [] },
     start: (id) => ({
       local: {
         versions: NO_VERSIONS,
         floor: 0,
-        peers: Object.fromEntries(nodes.filter((name) => name !== id).map((name) => [name, acquainted])),
+        peers: Object.fromEntries(nodes.filter((name) => name !== id).map((name) => [name, acquaintedLink])),
       },
       sent: [],
       note: null,
@@ -132,7 +141,7 @@ export function gossipModel(
           const seen = isInformed ? read(node.versions) : [];
           if (isInformed && seen.length === 0) return [];
           const context = seen.reduce<VersionVector>((all, { vc }) => join(all, vc), []);
-          const after = change(node, {
+          const after = stepRegister(node, {
             type: 'version.write',
             value,
             context,
@@ -142,21 +151,24 @@ export function gossipModel(
           const note: Note = { value, saw: seen.map((version) => version.value as number) };
           return [
             {
-              ...tell(id, after, Object.keys(node.peers), { type: 'items.changed', items: [itemOf(after)] }),
+              ...stepLinks(id, after, Object.keys(node.peers), {
+                type: 'items.changed',
+                items: [itemOf(after)],
+              }),
               note,
             },
           ];
         }
         case 'tick':
         case 'reply':
-          return [tell(id, node, [event.peer], { type: `${event.type}.timeout` })];
+          return [stepLinks(id, node, [event.peer], { type: `${event.type}.timeout` })];
         case 'push':
-          return [{ local: take(id, node, event.items), sent: [], note: null }];
+          return [{ local: mergeItems(id, node, event.items), sent: [], note: null }];
         case 'compare': {
           const { by, round, step, findings } = event;
-          const after = take(id, node, findings.items);
+          const after = mergeItems(id, node, findings.items);
           return [
-            tell(id, after, [by], {
+            stepLinks(id, after, [by], {
               type: 'step.asked',
               round,
               step,
@@ -166,10 +178,10 @@ export function gossipModel(
         }
         case 'differ': {
           const { by, round, step, findings } = event;
-          const after = take(id, node, findings.items);
+          const after = mergeItems(id, node, findings.items);
           const found = computeReply(itemsOf(after), findings, round);
           return [
-            tell(id, after, [by], {
+            stepLinks(id, after, [by], {
               type: 'step.replied',
               round,
               step,
@@ -224,7 +236,7 @@ export function gossipModel(
         },
         witness: { name: 'two concurrent writes', holds: ({ shared }) => shared.current.length > 1 },
       },
-      ...(limits.writes < 2 ? [] : [CONCURRENT]),
+      ...(limits.writes < 2 ? [] : [SIBLINGS_GOAL]),
       {
         kind: 'eventually',
         name: 'all nodes have the same versions, if every message arrives',

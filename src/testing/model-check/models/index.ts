@@ -34,7 +34,7 @@ export type Protocol = {
   readonly searches: readonly ProtocolSearch[];
 };
 
-function protocol<const N extends string>(
+function defineProtocol<const N extends string>(
   name: string,
   purpose: string,
   limits: { readonly [name in N]: Limit },
@@ -44,14 +44,14 @@ function protocol<const N extends string>(
   return { name, purpose, limits, modelOf: modelOf as never, searches };
 }
 
-const nodes = (usual: number, most: number) => ({ least: 1, usual, most, help: 'number of nodes' });
+const nodeLimit = (usual: number, most: number) => ({ least: 1, usual, most, help: 'number of nodes' });
 
 export const PROTOCOLS: readonly Protocol[] = [
-  protocol(
+  defineProtocol(
     'raft',
     'elections, log, commits and reads of a Raft cluster',
     {
-      nodes: nodes(3, 5),
+      nodes: nodeLimit(3, 5),
       deposed: { usual: 0, most: 1, help: 'initial leaders that never learn of their successor' },
       timeouts: { usual: 1, most: 9, help: 'elections that nodes start' },
       writes: { usual: 1, most: 9, help: 'client writes' },
@@ -73,28 +73,28 @@ export const PROTOCOLS: readonly Protocol[] = [
       createModel: () => createRaftSearch(search) as Model,
     })),
   ),
-  protocol(
+  defineProtocol(
     'requests',
     'exactly-once writes despite retries and duplicates',
     {
-      nodes: nodes(2, 5),
+      nodes: nodeLimit(2, 5),
       writes: { usual: 2, most: 9, help: 'client writes' },
       elections: { usual: 2, most: 9, help: 'leader changes' },
     },
     requestsModel as never,
   ),
-  protocol(
+  defineProtocol(
     'session',
     'a client that reads its writes at any node',
     {
-      nodes: nodes(3, 5),
+      nodes: nodeLimit(3, 5),
       writes: { usual: 2, most: 9, help: 'client writes' },
       reads: { usual: 2, most: 9, help: 'client reads' },
       crashes: { usual: 1, most: 9, help: 'crashes of followers, which lose their memory' },
     },
     sessionModel as never,
   ),
-  protocol(
+  defineProtocol(
     'lease',
     'a lease never ends early, although renewals stay out of the log',
     {
@@ -105,17 +105,17 @@ export const PROTOCOLS: readonly Protocol[] = [
     },
     leaseModel as never,
   ),
-  protocol(
+  defineProtocol(
     'gossip',
     'the conflict store: no concurrent write is lost, and all nodes agree in the end',
     {
-      nodes: nodes(2, 5),
+      nodes: nodeLimit(2, 5),
       writes: { usual: 2, most: 9, help: 'client writes' },
       rounds: { usual: 1, most: 9, help: 'anti-entropy rounds' },
     },
     gossipModel as never,
   ),
-  protocol(
+  defineProtocol(
     'ownership',
     'PostgreSQL workers: leases, reads, fencing and partition assignment',
     {

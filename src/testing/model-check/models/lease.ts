@@ -67,7 +67,7 @@ export function leaseModel(limits: LeaseLimits, machine = leaseMachine): Model<C
   const stepper = createStepper(machine);
   const grant = { type: 'grant', ttlMs: TTL, nowMs: 0 } as const;
   const lease = stepper.step(stepper.start(undefined).snapshot, grant).snapshot;
-  const first: Cluster = {
+  const initialCluster: Cluster = {
     left: limits,
     realTime: 0,
     leader: { lease, nowMs: 0, rememberedDueMs: 0 },
@@ -82,7 +82,7 @@ export function leaseModel(limits: LeaseLimits, machine = leaseMachine): Model<C
     actors: [CLUSTER],
     symmetries: [new Map()],
     shared: null,
-    start: () => ({ local: first, sent: [], note: null }),
+    start: () => ({ local: initialCluster, sent: [], note: null }),
     step: (_id, cluster, event) => [{ local: takeStep(stepper, cluster, event), sent: [], note: null }],
     timeouts: (_id, cluster) => listEvents(cluster),
     externalEvents: () => [],
@@ -200,7 +200,7 @@ function electLeader(stepper: LeaseStepper, cluster: Cluster): Cluster {
   };
 }
 
-function ofCluster(holds: (cluster: Cluster) => boolean): Property<Cluster, null, Event>['holds'] {
+function clusterProperty(holds: (cluster: Cluster) => boolean): Property<Cluster, null, Event>['holds'] {
   return ({ actors }) => holds(actors[CLUSTER]!);
 }
 
@@ -208,10 +208,10 @@ const PROPERTIES: readonly Property<Cluster, null, Event>[] = [
   {
     kind: 'always',
     name: 'a lease lasts for its TTL after the client has sent an acknowledged renewal',
-    holds: ofCluster(({ endedAt, promisedUntil }) => endedAt === null || endedAt > promisedUntil),
+    holds: clusterProperty(({ endedAt, promisedUntil }) => endedAt === null || endedAt > promisedUntil),
     witness: {
       name: 'an expiry in the log of a new leader, after a renewal',
-      holds: ofCluster(
+      holds: clusterProperty(
         ({ uncommitted, restartedMs, promisedUntil }) =>
           promisedUntil > TTL && restartedMs !== null && uncommitted.some(({ type }) => type === 'expire'),
       ),
@@ -220,12 +220,12 @@ const PROPERTIES: readonly Property<Cluster, null, Event>[] = [
   {
     kind: 'always',
     name: 'without a renewal, changes of leader restart the TTL only once',
-    holds: ofCluster(
+    holds: clusterProperty(
       ({ leader, restartedMs }) => restartedMs === null || leader.lease.context.dueMs <= restartedMs + TTL,
     ),
     witness: {
       name: 'a second change of leader at a later time',
-      holds: ofCluster(
+      holds: clusterProperty(
         ({ left, restartedMs, loggedMs }) =>
           left.elections > 0 && restartedMs !== null && loggedMs > restartedMs,
       ),
@@ -234,7 +234,7 @@ const PROPERTIES: readonly Property<Cluster, null, Event>[] = [
   {
     kind: 'sometimes',
     name: 'a renewal stays out of the log',
-    holds: ofCluster(({ leader }) => leader.rememberedDueMs > leader.lease.context.dueMs),
+    holds: clusterProperty(({ leader }) => leader.rememberedDueMs > leader.lease.context.dueMs),
   },
-  { kind: 'sometimes', name: 'a lease expires', holds: ofCluster(({ endedAt }) => endedAt !== null) },
+  { kind: 'sometimes', name: 'a lease expires', holds: clusterProperty(({ endedAt }) => endedAt !== null) },
 ];

@@ -19,9 +19,10 @@ import {
  * How workers on PostgreSQL share the partitions: their `ownership` charts, and one actor for the functions of the schema.
  * Each partition holds a counter. An owner reads it once, and then commits increments from its cache.
  *
- * A promotion replaces the server, and leaves the old one running. No write ends there, which is the same as a long delay.
- * But each read may reach either server. The one assumption about clocks is that a server waits for the end of a lease
- * at least as long as its worker does: the worker's message `lapsed` stands for that time.
+ * A promotion replaces the server, and leaves the old one running. No write completes on the old server, which a worker
+ * cannot tell from a long delay. But each read may reach either server. The one assumption about clocks is that a
+ * server waits for the end of a lease at least as long as its worker does: the worker's message `lapsed` stands for
+ * that time.
  */
 
 export type OwnershipLimits = {
@@ -69,7 +70,7 @@ type Worker = {
 type Server = { readonly leases: readonly string[]; readonly total: number };
 type Partition = { readonly session: string | null; readonly epoch: number; readonly counter: number };
 type Database = {
-  /** Those that have not ended, oldest first. */
+  /** The sessions that have not ended, oldest first. */
   readonly sessions: readonly string[];
   readonly partitions: readonly Partition[];
   /** The leases that this server has granted, and those of the replaced one whose end it waits for. */
@@ -104,8 +105,8 @@ type Event =
 type Read = { readonly type: 'read'; readonly least: number; readonly session?: string | null };
 /** A client has seen this total, in the response to a write or a read. */
 type Note = { readonly total: number; readonly least: number };
-type Left = Pick<OwnershipLimits, 'writes' | 'reads' | 'timeouts' | 'stops'>;
-type Shared = Left & { readonly seen: number; readonly hasStaleRead: boolean };
+type RemainingEvents = Pick<OwnershipLimits, 'writes' | 'reads' | 'timeouts' | 'stops'>;
+type Shared = RemainingEvents & { readonly seen: number; readonly hasStaleRead: boolean };
 
 /** The safeguards of the store. A test plants a bug by turning one off. */
 const SAFEGUARDS = {
@@ -152,7 +153,7 @@ export function ownershipModel(
     symmetries: [new Map()],
     shared: { writes, reads, timeouts, stops, seen: 0, hasStaleRead: false },
     start(id) {
-      if (id === DATABASE) return quietly(database);
+      if (id === DATABASE) return withoutMessages(database);
       const first = rules.stepper.start(undefined);
       return carryOut(
         id,
@@ -197,20 +198,20 @@ function showDatabase({ partitions, replaced }: Database): string {
 }
 
 function externalEventsOf(worker: string, shared: Shared): readonly ExternalEvent<Event, Shared>[] {
-  const one = (limit: keyof Left, to: string, event: Event) =>
+  const offer = (limit: keyof RemainingEvents, to: string, event: Event) =>
     shared[limit] === 0
       ? []
       : [{ to, event, shared: { ...shared, [limit]: shared[limit] - 1 }, isCertain: true }];
   return [
-    ...one('writes', worker, { type: 'write' }),
-    ...one('reads', worker, { type: 'read', least: shared.seen }),
-    ...one('timeouts', DATABASE, { type: 'expire', worker }),
-    ...one('timeouts', worker, { type: 'lost' }),
-    ...one('stops', worker, { type: 'stop' }),
+    ...offer('writes', worker, { type: 'write' }),
+    ...offer('reads', worker, { type: 'read', least: shared.seen }),
+    ...offer('timeouts', DATABASE, { type: 'expire', worker }),
+    ...offer('timeouts', worker, { type: 'lost' }),
+    ...offer('stops', worker, { type: 'stop' }),
   ];
 }
 
-function quietly(local: Local): Outcome<Local, Event> {
+function withoutMessages(local: Local): Outcome<Local, Event> {
   return { local, sent: [], note: null };
 }
 
@@ -247,18 +248,18 @@ function stepWorker(
   rules: Rules,
 ): readonly Outcome<Local, Event>[] {
   const { chart, lease } = worker;
-  const [session, same] = [`${id}.${worker.joins}`, [quietly(worker)]];
-  if (chart.status !== 'active') return same;
+  const [session, unchanged] = [`${id}.${worker.joins}`, [withoutMessages(worker)]];
+  if (chart.status !== 'active') return unchanged;
   if (event.type === 'write') return write(worker, session);
   if (event.type === 'read') {
-    if (lease === null && rules.readsNeedLease) return same;
+    if (lease === null && rules.readsNeedLease) return unchanged;
     return [{ local: worker, sent: [{ to: DATABASE, event: { ...event, session: lease } }], note: null }];
   }
-  if (event.type === 'lost' && !chart.matches('member')) return same;
+  if (event.type === 'lost' && !chart.matches('member')) return unchanged;
   if (event.type !== 'response')
     return [carryOut(id, worker, rules.stepper.step(chart, event as OwnershipEvent))];
-  if (event.session !== session || chart.matches('outside')) return same;
-  if (event.event === null) return [quietly({ ...worker, isCommitting: false })];
+  if (event.session !== session || chart.matches('outside')) return unchanged;
+  if (event.event === null) return [withoutMessages({ ...worker, isCommitting: false })];
   const leased = event.event.type === 'joined' && rules.hasReads ? { ...worker, lease: session } : worker;
   return [carryOut(id, leased, rules.stepper.step(chart, event.event), event.counters)];
 }
@@ -267,7 +268,7 @@ function stepWorker(
 function write(worker: Worker, session: string): readonly Outcome<Local, Event>[] {
   const { held, surplus } = worker.chart.context;
   const claims = held.filter((one) => !surplus.includes(one));
-  if (worker.isCommitting || claims.length === 0) return [quietly(worker)];
+  if (worker.isCommitting || claims.length === 0) return [withoutMessages(worker)];
   return claims.map((claim) => {
     const counter = (worker.cache[claim[0]] ?? 0) + 1;
     return {
@@ -278,7 +279,7 @@ function write(worker: Worker, session: string): readonly Outcome<Local, Event>[
   });
 }
 
-function ended(database: Database, worker: string): Database {
+function endSessionsOf(database: Database, worker: string): Database {
   const isOther = (session: string | null) => session === null || workerOf(session) !== worker;
   const partitions = database.partitions.map((one) =>
     isOther(one.session) ? one : { ...one, session: null },
@@ -293,7 +294,7 @@ function serverOf({ leases, partitions }: Database): Server {
 /** Promotes a synchronous standby with the state `database`. It refuses all statements of earlier sessions. */
 function promote(database: Database, replaced: Server): Database {
   return {
-    ...database.sessions.map(workerOf).reduce(ended, database),
+    ...database.sessions.map(workerOf).reduce(endSessionsOf, database),
     leases: [],
     awaited: [...database.awaited, ...database.leases],
     replaced,
@@ -310,32 +311,41 @@ function read(database: Database, { session, least }: Read, rules: Rules): reado
 }
 
 function stepDatabase(database: Database, event: Event, rules: Rules): readonly Outcome<Local, Event>[] {
-  if (event.type === 'expire') return [quietly(ended(database, event.worker))];
-  if (event.type === 'promote') return [quietly(promote(database, serverOf(database)))];
+  if (event.type === 'expire') return [withoutMessages(endSessionsOf(database, event.worker))];
+  if (event.type === 'promote') return [withoutMessages(promote(database, serverOf(database)))];
   if (event.type === 'read') return read(database, event, rules);
   if (event.type === 'lapsed') {
     const without = (sessions: readonly string[]) => sessions.filter((one) => one !== event.session);
-    return [quietly({ ...database, leases: without(database.leases), awaited: without(database.awaited) })];
+    return [
+      withoutMessages({ ...database, leases: without(database.leases), awaited: without(database.awaited) }),
+    ];
   }
   if (event.type === 'join' && rules.awaitsLeases && database.awaited.length > 0) return [];
   const statement = event as Statement;
   const { session, isCopy, type } = statement;
   const [local, response] = execute(database, statement, rules);
-  if (isCopy) return [quietly(local)];
+  if (isCopy) return [withoutMessages(local)];
   const counters = response?.type === 'acquired' ? local.partitions.map(({ counter }) => counter) : [];
-  const reply = (told: OwnershipEvent | null): Sent<Event>[] => [
-    { to: workerOf(session), event: { type: 'response', session, event: told, counters } },
+  const reply = (chartEvent: OwnershipEvent | null): Sent<Event>[] => [
+    { to: workerOf(session), event: { type: 'response', session, event: chartEvent, counters } },
   ];
   const note = response === null ? ({ total: serverOf(local).total, least: 0 } satisfies Note) : null;
-  const once = { local, sent: reply(response), note };
+  const withoutDuplicate = { local, sent: reply(response), note };
   // The standby has the commit, and is promoted before it confirms it. So the old server never shows it.
   if (response === null && database.promotions > 0)
-    return [once, { local: promote(local, serverOf(database)), sent: reply({ type: 'lost' }), note: null }];
-  if (database.duplicates === 0 || (type !== 'acquire' && type !== 'release')) return [once];
+    return [
+      withoutDuplicate,
+      { local: promote(local, serverOf(database)), sent: reply({ type: 'lost' }), note: null },
+    ];
+  if (database.duplicates === 0 || (type !== 'acquire' && type !== 'release')) return [withoutDuplicate];
   const copy = { to: DATABASE, event: { ...statement, isCopy: true } as const };
   return [
-    once,
-    { local: { ...local, duplicates: local.duplicates - 1 }, sent: [...once.sent, copy], note: null },
+    withoutDuplicate,
+    {
+      local: { ...local, duplicates: local.duplicates - 1 },
+      sent: [...withoutDuplicate.sent, copy],
+      note: null,
+    },
   ];
 }
 
@@ -352,9 +362,9 @@ function execute(
   const isValid = ([index, epoch]: Claim) =>
     partitions[index]?.session === session && partitions[index].epoch === epoch;
   if (statement.type === 'join') {
-    const rest = ended(database, workerOf(session));
-    const leases = hasReads ? [...rest.leases, session] : [];
-    return [{ ...rest, sessions: [...rest.sessions, session], leases }, { type: 'joined' }];
+    const cleaned = endSessionsOf(database, workerOf(session));
+    const leases = hasReads ? [...cleaned.leases, session] : [];
+    return [{ ...cleaned, sessions: [...cleaned.sessions, session], leases }, { type: 'joined' }];
   }
   if (statement.type === 'commit') {
     const { claim, counter } = statement;
@@ -369,7 +379,7 @@ function execute(
   if (statement.type === 'release') {
     if (statement.isLast)
       return [
-        sessions.includes(session) ? ended(database, workerOf(session)) : database,
+        sessions.includes(session) ? endSessionsOf(database, workerOf(session)) : database,
         { type: 'released' },
       ];
     const freed = statement.claims.filter(isValid).map(([index]) => index);
@@ -396,7 +406,7 @@ function execute(
 type Actors = { readonly [name: string]: Local };
 
 /** The partitions of each worker whose session the database has not ended. */
-function heldIn({ [DATABASE]: database, ...workers }: Actors): readonly (readonly number[])[] {
+function listHeldPartitions({ [DATABASE]: database, ...workers }: Actors): readonly (readonly number[])[] {
   return Object.entries(workers as { [name: string]: Worker })
     .filter(([id, { joins }]) => (database as Database).sessions.includes(`${id}.${joins}`))
     .map(([, { chart }]) => chart.context.held.map(([partition]) => partition));
@@ -406,7 +416,7 @@ function isBalanced(actors: Actors): boolean {
   const running = Object.values(actors).filter(
     (one) => 'chart' in one && one.chart.status === 'active',
   ) as Worker[];
-  const counts = heldIn(actors).map((held) => held.length);
+  const counts = listHeldPartitions(actors).map((held) => held.length);
   if (running.length === 0) return true;
   if (counts.length < running.length || running.some(({ chart }) => chart.context.isStopping)) return false;
   const total = counts.reduce((sum, count) => sum + count, 0);
@@ -449,7 +459,8 @@ const PROPERTIES: readonly Property<Local, Shared, Event>[] = [
   {
     kind: 'always',
     name: 'no two workers with a lease run the same partition',
-    holds: ({ actors }) => new Set(heldIn(actors).flat()).size === heldIn(actors).flat().length,
+    holds: ({ actors }) =>
+      new Set(listHeldPartitions(actors).flat()).size === listHeldPartitions(actors).flat().length,
     witness: {
       name: 'two workers with a lease, and a partition that has changed its owner',
       holds: ({ actors }) => {
@@ -466,7 +477,7 @@ const PROPERTIES: readonly Property<Local, Shared, Event>[] = [
     witness: {
       name: 'a worker with two partitions more than another',
       holds: ({ actors }) => {
-        const counts = heldIn(actors).map((held) => held.length);
+        const counts = listHeldPartitions(actors).map((held) => held.length);
         return Math.max(...counts) - Math.min(...counts) > 1;
       },
     },

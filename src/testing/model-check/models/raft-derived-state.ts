@@ -4,7 +4,10 @@ import type { Entry } from '../../../../machines/raft/events.ts';
 import { termAt } from '../../../../machines/raft/log.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
 
-/** Checks that the model checker and the simulator share. They use none of the chart's code for memberships. */
+/**
+ * The checks that the model checker and the simulator share. They use none of the chart's code for memberships, so a
+ * bug in that code cannot hide itself.
+ */
 
 /** The latest membership in these entries. */
 export function findMembership(entries: readonly Entry[]): Membership | undefined {
@@ -13,14 +16,15 @@ export function findMembership(entries: readonly Entry[]): Membership | undefine
 }
 
 /** Whether these nodes are a quorum: more than half of the voters and, in joint consensus, of the outgoing ones. */
-export function decides({ voters, outgoing }: Membership, nodes: readonly string[]): boolean {
-  const isMore = (of: readonly string[]) => of.filter((name) => nodes.includes(name)).length * 2 > of.length;
-  return isMore(voters) && (outgoing.length === 0 || isMore(outgoing));
+export function isQuorumOf({ voters, outgoing }: Membership, nodes: readonly string[]): boolean {
+  const isMajorityOf = (of: readonly string[]) =>
+    of.filter((name) => nodes.includes(name)).length * 2 > of.length;
+  return isMajorityOf(voters) && (outgoing.length === 0 || isMajorityOf(outgoing));
 }
 
 /**
- * Compares the fields that a node derives from its log with that log. A wrong field shows at once, whereas the loss of a
- * write may need several more elections.
+ * Compares the fields that a node derives from its log with that log. This finds a wrong field at once, whereas the
+ * write that it loses may need more elections than a search can afford.
  *
  * @param membershipAt reads the membership as of an index from the entries themselves
  * @throws InvariantViolation
@@ -62,17 +66,24 @@ export function checkDerivedState(context: RaftContext, membershipAt: (index: nu
 export function checkQuorums(before: RaftContext, after: RaftContext): void {
   const { settings, leader, membership, progress, peers, commitIndex, reads } = after;
   if (leader !== settings.id) return;
-  // With a plain majority, a run soon shows the harm itself, such as a stale read.
+  // Skip plain majorities. There, a wrong quorum soon causes visible harm, such as a stale read, which gives a clearer
+  // trace.
   if (membership.outgoing.length + membership.learners.length === 0) return;
-  const demand = (rule: string, agrees: (follower: Progress) => boolean) => {
+  const requireQuorum = (rule: string, agrees: (follower: Progress) => boolean) => {
     const nodes = [leader, ...peers.filter((peer) => agrees(progress[peer]!))];
-    invariant(decides(membership, nodes), rule, () => ({ nodes, membership }));
+    invariant(isQuorumOf(membership, nodes), rule, () => ({ nodes, membership }));
   };
   if (commitIndex > before.commitIndex)
-    demand('a leader commits only what a quorum has acknowledged', ({ match }) => match >= commitIndex);
+    requireQuorum(
+      'a leader commits only what a quorum has acknowledged',
+      ({ match }) => match >= commitIndex,
+    );
   const round = reads.round - reads.pending.length;
   if (round > before.reads.round - before.reads.pending.length)
-    demand('a leader serves only reads that a quorum has confirmed', ({ ackedRound }) => ackedRound >= round);
+    requireQuorum(
+      'a leader serves only reads that a quorum has confirmed',
+      ({ ackedRound }) => ackedRound >= round,
+    );
 }
 
 function isSameMembership(one: Membership, other: Membership | undefined): boolean {

@@ -38,13 +38,13 @@ export const EMPTY_DISK: Disk = {
 };
 
 /** Events that the chart does not have. */
-type Outside =
+type ModelEvent =
   | { readonly type: 'campaign' | 'crash' | 'lose-disk' | 'synced' }
   | { readonly type: 'write' | 'read'; readonly number: number }
   | { readonly type: 'add' | 'remove'; readonly nodes: readonly string[] }
   | { readonly type: 'transfer'; readonly to: string };
 
-export type NodeEvent = (RaftEvent | Outside) & {
+export type NodeEvent = (RaftEvent | ModelEvent) & {
   /** The responses to this message are in flight already. */
   readonly hasResponses?: true;
   /** The content of a snapshot, which always fits into one chunk. */
@@ -52,14 +52,14 @@ export type NodeEvent = (RaftEvent | Outside) & {
 };
 
 /** What distinguishes the entries at one index. */
-export type Mark = readonly [term: number, number: number];
+export type EntryId = readonly [term: number, number: number];
 
 /** What happened in one turn of a node. */
 export type Note = {
   /** The term whose election it has won. */
   leads: number | null;
   /** Its term and its whole state machine, if that has changed. */
-  applied: { readonly term: number; readonly marks: readonly Mark[] } | null;
+  applied: { readonly term: number; readonly marks: readonly EntryId[] } | null;
   readonly written: number[];
   readonly read: { readonly number: number; readonly value: number | null; readonly index: number }[];
 };
@@ -80,22 +80,23 @@ export class Turn {
    * Only the entries of a leader leave before they are on its disk. Everything else waits for the sync, so a crash
    * before the sync is a crash before the event.
    *
-   * @param isSlow whether the sync of a leader's entries is an event of its own, `synced`
+   * @param hasSeparateSync whether the sync of a leader's entries is an event of its own, `synced`
    */
-  run(event: NodeEvent, isSlow: boolean): Outcome<RaftNode, NodeEvent> {
+  run(event: NodeEvent, hasSeparateSync: boolean): Outcome<RaftNode, NodeEvent> {
     const node = this.#node;
     const note = this.#note;
     const { state } = node;
     if (event.type === 'synced') this.#reportSync();
     else this.#handle(event as RaftEvent);
-    if (!isSlow && node.unsynced.length > 0 && node.snapshot.matches('leader')) this.#reportSync();
+    if (!hasSeparateSync && node.unsynced.length > 0 && node.snapshot.matches('leader')) this.#reportSync();
     if (!node.snapshot.matches('leader')) this.#sync();
     const { term, snapshots } = node.snapshot.context;
     const index = snapshots.checkpointing?.index;
     if (index === node.disk.state.length) this.#handle({ type: 'checkpoint.durable', index });
-    // As for the property Persistence, a search with crashes goes on to show the harm.
-    if (!isSlow) this.#checkVotes();
-    if (node.state !== state) note.applied = { term, marks: node.state.map(markOf) };
+    // A search with crashes skips this check, like the property Persistence, so that it continues until it can show the
+    // harm.
+    if (!hasSeparateSync) this.#checkVotes();
+    if (node.state !== state) note.applied = { term, marks: node.state.map(entryIdOf) };
     const isQuiet = note.leads === null && note.applied === null && note.read.length === 0;
     return { local: node, sent: this.#sent, note: isQuiet ? null : note };
   }
@@ -109,28 +110,31 @@ export class Turn {
 
   #handle(event: RaftEvent): void {
     if (isMessage(event)) this.#receive(event);
-    else this.#tell(event);
-    this.#tell({ type: 'turn.ended' });
+    else this.#stepChart(event);
+    this.#stepChart({ type: 'turn.ended' });
   }
 
   #receive(message: RaftMessage): void {
     const { term, votedFor } = this.#node.snapshot.context;
     let next = triage(term, message, false);
     if (next?.type === 'term.seen') {
-      this.#tell(next);
+      this.#stepChart(next);
       next = triage(this.#node.snapshot.context.term, message, true);
     }
-    if (next !== null) this.#tell(next);
+    if (next !== null) this.#stepChart(next);
     const isSameVote = this.#node.snapshot.context.votedFor === votedFor;
     invariant(message.term >= term || isSameVote, 'a request from an earlier term gets no vote');
   }
 
-  #tell(event: RaftEvent): void {
-    const led = this.#node.snapshot.matches('leader') ? this.#node.snapshot.context.term : null;
+  #stepChart(event: RaftEvent): void {
+    const previousLeaderTerm = this.#node.snapshot.matches('leader')
+      ? this.#node.snapshot.context.term
+      : null;
     const { snapshot, effects } = this.#stepper.step(this.#node.snapshot, event);
     checkQuorums(this.#node.snapshot.context, snapshot.context);
     this.#node.snapshot = snapshot;
-    if (snapshot.matches('leader') && snapshot.context.term !== led) this.#note.leads = snapshot.context.term;
+    if (snapshot.matches('leader') && snapshot.context.term !== previousLeaderTerm)
+      this.#note.leads = snapshot.context.term;
     for (const effect of effects) {
       this.#store(effect, event);
       this.#carryOut(effect);
@@ -234,7 +238,7 @@ function isMessage(event: RaftEvent): event is RaftMessage {
 
 const durableIndexOf = ({ base, entries }: Disk) => base.index + entries.length;
 
-export const markOf = ({ term, number }: Entry): Mark => [term, number];
+export const entryIdOf = ({ term, number }: Entry): EntryId => [term, number];
 
 /** The entries that were not compacted. */
 export const entriesOf = (log: Log) => slice(log, log.base.index + 1, lastIndex(log));
@@ -268,7 +272,7 @@ export function viewOf({ snapshot, disk, unsynced, state, incarnation, lossesLef
     // Their keys are "incarnation node".
     adminRequests: new Set(Object.entries(adminRequests).map(([key, number]) => [...key.split(' '), number])),
     log: [log.base, entriesOf(log).map(entryView)],
-    state: state.map(markOf),
+    state: state.map(entryIdOf),
     unsynced: unsynced.length,
     memberships: memberships.map(({ index, membership }) => [index, membershipView(membership)]),
     disk: [
@@ -289,7 +293,7 @@ const entryView = ({ term, number, origin, op }: Entry) => [
   op?.type === 'members' ? membershipView(op.membership) : null,
 ];
 
-/** The lists of a membership are sorted by name, so an exchange of names changes their order. */
+/** Converts the lists of a membership to sets. The lists are sorted by name, so a symmetry would change their order. */
 const membershipView = ({ voters, outgoing, learners }: Membership) => [
   new Set(voters),
   new Set(outgoing),

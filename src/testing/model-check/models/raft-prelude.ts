@@ -8,16 +8,16 @@ import { beginOperation, type RaftWorld } from './raft-world.ts';
 /** One event at a node, and the exchange of messages that follows from it. */
 export type Stage = {
   readonly node: string;
-  readonly event: keyof typeof PHRASES | Extract<NodeEvent, { type: 'add' | 'remove' | 'transfer' }>;
+  readonly event: keyof typeof EVENT_PHRASES | Extract<NodeEvent, { type: 'add' | 'remove' | 'transfer' }>;
   /** The other nodes that take part. Default: all. */
   readonly reaches?: readonly string[];
   /** The exchange stops before messages of this type. */
-  readonly until?: keyof typeof ENDINGS;
+  readonly until?: keyof typeof UNDELIVERED_PHRASES;
   /** Whether its messages may still arrive during the search, also a second time. Otherwise, they are gone. */
   readonly staysInFlight?: true;
 };
 
-const PHRASES = {
+const EVENT_PHRASES = {
   campaign: 'campaigns',
   write: 'gets a write',
   read: 'gets a read',
@@ -26,12 +26,14 @@ const PHRASES = {
   'checkpoint.requested': 'compacts its log',
 } as const;
 
-const ENDINGS = {
+const UNDELIVERED_PHRASES = {
   'vote.response': ' The votes have not arrived.',
   'append.request': ' Its entries have not arrived.',
 } as const;
 
-/** The nodes of a faulty chart may never stop responding to each other. */
+/**
+ * The maximum number of deliveries in one stage. The nodes of a faulty chart may never stop responding to each other.
+ */
 const MAX_DELIVERIES = 200;
 
 /**
@@ -50,7 +52,7 @@ export function startAfter(
     sent: inFlight.filter(({ to }) => to === id),
     note: null,
   });
-  // The stages treat the nodes differently.
+  // The stages treat the nodes differently, so after a prelude only the identity remains a symmetry.
   const symmetries = stages.length === 0 ? model.symmetries : model.symmetries.slice(0, 1);
   return { model: { ...model, symmetries, shared, start, prelude: sentences }, hasFailed };
 }
@@ -138,6 +140,6 @@ function describeStage({ node, event, reaches, until }: Stage, actors: readonly 
   const reached = actors.filter((id) => reaches?.includes(id));
   const others = reached.length > 0 ? `only ${inWords(reached, 'and')}` : 'no other node';
   const reach = reaches === undefined ? '' : `, and reaches ${others}`;
-  const phrase = typeof event === 'object' ? describeEvent(event) : PHRASES[event];
-  return `${node} ${phrase}${reach}.${until === undefined ? '' : ENDINGS[until]}`;
+  const phrase = typeof event === 'object' ? describeEvent(event) : EVENT_PHRASES[event];
+  return `${node} ${phrase}${reach}.${until === undefined ? '' : UNDELIVERED_PHRASES[until]}`;
 }

@@ -1,7 +1,7 @@
 import type { Membership } from '../../../../machines/raft/types.ts';
 import type { Property, Witness, World } from '../model.ts';
-import { decides, findMembership } from './raft-derived-state.ts';
-import { type Mark, markOf, type NodeEvent, type RaftNode, restoreLog } from './raft-node.ts';
+import { findMembership, isQuorumOf } from './raft-derived-state.ts';
+import { type EntryId, entryIdOf, type NodeEvent, type RaftNode, restoreLog } from './raft-node.ts';
 import {
   ELECTION_SAFETY,
   LINEARIZABILITY,
@@ -21,18 +21,18 @@ type Facts = {
   readonly node: RaftNode;
   readonly context: RaftNode['snapshot']['context'];
   readonly leads: boolean;
-  readonly log: readonly Mark[];
-  readonly stored: readonly Mark[];
+  readonly log: readonly EntryId[];
+  readonly stored: readonly EntryId[];
   /** The latest membership on its disk, if the members have changed. */
   readonly storedMembership: Membership | undefined;
 };
 
-/** One state of a node occurs in thousands of states of the cluster. */
-const knownFacts = new WeakMap<RaftNode, Facts>();
+/** Caches the facts of each node, because one state of a node occurs in thousands of states of the cluster. */
+const factsCache = new WeakMap<RaftNode, Facts>();
 
 function factsOf(node: RaftNode): Facts {
-  const known = knownFacts.get(node);
-  if (known !== undefined) return known;
+  const cached = factsCache.get(node);
+  if (cached !== undefined) return cached;
   const { snapshot, disk } = node;
   const { context } = snapshot;
   const stored = [...disk.state.slice(0, disk.base.index), ...disk.entries];
@@ -40,11 +40,11 @@ function factsOf(node: RaftNode): Facts {
     node,
     context,
     leads: snapshot.matches('leader'),
-    log: restoreLog(node).map(markOf),
-    stored: stored.map(markOf),
+    log: restoreLog(node).map(entryIdOf),
+    stored: stored.map(entryIdOf),
     storedMembership: findMembership(stored),
   };
-  knownFacts.set(node, facts);
+  factsCache.set(node, facts);
   return facts;
 }
 
@@ -63,24 +63,25 @@ function somePair(cluster: Cluster, test: (one: Facts, other: Facts) => boolean)
   return nodes.some((one, i) => nodes.some((other, j) => i < j && test(one, other)));
 }
 
-const isEqual = (mark: Mark, other: Mark | undefined) => mark[0] === other?.[0] && mark[1] === other[1];
-const hasAll = (log: readonly Mark[], { committed }: RaftWorld) =>
-  committed.every(({ mark }, i) => isEqual(mark, log[i]));
+const isSameEntry = (mark: EntryId, other: EntryId | undefined) =>
+  mark[0] === other?.[0] && mark[1] === other[1];
+const hasAllCommitted = (log: readonly EntryId[], { committed }: RaftWorld) =>
+  committed.every(({ mark }, i) => isSameEntry(mark, log[i]));
 const hasCampaigned = ({ context }: Facts) => context.votedFor === context.settings.id;
 
 /** Whether the logs are equal up to the last entry that has the same index and term in both. */
-function matches({ log }: Facts, { log: other }: Facts): boolean {
+function satisfiesLogMatching({ log }: Facts, { log: other }: Facts): boolean {
   const last = log.findLastIndex((mark, i) => mark[0] === other[i]?.[0]);
-  return log.every((mark, i) => i > last || isEqual(mark, other[i]));
+  return log.every((mark, i) => i > last || isSameEntry(mark, other[i]));
 }
 
 /** A property of the past, which `record` checks. */
-function unbroken(name: string, witness: Witness<RaftNode, RaftWorld, NodeEvent>): RaftProperty {
+function historyProperty(name: string, witness: Witness<RaftNode, RaftWorld, NodeEvent>): RaftProperty {
   return { kind: 'always', name, holds: ({ shared }) => shared.broken !== name, witness };
 }
 
 const SAFETY: readonly RaftProperty[] = [
-  unbroken(ELECTION_SAFETY, {
+  historyProperty(ELECTION_SAFETY, {
     name: 'two candidates in one term',
     holds: (cluster) =>
       somePair(
@@ -91,11 +92,13 @@ const SAFETY: readonly RaftProperty[] = [
   {
     kind: 'always',
     name: 'Log Matching: equal index and term mean equal logs up to there',
-    holds: (cluster) => !somePair(cluster, (one, other) => !matches(one, other)),
+    holds: (cluster) => !somePair(cluster, (one, other) => !satisfiesLogMatching(one, other)),
     witness: {
       name: 'two logs with different entries at one index',
       holds: (cluster) =>
-        somePair(cluster, (one, other) => one.log.some((mark, i) => !isEqual(mark, other.log[i] ?? mark))),
+        somePair(cluster, (one, other) =>
+          one.log.some((mark, i) => !isSameEntry(mark, other.log[i] ?? mark)),
+        ),
     },
   },
   {
@@ -103,20 +106,23 @@ const SAFETY: readonly RaftProperty[] = [
     name: 'Leader Completeness: a leader has every entry that was committed in an earlier term',
     holds: everyNode(
       ({ leads, context, log }, { committed }) =>
-        !leads || committed.every(({ mark, inTerm }, i) => inTerm > context.term || isEqual(mark, log[i])),
+        !leads ||
+        committed.every(({ mark, inTerm }, i) => inTerm > context.term || isSameEntry(mark, log[i])),
     ),
     witness: {
       name: 'a candidate that lacks a committed entry',
-      holds: someNode(({ node, log }, world) => !hasAll(log, world) && node.snapshot.matches('candidate')),
+      holds: someNode(
+        ({ node, log }, world) => !hasAllCommitted(log, world) && node.snapshot.matches('candidate'),
+      ),
     },
   },
-  unbroken(STATE_MACHINE_SAFETY, {
+  historyProperty(STATE_MACHINE_SAFETY, {
     name: 'a log that conflicts with a committed entry',
     holds: someNode(({ log }, { committed }) =>
-      committed.some(({ mark }, i) => !isEqual(mark, log[i] ?? mark)),
+      committed.some(({ mark }, i) => !isSameEntry(mark, log[i] ?? mark)),
     ),
   }),
-  unbroken(LINEARIZABILITY, {
+  historyProperty(LINEARIZABILITY, {
     name: 'a response to a read that began after a write had completed',
     holds: ({ shared: { operations } }) => {
       const completed = operations.filter(({ until }) => until !== null);
@@ -126,7 +132,7 @@ const SAFETY: readonly RaftProperty[] = [
       );
     },
   }),
-  unbroken(READ_INDEX, {
+  historyProperty(READ_INDEX, {
     name: 'a read at a leader that has not applied a committed entry',
     holds: someNode(({ node, context: { reads } }, { readIndexes }) => {
       const isAhead = ({ number }: { number: number }) => node.state.length < (readIndexes[number - 1] ?? 0);
@@ -145,12 +151,12 @@ function createDurability(initial: Membership): RaftProperty {
     name: 'Durability: a committed entry is on the disks of a majority',
     holds(cluster) {
       const nodes = nodesOf(cluster);
-      const lacking = nodes.filter(({ stored }) => !hasAll(stored, cluster.shared));
+      const lacking = nodes.filter(({ stored }) => !hasAllCommitted(stored, cluster.shared));
       if (nodes.every(({ storedMembership }) => storedMembership === undefined))
         return 2 * lacking.length < nodes.length;
       return lacking.every((candidate) => {
         const voters = lacking.filter(({ stored }) => isUpToDate(candidate.stored, stored));
-        return !decides(
+        return !isQuorumOf(
           candidate.storedMembership ?? initial,
           voters.map(({ context }) => context.settings.id),
         );
@@ -158,14 +164,14 @@ function createDurability(initial: Membership): RaftProperty {
     },
     witness: {
       name: 'a disk that lacks a committed entry',
-      holds: someNode(({ stored }, world) => !hasAll(stored, world)),
+      holds: someNode(({ stored }, world) => !hasAllCommitted(stored, world)),
     },
   };
 }
 
-function isUpToDate(log: readonly Mark[], other: readonly Mark[]): boolean {
-  const lead = (log.at(-1)?.[0] ?? 0) - (other.at(-1)?.[0] ?? 0);
-  return lead === 0 ? log.length >= other.length : lead > 0;
+function isUpToDate(log: readonly EntryId[], other: readonly EntryId[]): boolean {
+  const termDifference = (log.at(-1)?.[0] ?? 0) - (other.at(-1)?.[0] ?? 0);
+  return termDifference === 0 ? log.length >= other.length : termDifference > 0;
 }
 
 const MATCH_INDEX: RaftProperty = {
@@ -185,7 +191,7 @@ function overestimates(leader: Facts, { context, stored }: Facts): boolean {
   // A later leader may have truncated the follower's log.
   if (!leader.leads || context.term > leader.context.term) return false;
   const match = leader.context.progress[context.settings.id]?.match ?? 0;
-  return leader.log.some((mark, i) => i < match && !isEqual(mark, stored[i]));
+  return leader.log.some((mark, i) => i < match && !isSameEntry(mark, stored[i]));
 }
 
 const PERSISTENCE: RaftProperty = {
@@ -193,7 +199,7 @@ const PERSISTENCE: RaftProperty = {
   name: 'Persistence: a node stores its term, its vote and its log before it responds',
   holds: everyNode(({ node: { disk }, context, leads, log, stored }) => {
     if (disk.term !== context.term || disk.votedFor !== context.votedFor) return false;
-    return leads || (log.length === stored.length && log.every((mark, i) => isEqual(mark, stored[i])));
+    return leads || (log.length === stored.length && log.every((mark, i) => isSameEntry(mark, stored[i])));
   }),
   witness: {
     name: 'a follower with a vote and an entry',
@@ -206,7 +212,7 @@ export function invariantsOf(limits: RaftLimits, initial: Membership): readonly 
   return [
     ...SAFETY,
     ...(limits['lost-disks'] === 0 ? [createDurability(initial), MATCH_INDEX] : []),
-    // A search with crashes goes on to show the harm, such as two leaders.
+    // A search with crashes leaves this out, so that it continues until it can show the harm, such as two leaders.
     ...(limits.crashes === 0 ? [PERSISTENCE] : []),
   ];
 }

@@ -9,19 +9,19 @@ const showTerms = (entries: RaftNode['state']) => `[${entries.map(({ term }) => 
 /** For example: `follower, term 2, voted n1, log [t1 t1 t2], commit 2`. */
 export function showNode({ snapshot, disk }: RaftNode): string {
   const { term, votedFor, log, commitIndex } = snapshot.context;
-  const unless = (isStored: boolean) => (isStored ? '' : ' (not on disk)');
+  const markUnlessStored = (isStored: boolean) => (isStored ? '' : ' (not on disk)');
   const [entries, stored] = [showTerms(entriesOf(log)), showTerms(disk.entries)];
   return [
     snapshot.matches({ candidate: 'preVote' }) ? 'pre-candidate' : stateText(snapshot.value).split('.')[0],
-    `term ${term}${unless(term === disk.term)}`,
-    ...(votedFor === null ? [] : [`voted ${votedFor}${unless(votedFor === disk.votedFor)}`]),
+    `term ${term}${markUnlessStored(term === disk.term)}`,
+    ...(votedFor === null ? [] : [`voted ${votedFor}${markUnlessStored(votedFor === disk.votedFor)}`]),
     ...(log.base.index === 0 ? [] : [`snapshot to ${log.base.index}`]),
     `log ${entries}${entries === stored ? '' : ' (not synced)'}`,
     ...(commitIndex === 0 ? [] : [`commit ${commitIndex}`]),
   ].join(', ');
 }
 
-const PHRASES: { readonly [type in NodeEvent['type']]?: string } = {
+const EVENT_PHRASES: { readonly [type in NodeEvent['type']]?: string } = {
   campaign: 'times out and campaigns',
   crash: 'crashes and restarts',
   'lose-disk': 'restarts with an empty disk',
@@ -67,6 +67,6 @@ export function describeEvent(event: NodeEvent): string {
     case 'snapshot.response':
       return `hears that ${event.from} ${event.done ? 'has' : 'lacks'} the snapshot`;
     default:
-      return PHRASES[event.type] ?? event.type;
+      return EVENT_PHRASES[event.type] ?? event.type;
   }
 }

@@ -1,6 +1,6 @@
 import type { ExternalEvent } from '../model.ts';
 import { complete, invoke, isLinearizable, type Operations } from '../operations.ts';
-import type { Mark, NodeEvent, Note } from './raft-node.ts';
+import type { EntryId, NodeEvent, Note } from './raft-node.ts';
 
 /** What may happen to a Raft cluster in a check, and what its properties remember. */
 
@@ -51,7 +51,7 @@ export type RaftWorld = {
   /** The leader of each term. */
   readonly leaders: { readonly [term: number]: string };
   /** The committed log. An entry may be committed in a later term than its own. */
-  readonly committed: readonly { readonly mark: Mark; readonly inTerm: number }[];
+  readonly committed: readonly { readonly mark: EntryId; readonly inTerm: number }[];
   readonly operations: Operations;
   /** For each read in order, how many entries were committed when it began; 0 once it has completed. */
   readonly readIndexes: readonly number[];
@@ -81,11 +81,11 @@ export function externalEventsOf(
   world: RaftWorld,
 ): readonly ExternalEvent<NodeEvent, RaftWorld>[] {
   const { left } = world;
-  const found: ExternalEvent<NodeEvent, RaftWorld>[] = [];
+  const events: ExternalEvent<NodeEvent, RaftWorld>[] = [];
   const spend = (limit: keyof typeof left) => ({ ...world, left: { ...left, [limit]: left[limit] - 1 } });
   for (const to of nodes) {
     const offer = (limit: keyof typeof left, event: NodeEvent) => {
-      if (left[limit] > 0) found.push({ to, event, shared: spend(limit) });
+      if (left[limit] > 0) events.push({ to, event, shared: spend(limit) });
     };
     offer('timeouts', { type: 'campaign' });
     offer('heartbeats', { type: 'heartbeat.timeout' });
@@ -93,15 +93,15 @@ export function externalEventsOf(
     offer('checkpoints', { type: 'checkpoint.requested' });
     offer('crashes', { type: 'crash' });
     if (to === nodes.at(-1)) offer('lost-disks', { type: 'lose-disk' });
-    if (left.writes > 0) found.push(beginOperation(spend('writes'), 'write', to));
-    if (left.reads > 0) found.push(beginOperation(spend('reads'), 'read', to));
+    if (left.writes > 0) events.push(beginOperation(spend('writes'), 'write', to));
+    if (left.reads > 0) events.push(beginOperation(spend('reads'), 'read', to));
     const others = nodes.filter((other) => other !== to);
     for (const other of others) offer('transfers', { type: 'transfer', to: other });
     for (const other of others) offer('additions', { type: 'add', nodes: [other] });
     for (const node of nodes) offer('changes', { type: 'remove', nodes: [node] });
     offer('changes', { type: 'remove', nodes: others });
   }
-  return found;
+  return events;
 }
 
 export function record(world: RaftWorld, id: string, { leads, applied, written, read }: Note): RaftWorld {

@@ -33,7 +33,7 @@ type Machine = typeof raftMachine;
 export type RaftModel = Model<RaftNode, NodeEvent, RaftWorld>;
 
 /** A checkpoint replaces the whole log before it, so a follower that lags needs a snapshot. */
-const SETTINGS = { trailingEntries: 0, retainedBytes: 0 };
+const RAFT_SETTINGS = { trailingEntries: 0, retainedBytes: 0 };
 
 /** An operator's requests get higher numbers than all writes. A leader would take a write with the same number for a copy. */
 const MAX_WRITES = 100;
@@ -48,7 +48,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
   const actors = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
   const initial = membershipOf(actors);
   const steppers = steppersOf(machine);
-  const isSlow = limits.crashes > 0;
+  const hasSeparateSync = limits.crashes > 0;
 
   function start(
     id: string,
@@ -59,7 +59,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
       id,
       voters: actors,
       seed: 1,
-      settings: SETTINGS,
+      settings: RAFT_SETTINGS,
       ...(incarnation === 1 ? {} : { incarnation }),
       ...(isEmpty ? {} : { restored: disk }),
     });
@@ -72,7 +72,9 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
     const { term, leader, membership } = snapshot.context;
     const leads = snapshot.matches('leader');
     const origin = { node: id, incarnation, floor: 1 };
-    const tell = (told: NodeEvent, stepper = steppers.plain) => [new Turn(stepper, node).run(told, isSlow)];
+    const runTurn = (nodeEvent: NodeEvent, stepper = steppers.plain) => [
+      new Turn(stepper, node).run(nodeEvent, hasSeparateSync),
+    ];
     switch (event.type) {
       case 'crash':
         return [start(id, { incarnation: incarnation + 1, disk, lossesLeft })];
@@ -80,16 +82,16 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
         return [start(id, { incarnation: incarnation + 1, disk: EMPTY_DISK, lossesLeft: lossesLeft - 1 })];
       case 'campaign':
         if (leads || snapshot.matches({ follower: 'following' })) return [];
-        return tell({ type: 'election.timeout' });
+        return runTurn({ type: 'election.timeout' });
       case 'heartbeat.timeout':
       case 'quorum.timeout':
-        return leads ? tell(event) : [];
+        return leads ? runTurn(event) : [];
       case 'write': {
         if (!leads) return [];
         const { number } = event;
         const op = { type: 'write', key: 'x', value: number } as const;
         const entry: Entry = { term, op, origin, number, bytes: writeBytes };
-        return tell({ type: 'requests.proposed', from: id, term, entries: [entry], reads: [] });
+        return runTurn({ type: 'requests.proposed', from: id, term, entries: [entry], reads: [] });
       }
       case 'read': {
         if (leader === null) return [];
@@ -97,20 +99,20 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
         const reads = markForwarded(snapshot.context, term, [read]);
         const proposal: RaftEvent = { type: 'requests.proposed', from: id, term, entries: [], reads };
         return leads
-          ? tell(proposal)
+          ? runTurn(proposal)
           : [{ local: node, sent: [{ to: leader, event: proposal }], note: null }];
       }
       case 'add':
         if (event.nodes.every((one) => membership.voters.includes(one))) return [];
-        return leads ? tell(toAdminRequest(node, event)) : [];
+        return leads ? runTurn(toAdminRequest(node, event)) : [];
       case 'remove':
       case 'transfer':
-        return leads ? tell(toAdminRequest(node, event)) : [];
+        return leads ? runTurn(toAdminRequest(node, event)) : [];
       case 'prevote.request':
-        if (!snapshot.matches({ candidate: 'preVote' })) return tell(event);
-        return steppers.ties.flatMap((stepper) => tell(event, stepper));
+        if (!snapshot.matches({ candidate: 'preVote' })) return runTurn(event);
+        return steppers.ties.flatMap((stepper) => runTurn(event, stepper));
       default: {
-        const outcomes = tell(event);
+        const outcomes = runTurn(event);
         const isQuiet = event.hasResponses === true && event.type === 'append.request' && event.term === term;
         return isQuiet ? outcomes.map((outcome) => ({ ...outcome, sent: [] })) : outcomes;
       }
@@ -143,11 +145,11 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
     view: viewOf,
     show: showNode,
     describe: describeEvent,
-    // A node sends a read once. Copies would only be got two responses.
+    // A node forwards a read only once. A duplicate would only get a second response.
     isRepeatable: ({ type }) => type !== 'requests.proposed',
     isDead,
     remainder: ({ snapshot, lossesLeft }, event) =>
-      lossesLeft > 0 ? event : remainder(snapshot.context, event, isSlow),
+      lossesLeft > 0 ? event : remainder(snapshot.context, event, hasSeparateSync),
     properties: invariantsOf(limits, initial),
   };
 }
@@ -191,17 +193,17 @@ function toAdminRequest(
 type Steppers = { readonly plain: Stepper<Machine>; readonly ties: readonly Stepper<Machine>[] };
 
 /** The searches of one chart share its compiled transitions. */
-const knownSteppers = new WeakMap<Machine, Steppers>();
+const stepperCache = new WeakMap<Machine, Steppers>();
 
 /**
  * When two nodes ask for pre-votes at the same time, their names decide which one goes first. The search tries both, so nodes can
  * swap names, and the result holds for any names.
  */
 function steppersOf(chart: Machine): Steppers {
-  const known = knownSteppers.get(chart);
-  if (known !== undefined) return known;
+  const cached = stepperCache.get(chart);
+  if (cached !== undefined) return cached;
   const machine = buildBounded(configOf(chart), chart);
-  const deferring = (from: string) =>
+  const createDeferringStepper = (from: string) =>
     createStepper(
       machine.provide({
         guards: {
@@ -210,9 +212,9 @@ function steppersOf(chart: Machine): Steppers {
         },
       }) as Machine,
     );
-  const first = deferring('');
-  const steppers = { plain: first, ties: [first, deferring('~')] };
-  knownSteppers.set(chart, steppers);
+  const first = createDeferringStepper('');
+  const steppers = { plain: first, ties: [first, createDeferringStepper('~')] };
+  stepperCache.set(chart, steppers);
   return steppers;
 }
 

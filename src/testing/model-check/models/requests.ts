@@ -8,9 +8,9 @@ import type { ExternalEvent, Model, Outcome, Property, Sent, Witness } from '../
 import { stateText, symmetries } from '../model.ts';
 
 /**
- * How clients' writes get into the log once: the `request` charts of the nodes that receive them, and the check for copies when entries
- * are applied. One actor, `log`, stands for the cluster: it appends what the leader gets, and a new leader may truncate what is
- * not committed.
+ * A model of how each write is applied once. It has the `request` charts of the nodes that receive them, and the check
+ * for copies when entries are applied. One actor, `log`, stands for the cluster: it appends what the leader gets, and a
+ * new leader may truncate what is not committed.
  */
 
 export type RequestLimits = {
@@ -60,7 +60,7 @@ export function requestsModel(
   const stepper = createStepper(machine);
 
   /** Passes an event to some charts of a node, and carries out their effects. */
-  function tell(
+  function stepCharts(
     id: string,
     { term, charts }: Receiver,
     event: RequestEvent,
@@ -110,18 +110,20 @@ export function requestsModel(
             minIndex: 0,
           };
           const { snapshot } = stepper.start({ first: number, requests: [write] });
-          const begun = { ...node, charts: [...node.charts, snapshot] };
+          const withRequest = { ...node, charts: [...node.charts, snapshot] };
           const note: Note = { node: id, number, is: 'open' };
-          if (node.term === 0) return [{ local: begun, sent: [], note }];
-          return [{ ...tell(id, begun, due, (chart) => chart === snapshot), note }];
+          if (node.term === 0) return [{ local: withRequest, sent: [], note }];
+          return [{ ...stepCharts(id, withRequest, due, (chart) => chart === snapshot), note }];
         }
         case 'leader':
-          return event.term <= node.term ? [] : [tell(id, { ...node, term: event.term }, due, () => true)];
+          return event.term <= node.term
+            ? []
+            : [stepCharts(id, { ...node, term: event.term }, due, () => true)];
         case 'applied': {
           const { number, index } = event;
           const outcomes = [{ number, index, outcome: { type: 'write_ok' } }] as const;
           return [
-            tell(
+            stepCharts(
               id,
               node,
               { type: 'outcomes.received', outcomes, servedBy: LOG },
@@ -131,7 +133,7 @@ export function requestsModel(
         }
         case 'deadline':
           return [
-            tell(
+            stepCharts(
               id,
               node,
               { type: 'deadline.passed', text: 'no response' },
@@ -266,9 +268,9 @@ function externalEventsOf(
 
 function record(world: RequestWorld, { node, number, is }: Note): RequestWorld {
   const writes = [...(world.outcomes[node] ?? [])];
-  const known = writes[number - 1] ?? { applied: 0, outcome: 'open' };
+  const write = writes[number - 1] ?? { applied: 0, outcome: 'open' };
   writes[number - 1] =
-    is === 'applied' ? { ...known, applied: known.applied + 1 } : { ...known, outcome: is };
+    is === 'applied' ? { ...write, applied: write.applied + 1 } : { ...write, outcome: is };
   return { ...world, outcomes: { ...world.outcomes, [node]: writes } };
 }
 

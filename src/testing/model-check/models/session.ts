@@ -6,8 +6,9 @@ import { createStepper } from '../../../runtime/step.ts';
 import { type ExternalEvent, type Model, type Outcome, type Sent, stateText, symmetries } from '../model.ts';
 
 /**
- * Reads of a client that writes and reads at any node: with its token, or with what the node remembers of it. The leader, n1, never changes,
- * and commits at once; entries reach the followers in any order, and are applied in theirs.
+ * A model of one client that writes and reads at any node. A read carries the client's token, or relies on the session
+ * that the node remembers. The leader, n1, never changes, and commits at once; entries reach the followers in any
+ * order, and are applied in log order.
  */
 
 export type SessionLimits = {
@@ -62,7 +63,12 @@ export function sessionModel(
   const [reads, sessions] = [createStepper(machine), createStepper(sessionMachine)];
 
   /** The response to the client, which the node remembers. */
-  const show = (node: Node, number: number, index: number, isRead: boolean): Outcome<Node, Event> => {
+  const respondToClient = (
+    node: Node,
+    number: number,
+    index: number,
+    isRead: boolean,
+  ): Outcome<Node, Event> => {
     const session = sessions.step(node.session ?? sessions.start(undefined).snapshot, {
       type: 'index.shown',
       index,
@@ -70,7 +76,7 @@ export function sessionModel(
     return { local: { ...node, session }, sent: [], note: { number, index, isRead } satisfies Note };
   };
 
-  const tell = (
+  const stepRead = (
     id: string,
     node: Node,
     before: NonNullable<Node['read']>,
@@ -85,7 +91,7 @@ export function sessionModel(
     if (final === undefined) return { local: { ...node, read }, sent, note: null };
     const outcome = final.type === 'respond' ? final.outcome : null;
     const index = outcome?.type === 'ryw_read_ok' ? outcome.index : node.applied;
-    return show({ ...node, read }, node.reading, index, true);
+    return respondToClient({ ...node, read }, node.reading, index, true);
   };
 
   return {
@@ -121,14 +127,14 @@ export function sessionModel(
           ];
         }
         case 'written':
-          return [show(node, event.number, event.index, false)];
+          return [respondToClient(node, event.number, event.index, false)];
         case 'entry': {
           if (event.index !== applied + 1) return [];
           const after = { ...node, applied: event.index };
           return [
             read === null
               ? { local: after, sent: [], note: null }
-              : tell(id, after, read, { type: 'applied', index: event.index, nowMs: 0 }),
+              : stepRead(id, after, read, { type: 'applied', index: event.index, nowMs: 0 }),
           ];
         }
         case 'read': {
@@ -146,7 +152,7 @@ export function sessionModel(
           });
           const reading = { ...node, reading: event.number };
           const begun = reads.at(snapshot, { ...snapshot.context, remembers });
-          return [tell(id, reading, begun, { type: 'read.began' })];
+          return [stepRead(id, reading, begun, { type: 'read.began' })];
         }
         case 'forward.read':
           return [
@@ -160,7 +166,7 @@ export function sessionModel(
           if (read === null || event.number !== node.reading) return [];
           const outcome = { type: 'read_ok', value: event.index } as const;
           return [
-            tell(id, node, read, {
+            stepRead(id, node, read, {
               type: 'leader.responded',
               outcome,
               index: event.index,
@@ -170,7 +176,7 @@ export function sessionModel(
           ];
         }
         case 'wait.timeout':
-          return read === null ? [] : [tell(id, node, read, { type: 'wait.timeout' })];
+          return read === null ? [] : [stepRead(id, node, read, { type: 'wait.timeout' })];
         case 'crash':
           return leads
             ? []

@@ -3,8 +3,8 @@ import { type AnyStateMachine, assign, createMachine, sendTo } from 'xstate';
 import { eventually, sometimes } from '../../../../src/maelstrom/protocol/properties.ts';
 import { scenario } from '../../../../src/server/testing/scenario/model.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
-import { formatTrace, inParts } from '../../../../src/testing/model-check/counterexample.ts';
-import { searchForever } from '../../../../src/testing/model-check/liveness.ts';
+import { formatTrace, splitComposedActor } from '../../../../src/testing/model-check/counterexample.ts';
+import { searchLiveness } from '../../../../src/testing/model-check/liveness.ts';
 import type { Model } from '../../../../src/testing/model-check/model.ts';
 
 const receiver = createMachine({ id: 'receiver', initial: 'a', states: { a: { on: { X: 'b' } }, b: {} } });
@@ -30,7 +30,7 @@ function claiming(kind: typeof eventually, actors: { bob: AnyStateMachine; loop?
 
 it('"eventually" finds a run that loops forever', () => {
   const model = claiming(eventually, { loop: looping(), bob: receiver });
-  expect(formatTrace(...inParts(model, check(model)))).toMatch(
+  expect(formatTrace(...splitComposedActor(model, check(model)))).toMatch(
     /and then, forever:\n +\d +loop +after 1 s +asking\n +\d +loop +after 1 s +waiting$/,
   );
 });
@@ -43,7 +43,7 @@ it('"eventually" assumes that every message is delivered', () => {
 it('"eventually" finds a run that stops', () => {
   const bob = createMachine({ initial: 'a', states: { a: { after: { 1: 'b', 2: 'c' } }, b: {}, c: {} } });
   const model = claiming(eventually, { bob });
-  expect(formatTrace(...inParts(model, check(model)))).toMatch(
+  expect(formatTrace(...splitComposedActor(model, check(model)))).toMatch(
     /bob +after 2 ms +c\n.*and nothing more can happen$/s,
   );
 });
@@ -56,7 +56,7 @@ it('"eventually" reports no violation for states that an incomplete search has n
     states: { a: { after: { 1: { target: 'a', reenter: true, actions: count as never } } } },
   });
   const model = claiming(eventually, { bob });
-  expect(searchForever(model, model.properties[0] as never, 5)).toMatchObject({
+  expect(searchLiveness(model, model.properties[0] as never, 5)).toMatchObject({
     complete: false,
     violation: null,
   });

@@ -3,7 +3,7 @@ import { digest } from './digest.ts';
 import type { Model, Outcome, Sent } from './model.ts';
 import { PairMap } from './tables.ts';
 
-/** Values with an id each, and their hashes under each symmetry. */
+/** Assigns an id to each distinct value, and stores its hash under each symmetry. */
 class Interner<T> {
   readonly values: T[] = [];
   /** Two words for each symmetry of each value. */
@@ -23,14 +23,14 @@ class Interner<T> {
     const id = this.values.length;
     const index = id * this.width;
     if (index + this.width > this.hashes.length) {
-      const more = new Int32Array(this.hashes.length * 2);
-      more.set(this.hashes);
-      this.hashes = more;
+      const grown = new Int32Array(this.hashes.length * 2);
+      grown.set(this.hashes);
+      this.hashes = grown;
     }
     const { hashes } = this;
     digest(data, null, hashes, index);
-    const known = this.#ids.get(hashes[index]!, hashes[index + 1]!);
-    if (known >= 0) return known;
+    const cached = this.#ids.get(hashes[index]!, hashes[index + 1]!);
+    if (cached >= 0) return cached;
     for (const [i, names] of this.#symmetries.entries())
       if (i > 0) digest(data, names, hashes, index + 2 * i);
     this.#ids.add(hashes[index]!, hashes[index + 1]!, id);
@@ -40,7 +40,7 @@ class Interner<T> {
 }
 
 /** What an event does to an actor. States, events and notes are ids. */
-export type Effect = {
+export type Transition = {
   readonly local: number;
   readonly sent: readonly number[];
   /** 0 for none. */
@@ -51,37 +51,37 @@ export type Effect = {
 /** An event from outside, and the shared state after it. */
 type ExternalStep = { readonly event: number; readonly shared: number; readonly isCertain: boolean };
 
-/** What becomes of a message in flight at an actor in a certain state: see `outcomeOf`. */
+/** The classes of a message in flight, given its receiver's state. See `outcomeOf`. */
 export const WAITS = 1;
 export const DEAD = 2;
 export const RESPONDS = 3;
 export const IDLE = 4;
 
-/** Instead of the id of a message of which nothing is left. */
+/** Takes the place of a message's id if nothing is left of that message after its response. */
 export const NOTHING_LEFT = -1;
 const MAX_ACTORS = 14;
-/** How many events a state's table of outcomes holds at first. */
-const OUTCOMES = 64;
+/** The number of events that a state's table of outcomes holds before it has to grow. */
+const INITIAL_OUTCOME_CAPACITY = 64;
 
 /**
- * The functions of a model, on ids instead of values. Each is called once for each combination of arguments: most states of a
- * system are new combinations of known states of its actors.
+ * Memoizes the functions of a model, on ids instead of values. Each is called only once for each combination of
+ * arguments. That saves most calls, because most states of a system are new combinations of known states of its actors.
  */
-export class Effects<L, E, S> {
+export class TransitionCache<L, E, S> {
   readonly locals: Interner<L>;
   readonly events: Interner<Sent<E>>;
   readonly shared: Interner<S>;
-  /** The place of the actor that gets an event, by the event's id. */
+  /** For each event id, the index of the actor that receives it. */
   readonly receivers: number[] = [];
-  /** Whether an event, by its id, stays in flight when it is delivered. */
-  readonly kept: boolean[] = [];
+  /** For each event id, whether the message stays in flight after its delivery, so that it can arrive again. */
+  readonly isRepeatable: boolean[] = [];
   readonly #model: Model<L, E, S>;
   readonly #notes: Interner<unknown>;
-  readonly #effects: (readonly Effect[])[] = [];
-  readonly #effectsOf = new PairMap();
-  /** By the state's id, and then by the event's; 0 for unknown ones. */
+  readonly #transitions: (readonly Transition[])[] = [];
+  readonly #transitionIds = new PairMap();
+  /** The results of `outcomeOf`, by the id of the state and then of the event; 0 if not computed yet. */
   readonly #outcomes: Uint8Array[] = [];
-  readonly #recorded = new PairMap();
+  readonly #sharedAfterNote = new PairMap();
   readonly #remainders = new PairMap();
   readonly #timeouts: (readonly number[])[] = [];
   readonly #externalEvents: (readonly ExternalStep[])[] = [];
@@ -102,13 +102,17 @@ export class Effects<L, E, S> {
   }
 
   /** The first states, and the messages that the actors send at once. */
-  first(): { readonly locals: readonly number[]; readonly shared: number; readonly sent: readonly number[] } {
+  initialState(): {
+    readonly locals: readonly number[];
+    readonly shared: number;
+    readonly sent: readonly number[];
+  } {
     const { actors, shared: value } = this.#model;
     let shared = this.shared.idOf(value, value);
     const sent: number[] = [];
     const locals = actors.map((name, actor) => {
       const outcome = this.#model.start(name);
-      for (const one of outcome.sent) sent.push(this.#eventId(one));
+      for (const message of outcome.sent) sent.push(this.#eventId(message));
       if (outcome.note !== null)
         shared = this.record(shared, actor, this.#notes.idOf(outcome.note, outcome.note));
       return this.#localId(actor, outcome.local);
@@ -116,17 +120,19 @@ export class Effects<L, E, S> {
     return { locals, shared, sent };
   }
 
-  /** What an event leads to: nothing if it cannot happen now, several effects if chance decides. */
-  of(actor: number, local: number, event: number): readonly Effect[] {
-    const known = this.#effectsOf.get(local, event);
-    if (known >= 0) return this.#effects[known]!;
+  /**
+   * Returns the transitions of an actor for an event: none if it is not enabled, and several if it is nondeterministic.
+   */
+  transitionsOf(actor: number, local: number, event: number): readonly Transition[] {
+    const cached = this.#transitionIds.get(local, event);
+    if (cached >= 0) return this.#transitions[cached]!;
     const effects = this.#compute(actor, local, event);
-    this.#effectsOf.add(local, event, this.#effects.length);
-    this.#effects.push(effects);
+    this.#transitionIds.add(local, event, this.#transitions.length);
+    this.#transitions.push(effects);
     return effects;
   }
 
-  #compute(actor: number, local: number, event: number): readonly Effect[] {
+  #compute(actor: number, local: number, event: number): readonly Transition[] {
     const name = this.#model.actors[actor]!;
     let outcomes: readonly Outcome<L, E>[];
     try {
@@ -138,26 +144,26 @@ export class Effects<L, E, S> {
     }
     return outcomes.map((outcome) => ({
       local: this.#localId(actor, outcome.local),
-      sent: outcome.sent.map((one) => this.#eventId(one)),
+      sent: outcome.sent.map((message) => this.#eventId(message)),
       note: outcome.note === null ? 0 : this.#notes.idOf(outcome.note, outcome.note),
       error: null,
     }));
   }
 
   /**
-   * What becomes of a message in flight: it waits for its delivery (WAITS), can never have an effect (DEAD), changes nothing now
-   * (IDLE), or changes nothing but has responses or leaves something simpler (RESPONDS).
+   * Classifies a message in flight. Its delivery would change the receiver (`WAITS`), can never have an effect
+   * (`DEAD`), has no effect now (`IDLE`), or only causes responses or leaves a simpler message (`RESPONDS`).
    */
   outcomeOf(local: number, event: number): number {
     const outcomes = this.#outcomes[local];
-    const known = outcomes?.[event];
-    if (known !== undefined && known !== 0) return known;
+    const cached = outcomes?.[event];
+    if (cached !== undefined && cached !== 0) return cached;
     const outcome = this.#classify(local, event);
-    let row = this.#outcomes[local] ?? new Uint8Array(OUTCOMES);
+    let row = this.#outcomes[local] ?? new Uint8Array(INITIAL_OUTCOME_CAPACITY);
     if (event >= row.length) {
-      const more = new Uint8Array(2 ** Math.ceil(Math.log2(event + 1)));
-      more.set(row);
-      row = more;
+      const grown = new Uint8Array(2 ** Math.ceil(Math.log2(event + 1)));
+      grown.set(row);
+      row = grown;
     }
     row[event] = outcome;
     this.#outcomes[local] = row;
@@ -167,9 +173,9 @@ export class Effects<L, E, S> {
   #classify(local: number, event: number): number {
     const { event: content } = this.events.values[event]!;
     if (this.#model.isDead?.(this.locals.values[local]!, content) === true) return DEAD;
-    if (!this.kept[event]) return WAITS;
-    const effects = this.of(this.receivers[event]!, local, event);
-    const settled = effects.filter((effect) => isSettled(effect, local));
+    if (!this.isRepeatable[event]) return WAITS;
+    const effects = this.transitionsOf(this.receivers[event]!, local, event);
+    const settled = effects.filter((effect) => changesNothing(effect, local));
     if (settled.some(({ sent }) => sent.length > 0)) return RESPONDS;
     if (settled.length < effects.length) return WAITS;
     return this.remainderOf(local, event) === event ? IDLE : RESPONDS;
@@ -178,8 +184,8 @@ export class Effects<L, E, S> {
   /** What is left of a message after its response: see `Model.remainder`. */
   remainderOf(local: number, event: number): number {
     if (this.#model.remainder === undefined) return event;
-    const known = this.#remainders.get(local, event);
-    if (known >= 0) return known + NOTHING_LEFT;
+    const cached = this.#remainders.get(local, event);
+    if (cached >= 0) return cached + NOTHING_LEFT;
     const { to, event: content } = this.events.values[event]!;
     const rest = this.#model.remainder(this.locals.values[local]!, content);
     const id = rest === null ? NOTHING_LEFT : this.#eventId({ to, event: rest });
@@ -189,13 +195,13 @@ export class Effects<L, E, S> {
 
   /** The shared state after something has happened at an actor. */
   record(shared: number, actor: number, note: number): number {
-    const by = note * MAX_ACTORS + actor;
-    const known = this.#recorded.get(shared, by);
-    if (known >= 0) return known;
+    const noteKey = note * MAX_ACTORS + actor;
+    const cached = this.#sharedAfterNote.get(shared, noteKey);
+    if (cached >= 0) return cached;
     const name = this.#model.actors[actor]!;
     const value = this.#model.record(this.shared.values[shared]!, name, this.#notes.values[note]);
     const id = this.shared.idOf(value, value);
-    this.#recorded.add(shared, by, id);
+    this.#sharedAfterNote.add(shared, noteKey, id);
     return id;
   }
 
@@ -208,8 +214,8 @@ export class Effects<L, E, S> {
   }
 
   externalEventsOf(shared: number): readonly ExternalStep[] {
-    const known = this.#externalEvents[shared];
-    if (known !== undefined) return known;
+    const cached = this.#externalEvents[shared];
+    if (cached !== undefined) return cached;
     const found = this.#model
       .externalEvents(this.shared.values[shared]!)
       .map(({ to, event, shared: after, isCertain = false }) => ({
@@ -228,12 +234,12 @@ export class Effects<L, E, S> {
   #eventId(sent: Sent<E>): number {
     const id = this.events.idOf(sent, [sent.to, sent.event]);
     this.receivers[id] ??= this.#model.actors.indexOf(sent.to);
-    this.kept[id] ??= this.#model.isRepeatable(sent.event);
+    this.isRepeatable[id] ??= this.#model.isRepeatable(sent.event);
     return id;
   }
 }
 
-/** Whether nothing follows from the effect but responses. */
-export function isSettled({ local, note, error }: Effect, before: number): boolean {
+/** Whether a transition changes no state. It may still send responses. */
+export function changesNothing({ local, note, error }: Transition, before: number): boolean {
   return local === before && note === 0 && error === null;
 }
