@@ -23,7 +23,7 @@ function sum(counts: Counts): number {
   return Object.values(counts).reduce((total, count) => total + count, 0);
 }
 
-const node = setup({
+export const node = setup({
   types: nodeTypes<'g-counter', Context, Message>(),
   actions: {
     gossip: send(

@@ -1,13 +1,25 @@
-import { type Json, nodeTypes, protocol, type Requests, reply, send } from 'actorum/protocol';
+import {
+  clientTypes,
+  complete,
+  type Json,
+  nodeTypes,
+  type OperationOf,
+  protocol,
+  type Requests,
+  reply,
+  send,
+} from 'actorum/protocol';
 import { assign, setup } from 'xstate';
 
 /**
  * Read-your-writes with follower reads (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994).
- * The first node is the leader, and the others copy its log. With BUG=1, a follower ignores the client's token.
+ * The first node is the leader, and the others copy its log. Each client is a session, which sends the index of its
+ * last write with each read. With BUG=1, a follower ignores that token.
  */
 const IGNORES_TOKENS = Boolean(process.env.BUG);
 
-type Entry = { key: Json; value: Json };
+/** The client and the id of a write identify a duplicate of it. */
+type Entry = { key: Json; value: Json; src: string; msg_id: number };
 type Read = Extract<Requests['ryw-kv'], { type: 'ryw_read' }>;
 type Context = { id: string; leader: string; log: Entry[] };
 type Message =
@@ -15,6 +27,7 @@ type Message =
   | { type: 'entries'; from: number; entries: Entry[] }
   | { type: 'redirect'; request: Read };
 
+const TIMEOUT = 0;
 const UNAVAILABLE = 11;
 
 function isLeader({ id, leader }: Context): boolean {
@@ -23,6 +36,11 @@ function isLeader({ id, leader }: Context): boolean {
 
 function hasApplied(context: Context, token: number): boolean {
   return IGNORES_TOKENS || context.log.length >= token;
+}
+
+/** The index of a write in the log, counted from 1; 0 if the log does not have it. */
+function indexOf({ log }: Context, { src, msg_id }: Entry): number {
+  return 1 + log.findLastIndex((entry) => entry.src === src && entry.msg_id === msg_id);
 }
 
 function read({ id, log }: Context, { key }: Read) {
@@ -60,10 +78,10 @@ const node = setup({ types: nodeTypes<'ryw-kv', Context, Message>() }).createMac
       on: {
         write: {
           actions: [
-            assign({
-              log: ({ context, event }) => [...context.log, { key: event.key, value: event.value }],
-            }),
-            reply(({ context }) => ({ type: 'write_ok', commit_index: context.log.length })),
+            assign(({ context, event: { type: _, ...entry } }) =>
+              indexOf(context, entry) > 0 ? {} : { log: [...context.log, entry] },
+            ),
+            reply(({ context, event }) => ({ type: 'write_ok', commit_index: indexOf(context, event) })),
           ],
         },
         fetch: {
@@ -103,14 +121,67 @@ const node = setup({ types: nodeTypes<'ryw-kv', Context, Message>() }).createMac
   },
 });
 
+type Session = { lastWriteIndex: number; msgId: number };
+type Reply = { in_reply_to: number } & (
+  | { type: 'write_ok'; commit_index: number }
+  | { type: 'ryw_read_ok' | 'error' }
+);
+type Request = OperationOf<'ryw-kv'> & { msg_id: number; last_write_index?: number };
+
+const client = setup({
+  types: clientTypes<'ryw-kv', Session, Request | Reply>(),
+  guards: {
+    isAwaited: ({ context, event }) => 'in_reply_to' in event && event.in_reply_to === context.msgId,
+  },
+}).createMachine({
+  id: 'session',
+  context: { lastWriteIndex: 0, msgId: 0 },
+  initial: 'idle',
+  states: {
+    idle: {
+      on: {
+        operation: {
+          target: 'waiting',
+          actions: [
+            assign({ msgId: ({ context }) => context.msgId + 1 }),
+            send(
+              ({ event }) => event.node,
+              ({ context, event: { request } }) => ({
+                ...request,
+                ...(request.type === 'ryw_read' && { last_write_index: context.lastWriteIndex }),
+                msg_id: context.msgId,
+              }),
+            ),
+          ],
+        },
+      },
+    },
+    waiting: {
+      on: {
+        write_ok: {
+          guard: 'isAwaited',
+          target: 'idle',
+          actions: [
+            assign({ lastWriteIndex: ({ event }) => event.commit_index }),
+            complete(({ event }) => event),
+          ],
+        },
+        '*': { guard: 'isAwaited', target: 'idle', actions: complete(({ event }) => event) },
+      },
+      after: { 1000: { target: 'idle', actions: complete({ type: 'error', code: TIMEOUT }) } },
+    },
+  },
+});
+
 export default protocol({
   node,
+  client,
   workload: 'ryw-kv',
   durable: ['log'],
   requests: [
     [
       ['n1', { type: 'write', key: 'x', value: 'new' }],
-      ['n2', (written) => ({ type: 'ryw_read', key: 'x', last_write_index: written.commit_index })],
+      ['n2', { type: 'ryw_read', key: 'x' }],
     ],
   ],
 });

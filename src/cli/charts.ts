@@ -106,8 +106,14 @@ async function subjectsOf(names: readonly string[]): Promise<readonly Subject[]>
 /** @throws UsageError when the module cannot be loaded, or exports no machine */
 async function subjectsIn(path: string): Promise<readonly Subject[]> {
   const exported = await loadModule(path);
-  const machines = machinesIn(exported, basename(path, extname(path)));
-  if (isProtocol(exported.default)) return withChildMachines(machines);
+  const file = basename(path, extname(path));
+  if (isProtocol(exported.default)) {
+    const { roles, client, workload } = exported.default;
+    const charts = Object.fromEntries(roles.map(({ name, node }) => [name ?? 'node', node]));
+    const model = typeof workload === 'object' ? workload?.model : undefined;
+    return withChildMachines(machinesIn({ ...exported, default: { ...charts, client, model } }, file));
+  }
+  const machines = machinesIn(exported, file);
   if (machines.length > 0) return machines;
   const names = Object.entries(exported).map(([name, value]) => `${name} (${typeof value})`);
   throw new UsageError(

@@ -332,7 +332,9 @@ async function checkProtocol(
   };
   const search: ProtocolCheck = new ProtocolCheck(protocol, { ...settings, maxStates, onProgress });
   if (consistencyModels && !search.workloadChecker.workload.settings?.includes('consistencyModels'))
-    warn(`--consistency-models has no effect on ${protocol.workload ?? 'a protocol without a workload'}`);
+    warn(
+      `--consistency-models has no effect on ${protocol.workload === null ? 'a protocol without a workload' : search.workloadChecker.workload.name}`,
+    );
   const conclusion = search.run();
   progress.end();
   const result = summarize(search, conclusion);

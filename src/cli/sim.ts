@@ -4,12 +4,17 @@ import type { Mode } from '../../machines/conflict-store/operations.ts';
 import { yieldToEventLoop } from '../host/clock.ts';
 import { freshSeed } from '../host/entropy.ts';
 import { playPageFile } from '../host/package.ts';
-import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
+import { listClients, type ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
 import { loadProtocol } from '../maelstrom/protocol/load.ts';
-import { type Injection, isMemberFault } from '../testing/faults/grammar.ts';
+import { checkTargets, type Injection, isMemberFault } from '../testing/faults/grammar.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { Seeds } from '../testing/simulator/coverage.ts';
-import { replayCommand, type SimulationOptions, simulatedNodes } from '../testing/simulator/options.ts';
+import {
+  MOST_DRAWN_NODES,
+  replayCommand,
+  type SimulationOptions,
+  simulatedNodes,
+} from '../testing/simulator/options.ts';
 import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
 import { checkNames, linkOf, optionsFor, summarizeProtocol } from '../testing/simulator/read-options.ts';
 import { describeOptions, failureLine, linesAboutFailure } from '../testing/simulator/report.ts';
@@ -27,7 +32,12 @@ import {
 import { WORKLOADS } from '../testing/workloads/index.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes } from '../testing/workloads/maelstrom.ts';
 import { describeUntaken, formatGaps, mergeCoverage } from '../testing/workloads/transition-coverage.ts';
-import { checkReceivers, requireWorkloadOrProperties } from '../testing/workloads/user-protocol.ts';
+import {
+  bindToNodes,
+  checkReceivers,
+  listExtraRequests,
+  requireWorkloadOrProperties,
+} from '../testing/workloads/user-protocol.ts';
 import { exitCodeOf } from '../testing/workloads/workload.ts';
 import type { Diagnosis, TraceSink } from '../trace/format.ts';
 import { diagnose } from '../ui/play/diagnose.ts';
@@ -64,6 +74,10 @@ export async function simCommand(
   if (given.protocol !== undefined) await useProtocol(given, given.protocol, seed);
   useSettings(given);
   if (given.runs === 1) return runOne(given, seed);
+  const options = optionsFor(given, seed);
+  // Runs with fewer nodes than the largest lack the faults of the others.
+  const nodes = given.fixed.nodes ?? options.protocol?.nodes ?? MOST_DRAWN_NODES;
+  checkTargets(options.nemesis, simulatedNodes({ ...options, nodes }), options.protocol);
   const jobs = given.jobs ?? availableParallelism();
   return runMany(given, seed, jobs === 1 ? THIS_PROCESS : openPool(jobs, actors));
 }
@@ -71,14 +85,17 @@ export async function simCommand(
 /** Loads the module of `--protocol`, and adds it to the fixed options. */
 async function useProtocol(given: SimArguments, file: string, seed: number): Promise<void> {
   const protocol = await registerProtocol(file);
-  const { workload = protocol.workload } = given.fixed;
+  const summary = summarizeProtocol(protocol);
+  const { workload = summary.workload } = given.fixed;
   if (given.fixed.mode !== undefined && workload !== 'lww-kv')
     throw new UsageError(`--mode has no effect on ${file}, whose workload is not lww-kv`, 'leave it out');
-  const replaced = workload === protocol.workload ? {} : { workload, isWorkloadReplaced: true };
-  given.fixed.protocol = { file, ...summarizeProtocol(protocol), ...replaced };
-  if (workload !== null) return;
-  requireWorkloadOrProperties(protocol);
-  checkReceivers(protocol, simulatedNodes(optionsFor(given, seed)));
+  const replaced = workload === summary.workload ? {} : { workload, isWorkloadReplaced: true };
+  given.fixed.protocol = { file, ...summary, ...replaced };
+  if (workload === null) requireWorkloadOrProperties(protocol);
+  const nodes = simulatedNodes(optionsFor(given, seed));
+  const bound = bindToNodes(protocol, nodes);
+  const chosen = given.fixed.workload ?? protocol.workload;
+  checkReceivers(chosen === null ? listClients(bound) : listExtraRequests(bound, chosen), nodes);
 }
 
 /** Adds the settings to the fixed options, and warns of those that the workload does not have, as `test` does. */

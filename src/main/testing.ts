@@ -4,6 +4,7 @@
  * - `startTestNode` runs your actors on a virtual clock: docs/test-your-actors.md.
  * - `scenario` describes durable actors for `actorum check` and `sim`: docs/test-your-actors.md.
  * - `protocol` makes your chart the node of a distributed protocol: docs/write-a-protocol.md.
+ * - `startTestCluster` runs a protocol under faults that your test scripts: docs/write-a-protocol.md.
  * - `pathsOf` generates tests from one machine: docs/test-your-machines.md.
  * - `checkLinearizability` and the other checkers judge recorded histories: docs/test-a-cluster.md.
  *
@@ -30,3 +31,4 @@ export type { CheckResult, Model as SearchModel, Violation } from '../testing/mo
 export * from '../testing/model-check/index.ts';
 export type { Model } from '../testing/paths/index.ts';
 export * from '../testing/paths/index.ts';
+export * from '../testing/simulator/test-cluster.ts';

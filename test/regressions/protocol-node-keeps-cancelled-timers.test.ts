@@ -6,6 +6,7 @@ import { NamedTimers } from '../../src/host/clock.ts';
 import { always, protocol } from '../../src/maelstrom/protocol/index.ts';
 import { CALM, drawProtocolOptions } from '../../src/testing/simulator/options.ts';
 import { ProtocolRun } from '../../src/testing/simulator/protocol-run.ts';
+import { summarizeProtocol } from '../../src/testing/simulator/read-options.ts';
 import { DueQueue } from '../../src/util/due-queue.ts';
 
 it('drops cancelled timers that are behind a heartbeat', () => {
@@ -19,7 +20,7 @@ it('drops cancelled timers that are behind a heartbeat', () => {
     },
   });
   const definition = protocol({ node, properties: [always('nothing', () => true)] });
-  new ProtocolRun(definition, { ...drawProtocolOptions(1, { ...definition, nodes: 1 }), ...CALM }).run();
+  new ProtocolRun(definition, { ...drawProtocolOptions(1, { ...summarizeProtocol(definition), nodes: 1 }), ...CALM }).run();
   expect(add.mock.calls.length).toBeGreaterThan(200);
   for (const queue of new Set(add.mock.contexts)) expect(Object(queue).size).toBeLessThan(20);
 });

@@ -6,6 +6,7 @@ import { eventually, protocol, send } from '../../src/maelstrom/protocol/index.t
 import { check } from '../../src/testing/model-check/check.ts';
 import { CALM, drawProtocolOptions } from '../../src/testing/simulator/options.ts';
 import { ProtocolRun } from '../../src/testing/simulator/protocol-run.ts';
+import { summarizeProtocol } from '../../src/testing/simulator/read-options.ts';
 import { SOAK } from '../support/more.ts';
 
 const ping = send('n1', { type: 'ping', text: 'a' });
@@ -22,7 +23,7 @@ function define(actions: object[]) {
 function simulate(actions: object[]) {
   const definition = define(actions);
   return new ProtocolRun(definition, {
-    ...drawProtocolOptions(1, { ...definition, nodes: 1 }),
+    ...drawProtocolOptions(1, { ...summarizeProtocol(definition), nodes: 1 }),
     ...CALM,
   }).run().failure;
 }

@@ -107,6 +107,30 @@ export function reply(...replyArguments: unknown[]): unknown {
   return Object.assign(action, { type: 'actorum.reply', event: body });
 }
 
+/**
+ * An action with which a client chart ends its current operation. The workload's checker takes the body as the reply.
+ * To give up, complete the operation with error code 0, which says that its outcome is unknown.
+ *
+ * @param body the reply, such as `{ type: 'write_ok' }`. Its `src`, `msg_id` and `in_reply_to` are dropped
+ * @example
+ * result: { target: 'idle', actions: complete(({ event }) => event.reply) }
+ */
+export function complete<
+  Context extends MachineContext,
+  Current extends EventObject,
+  Event extends EventObject,
+  Params extends AnyParams,
+>(
+  body: Computed<AnyEventObject, Context, Current, Params>,
+): ActionFunction<Context, Current, Event, Params, never, never, never, never, never>;
+export function complete(body: unknown): unknown {
+  const action = enqueueActions((args, params) => {
+    const event = { type: 'actorum.complete', body: resolveComputed(body, args, params) };
+    args.enqueue.emit(event);
+  });
+  return Object.assign(action, { type: 'actorum.complete', event: body });
+}
+
 /** The input of `rpc`: a node or a service, and the request without `msg_id`. */
 export type Call = { readonly dest: string; readonly body: AnyEventObject };
 

@@ -2,16 +2,17 @@ import {
   type AnyEventObject,
   type AnyMachineSnapshot,
   type AnyStateMachine,
-  type ContextFrom,
   createActor,
   type EventFromLogic,
   type SnapshotFrom,
 } from 'xstate';
 import { WORKLOADS } from '../../../machines/workloads.ts';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
+import { SERVICE_NAMES } from '../../trace/format.ts';
 import { inWords, oneOf, UsageError } from '../../util/usage.ts';
-import type { Requests } from './messages.ts';
+import type { RequestBody, Requests } from './messages.ts';
 import type { Claim } from './properties.ts';
+import type { Failures, ProtocolRole, RoleOptions } from './roles.ts';
 
 /** What may happen to a message between two nodes. */
 export type NetworkAssumptions = {
@@ -25,7 +26,7 @@ export type NetworkAssumptions = {
   readonly synchronous: boolean;
 };
 
-/** A request of a client, and its reply. The bodies lack `msg_id` and `in_reply_to`. */
+/** A request of a client and its reply, or the operation of a client chart. The bodies lack `msg_id` and `in_reply_to`. */
 export type ClientCall = {
   readonly client: string;
   readonly node: string;
@@ -49,11 +50,16 @@ export type ClusterStatus = {
 /** The first argument of a property: the snapshots of all nodes, by their names. */
 export type NodeSnapshots<Snapshot = AnyMachineSnapshot> = { readonly [node: string]: Snapshot };
 
-/** An event without the fields that a client adds. */
-export type RequestBody<Event> = Event extends unknown ? Omit<Event, 'src' | 'msg_id' | '~reply'> : never;
+/** The machines of a protocol's roles, by the names of the roles. */
+export type RoleCharts = { readonly [role: string]: AnyStateMachine };
+
+/** A part of a property's second argument: the snapshots of each role's nodes, such as `roles.server.n2`. */
+export type RoleSnapshots<Charts = RoleCharts> = {
+  readonly roles: Charts extends AnyStateMachine ? never : { readonly [Role in keyof Charts]: NodeSnapshots<SnapshotFrom<Charts[Role]>> };
+};
 
 /**
- * A request for a node. A function computes the body from the replies that its client has received so far.
+ * A request for a node, or for the first node of a role. A function computes the body from the replies that its client has received so far.
  * @typeParam Type keeps the `type` that a function returns a literal, while `Body` is still being inferred
  */
 export type ScriptedRequest<Body = AnyEventObject, Type extends string = string> = readonly [
@@ -61,42 +67,101 @@ export type ScriptedRequest<Body = AnyEventObject, Type extends string = string>
   body: Body | ((...replies: AnyEventObject[]) => Body & { type: Type }),
 ];
 
-/** The options of `protocol`. */
-export type ProtocolOptions<M extends AnyStateMachine, Type extends string = string> = {
-  /** The chart that every node runs. It gets a `ProtocolInput`, and each message's body with `src`. */
-  readonly node: M;
-  /** The workload whose clients and checker `test` and `sim` use. Without it, only `properties` judge a run. */
-  readonly workload?: keyof Requests;
-  /** The context fields that survive a crash, and come back as `input.stored`. They must be JSON. Default: none. */
-  readonly durable?: readonly (keyof ContextFrom<M> & string)[];
+/** What a function in `operations` knows about the operation that it creates. */
+export type OperationContext = {
+  /** The number of this operation among those of all clients, counted from 1. Use it for unique values. */
+  readonly serial: number;
+  /** The replies that this client has received so far, oldest first. A timeout is an error with code 0. */
+  readonly replies: readonly AnyEventObject[];
+};
+
+/** A workload of your own, whose histories must be linearizable (Herlihy and Wing, "Linearizability", 1990). */
+export type WorkloadOptions = {
   /**
-   * What clients send in `check`, and without a workload. Each item is one client: a request, or a list of requests
-   * that it sends in sequence. Clients run concurrently. A client stops after an error other than 20 and 22.
+   * The sequential specification: a chart that serves all requests by itself, and replies at once. A request to which it
+   * does not reply is blocked in that state.
+   */
+  readonly model: AnyStateMachine;
+  /** For each operation, a client of `sim` and `test` draws one of these. A function may return null to be skipped. */
+  readonly operations: readonly (AnyEventObject | ((context: OperationContext) => AnyEventObject | null))[];
+};
+
+/**
+ * The bodies in `requests`: the operations of the client chart, or else the events of the nodes.
+ * @inline
+ */
+type ScriptedBody<Node extends AnyStateMachine, Client extends AnyStateMachine> = [Client] extends [never]
+  ? RequestBody<EventFromLogic<Node>>
+  : EventFromLogic<Client> extends infer Event
+    ? Event extends { type: 'operation'; request: infer Body }
+      ? Body
+      : string extends Event[keyof Event & 'type']
+        ? AnyEventObject
+        : never
+    : never;
+
+/**
+ * The machines of all nodes.
+ * @inline
+ */
+type MachineOf<Charts> = Extract<Charts extends AnyStateMachine ? Charts : Charts[keyof Charts], AnyStateMachine>;
+
+/**
+ * The options of `protocol`. It needs either `node` or `roles`.
+ * @typeParam Charts the machine of all nodes, or an object with the machine of each role
+ */
+export type ProtocolOptions<
+  Charts extends AnyStateMachine | RoleCharts,
+  Type extends string = string,
+  Client extends AnyStateMachine = never,
+> = {
+  /** The chart that every node runs. It gets a `ProtocolInput`, and each message's body with `src`. */
+  readonly node?: Charts;
+  /** The context fields of `node` that survive a crash, and come back as `input.stored`. They must be JSON. Default: none. */
+  readonly durable?: Charts extends AnyStateMachine ? RoleOptions<Charts>['durable'] & {} : never;
+  /** The nodes take these roles in order. Their charts get the members of each role as `input.roles`. */
+  readonly roles?: { readonly [Role in keyof Charts]: RoleOptions<Charts[Role]> };
+  /**
+   * The chart that every client runs. It gets one `operation` event at a time, and ends each with `complete`. Without
+   * it, a client sends each request once, and waits for the reply.
+   */
+  readonly client?: Client;
+  /** The workload whose clients and checker `test` and `sim` use. Without it, only `properties` judge a run. */
+  readonly workload?: keyof Requests | WorkloadOptions;
+  /**
+   * What clients send in `check`. Each item is one client: a request, or a list of requests that it sends in sequence.
+   * Clients run concurrently. A client stops after an error other than 20 and 22. `sim` and `test` send those requests
+   * whose types the workload does not have.
    */
   readonly requests?: readonly (
-    | ScriptedRequest<RequestBody<EventFromLogic<M>>, Type>
-    | readonly ScriptedRequest<RequestBody<EventFromLogic<M>>, Type>[]
+    | ScriptedRequest<ScriptedBody<MachineOf<Charts>, Client>, Type>
+    | readonly ScriptedRequest<ScriptedBody<MachineOf<Charts>, Client>, Type>[]
   )[];
   readonly network?: Partial<NetworkAssumptions>;
-  /** Whether a crashed node restarts, which is the default, or stays down. */
-  readonly failures?: 'crash-recovery' | 'crash-stop';
+  /** Whether a crashed node restarts, which is the default, or stays down. With `none`, no node crashes. */
+  readonly failures?: Failures;
   /**
    * A constraint on states, such as a bound on terms or on the nodes that are down. Invariants are checked in the first
    * state of a run for which it is false, and nothing is checked after that state.
    */
-  readonly within?: (nodes: NodeSnapshots<SnapshotFrom<M>>, status: Pick<ClusterStatus, 'down'>) => boolean;
-  readonly properties?: readonly Claim<NodeSnapshots<SnapshotFrom<M>>, ClusterStatus>[];
+  readonly within?: (
+    nodes: NodeSnapshots<SnapshotFrom<MachineOf<Charts>>>,
+    status: Pick<ClusterStatus, 'down'> & RoleSnapshots<Charts>,
+  ) => boolean;
+  readonly properties?: readonly Claim<
+    NodeSnapshots<SnapshotFrom<MachineOf<Charts>>>,
+    ClusterStatus & RoleSnapshots<Charts>
+  >[];
 };
 
 /** The result of `protocol`: the checked options, with their defaults. */
 export type ProtocolDefinition = {
   readonly kind: 'protocol';
-  readonly node: AnyStateMachine;
-  readonly workload: keyof Requests | null;
-  readonly durable: readonly string[];
+  readonly roles: readonly ProtocolRole[];
+  readonly client: AnyStateMachine | null;
+  readonly workload: keyof Requests | WorkloadOptions | null;
   readonly requests: readonly (ScriptedRequest | readonly ScriptedRequest[])[];
   readonly network: NetworkAssumptions;
-  readonly failures: 'crash-recovery' | 'crash-stop';
   readonly within: ((nodes: NodeSnapshots, status: Pick<ClusterStatus, 'down'>) => boolean) | null;
   readonly properties: readonly Claim<NodeSnapshots, ClusterStatus>[];
   /**
@@ -108,6 +173,8 @@ export type ProtocolDefinition = {
 
 const OPTION_NAMES = [
   'node',
+  'roles',
+  'client',
   'workload',
   'durable',
   'requests',
@@ -116,6 +183,9 @@ const OPTION_NAMES = [
   'within',
   'properties',
 ];
+const FAILURES: readonly Failures[] = ['crash-recovery', 'crash-stop', 'none'];
+/** The number of nodes in `sim` and `check`, if all of them run the same chart. */
+const DEFAULT_COUNT = 3;
 
 /**
  * Defines a distributed protocol. Make the result the default export of a module.
@@ -127,30 +197,25 @@ const OPTION_NAMES = [
  *   durable: ['ballot', 'slots'],
  *   requests: [['n1', { type: 'write', key: 0, value: 1 }], ['n2', { type: 'read', key: 0 }]],
  * });
+ * @example
+ * export default protocol({
+ *   roles: { viewServer: { node: viewServer, failures: 'none' }, server: { node: server, count: 2 } },
+ *   client,
+ *   workload: 'lin-kv',
+ * });
  * @throws UsageError that names the wrong option
  */
-export function protocol<M extends AnyStateMachine, Type extends string>(
-  options: ProtocolOptions<M, Type>,
-): ProtocolDefinition {
-  const {
-    node,
-    workload = null,
-    durable = [],
-    requests = [],
-    within = null,
-    properties = [],
-  } = Object(options);
-  checkXStateVersion(node, 'node');
-  if (node?.root === undefined) throwInvalidOption('node', 'an XState machine');
-  const unknownOption = Object.keys(options).find((name) => !OPTION_NAMES.includes(name));
-  if (unknownOption !== undefined)
-    throw new UsageError(
-      `protocol() has no field "${unknownOption}"`,
-      `it takes ${inWords(OPTION_NAMES, 'and')}`,
-    );
-  if (workload !== null) oneOf('"workload" of protocol()', workload, WORKLOADS);
-  if (!Array.isArray(durable) || !durable.every((name) => typeof name === 'string'))
-    throwInvalidOption('durable', "a list of context fields, such as ['ballot']");
+export function protocol<
+  Charts extends AnyStateMachine | RoleCharts,
+  Type extends string,
+  Client extends AnyStateMachine = never,
+>(options: ProtocolOptions<Charts, Type, Client>): ProtocolDefinition {
+  const { client = null, workload = null, requests = [], within = null, properties = [] } = Object(options);
+  const roles = readRoles(Object(options));
+  refuseUnknownFields('protocol()', options, OPTION_NAMES);
+  if (client !== null) requireMachine('client', client);
+  if (typeof workload === 'object' && workload !== null) checkWorkload(workload);
+  else if (workload !== null) oneOf('"workload" of protocol()', workload, WORKLOADS);
   if (!Array.isArray(requests) || !listClients({ requests }).flat().every(isScriptedRequest))
     throwInvalidOption(
       'requests',
@@ -160,21 +225,85 @@ export function protocol<M extends AnyStateMachine, Type extends string>(
     throwInvalidOption('properties', "a list such as [always('a name', (nodes) => …)]");
   if (within !== null && typeof within !== 'function')
     throwInvalidOption('within', 'a function such as (nodes, { down }) => down.length <= 1');
-  const { failures = 'crash-recovery' } = options;
-  oneOf('"failures" of protocol()', failures, ['crash-recovery', 'crash-stop']);
   const network = readNetwork(options.network ?? {});
-  return {
-    kind: 'protocol',
-    node,
-    workload,
-    durable,
-    requests,
-    network,
-    failures,
-    within,
-    properties,
-    createActor,
-  };
+  return { kind: 'protocol', roles, client, workload, requests, network, within, properties, createActor };
+}
+
+/** The charts of a protocol's roles, and that of its clients. */
+export function listCharts({ roles, client }: ProtocolDefinition): AnyStateMachine[] {
+  return [...new Set([...roles.map(({ node }) => node), ...(client === null ? [] : [client])])];
+}
+
+type GivenRole = Partial<RoleOptions<AnyStateMachine>>;
+
+function readRoles(options: GivenRole & { readonly roles?: Record<string, GivenRole> }): ProtocolRole[] {
+  const { roles, failures = 'crash-recovery' } = options;
+  oneOf('"failures" of protocol()', failures, FAILURES);
+  if (roles === undefined) return [readRole(null, { ...options, count: DEFAULT_COUNT }, failures)];
+  const misplaced = (['node', 'durable'] as const).find((field) => options[field] !== undefined);
+  if (misplaced !== undefined)
+    throw new UsageError(
+      `protocol() has both "roles" and "${misplaced}"`,
+      `give each role its own "${misplaced}"`,
+    );
+  const entries = typeof roles === 'object' && !Array.isArray(roles) ? Object.entries(roles ?? {}) : [];
+  if (entries.length === 0)
+    throwInvalidOption('roles', 'an object such as { server: { node: machine, count: 2 } }');
+  return entries.map(([name, role]) => {
+    // Requests and faults can name a role in place of a node.
+    if (!/^[a-z][\w-]*$/i.test(name) || /^[nc]\d+$/.test(name) || SERVICE_NAMES.includes(name))
+      throw new UsageError(
+        `"roles" of protocol() has the name "${name}"`,
+        'use a word such as "server", which is not the name of a node, a client or a service',
+      );
+    if ('root' in Object(role)) throwInvalidOption(`roles.${name}`, 'an object such as { node: machine }');
+    refuseUnknownFields(`"roles.${name}" of protocol()`, Object(role), [
+      'node',
+      'count',
+      'durable',
+      'failures',
+    ]);
+    return readRole(name, Object(role), failures);
+  });
+}
+
+function readRole(name: string | null, role: GivenRole, defaultFailures: Failures): ProtocolRole {
+  const { node, count = 1, durable = [], failures = defaultFailures } = role;
+  const path = name === null ? '' : `roles.${name}.`;
+  requireMachine(`${path}node`, node);
+  if (!Number.isInteger(count) || count < 1) throwInvalidOption(`${path}count`, 'a whole number from 1');
+  if (!Array.isArray(durable) || !durable.every((field) => typeof field === 'string'))
+    throwInvalidOption(`${path}durable`, "a list of context fields, such as ['ballot']");
+  oneOf(`"${path}failures" of protocol()`, failures, FAILURES);
+  return { name, node, count, durable, failures };
+}
+
+function checkWorkload(workload: WorkloadOptions): void {
+  const { model, operations } = workload;
+  if ('root' in workload || Array.isArray(workload))
+    throwInvalidOption(
+      'workload',
+      'a name, or an object such as { model: machine, operations: [{ type: "pop" }] }',
+    );
+  refuseUnknownFields('"workload" of protocol()', workload, ['model', 'operations']);
+  requireMachine('workload.model', model);
+  const isOperation = (item: unknown) => typeof item === 'function' || typeof Object(item).type === 'string';
+  if (!Array.isArray(operations) || operations.length === 0 || !operations.every(isOperation))
+    throwInvalidOption(
+      'workload.operations',
+      "a list of bodies and functions, such as [{ type: 'pop' }, ({ serial }) => ({ type: 'push', value: serial })]",
+    );
+}
+
+function requireMachine(field: string, value: unknown): asserts value is AnyStateMachine {
+  checkXStateVersion(value, field);
+  if (Object(value).root === undefined) throwInvalidOption(field, 'an XState machine');
+}
+
+function refuseUnknownFields(owner: string, options: object, known: readonly string[]): void {
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    throw new UsageError(`${owner} has no field "${unknown}"`, `it takes ${inWords(known, 'and')}`);
 }
 
 /** The requests of the clients c1, c2 and so on. */

@@ -14,6 +14,7 @@ export type { Json } from '../../../machines/json.ts';
 export {
   type Call as RpcInput,
   type Computed,
+  complete,
   type Destination,
   errorCode,
   reply,
@@ -25,11 +26,15 @@ export {
   type ClusterStatus,
   type NetworkAssumptions,
   type NodeSnapshots,
+  type OperationContext,
   type ProtocolDefinition,
   type ProtocolOptions,
   protocol,
-  type RequestBody,
+  type RoleCharts,
+  type RoleSnapshots,
   type ScriptedRequest,
+  type WorkloadOptions,
 } from './definition.ts';
 export * from './messages.ts';
 export { always, type Claim, eventually, eventuallyAlways, sometimes } from './properties.ts';
+export type { Failures, ProtocolRole, RoleMembers, RoleOptions } from './roles.ts';

@@ -1,15 +1,18 @@
 import type { AnyEventObject, EventObject, MachineContext } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
+import type { RoleMembers } from './roles.ts';
 
 /**
  * The input of a protocol's chart.
  * @typeParam Context the chart's context
  */
 export type ProtocolInput<Context = { readonly [field: string]: Json }> = {
-  /** The name of this node. */
+  /** The name of this node, or of this client. */
   readonly id: string;
   /** The names of all nodes, including this one, in the same order at every node. */
   readonly nodes: readonly string[];
+  /** The names of the nodes of each role. Only a protocol with `roles` has this field. */
+  readonly roles: RoleMembers;
   /** The durable fields as they were before a crash. Empty at the first start. */
   readonly stored: Partial<Context>;
 };
@@ -34,6 +37,17 @@ export type RequestEvent<Type extends string, Fields = object, Reply = object> =
   msg_id: number;
   /** Exists only as a type, for `reply`. */
   '~reply'?: ({ type: `${Type}_ok` } & Reply) | ErrorReply;
+};
+
+/** An event without the fields that a client adds. */
+export type RequestBody<Event> = Event extends unknown ? Omit<Event, 'src' | 'msg_id' | '~reply'> : never;
+
+/** The event with which a client chart gets its next operation. */
+export type OperationEvent<Request = AnyEventObject> = {
+  readonly type: 'operation';
+  readonly request: Request;
+  /** The node that `requests` names, or that the workload has drawn. The client may use any other. */
+  readonly node: string;
 };
 
 /** The replies that fit a request. If the request's type declares none, any body fits. */
@@ -108,10 +122,23 @@ export type Requests = {
     | RequestEvent<'vv_delete', { key: Json; context: VersionVector }, { vc: VersionVector }>;
 };
 
+/** The requests of a workload with this name. Any other type is a union of `RequestEvent`s already. */
+export type RequestsOf<Workload> = Workload extends keyof Requests
+  ? Requests[Workload]
+  : Workload & EventObject;
+
+/** The operations of a client chart. In `ryw-kv`, the chart adds the index of its last write itself. */
+export type OperationOf<Workload> =
+  RequestBody<RequestsOf<Workload>> extends infer Body
+    ? Body extends unknown
+      ? Omit<Body, 'last_write_index'>
+      : never
+    : never;
+
 /**
  * Returns the `types` for XState's `setup`.
  *
- * @typeParam Workload the name of the workload whose requests the node gets, or `never`
+ * @typeParam Workload the name of the workload whose requests the node gets, a union of `RequestEvent`s, or `never`
  * @typeParam Context the chart's context
  * @typeParam Message the bodies that nodes send to each other. They arrive with `src`
  * @typeParam Internal events that do not come from the network, such as those of `raise` and `sendParent`
@@ -119,7 +146,7 @@ export type Requests = {
  * setup({ types: nodeTypes<'broadcast', { seen: Json[] }, { type: 'gossip'; message: Json }>() })
  */
 export function nodeTypes<
-  Workload extends keyof Requests,
+  Workload extends keyof Requests | EventObject,
   Context extends MachineContext = MachineContext,
   Message extends EventObject = never,
   Internal extends EventObject = never,
@@ -127,7 +154,29 @@ export function nodeTypes<
   return {} as {
     context: Context;
     input: ProtocolInput<Context>;
-    events: Requests[Workload] | (Message & Sender) | Internal;
+    events: RequestsOf<Workload> | (Message & Sender) | Internal;
+    emitted: SendEvent<Message>;
+  };
+}
+
+/**
+ * Returns the `types` for the `setup` of a client chart.
+ *
+ * @typeParam Workload the name of the workload whose operations the client gets, or a union of `RequestEvent`s
+ * @typeParam Context the chart's context
+ * @typeParam Message the bodies that the client and the nodes send to each other. They arrive with `src`
+ * @example
+ * setup({ types: clientTypes<'lin-kv', { attempts: number }, Message>() })
+ */
+export function clientTypes<
+  Workload extends keyof Requests | EventObject,
+  Context extends MachineContext = MachineContext,
+  Message extends EventObject = never,
+>() {
+  return {} as {
+    context: Context;
+    input: Omit<ProtocolInput, 'stored'>;
+    events: OperationEvent<OperationOf<Workload>> | (Message & Sender);
     emitted: SendEvent<Message>;
   };
 }

@@ -17,24 +17,34 @@ import { copyOf, stateText } from '../../runtime/plain-data.ts';
 import { SERVICE_NAMES } from '../../trace/format.ts';
 import { messageOf } from '../../util/format.ts';
 import type { ProtocolDefinition } from './definition.ts';
-import type { ProtocolInput, SendEvent } from './messages.ts';
+import type { OperationEvent, ProtocolInput, SendEvent } from './messages.ts';
+import { findShortage, listMembers, type ProtocolRole, roleOf } from './roles.ts';
 import { ChartError, deepFreeze, toJsonText } from './values.ts';
 
 /**
- * One node of a user's protocol: a stock XState actor with its children, for which we supply the timers and the network.
+ * One node or client of a user's protocol: a stock XState actor with its children, for which we supply the timers and the network.
  * Real nodes, the simulator and the model checker share it. Equal causes and readings lead to equal states, so a node
  * can be replayed. This file has all uses of XState's internals that protocols need.
  */
 
+/** The input of a chart, without the roles that follow from it. */
+export type NodeInput = Omit<ProtocolInput, 'roles'>;
+
 export type Cause =
-  /** The ids of `rpc` continue after `lastCallId`. They must differ from those before a crash. */
-  | { readonly type: 'start'; readonly input: ProtocolInput; readonly lastCallId: number }
+  /**
+   * An `input.id` that is not among `input.nodes` starts the client chart. The ids of `rpc` continue after `lastCallId`.
+   * They must differ from those before a crash.
+   */
+  | { readonly type: 'start'; readonly input: NodeInput; readonly lastCallId: number }
+  | OperationEvent<JsonEvent>
   | { readonly type: 'message'; readonly src: string; readonly body: JsonEvent }
   | { readonly type: 'timer'; readonly name: string };
 
 /** The results of one cause, in the root actor and in all its children. */
 export type Step = {
   readonly sent: SendEvent<JsonEvent>[];
+  /** The reply with which a client has completed its operation; null if it has not. */
+  completion: JsonEvent | null;
   /** The timers that were set, in that order, with their delays in milliseconds; null for a cancelled one. */
   readonly timers: Map<string, number | null>;
   /** The values that the chart has read from the clock and the PRNG, if the caller has supplied those. */
@@ -93,6 +103,8 @@ export class NodeActor {
   lastCallId = 0;
   /** The number of children that were spawned without an id. */
   anonymousChildren = 0;
+  /** Whether this is a client that has not completed its latest operation. */
+  isBusy = false;
   /** The durable fields as JSON, as of the latest call of `takeDurableChanges`. */
   readonly storedJson = new Map<string, string>();
   readonly #storedValues = new Map<string, unknown>();
@@ -103,7 +115,9 @@ export class NodeActor {
   readonly #records = new Map<AnyActorRef, ActorRecord>();
   /** The nodes, the services and all senders so far, so that clients with unusual names can get replies, too. */
   readonly #knownAddresses = new Set(SERVICE_NAMES);
-  #input: ProtocolInput = { id: '', nodes: [], stored: {} };
+  #input: NodeInput = { id: '', nodes: [], stored: {} };
+  /** The chart that this node or client runs. Its start decides that. */
+  #role: Pick<ProtocolRole, 'node' | 'durable'>;
   #root: AnyActor | null = null;
   #currentStep: Step | null = null;
   #endedActors: AnyActorRef[] = [];
@@ -114,6 +128,7 @@ export class NodeActor {
   constructor(protocol: ProtocolDefinition, options: NodeActorOptions) {
     this.#protocol = protocol;
     this.#options = options;
+    this.#role = protocol.roles[0]!;
   }
 
   get snapshot(): AnyMachineSnapshot {
@@ -126,12 +141,19 @@ export class NodeActor {
   }
 
   /**
-   * Starts the node, or gives it a message or a timeout.
+   * Starts the node, or gives it a message, a timeout or an operation.
    * @param readSource replaces the clock and the random numbers of the process
    * @throws ChartError that names the node, the state and the event. The node must then get no more steps
    */
   step(cause: Cause, readSource?: Readings): Step {
-    const step: Step = { sent: [], timers: new Map(), readings: [], transitions: [], taken: [] };
+    const step: Step = {
+      sent: [],
+      completion: null,
+      timers: new Map(),
+      readings: [],
+      transitions: [],
+      taken: [],
+    };
     this.#currentStep = step;
     try {
       if (readSource === undefined) this.#dispatch(cause);
@@ -156,7 +178,7 @@ export class NodeActor {
   takeDurableChanges(): [field: string, json: string | null][] {
     const { context } = this.snapshot;
     try {
-      return this.#protocol.durable.flatMap((field) => {
+      return this.#role.durable.flatMap((field) => {
         if (!(field in context))
           throw new ChartError(`lacks the durable field "${field}"; give it an initial value, such as null`);
         return context[field] === this.#storedValues.get(field)
@@ -177,7 +199,7 @@ export class NodeActor {
     const isRestorable = () =>
       this.actors.size === 1 && this.snapshot.status === 'active' && this.#failure === null;
     if (!isRestorable()) return null;
-    const { snapshot, lastCallId, anonymousChildren } = this;
+    const { snapshot, lastCallId, anonymousChildren, isBusy } = this;
     const root = this.#root!;
     const timers = [...this.timers];
     return () => {
@@ -185,6 +207,7 @@ export class NodeActor {
       Reflect.set(root, '_snapshot', snapshot);
       this.lastCallId = lastCallId;
       this.anonymousChildren = anonymousChildren;
+      this.isBusy = isBusy;
       this.timers = new Map(timers);
       this.#records.get(root)!.timerNames = new Set(this.timers.keys());
       return true;
@@ -202,8 +225,8 @@ export class NodeActor {
       return json;
     }
     this.storedJson.delete(field);
-    const { createActor, node } = this.#protocol;
-    const { context } = createActor(node, { input: { ...this.#input, stored: {} } }).getSnapshot();
+    const input = { ...this.#input, stored: {} };
+    const { context } = this.#protocol.createActor(this.#role.node, { input }).getSnapshot();
     if ((context[field] ?? null) === null) return null;
     throw new ChartError(
       `sets the durable field "${field}" to undefined, so a crash would bring back its initial value; use null`,
@@ -224,6 +247,7 @@ export class NodeActor {
   #dispatch(cause: Cause): void {
     if (cause.type === 'start') return this.#start(cause);
     if (cause.type === 'message') return this.#receive(cause);
+    if (cause.type === 'operation') return this.#beginOperation(cause);
     const timer = this.timers.get(cause.name);
     if (timer === undefined) this.#fail(`has no timer "${cause.name}"`);
     this.#errorLocation = { state: this.snapshot.value, event: timer.event.type };
@@ -232,15 +256,21 @@ export class NodeActor {
   }
 
   #start({ input, lastCallId }: Cause & { type: 'start' }): void {
-    const { createActor, node } = this.#protocol;
-    this.#input = input;
+    const { createActor, roles, client } = this.#protocol;
+    const isClientChart = client !== null && !input.nodes.includes(input.id);
+    this.#role = isClientChart ? { node: client, durable: [] } : roleOf(roles, input.nodes, input.id);
+    const { node } = this.#role;
+    this.#input =
+      roles[0]!.name === null ? input : Object.assign({ roles: listMembers(roles, input.nodes) }, input);
     this.lastCallId = lastCallId;
     this.#errorLocation = { state: node.root.initial.target?.[0]?.key ?? {}, event: 'xstate.init' };
+    const shortage = findShortage(roles, input.nodes);
+    if (shortage !== null) this.#fail(shortage);
     for (const name of input.nodes) this.#knownAddresses.add(name);
     for (const field of Object.keys(input.stored)) this.#storedValues.set(field, Symbol('restored'));
     this.#root = createActor(node, {
       id: ROOT,
-      input: copyOf(input),
+      input: copyOf(this.#input),
       // biome-ignore lint/suspicious/noConsole: this is where the `log` actions of a user's chart write.
       logger: (...values) => console.error(...values),
       inspect: (event) => this.#inspect(event),
@@ -260,10 +290,36 @@ export class NodeActor {
     const caller =
       body.in_reply_to === undefined ? undefined : this.pendingCalls.get(`${src} ${body.in_reply_to}`);
     if (caller !== undefined) return caller.send({ type: 'actorum.reply', body });
-    if (body.type === 'topology' && isClient(src) && !this.#protocol.node.events.includes('topology')) {
+    if (body.type === 'topology' && isClient(src) && !this.#role.node.events.includes('topology')) {
       // A chart that talks to all nodes need not know about Maelstrom's suggested topology.
       this.#send(src, { type: 'topology_ok', in_reply_to: body.msg_id });
     } else if (this.snapshot.status === 'active') this.#root?.send({ ...body, src } as AnyEventObject);
+  }
+
+  #beginOperation(event: OperationEvent<JsonEvent>): void {
+    this.#errorLocation = { state: this.snapshot.value, event: event.type };
+    this.isBusy = true;
+    if (this.#options.isStrict) deepFreeze(event.request);
+    if (this.snapshot.status === 'active') this.#root?.send({ ...event });
+    if (this.#failure === null && this.#currentStep?.transitions.every(({ isIgnored }) => isIgnored))
+      this.#fail(
+        `ignores the operation ${JSON.stringify(event.request)}; a client must take "operation" at its start, and as soon as it has completed the last one`,
+      );
+  }
+
+  #completeOperation(body: AnyEventObject): void {
+    if (typeof body?.type !== 'string')
+      this.#fail(`completes an operation with ${JSON.stringify(body)}; a reply is an object with a "type"`);
+    if (this.#input.nodes.includes(this.#input.id))
+      this.#fail('calls complete(), which only a client can; a node uses reply() or send()');
+    if (!this.isBusy)
+      this.#fail(
+        `completes an operation with "${body.type}", but none is open; ignore late and duplicated replies`,
+      );
+    const { src: _sender, msg_id: _own, in_reply_to: _request, ...reply } = body;
+    const json = this.#failOnThrow(() => toJsonText(reply, `the reply "${body.type}"`));
+    this.isBusy = false;
+    this.#currentStep!.completion = JSON.parse(json);
   }
 
   #inspect(inspection: InspectionEvent): void {
@@ -304,6 +360,7 @@ export class NodeActor {
     const { emit, actionExecutor } = scope;
     scope.emit = (event) => {
       if (event.type === 'send' || event.type === 'actorum.call') this.#sendFrom(actor, event);
+      if (event.type === 'actorum.complete') this.#completeOperation(event.body);
       emit(event);
     };
     scope.actionExecutor = (action) => {
@@ -425,9 +482,9 @@ export class NodeActor {
   #sendFrom(actor: AnyActorRef, { type, dest, body }: AnyEventObject): void {
     const record = this.#records.get(actor)!;
     if (type === 'send') {
-      // A client's request without `msg_id` gets no reply.
-      if ('in_reply_to' in Object(body) && (body.in_reply_to ?? null) === null && this.isOutsider(dest))
-        return;
+      // A client's request without `msg_id` gets no reply. A client chart needs no such id, just like a node.
+      const isUnwanted = 'in_reply_to' in Object(body) && (body.in_reply_to ?? null) === null;
+      if (isUnwanted && this.#protocol.client === null && this.isOutsider(dest)) return;
       const message = this.#send(dest, body);
       record.transition?.effects.push(message);
       return;
@@ -476,7 +533,7 @@ export class NodeActor {
 
   #toChartError(error: unknown): ChartError {
     const { state, event } = this.#errorLocation;
-    const location = `${this.#input.id}, in state "${stateText(state) || this.#protocol.node.id}" on event "${event}"`;
+    const location = `${this.#input.id}, in state "${stateText(state) || this.#role.node.id}" on event "${event}"`;
     return new ChartError(`${location}: the chart ${describeError(error)}`, { cause: error });
   }
 }

@@ -11,7 +11,7 @@ export type Claim<T, Extra> = {
   readonly holds: (snapshots: T, extra: Extra) => boolean;
 };
 
-function createClaim<T, E>(
+export function createClaim<T, E>(
   kind: Claim<T, E>['kind'],
   name: string,
   holds: Claim<T, E>['holds'],

@@ -14,6 +14,7 @@ import { DueQueue } from '../../util/due-queue.ts';
 import { Prng } from '../../util/prng.ts';
 import type { ProtocolDefinition } from './definition.ts';
 import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-actor.ts';
+import { roleOf } from './roles.ts';
 
 export type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
 
@@ -72,7 +73,8 @@ export class ProtocolReplica implements Replica, NodeCore {
     this.#host = host;
     this.#ports = ports;
     this.#steps = streams.steps;
-    this.#isDurable = isDurable && protocol.durable.length > 0;
+    const { durable } = roleOf(protocol.roles, nodes, id);
+    this.#isDurable = isDurable && durable.length > 0;
     this.#outputQueue = new PersistFirst(disk, {
       release: (run) => run(),
       onSync() {},
@@ -81,10 +83,10 @@ export class ProtocolReplica implements Replica, NodeCore {
         emit(this.failures, failure);
       },
     });
-    const readSource = createReadings(ports, host);
+    const readSource = createReadings(ports, host.drawSeed);
     this.#readSource = host.isVirtual ? readSource : undefined;
     const durableFields = [...(restored.store?.items ?? [])]
-      .filter(([name]) => protocol.durable.includes(name))
+      .filter(([name]) => durable.includes(name))
       .map(([name, text]) => [name, JSON.parse(text)]);
     this.#startCause = {
       type: 'start',
@@ -191,9 +193,13 @@ export class ProtocolReplica implements Replica, NodeCore {
   }
 }
 
-function createReadings(ports: CoreParts[3], host: ProtocolHost): Readings {
+/** The clocks and the random numbers of one chart. @param drawSeed returns 32 random bits */
+export function createReadings(
+  ports: Pick<CoreParts[3], 'nowMs' | 'wallMs'>,
+  drawSeed: () => number,
+): Readings {
   // One generator has only 32 bits of state, so the random ids of a long campaign would collide.
-  const [firstPrng, secondPrng] = [new Prng(host.drawSeed()), new Prng(host.drawSeed())];
+  const [firstPrng, secondPrng] = [new Prng(drawSeed()), new Prng(drawSeed())];
   const startedMs = ports.nowMs();
   return (source) => {
     if (source === 'Date.now()') return ports.wallMs();

@@ -25,6 +25,8 @@ export function actionText(written: unknown): string {
       return `raise${sent}`;
     case 'xstate.emit':
       return `emit${sent}`;
+    case 'actorum.complete':
+      return `complete${sent}`;
     case 'actorum.reply':
       return `reply${sent}`;
     case 'actorum.send':

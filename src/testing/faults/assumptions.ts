@@ -1,10 +1,12 @@
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import { assignRoles, type Failures, type ProtocolRole, roleOf } from '../../maelstrom/protocol/roles.ts';
 import type { Prng } from '../../util/prng.ts';
-import type { Injection } from './grammar.ts';
 
 /** Keeps the faults of `sim` and `test` within what a user's protocol assumes. */
 
-export type Assumptions = Pick<ProtocolDefinition, 'network' | 'failures'>;
+export type Assumptions = Pick<ProtocolDefinition, 'network'> & {
+  readonly roles: readonly Pick<ProtocolRole, 'name' | 'count' | 'failures'>[];
+};
 
 /** These restart a node, and lose the messages whose effects were not on its disk yet. */
 const DISK_FAILURES = ['io-error', 'disk-full', 'stuck-disk'];
@@ -20,18 +22,48 @@ export const SYNCHRONOUS_DELAY_MS = { least: 0.01, most: 0.05 };
 
 /** The assumption that a fault breaks, as the protocol states it; null if it breaks none. */
 export function findBrokenAssumption(
-  { network, failures }: Assumptions,
-  { fault, parameter }: Injection,
+  { network, roles }: Assumptions,
+  { fault, parameter }: { readonly fault: string; readonly parameter: unknown },
 ): string | null {
   const isDiskFailure = DISK_FAILURES.includes(fault);
   const losesMessages = fault === 'loss' || (fault === 'bad-link' && parameter !== 'slow') || isDiskFailure;
-  if (failures === 'crash-stop' && (fault === 'kill-all' || isDiskFailure)) return "failures: 'crash-stop'";
+  const isCrashStop = roles.some(({ failures }) => failures === 'crash-stop');
+  if (isCrashStop && (fault === 'kill-all' || isDiskFailure)) return "failures: 'crash-stop'";
   if (!network.lossy && losesMessages) return 'lossy: false';
   const delays = DELAYS.includes(fault) || (fault === 'bad-link' && parameter === 'slow');
   if (network.synchronous && (delays || (fault === 'partition' && !network.lossy)))
     return 'synchronous: true';
   if (network.ordered && (fault === 'reorder' || fault === 'duplicate')) return 'ordered: true';
   return !network.duplicating && fault === 'duplicate' ? 'duplicating: false' : null;
+}
+
+/** Whether a fault ends the process of its node. */
+export function crashesNode(fault: string): boolean {
+  return ['kill', 'kill-all', 'bit-flip', ...DISK_FAILURES].includes(fault);
+}
+
+/** What crashes do to the nodes of a protocol in one run. */
+export class NodeFailures {
+  /** The nodes that have crashed for good. */
+  readonly stopped = new Set<string>();
+  readonly #roles: Assumptions['roles'];
+  readonly #nodes: readonly string[];
+
+  constructor({ roles }: Assumptions, nodes: readonly string[]) {
+    this.#roles = roles;
+    this.#nodes = nodes;
+  }
+
+  of(node: string): Failures {
+    return roleOf(this.#roles, this.#nodes, node).failures;
+  }
+
+  /** Whether one more node may crash for good: a minority of its role, or else one, but never a cluster's only node. */
+  mayStop(node: string): boolean {
+    const { members } = assignRoles(this.#roles, this.#nodes).find((group) => group.members.includes(node))!;
+    const limit = Math.max(1, Math.floor((members.length - 1) / 2));
+    return this.#nodes.length > 1 && members.filter((name) => this.stopped.has(name)).length < limit;
+  }
 }
 
 /** A message in flight. Exactly one of its functions is called, unless it waits for ever. */
@@ -59,7 +91,7 @@ export class Channels {
 
   constructor(
     { network }: Assumptions,
-    nemesis: readonly Injection[],
+    nemesis: readonly { readonly fault: string }[],
     isReachable: (src: string, dest: string) => boolean,
   ) {
     this.#isLossy = network.lossy;

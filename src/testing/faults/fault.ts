@@ -1,4 +1,5 @@
 import type { Prng } from '../../util/prng.ts';
+import type { NodeFailures } from './assumptions.ts';
 
 /**
  * Something that can go wrong in a cluster. Each fault is one object in one file, and `index.ts` lists them. These
@@ -14,6 +15,8 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   readonly stops?: 'down' | 'paused';
   /** The parameter after the name, as in `loss:0.05` or `kill:leader`; null if there is none. */
   readonly parameter: Words | Range | null;
+  /** Whether the parameter can also name nodes or roles, as in `kill:n2`. `inject` then gets null, and `targets`. */
+  readonly takesTargets?: true;
   /** How many times a second it is injected by default. Null if it lasts for the whole run. */
   readonly perSecond: number | null;
   /** How a seed selects it. */
@@ -186,14 +189,16 @@ export type FaultyCluster = {
   readonly prng: Prng;
   /** The nodes that run or have run. */
   readonly nodes: readonly FaultyNode[];
+  /** The nodes of each name in the fault's parameter, such as `n1+server`. `draw` chooses among these. */
+  readonly targets?: readonly (readonly string[])[] | undefined;
   /** Draws a node; null if this fault already affects that node. @param leader draw the leader, if there is one */
   draw(leader?: boolean): FaultyNode | null;
   /** Draws one of the nodes that have sent the latest messages to other nodes. */
   drawSender?(): FaultyNode | null;
   /** Whether one of these faults has begun, and not ended. */
   isActive?(faults: readonly Fault[]): boolean;
-  /** The nodes that have crashed for good. Only for a protocol that assumes crash-stop failures. */
-  readonly stopped?: Set<string> | undefined;
+  /** What a crash does to each node. Only for a user's protocol; all other nodes restart. */
+  readonly failures?: NodeFailures | undefined;
   /** Blocks all messages on these links. @returns a function that undoes it */
   cut(links: readonly Link[]): () => void;
   /** @param links all links if absent. @returns a function that undoes it */

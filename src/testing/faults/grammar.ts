@@ -1,12 +1,15 @@
+import { listMembers, type RoleMembers } from '../../maelstrom/protocol/roles.ts';
 import { Prng } from '../../util/prng.ts';
 import { inWords, numberOption, UsageError } from '../../util/usage.ts';
+import { type Assumptions, crashesNode, NodeFailures } from './assumptions.ts';
 import type { Fault, ParameterValue } from './fault.ts';
 import { ALL_FAULTS, FAULTS } from './index.ts';
 import { MEMBER_FAULTS } from './members.ts';
 
 /**
  * The value of `--nemesis`: `none`, `all`, or faults separated by commas. A fault may have a parameter after `:`, and
- * after `@` the number of its injections per second: `kill@0.5,partition:one-way@0.2,loss:0.05`.
+ * after `@` the number of its injections per second: `kill@0.5,partition:one-way@0.2,loss:0.05`. The parameter of some
+ * faults may name nodes or roles: `kill:n2,partition:n1+server`.
  */
 
 /** One fault of a nemesis. */
@@ -58,14 +61,62 @@ export function readInjection(text: string, faults: readonly Fault[] = ALL_FAULT
   };
 }
 
-function readParameter({ name, parameter }: Fault, text: string | undefined): ParameterValue {
+function readParameter({ name, parameter, takesTargets }: Fault, text: string | undefined): ParameterValue {
   if (parameter !== null && 'usual' in parameter) {
     return text === undefined ? parameter.usual : numberOption(`--nemesis ${name}:`, text, parameter);
   }
   const words = parameter === null ? [] : Object.keys(parameter.words);
   if (text === undefined || words.includes(text)) return text ?? null;
+  // The nodes of a run are not known yet, so `checkTargets` checks these names.
+  if (takesTargets && /^[\w.-]+(\+[\w.-]+)*$/.test(text)) return text;
   const hint = words.length === 0 ? `write ${name} alone` : `${name} takes ${inWords(words)}`;
   throw new UsageError(`--nemesis contains "${name}:${text}"`, hint);
+}
+
+/**
+ * The nodes of each name in a fault's parameter; undefined if it is one of the fault's own words. A role takes
+ * precedence over such a word. A name that is no role is taken for a node.
+ */
+export function listTargets(
+  { fault: name, parameter }: Pick<Injection, 'fault' | 'parameter'>,
+  roles: RoleMembers,
+): (readonly string[])[] | undefined {
+  const fault = ALL_FAULTS.find((one) => one.name === name);
+  if (!fault?.takesTargets || typeof parameter !== 'string') return undefined;
+  if (listWords(fault).includes(parameter) && !Object.hasOwn(roles, parameter)) return undefined;
+  return parameter.split('+').map((target) => (Object.hasOwn(roles, target) ? roles[target]! : [target]));
+}
+
+/**
+ * @param assumptions those of the user's protocol, if the nodes run one
+ * @throws UsageError if a fault names something that the run does not have, or would crash a node that never crashes
+ */
+export function checkTargets(
+  injections: readonly Injection[],
+  nodes: readonly string[],
+  assumptions?: Assumptions,
+): void {
+  const roles = listMembers(assumptions?.roles ?? [], nodes);
+  const failures = assumptions && new NodeFailures(assumptions, nodes);
+  for (const injection of injections) {
+    const { fault, parameter } = injection;
+    const named = listTargets(injection, roles)?.flat() ?? [];
+    const problem = `--nemesis contains "${fault}:${parameter}"`;
+    if (named.some((node) => !nodes.includes(node))) {
+      const words = listWords(ALL_FAULTS.find(({ name }) => name === fault)!);
+      throw new UsageError(problem, `${fault} takes ${inWords([...words, ...Object.keys(roles), ...nodes])}`);
+    }
+    const reliable = named.find((node) => crashesNode(fault) && failures?.of(node) === 'none');
+    if (reliable !== undefined)
+      throw new UsageError(
+        `${problem}, but ${reliable} has failures: 'none'`,
+        'name another node, or let its role crash',
+      );
+  }
+}
+
+function listWords({ parameter }: Fault): string[] {
+  return parameter !== null && 'words' in parameter ? Object.keys(parameter.words) : [];
 }
 
 /** Formats these faults so that `readNemesis` can read them. */
@@ -106,11 +157,17 @@ export function formatTimedFaults(timedFaults: readonly TimedFault[]): string {
 }
 
 /** A fault in the help of a command: how `--nemesis` takes it, and what it does. */
-export function faultHelp({ name, help, parameter }: Fault): readonly [name: string, text: string] {
+export function faultHelp({
+  name,
+  help,
+  parameter,
+  takesTargets,
+}: Fault): readonly [name: string, text: string] {
   if (parameter === null) return [name, help];
   if ('usual' in parameter) return [`${name}:${parameter.unit}`, help];
   const words = Object.entries(parameter.words).map(([word, text]) => `:${word}, ${text}`);
-  return [name, `${help}\n${words.join('; ')}`];
+  const targets = takesTargets ? [':n2 or :ROLE, that node, or one of that role'] : [];
+  return [name, `${help}\n${[...words, ...targets].join('; ')}`];
 }
 
 /** Whether `isSo` holds for one of these faults. */

@@ -14,7 +14,9 @@ export const killAll: Fault<'torn' | null> = {
   corruptsRecords: (how) => how === 'torn',
   drawn: { share: 0.2, as: ['@0.05', '@0.3', ':torn@0.3'] },
   inject(cluster, how) {
-    const nodes = cluster.nodes.filter(({ isDown }) => !isDown);
+    const nodes = cluster.nodes.filter(
+      ({ name, isDown }) => !isDown && cluster.failures?.of(name) !== 'none',
+    );
     return nodes.length === 0 ? null : killed(cluster, nodes, how ?? 'lost');
   },
 };

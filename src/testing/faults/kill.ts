@@ -10,6 +10,7 @@ export const kill: Fault<'leader' | 'sender' | 'torn' | null> = {
   stops: 'down',
   help: 'a node crashes, loses its unsynced writes, and restarts',
   parameter: { words: { leader: 'the leader', sender: 'a node that has just sent a message', torn: TORN } },
+  takesTargets: true,
   needsDisk: true,
   perSecond: 0.2,
   isTraced: true,
@@ -21,17 +22,18 @@ export const kill: Fault<'leader' | 'sender' | 'torn' | null> = {
   },
 };
 
-/** Crashes a node, unless it is down. With crash-stop failures it stays down, so only a minority may crash, or one of two. */
+/** Crashes a node, unless it is down or its protocol forbids that. With crash-stop failures it stays down. */
 export function killOne(
   cluster: FaultyCluster,
   node: FaultyNode,
   outcome: WriteOutcome,
 ): InjectedFault | null {
-  const { stopped, nodes } = cluster;
-  if (node.isDown) return null;
-  if (stopped === undefined) return killed(cluster, [node], outcome);
-  if (stopped.size >= (nodes.length === 2 ? 1 : Math.floor((nodes.length - 1) / 2))) return null;
-  stopped.add(node.name);
+  const { failures } = cluster;
+  const assumed = failures?.of(node.name) ?? 'crash-recovery';
+  if (node.isDown || assumed === 'none') return null;
+  if (assumed === 'crash-recovery') return killed(cluster, [node], outcome);
+  if (!failures?.mayStop(node.name)) return null;
+  failures.stopped.add(node.name);
   cluster.crash(node, outcome);
   return { nodes: [node.name], text: 'stays down' };
 }

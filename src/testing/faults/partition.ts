@@ -6,19 +6,25 @@ export const partition: Fault<'one-way' | 'leader' | null> = {
   colour: '#6b4fc4',
   help: 'links between two groups of nodes, or a single link, are cut',
   parameter: { words: { 'one-way': 'in one direction only', leader: 'the leader is isolated' } },
+  takesTargets: true,
   perSecond: 0.2,
   isTraced: true,
   drawn: { share: 0.5, as: ['@0.2', '@1', ':one-way@0.5', ':leader@0.5'] },
-  inject({ prng, nodes, draw, cut }, kind, isFirst) {
+  inject({ prng, nodes, targets, draw, cut }, kind, isFirst) {
     if (nodes.length < 2) return null;
     const names = prng.shuffled(nodes.map(({ name }) => name));
-    const leader = kind === 'leader' ? draw(true) : null;
-    if (kind === 'leader' && leader === null) return null;
+    const candidates: readonly (readonly (string | undefined)[])[] =
+      targets ?? (kind === 'leader' ? [[draw(true)?.name]] : []);
+    // The order of `names` is random, so this draws one node of each role.
+    const isolated = names.filter((name) =>
+      candidates.some((group) => names.find((other) => group.includes(other)) === name),
+    );
+    if (candidates.length > 0 && (isolated.length === 0 || isolated.length === names.length)) return null;
     const size = 1 + prng.below(names.length - 1);
-    const here = leader === null ? names.slice(0, size) : [leader.name];
+    const here = isolated.length > 0 ? isolated : names.slice(0, size);
     const there = names.filter((name) => !here.includes(name));
     // A node that hears only some of the others is a harder case than one that hears none.
-    const isSingle = leader === null && prng.chance(0.3) && !isFirst;
+    const isSingle = isolated.length === 0 && prng.chance(0.3) && !isFirst;
     const links = here.flatMap((a) => there.map((b): Link => [a, b])).slice(0, isSingle ? 1 : undefined);
     const back = kind === 'one-way' ? [] : links.map(([a, b]): Link => [b, a]);
     const text = isSingle ? `${here[0]} | ${there[0]}` : `${here.join(' ')} | ${there.join(' ')}`;
@@ -26,7 +32,7 @@ export const partition: Fault<'one-way' | 'leader' | null> = {
       nodes: here,
       text: kind === 'one-way' ? `${text}, one way` : text,
       // A leader that returns soon has entries that no other node has, at indices where the others have different ones.
-      lastsMs: kind === 'leader' ? [500, 2000] : [100, 5000],
+      lastsMs: isolated.length > 0 ? [500, 2000] : [100, 5000],
       end: cut([...links, ...back]),
     };
   },

@@ -7,6 +7,7 @@ export const pause: Fault<'leader' | null> = {
   stops: 'paused',
   help: 'a node freezes, and later receives everything that arrived meanwhile',
   parameter: { words: { leader: 'the leader' } },
+  takesTargets: true,
   perSecond: 0.2,
   isTraced: true,
   drawn: { share: 0.4, as: ['@0.1', '@0.5', ':leader@0.2'] },

@@ -1,6 +1,8 @@
+import type { RoleMembers } from '../../maelstrom/protocol/roles.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import { Prng } from '../../util/prng.ts';
 import type { Circumstances } from '../histories/index.ts';
+import { crashesNode } from './assumptions.ts';
 import type {
   Fault,
   FaultBand,
@@ -10,7 +12,7 @@ import type {
   Link,
   WriteOutcome,
 } from './fault.ts';
-import { type Injection, isMemberFault, type TimedFault } from './grammar.ts';
+import { type Injection, isMemberFault, listTargets, type TimedFault } from './grammar.ts';
 import { ALL_FAULTS, FAULTS } from './index.ts';
 import { kill, killOne } from './kill.ts';
 
@@ -22,6 +24,8 @@ export type FaultSchedulerOptions = {
   };
   readonly prng: Prng;
   readonly cluster: Omit<FaultyCluster, 'prng' | 'draw'>;
+  /** The nodes of each role of a user's protocol, for the faults that name a role. */
+  readonly roles?: RoleMembers;
   /** Faults without a rate take turns within this load. If absent, they occur at random, at their default rates. */
   readonly load?: Load;
   /** Whether a fault with `:leader` waits for a leader. Otherwise it hits any node while there is none. */
@@ -42,6 +46,7 @@ type Open = {
 /** A fault of the nemesis, with its parameter. */
 type Planned = {
   readonly fault: Fault;
+  /** Null if it names nodes or roles. */
   readonly parameter: Injection['parameter'];
   readonly prng: Prng;
   inject(): InjectedFault | null;
@@ -99,9 +104,10 @@ export class FaultScheduler {
       const own = prng.fork();
       for (const injection of injections) {
         if (injection.fault !== fault.name) continue;
-        const cluster = this.#clusterFor(fault, own.fork());
+        const cluster = this.#clusterFor(fault, own.fork(), injection.parameter);
         const inject = () => this.#inject(fault, cluster, injection.parameter);
-        const planned = { fault, inject, parameter: injection.parameter, prng: cluster.prng };
+        const parameter = cluster.targets === undefined ? injection.parameter : null;
+        const planned = { fault, inject, parameter, prng: cluster.prng };
         const perSecond = injection.perSecond ?? fault.perSecond;
         if (injection.perSecond === null && load !== undefined) {
           const turns =
@@ -125,7 +131,7 @@ export class FaultScheduler {
   repeat({ fault: name, parameter, atMs, seed }: TimedFault): void {
     const fault = ALL_FAULTS.find((one) => one.name === name)!;
     const prng = new Prng(seed);
-    const inject = () => this.#inject(fault, this.#clusterFor(fault, prng), parameter);
+    const inject = () => this.#inject(fault, this.#clusterFor(fault, prng, parameter), parameter);
     if (atMs === 0) return this.#begin(fault, inject, null);
     this.#options.clock.after(atMs, () => {
       // A copy of the PRNG gives the same duration each time.
@@ -182,7 +188,7 @@ export class FaultScheduler {
     const fixed = { fault: fault.name, parameter, atMs: this.#options.clock.nowMs, seed: cluster.prng.state };
     const isFirst =
       this.#options.load !== undefined && !this.timedFaults.some((one) => one.fault === fault.name);
-    const injected = fault.inject(cluster, parameter, isFirst);
+    const injected = fault.inject(cluster, cluster.targets === undefined ? parameter : null, isFirst);
     if (injected !== null) this.timedFaults.push(fixed);
     return injected;
   }
@@ -310,12 +316,17 @@ export class FaultScheduler {
     };
   }
 
-  #clusterFor(fault: Fault, prng: Prng): FaultyCluster {
-    const { cluster } = this.#options;
+  #clusterFor(fault: Fault, prng: Prng, parameter: Injection['parameter'] = null): FaultyCluster {
+    const { cluster, roles = {} } = this.#options;
+    const targets = listTargets({ fault: fault.name, parameter }, roles);
+    const isEligible = ({ name }: FaultyNode) =>
+      (targets?.flat().includes(name) ?? true) &&
+      !(crashesNode(fault.name) && cluster.failures?.of(name) === 'none');
     const draw = (isLeader = false) => {
       const leader = isLeader ? this.#findLeader(fault) : undefined;
-      const node = leader ?? prng.pick(cluster.nodes);
-      return this.#isAffected(fault, node) ? null : node;
+      const eligible = cluster.nodes.filter(isEligible);
+      const node = leader ?? (eligible.length === 0 ? null : prng.pick(eligible));
+      return node === null || this.#isAffected(fault, node) ? null : node;
     };
     const drawSender = () => {
       const latestMs = Math.max(...this.#sentMs.values());
@@ -327,6 +338,7 @@ export class FaultScheduler {
       [...this.#open].some((open) => faults.includes(open.fault));
     return Object.create(cluster, {
       prng: { value: prng },
+      targets: { value: targets },
       draw: { value: draw },
       drawSender: { value: drawSender },
       cut: { value: cut },

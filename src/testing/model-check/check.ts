@@ -27,7 +27,7 @@ export function check<L, E, S>(model: Model<L, E, S>, options?: SearchOptions): 
  */
 export function check(protocol: ProtocolDefinition, options?: ProtocolCheckOptions): ProtocolResult;
 export function check(subject: Model | ProtocolDefinition, options = {}): CheckResult | ProtocolResult {
-  if (!('node' in subject)) return checkModel(subject, options);
+  if (!('network' in subject)) return checkModel(subject, options);
   const search = new ProtocolCheck(subject, options);
   return summarize(search, search.run());
 }

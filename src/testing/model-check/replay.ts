@@ -26,7 +26,7 @@ export function replay<L, E, S>(
   steps: readonly ReplayStep[],
   bounds: ProtocolBounds = {},
 ): string | null {
-  if ('node' in model) return new ProtocolCheck(model, bounds).replay(steps as readonly ProtocolStep[]);
+  if ('network' in model) return new ProtocolCheck(model, bounds).replay(steps as readonly ProtocolStep[]);
   const always = model.properties.filter(({ kind }) => kind === 'always');
   let states = [firstState(model)];
   for (const { actor, event } of steps) {

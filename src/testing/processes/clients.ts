@@ -1,8 +1,11 @@
+import type { AnyEventObject } from 'xstate';
+import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import { truncated } from '../../util/format.ts';
 import { isServed } from '../histories/history.ts';
 import type { Sample } from '../report/summary.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
+import { nextRequest, toScriptedReply } from '../workloads/requests.ts';
 import type { Call, Clients, Outcome, Reply, Request } from '../workloads/workload.ts';
 import type { Body } from './envelope.ts';
 import type { Network } from './network.ts';
@@ -23,13 +26,24 @@ const NO_CODE =
 /** A timeout passes in steps, so that a stall of this process uses up only one of them. */
 const TIMEOUT_STEPS = 10;
 
+/** One client of a run. It has one open call at a time. */
+export type Connection = {
+  readonly id: string;
+  call(node: string, request: Request): Promise<Reply>;
+  /** Ends the open call, if there is one, without a reply. */
+  giveUp(): void;
+  close(): void;
+  /** Whether it can make no more calls. */
+  readonly isClosed?: boolean;
+};
+
 type Waiting = { readonly msgId: number; readonly type: string; readonly resolve: (reply: Reply) => void };
 
 /**
  * A client that has one request open at a time, as Maelstrom's do: it sends a request and waits for the reply, or until
  * its timeout. Any node may reply. Late replies are ignored.
  */
-export class Client {
+export class Client implements Connection {
   readonly id: string;
   readonly #network: ClientNetwork;
   readonly #options: ClientOptions;
@@ -124,6 +138,8 @@ export type ClientRunnerOptions = ClientOptions & {
   readonly nowMs: () => number;
   /** Clients are named `c` and a number, beginning with this one. */
   readonly firstClient: number;
+  /** Starts the client with this name, if the protocol has a chart for its clients. */
+  readonly openChart?: ((id: string, replies: ReplyShapes) => Connection) | undefined;
 };
 
 /**
@@ -133,7 +149,7 @@ export type ClientRunnerOptions = ClientOptions & {
 export class ClientRunner {
   readonly #options: ClientRunnerOptions;
   readonly #clients: Clients;
-  readonly #open = new Set<Client>();
+  readonly #open = new Set<Connection>();
   #named: number;
   #processes = 0;
 
@@ -170,12 +186,11 @@ export class ClientRunner {
    * @param client its number in the workload; -1 for a client that only reads at the end
    */
   performer(client: number): (call: Call) => Promise<Outcome> {
-    const { network, observer, nowMs } = this.#options;
-    const connection = new Client(`c${this.#named}`, network, this.#options);
-    this.#named += 1;
-    this.#open.add(connection);
+    const { observer, nowMs } = this.#options;
+    let connection = this.#connect();
     let process = this.#processes++;
     return async (call) => {
+      if (connection.isClosed) connection = this.#connect();
       observer.began(process, call, connection.id);
       const beganMs = nowMs();
       const reply = await connection.call(call.node, call.request);
@@ -184,6 +199,33 @@ export class ClientRunner {
       if (outcome.type === 'info') process = this.#processes++;
       return outcome;
     };
+  }
+
+  /**
+   * Lets a new client send these requests beside the workload.
+   * @param beforeRequest resolves when the request with this index may be sent; with false if it is too late
+   */
+  async runExtra(
+    requests: readonly ScriptedRequest[],
+    recorder: Recorder,
+    beforeRequest: (index: number, node: string) => Promise<boolean>,
+  ): Promise<void> {
+    const connection = this.#connect({ '*': [] });
+    const replies: AnyEventObject[] = [];
+    for (let next = nextRequest(requests, replies); next !== null; next = nextRequest(requests, replies)) {
+      if (!(await beforeRequest(replies.length, next.node))) return;
+      recorder.extraRequest(connection.id, next.node, next.request);
+      replies.push(toScriptedReply(await connection.call(next.node, next.request)));
+    }
+  }
+
+  #connect(replies = this.#options.replies ?? {}): Connection {
+    const { network, timeoutMs, openChart } = this.#options;
+    const id = `c${this.#named}`;
+    this.#named += 1;
+    const connection = openChart?.(id, replies) ?? new Client(id, network, { timeoutMs, replies });
+    this.#open.add(connection);
+    return connection;
   }
 
   /** Ends all open requests without a reply. */

@@ -14,7 +14,7 @@ import { type Member, StartError } from './cluster.ts';
 import type { Network } from './network.ts';
 import type { WallClocks } from './wall-clocks.ts';
 
-export type FaultyProcessesOptions = Pick<FaultyCluster, 'stopped'> & {
+export type FaultyProcessesOptions = Pick<FaultyCluster, 'failures'> & {
   readonly network: Network;
   /** All processes, the spares last. */
   readonly processes: readonly Member[];
@@ -60,7 +60,7 @@ export class FaultyProcesses {
       get nodes() {
         return members();
       },
-      stopped: options.stopped,
+      failures: options.failures,
       cut: (links) => options.network.links.cut(links),
       disturb: (fault, links) => options.network.links.disturb(fault, links),
       pause: (node) => this.#pause(nodeOf(node)),

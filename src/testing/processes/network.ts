@@ -68,6 +68,8 @@ export class Network {
   readonly #delayed: DelayLine;
   readonly #nodes = new Map<string, NodeProcess>();
   readonly #clients = new Map<string, ClientInbox>();
+  /** The clients that run a protocol's chart. Their links have the latency and the faults of the links between nodes. */
+  readonly #peerClients = new Set<string>();
   readonly #services: ReadonlyMap<string, Service>;
   /** Nodes that are not set up yet, each with the only client that reaches it. */
   readonly #reserved = new Map<string, string>();
@@ -101,7 +103,7 @@ export class Network {
     const isReachable = (src: string, dest: string) =>
       !this.#crashing.has(src) &&
       this.#findObstacle(src, dest) === null &&
-      this.#nodes.get(dest)?.hasOutput === true;
+      (this.#peerClients.has(dest) || this.#nodes.get(dest)?.hasOutput === true);
     this.channels = protocol && new Channels(protocol.assumptions, protocol.nemesis, isReachable);
   }
 
@@ -129,6 +131,12 @@ export class Network {
 
   attachClient(id: string, inbox: ClientInbox): void {
     this.#clients.set(id, inbox);
+  }
+
+  /** Attaches a client chart, which sends with `route`, as a node does. */
+  attachPeerClient(id: string, inbox: ClientInbox): void {
+    this.attachClient(id, inbox);
+    this.#peerClients.add(id);
   }
 
   /** Drops all delayed messages. */
@@ -162,7 +170,7 @@ export class Network {
         return this.onViolation(sender, `wrote a message from "${src}", which does not exist: ${line}`);
       this.onNote(sender, 'sends messages whose "src" is another node or client; Maelstrom allows it');
     }
-    if (this.#nodes.has(dest)) return this.#carry(sender, message, text);
+    if (this.#nodes.has(dest) || this.#peerClients.has(dest)) return this.#carry(sender, message, text);
     const service = this.#services.get(dest);
     const body = exactBody(message, text);
     if (service !== undefined) return this.#consult(sender, service, { ...message, body }, text);
@@ -220,14 +228,14 @@ export class Network {
   }
 
   #carry(sender: string, message: Message, text: string): void {
-    this.#options.onPeerMessage?.(message);
     const { src, dest } = message;
+    if (!this.#peerClients.has(src)) this.#options.onPeerMessage?.(message);
     const transit = this.#count(message, text, sender);
     // As in Maelstrom, a message with a client as `src` is not delayed.
-    const delayMs = this.#clients.has(src) ? 0 : this.#drawDelayMs();
+    const delayMs = this.#clients.has(src) && !this.#peerClients.has(src) ? 0 : this.#drawDelayMs();
     const copies = deliveriesOf(this.links.faultOf(src, dest), this.#faultPrng);
     if (copies.length === 0) this.#lose(transit, 'loss');
-    const arrive = () => this.#arrive(transit, src, dest);
+    const arrive = () => this.#arrive(transit, message);
     const lose = () => this.#lose(transit, 'loss');
     for (const laterMs of copies)
       this.#after(delayMs + laterMs, this.channels?.send(src, dest, { arrive, lose }) ?? arrive);
@@ -235,10 +243,16 @@ export class Network {
 
   #findObstacle(src: string, dest: string): keyof Network['lost'] | null {
     if (this.links.isCut(src, dest)) return 'partition';
+    if (this.#peerClients.has(dest)) return null;
     return this.#reserved.has(dest) ? 'down' : obstacleAt(this.#nodes.get(dest)!);
   }
 
-  #arrive(transit: Transit, src: string, dest: string): void {
+  #arrive(transit: Transit, { src, dest, body }: Message): void {
+    if (this.#peerClients.has(dest)) {
+      if (this.links.isCut(src, dest)) return this.#lose(transit, 'partition');
+      this.#receive(transit);
+      return this.#clients.get(dest)?.receive(src, body);
+    }
     // The current process of the node: it may have restarted since the message was sent.
     const node = this.#nodes.get(dest)!;
     const obstacle = this.#findObstacle(src, dest);

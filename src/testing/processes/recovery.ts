@@ -2,7 +2,7 @@ import { sleep } from '../../host/clock.ts';
 import { isServed, type Json } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
 import { FINAL_READS_MS, listProbes, probeRecovery } from '../workloads/recovery.ts';
-import type { Call, Clients, Outcome } from '../workloads/workload.ts';
+import type { Call, Clients, Outcome, Request } from '../workloads/workload.ts';
 import type { Client } from './clients.ts';
 
 /** After the last fault the whole cluster must recover: every node replies, and stores hold the same data. */
@@ -125,6 +125,7 @@ export async function awaitService(
   options: RecoveryOptions,
   nodes: readonly string[],
   performer: () => (call: Call) => Promise<Outcome>,
+  mayBlock: (request: Request) => boolean,
 ): Promise<void> {
   const { clients, nowMs, limitMs, abandoned, onLate } = options;
   const reading = { ...options, limitMs: Math.min(limitMs, FINAL_READS_MS), onLate: () => {} };
@@ -136,7 +137,8 @@ export async function awaitService(
   while (!attempt.done) {
     await sleep(attempt.value.pauseMs, abandoned);
     if (abandoned.aborted) return;
-    attempt = attempts.next(isServed(await perform(attempt.value.call)));
+    const { call } = attempt.value;
+    attempt = attempts.next(mayBlock(call.request) || isServed(await perform(call)));
   }
   if (attempt.value !== null) onLate(nodes.join(' '), attempt.value);
 }

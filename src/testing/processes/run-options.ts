@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import type { TraceHost } from '../../trace/run-trace.ts';
 import type { Injection } from '../faults/grammar.ts';
 import type { PropertyMonitor } from '../simulator/property-monitor.ts';
@@ -19,6 +20,9 @@ export type RunOptions = Pick<ClusterOptions, 'program' | 'nodes' | 'initTimeout
   /** What is printed at once: lines that nodes write to stderr, and messages that are sent, received or lost. */
   readonly logs?: readonly ('stderr' | 'send' | 'recv' | 'lost')[];
   readonly workload: Workload;
+  /** For a user's protocol: the nodes that get the workload's requests, and the requests of each further client. */
+  readonly servers?: readonly string[];
+  readonly extraRequests?: readonly (readonly ScriptedRequest[])[];
   readonly settings?: Settings;
   /** The time without faults and requests before the final calls, if the workload needs one. */
   readonly settleMs?: number;

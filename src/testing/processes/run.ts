@@ -1,20 +1,26 @@
-import { setMaxListeners } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { sleepActive } from '../../host/clock.ts';
 import type { Cause } from '../../maelstrom/protocol/node-actor.ts';
+import { listMembers } from '../../maelstrom/protocol/roles.ts';
 import { RunTrace } from '../../trace/run-trace.ts';
 import { counted } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
+import { NodeFailures } from '../faults/assumptions.ts';
 import type { FaultBand, ParameterValue } from '../faults/fault.ts';
 import { hasCrashes, someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Circumstances } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
+import { CLIENT_MUST_COMPLETE } from '../workloads/chart-client.ts';
 import { clientTimeoutMs, describeNoSuccess, successesIn } from '../workloads/maelstrom.ts';
 import { mustRecover } from '../workloads/recovery.ts';
+import type { ReplyShapes } from '../workloads/replies.ts';
+import { drawRequestTimes } from '../workloads/requests.ts';
 import { isLiveness } from '../workloads/user-protocol.ts';
 import type { Clients, Reply, Request } from '../workloads/workload.ts';
 import { hasFinalReads } from '../workloads/workload.ts';
+import { ChartConnection } from './chart-connection.ts';
 import { Client, ClientRunner, SamplingRecorder } from './clients.ts';
 import { Cluster, NO_LINE_BREAK, StartError } from './cluster.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
@@ -27,6 +33,8 @@ import { argsOf, type RunHost, type RunOptions } from './run-options.ts';
 import { WallClocks } from './wall-clocks.ts';
 
 const ASK_TIMEOUT_MS = 1000;
+/** How often a client looks whether the node for its next request runs again. */
+const RECONNECT_MS = 50;
 /** After the last fault, the cluster must report its members within this time. */
 const SETTLE_TIMEOUT_MS = 10_000;
 /** The number of the run's own first client, above those of the load and those that send `init`. */
@@ -65,8 +73,7 @@ export class Run {
   readonly trace: RunTrace | null;
   readonly #cluster: Cluster;
   readonly #clocks: WallClocks | undefined;
-  /** @see FaultyCluster.stopped */
-  readonly #stopped = new Set<string>();
+  readonly #failures: NodeFailures | undefined;
   #faulty: FaultyProcesses | null = null;
   #faults: FaultScheduler | null = null;
   #clients = FIRST_CLIENT;
@@ -77,6 +84,7 @@ export class Run {
     this.#host = host;
     this.#startMs = nowMs();
     this.#prng = new Prng(options.seed);
+    this.#failures = monitor && new NodeFailures(monitor.protocol, options.nodes);
     this.#timeoutMs = clientTimeoutMs(options.workload, options.latency.meanMs, hasCrashes(options.nemesis));
     interrupted.addEventListener('abort', () => this.#abandon.abort());
     // Every wait in the run listens to one of these signals.
@@ -122,7 +130,16 @@ export class Run {
 
   /** The latest known members of the cluster, without those that have crashed for good. */
   get members(): readonly string[] {
-    return (this.#faulty?.memberNames ?? this.options.nodes).filter((name) => !this.#stopped.has(name));
+    return (this.#faulty?.memberNames ?? this.options.nodes).filter(
+      (name) => !this.#failures?.stopped.has(name),
+    );
+  }
+
+  /** The members that get the workload's requests. If all of these have crashed for good, clients still try them. */
+  get #servers(): readonly string[] {
+    const { servers } = this.options;
+    const running = this.members.filter((name) => servers?.includes(name) ?? true);
+    return running.length > 0 ? running : (servers ?? this.options.nodes);
   }
 
   /** All faults so far. */
@@ -162,7 +179,7 @@ export class Run {
     const clients = workload.clients({
       prng: this.#prng.fork(),
       count: concurrency,
-      nodes: () => this.members,
+      nodes: () => this.#servers,
       mix,
       keys,
       settings,
@@ -175,6 +192,9 @@ export class Run {
       nowMs: this.#host.nowMs,
       // A protocol's own requests have the same senders as in `check`. Its chart never sees those of `init`.
       firstClient: workload.script ? 1 : nodes.length + 1,
+      openChart: this.#host.monitor?.protocol.client
+        ? (id, replies) => this.#openChart(id, replies)
+        : undefined,
     });
     try {
       await this.#loadAndFaults(runner);
@@ -188,6 +208,54 @@ export class Run {
       this.network.close();
       await this.#cluster.stop();
     }
+  }
+
+  #openChart(id: string, replies: ReplyShapes): ChartConnection {
+    const { nodes, workload, recoveryTimeoutMs } = this.options;
+    const monitor = this.#host.monitor!;
+    const healed = this.#healed.signal;
+    return new ChartConnection(id, {
+      monitor,
+      nodes,
+      network: this.network,
+      replies,
+      prng: this.#prng.fork(),
+      nowMs: this.#host.nowMs,
+      tracer: this.trace?.tracer,
+      awaitDeadline: async (request, isOver) => {
+        if (!healed.aborted) await once(healed, 'abort', { signal: isOver }).catch(() => {});
+        if (isOver.aborted) return;
+        await this.#faulty?.settled();
+        const isRequired = workload.script !== undefined || this.#mustComplete(request);
+        await sleepActive(isRequired ? recoveryTimeoutMs : this.#timeoutMs, isOver);
+      },
+      onStuck: (request) => {
+        if (this.#abandoned.aborted || !this.#mustComplete(request)) return;
+        const problem = `did not complete its "${request.type}" within ${recoveryTimeoutMs / 1000} s after the last fault`;
+        this.#note(
+          'progress',
+          id,
+          `${problem}. Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}`,
+        );
+      },
+      onError: (problem) => this.#lose(id, `failed: ${problem}`),
+    });
+  }
+
+  /** Whether a client chart must complete this operation when the faults have ended. */
+  #mustComplete(request: Request): boolean {
+    const { workload } = this.options;
+    if (this.#host.monitor?.hasLeft || this.#mayBlock(request)) return false;
+    return hasFinalReads(workload) ? this.#failures?.stopped.size === 0 : this.#mustRecover();
+  }
+
+  #mayBlock(request: Request): boolean {
+    return this.options.workload.mayBlock?.(request, this.recorder.events) ?? false;
+  }
+
+  #mustRecover(): boolean {
+    const { workload, nodes } = this.options;
+    return mustRecover(workload, this.#host.monitor!.protocol, nodes, [...(this.#failures?.stopped ?? [])]);
   }
 
   #requireSuccesses(): void {
@@ -230,13 +298,30 @@ export class Run {
     const fromMs = this.sinceStartMs();
     this.#startFaults();
     const working = workload.script ? runner.runScript(workload.script) : runner.run(concurrency, pace);
+    const extra = this.#sendExtraRequests(runner, fromMs);
     await sleepActive(timeMs, this.#abandoned);
     const toMs = this.sinceStartMs();
     pace.end();
     await this.#heal();
     if (this.#abandoned.aborted) runner.giveUp();
-    await working;
+    await Promise.all([working, extra]);
     this.load = { fromMs, toMs };
+  }
+
+  /** Sends the protocol's requests that are not the workload's, each when its time has come and its node runs. */
+  async #sendExtraRequests(runner: ClientRunner, fromMs: number): Promise<void> {
+    const { extraRequests = [], timeMs } = this.options;
+    const healed = this.#healed.signal;
+    const sending = extraRequests.map((requests) => {
+      const timesMs = drawRequestTimes(requests.length, timeMs, this.#prng);
+      return runner.runExtra(requests, this.recorder, async (index, node) => {
+        await sleepActive(Math.max(0, fromMs + timesMs[index]! - this.sinceStartMs()), healed);
+        while (!healed.aborted && !this.#cluster.member(node).isRunning)
+          await sleepActive(RECONNECT_MS, healed);
+        return !healed.aborted;
+      });
+    });
+    await Promise.all(sending);
   }
 
   #startFaults(): void {
@@ -245,7 +330,7 @@ export class Run {
       network: this.network,
       processes: this.#cluster.members,
       clocks: this.#clocks,
-      stopped: this.#host.monitor?.protocol.failures === 'crash-stop' ? this.#stopped : undefined,
+      failures: this.#failures,
       initialMembers: this.options.nodes,
       leader: () => this.leaders.leader,
       ask: (node, request) => this.#ask(node, request),
@@ -267,6 +352,7 @@ export class Run {
       },
       prng: this.#prng.fork(),
       cluster: faulty.target,
+      roles: listMembers(this.#host.monitor?.protocol.roles ?? [], this.options.nodes),
       expectsLeader: () => this.leaders.seen.length > 0 || sinceStartMs() < firstLeaderDeadlineMs,
       load: { loadMs: this.options.timeMs, intervalMs: this.options.nemesisIntervalMs },
       record: (fault, nodes, text) => {
@@ -321,7 +407,7 @@ export class Run {
   /** Checks that every node replies, and that stores hold the same data. */
   async #awaitRecovery(runner: ClientRunner, clients: Clients): Promise<void> {
     const { recoveryTimeoutMs: limitMs, workload } = this.options;
-    const { members } = this;
+    const members = this.#servers;
     const options: RecoveryOptions = {
       workload: workload.name,
       clients,
@@ -336,8 +422,9 @@ export class Run {
       const onLate = (nodes: string, problem: string) => {
         if (!monitor.hasLeft) options.onLate(nodes, problem);
       };
-      if (mustRecover(workload, members.length, this.options.nodes.length))
-        await awaitService({ ...options, onLate }, members, () => runner.performer(-1));
+      const mayBlock = (request: Request) => this.#mayBlock(request);
+      if (this.#mustRecover() && !monitor.hasLeft)
+        await awaitService({ ...options, onLate }, members, () => runner.performer(-1), mayBlock);
       return;
     }
     if (workload.nodesMustAgree) {

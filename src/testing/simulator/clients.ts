@@ -1,9 +1,13 @@
+import type { AnyEventObject } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
+import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import type { Prng } from '../../util/prng.ts';
 import { isServed } from '../histories/history.ts';
+import type { ChartClient } from '../workloads/chart-client.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { listProbes, type Probe } from '../workloads/recovery.ts';
-import type { Call, Clients as Drawn, Outcome, Reply, Workload } from '../workloads/workload.ts';
+import { drawRequestTimes, nextRequest, toScriptedReply } from '../workloads/requests.ts';
+import type { Call, Clients as Drawn, Outcome, Reply, Request, Workload } from '../workloads/workload.ts';
 import type { Body, Network } from './network.ts';
 import type { Schedule } from './schedule.ts';
 
@@ -29,6 +33,8 @@ export type ClientsOptions = {
    * send each request once. They also pause before another final call, because a node may refuse it for ever.
    */
   readonly maelstrom?: { readonly timeoutMs: number } | undefined;
+  /** Starts the client with this name, if the protocol has a chart for its clients. */
+  readonly openChart?: ((name: string) => ChartClient) | undefined;
   /** Called when an operation has ended. */
   onEnd(ended: EndedCall): void;
 };
@@ -53,6 +59,8 @@ export class Clients {
   /** The latest request of each client: how often it was sent, and how many copies and replies were lost. */
   readonly #requests = new Map<string, { readonly msgId: number; sent: number; lost: number }>();
   readonly #addresses = new Map<string, string>();
+  readonly #charts = new Map<string, ChartClient>();
+  #probes = 0;
   #processes = 0;
   #retries = true;
   /** The number of clients that `single` has added. */
@@ -126,6 +134,44 @@ export class Clients {
     }
   }
 
+  /** Lets a new client send these requests beside the workload. The history notes them, but its checker ignores them. */
+  runExtra(label: string, requests: readonly ScriptedRequest[], loadMs: number): void {
+    const timesMs = drawRequestTimes(requests.length, loadMs, this.#prng);
+    const replies: AnyEventObject[] = [];
+    const sendNext = () => {
+      const next = nextRequest(requests, replies);
+      if (next === null || this.#schedule.nowMs >= loadMs) return;
+      const waitMs = this.#network.isUp(next.node)
+        ? timesMs[replies.length]! - this.#schedule.nowMs
+        : RECONNECT_MS;
+      if (waitMs > 0) return void this.#schedule.after(Math.max(waitMs, 1), sendNext);
+      this.sendExtra(label, next.node, next.request, (reply) => {
+        replies.push(toScriptedReply(reply));
+        this.#schedule.after(0, sendNext);
+      });
+    };
+    sendNext();
+  }
+
+  /** Sends one request that is not the workload's. */
+  sendExtra(label: string, node: string, request: Request, onReply: (reply: Reply) => void): void {
+    const name = this.addressOf(label);
+    this.recorder.extraRequest(name, node, request);
+    this.#exchange(name, { node, request, operation: { f: request.type } }, onReply);
+  }
+
+  /** Makes one call of the workload as a new process. */
+  call(label: string, call: Call, onReply: (reply: Reply) => void): void {
+    this.#perform(label, -1, this.#processes++, call, (_outcome, reply) => onReply(reply));
+  }
+
+  /** The client charts that have not completed their latest operation, each with its name and that request. */
+  listBusyCharts(): (readonly [name: string, request: Request])[] {
+    return [...this.#charts].flatMap(([name, { openRequest }]) =>
+      openRequest ? [[name, openRequest] as const] : [],
+    );
+  }
+
   #retry(attempt: () => void): void {
     if (!this.#retries) return;
     if (this.#options.maelstrom) this.#schedule.after(REPEAT_MS, attempt);
@@ -156,8 +202,9 @@ export class Clients {
       );
     };
     const first = calls.next().value;
-    // A workload that settles allows no write after its final calls.
-    if (first === undefined && !this.#options.workload.settles) this.#probe(node, done);
+    // A workload that settles allows no write after its final calls, and an operation that blocks would never end.
+    const { settles, mayBlock } = this.#options.workload;
+    if (first === undefined && !settles && mayBlock === undefined) this.#probe(node, done);
     else next(first);
   }
 
@@ -181,7 +228,11 @@ export class Clients {
 
   /** Makes a call once. */
   attempt(call: Call, done: (isServed: boolean) => void): void {
-    this.#perform('c-probe', -1, this.#processes++, call, (outcome) => done(isServed(outcome)));
+    // A chart that is still busy with the last attempt cannot take another one.
+    if (this.#charts.get(this.addressOf(`c-probe${this.#probes || ''}`))?.openRequest) this.#probes += 1;
+    this.#perform(`c-probe${this.#probes || ''}`, -1, this.#processes++, call, (outcome) =>
+      done(isServed(outcome)),
+    );
   }
 
   /** Records what a client has seen without a request, such as the events of a stream. */
@@ -196,15 +247,30 @@ export class Clients {
     client: number,
     process: number,
     call: Call,
-    done: (outcome: Outcome) => void,
+    done: (outcome: Outcome, reply: Reply) => void,
   ): void {
-    const { node, operation } = call;
-    const { f, session } = operation;
-    const { maelstrom } = this.#options;
     const name = this.addressOf(label);
     this.recorder.began(process, call, name);
-    const msgId = maelstrom ? (this.#requests.get(name)?.msgId ?? 0) + 1 : this.recorder.events.length;
     const startedMs = this.#schedule.nowMs;
+    this.#exchange(name, call, (reply, isLost) => {
+      const outcome = this.#drawn.ended(client, call, reply);
+      this.recorder.ended(process, call, outcome);
+      this.#options.onEnd({ call, startedMs, outcome, reply, isLost });
+      done(outcome, reply);
+    });
+  }
+
+  /** Gives a call to the client's chart, or else sends its request and waits for the reply until the timeout. */
+  #exchange(name: string, call: Call, onReply: (reply: Reply, isLost: boolean) => void): void {
+    const { node, operation } = call;
+    const { f, session } = operation;
+    const { maelstrom, openChart } = this.#options;
+    if (openChart !== undefined) {
+      const chart = this.#charts.get(name) ?? openChart(name);
+      this.#charts.set(name, chart);
+      return chart.perform(node, call.request, (reply) => onReply(reply, false));
+    }
+    const msgId = maelstrom ? (this.#requests.get(name)?.msgId ?? 0) + 1 : this.recorder.events.length;
     const request = { msgId, sent: 0, lost: 0 };
     this.#requests.set(name, request);
     let isOver = false;
@@ -212,11 +278,7 @@ export class Clients {
       if (isOver) return;
       isOver = true;
       this.#schedule.cancel(timeout);
-      const outcome = this.#drawn.ended(client, call, reply);
-      this.recorder.ended(process, call, outcome);
-      const isLost = reply === 'no reply' && request.lost > 0 && request.lost >= request.sent;
-      this.#options.onEnd({ call, startedMs, outcome, reply, isLost });
-      done(outcome);
+      onReply(reply, reply === 'no reply' && request.lost > 0 && request.lost >= request.sent);
     };
     const timeout = this.#schedule.after(this.timeoutMs, () => end('no reply'));
     this.#network.attachClient(name, (reply) => {

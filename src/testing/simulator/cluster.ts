@@ -1,10 +1,12 @@
 import { invariant } from '../../../machines/assert.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
+import { listMembers } from '../../maelstrom/protocol/roles.ts';
 import type { StoreOptions } from '../../replica/replica.ts';
 import { SERVICE_NAMES } from '../../trace/format.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Prng } from '../../util/prng.ts';
+import { NodeFailures } from '../faults/assumptions.ts';
 import { lacksMessages } from '../faults/deploy.ts';
 import type { FaultyCluster, FaultyNode, MemberChange, WriteOutcome } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
@@ -62,8 +64,7 @@ export class Cluster {
   readonly refused: string[] = [];
   readonly faults: FaultScheduler;
   readonly #options: ClusterOptions;
-  /** @see FaultyCluster.stopped */
-  readonly #stopped = new Set<string>();
+  readonly #failures: NodeFailures | undefined;
   #syncMs: number;
   #isBootstrapped = false;
   /** The number of requests that the operator has sent. */
@@ -75,6 +76,8 @@ export class Cluster {
     this.#syncMs = options.options.syncMs;
     this.names = simulatedNodes(options.options);
     const initialMembers = this.names.slice();
+    const { protocol } = options.options;
+    this.#failures = protocol && new NodeFailures(protocol, initialMembers);
     this.memberships.see('', [{ index: 0, membership: membershipOf(initialMembers) }]);
     this.hosts = [
       ...initialMembers.map((name) => this.#create(name, initialMembers, false)),
@@ -85,6 +88,7 @@ export class Cluster {
       clock: schedule,
       prng: prng.fork(),
       cluster: this.#forFaults(),
+      roles: listMembers(protocol?.roles ?? [], initialMembers),
       expectsLeader: () => options.store === undefined,
       record,
       tracer,
@@ -125,7 +129,7 @@ export class Cluster {
     for (const host of this.hosts) if (host.hasRun) this.#revive(host);
     for (const { name, isDown, hasRun } of this.hosts) {
       invariant(
-        !isDown || !hasRun || this.refused.includes(name) || this.#stopped.has(name),
+        !isDown || !hasRun || this.refused.includes(name) || this.#failures?.stopped.has(name) === true,
         'every node runs after healing',
         () => name,
       );
@@ -170,7 +174,8 @@ export class Cluster {
       onFailure: () => this.#reviveLater(host),
       onRefusal: (refusal) => this.#refuse(host, refusal),
       send: (src, dest, body) => {
-        if (dest.startsWith('c')) return network.sendForClient(src, dest, body);
+        if (dest.startsWith('c') && !network.peerClients.has(dest))
+          return network.sendForClient(src, dest, body);
         if (SERVICE_NAMES.includes(dest)) return network.sendForService(src, dest, body);
         network.send(src, dest, body);
         this.faults.observeSend(src);
@@ -244,7 +249,7 @@ export class Cluster {
       get nodes() {
         return hosts();
       },
-      stopped: this.#options.options.protocol?.failures === 'crash-stop' ? this.#stopped : undefined,
+      failures: this.#failures,
       cut: (links) => network.links.cut(links),
       disturb: (fault, links) => network.links.disturb(fault, links),
       pause: (node) => this.#pause(hostOf(node)),
@@ -304,7 +309,7 @@ export class Cluster {
   /** Starts a node from its disk, unless it runs. If the disk cannot be used, the node stays down. */
   #start(host: SimulatedHost): void {
     const { name, isDown, hasRun } = host;
-    if (!isDown || this.#stopped.has(name)) return;
+    if (!isDown || this.#failures?.stopped.has(name)) return;
     if (!this.names.includes(name)) this.names.push(name);
     const text = `${name} starts ${hasRun ? 'again, from its disk' : 'for the first time'}`;
     this.#options.tracer?.fault({ fault: 'restart', nodes: [name], text });

@@ -39,8 +39,8 @@ export class DeterminismChecker {
         steps.slice(0, maxSteps).find((one) => !repeats(actor, one, matched)),
       );
       if (differing === undefined) continue;
-      const { before, snapshot, event } = differing.step.transitions[0] ?? {};
-      const state = stateText(Object(before ?? snapshot).value ?? {}) || this.#protocol.node.id;
+      const { before, snapshot, event, machine } = differing.step.transitions[0] ?? {};
+      const state = stateText(Object(before ?? snapshot).value ?? {}) || machine?.id;
       return `${id}, in state "${state}" on event "${event?.type}": the chart is not deterministic. The same events led to another result; move variables that change into the context`;
     }
     return null;
@@ -57,9 +57,9 @@ function repeats(actor: NodeActor, { cause, step }: Recorded, matched: WeakMap<o
   }
 }
 
-function resultOf({ sent, timers, transitions }: Step): unknown {
+function resultOf({ sent, completion, timers, transitions }: Step): unknown {
   const snapshots = transitions.map(({ snapshot }) => snapshot as AnyMachineSnapshot | null);
-  return [sent, timers, snapshots.map((snapshot) => [snapshot?.value, snapshot?.context])];
+  return [sent, completion, timers, snapshots.map((snapshot) => [snapshot?.value, snapshot?.context])];
 }
 
 /** @param matched the pairs that were compared before. Contexts are frozen, and share their unchanged parts */

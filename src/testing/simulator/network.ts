@@ -43,7 +43,7 @@ const HANDED_PER_CHECK = 4;
 
 /**
  * A network that loses, repeats, delays and reorders messages, and whose links between nodes can be cut in either
- * direction. Links between a client and a node only lose messages.
+ * direction. Links between a node and a client without a chart only lose messages.
  *
  * On a real network, a message is a line. In a simulation, encoding takes a third of the time, so most messages are
  * passed as objects. Two checks find the errors that a line would reveal: a message that is not JSON is rejected when
@@ -61,6 +61,8 @@ export class Network {
   readonly links: Links;
   /** Only for a user's protocol. Its messages are always lines, because a `Packet` reserves the field `from`. */
   channels: Channels | null = null;
+  /** The clients that run a protocol's chart. Their links have the faults of the links between nodes. */
+  readonly peerClients = new Set<string>();
   /** The shortest and the longest delay of a message when all faults have ended. */
   calmDelayMs: readonly [number, number] = CALM_MS;
   #delayMs: readonly [number, number];

@@ -79,7 +79,8 @@ export type SimulationOptions = {
 export type SimulatedProtocol = Assumptions & {
   /** Absent for our solution of the workload. */
   readonly file?: string;
-  readonly workload: Workload | null;
+  /** The name of its workload; `model` for one of its own, and null if it has none. */
+  readonly workload: Workload | 'model' | null;
   /** For `lww-kv`: the default of `--mode`. */
   readonly mode?: Mode;
   /** Whether `--workload` has replaced the module's own. */
@@ -188,6 +189,9 @@ export const CALM = { minDelayMs: 0.5, maxDelayMs: 3, syncMs: 0, nemesis: [] } a
 
 /** The workloads whose clients can write large values. */
 export const WITH_LARGE_VALUES: readonly Workload[] = ['lin-kv', 'ryw-kv'];
+
+/** The size of the largest cluster that a seed draws. */
+export const MOST_DRAWN_NODES = 5;
 
 /** The number of spare nodes, for faults that change the membership. */
 const SPARES = 3;
@@ -314,7 +318,7 @@ const PROTOCOL_FAULTS = [
 
 /** The options that a seed draws for a user's protocol. Its faults keep to the protocol's assumptions. */
 export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): SimulationOptions {
-  const drawn = drawOptions(seed, protocol.workload ?? 'echo');
+  const drawn = drawOptions(seed, protocol.workload === 'model' ? 'echo' : (protocol.workload ?? 'echo'));
   const prng = new Prng(seed ^ 0xfa17);
   const faults = PROTOCOL_FAULTS.filter(() => prng.chance(0.5)).map((strengths) => prng.pick(strengths));
   return {

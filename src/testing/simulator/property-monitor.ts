@@ -1,11 +1,13 @@
-import type { AnyTransitionDefinition } from 'xstate';
+import type { AnyEventObject, AnyTransitionDefinition } from 'xstate';
 import { withoutConsole } from '../../host/virtual-globals.ts';
 import {
   type ClientCall,
   listClients,
+  type NodeSnapshots,
   type ProtocolDefinition,
 } from '../../maelstrom/protocol/definition.ts';
 import { type Cause, isClient, NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
+import { roleOf } from '../../maelstrom/protocol/roles.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, formatSeconds, messageOf } from '../../util/format.ts';
 import { inWords } from '../../util/usage.ts';
@@ -13,6 +15,7 @@ import { findBrokenAssumption, SYNCHRONOUS_DELAY_MS } from '../faults/assumption
 import type { Injection } from '../faults/grammar.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { findTransientGoals } from '../model-check/protocol/calm-run.ts';
+import { withoutIds } from '../workloads/requests.ts';
 import { describeUntaken, measureCoverage } from '../workloads/transition-coverage.ts';
 import {
   describeAssumptions,
@@ -22,9 +25,10 @@ import {
   isWithin,
   type livenessHorizon,
   type ProtocolProperty,
-  withoutIds,
 } from '../workloads/user-protocol.ts';
 import type { Verdict, Workload } from '../workloads/workload.ts';
+
+type Invocation = { readonly client: string; readonly node: string; readonly body: AnyEventObject };
 
 /** The shortest time between two looks at the goals. They are evaluated after every step. */
 const POLL_MS = 100;
@@ -43,7 +47,7 @@ export class PropertyMonitor {
   /** The receivers of the protocol's own requests that have not arrived yet. */
   readonly #awaited: string[];
   readonly #history: ClientCall[] = [];
-  /** The positions of the calls without a reply, by client and `msg_id`. */
+  /** The positions of the calls without a reply, by client and `msg_id`. A client chart has only one. */
   readonly #openCalls = new Map<string, number>();
   /** When each property was last true, and last false, as a value of `#checks`. */
   readonly #lastTrue = new Map<ProtocolProperty, number>();
@@ -58,6 +62,7 @@ export class PropertyMonitor {
   /** How long the goals were watched; null if they were not. */
   #watchedMs: number | null = null;
 
+  /** @param protocol as `bindToNodes` returns it */
   constructor(protocol: ProtocolDefinition, names: readonly string[]) {
     this.protocol = protocol;
     this.#names = names;
@@ -82,26 +87,39 @@ export class PropertyMonitor {
     });
   }
 
-  observe(node: string, cause: Cause, { timers, sent, taken }: Step, actor: NodeActor): void {
-    this.#nodes.set(node, actor);
-    for (const transition of taken) this.#taken.add(transition);
-    for (const delayMs of timers.values())
+  /** Takes a step of a node, or of a client chart. */
+  observe(name: string, cause: Cause, step: Step, actor: NodeActor): void {
+    const isNode = this.#names.includes(name);
+    if (isNode) this.#nodes.set(name, actor);
+    for (const transition of step.taken) this.#taken.add(transition);
+    for (const delayMs of step.timers.values())
       if (Number.isFinite(delayMs)) this.#longestDelayMs = Math.max(this.#longestDelayMs, Number(delayMs));
-    if (cause.type === 'start') this.down.delete(node);
-    if (cause.type === 'message' && isClient(cause.src)) {
+    if (cause.type === 'start') this.down.delete(name);
+    const invocation = this.#findInvocation(name, cause);
+    if (invocation !== null) {
+      const { node } = invocation;
       if (this.#awaited.includes(node)) this.#awaited.splice(this.#awaited.indexOf(node), 1);
       this.#calmSince = this.#checks + 1;
     }
-    if (this.protocol.properties.length > 0) this.#recordCalls(node, cause, sent);
-    this.#check();
+    if (this.protocol.properties.length > 0) this.#recordCalls(name, invocation, step);
+    if (isNode || invocation !== null || step.completion !== null) this.#check();
   }
 
-  #recordCalls(node: string, cause: Cause, sent: Step['sent']): void {
+  /** A call begins when a client chart gets an operation, or else when a node gets the request of a client. */
+  #findInvocation(name: string, cause: Cause): Invocation | null {
+    if (cause.type === 'operation') return { client: name, node: cause.node, body: cause.request };
+    const isRequest = this.protocol.client === null && cause.type === 'message' && isClient(cause.src);
+    return isRequest ? { client: cause.src, node: name, body: cause.body } : null;
+  }
+
+  #recordCalls(name: string, invocation: Invocation | null, { sent, completion }: Step): void {
     const history = this.#history;
     const now = () => 2 * history.length - this.#openCalls.size + 1;
+    const hasCharts = this.protocol.client !== null;
     // As in `check`, the workload's setup is not a part of the history.
-    if (cause.type === 'message' && isClient(cause.src) && cause.body.type !== 'topology') {
-      const { src: client, body } = cause;
+    if (invocation !== null && invocation.body.type !== 'topology') {
+      const { client, node, body } = invocation;
+      const key = hasCharts ? client : `${client} ${body.msg_id}`;
       const call = {
         client,
         node,
@@ -110,16 +128,21 @@ export class PropertyMonitor {
         start: now(),
         end: Number.POSITIVE_INFINITY,
       };
-      if (!this.#openCalls.has(`${client} ${body.msg_id}`))
-        this.#openCalls.set(`${client} ${body.msg_id}`, history.push(Object.freeze(call)) - 1);
+      if (!this.#openCalls.has(key)) this.#openCalls.set(key, history.push(Object.freeze(call)) - 1);
     }
-    for (const { dest, body } of sent) {
-      const position = this.#openCalls.get(`${dest} ${body.in_reply_to}`);
-      if (position === undefined) continue;
-      const call = history[position]!;
-      history[position] = Object.freeze({ ...call, reply: withoutIds(body), end: now() });
-      this.#openCalls.delete(`${dest} ${body.in_reply_to}`);
-    }
+    const close = (key: string, reply: AnyEventObject) => {
+      const position = this.#openCalls.get(key);
+      if (position === undefined) return;
+      history[position] = Object.freeze({ ...history[position]!, reply: withoutIds(reply), end: now() });
+      this.#openCalls.delete(key);
+    };
+    if (completion !== null) close(name, completion);
+    for (const { dest, body } of sent) close(`${dest} ${body.in_reply_to}`, body);
+  }
+
+  /** The latest snapshot of each node. All of them must have started. */
+  get snapshots(): NodeSnapshots {
+    return Object.fromEntries(this.#names.map((id) => [id, this.#nodes.get(id)!.snapshot]));
   }
 
   /** Whether the run has left `within`. Nothing that follows counts against liveness or recovery. */
@@ -168,9 +191,11 @@ export class PropertyMonitor {
 
   /** The history for the workload's checker, which must not blame a node for staying down. */
   excuseStopped(workload: Workload, history: readonly HistoryEvent[]): readonly HistoryEvent[] {
-    return this.protocol.failures === 'crash-stop'
-      ? excuseStopped(workload, history, [...this.down])
-      : history;
+    const { roles } = this.protocol;
+    const stopped = [...this.down].filter(
+      (node) => roleOf(roles, this.#names, node).failures === 'crash-stop',
+    );
+    return stopped.length === 0 ? history : excuseStopped(workload, history, stopped);
   }
 
   /**
@@ -183,7 +208,7 @@ export class PropertyMonitor {
     );
     const unseen = this.#listUnseen();
     // Real nodes report their steps only if there are properties.
-    const transitions = this.#checks === 0 ? undefined : measureCoverage(this.protocol.node, this.#taken);
+    const transitions = this.#checks === 0 ? undefined : measureCoverage(this.protocol, this.#taken);
     const verdict: Verdict = {
       ...ofWorkload,
       figures: [['assumptions', assumptions], ...ofWorkload.figures],
@@ -232,7 +257,10 @@ export class PropertyMonitor {
     else if (network.synchronous && Number(latencyMs) > SYNCHRONOUS_DELAY_MS.most)
       unkept.push(`delays of up to ${latencyMs} ms break the assumption synchronous: true`);
     if (within !== null) {
-      const exception = workload === null ? '' : `, but the checker of ${workload} judges the whole run`;
+      const exception =
+        workload === null
+          ? ''
+          : `, but the checker of ${typeof workload === 'string' ? workload : 'the model'} judges the whole run`;
       unkept.push(`properties are checked until a run leaves "within"${exception}`);
     }
     return unkept;
@@ -250,7 +278,7 @@ export class PropertyMonitor {
     if (this.#nodes.size < this.#names.length || this.#hasLeft) return;
     this.#checks += 1;
     if (this.protocol.properties.length === 0 && this.protocol.within === null) return;
-    const snapshots = Object.fromEntries(this.#names.map((id) => [id, this.#nodes.get(id)!.snapshot]));
+    const { snapshots } = this;
     const down = Object.freeze(this.#names.filter((id) => this.down.has(id)));
     const calls = this.#history;
     const status = {

@@ -1,24 +1,32 @@
 import type { JsonEvent } from '../../../machines/operations.ts';
 import { withoutConsole } from '../../host/virtual-globals.ts';
-import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import type { ProtocolDefinition, ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import { type Cause, isClient, type NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
-import { type ProtocolHost, ProtocolReplica } from '../../maelstrom/protocol/replica.ts';
-import type { TraceSink } from '../../trace/format.ts';
+import { createReadings, type ProtocolHost, ProtocolReplica } from '../../maelstrom/protocol/replica.ts';
+import { SERVICE_NAMES, type TraceSink } from '../../trace/format.ts';
 import { roundTime } from '../../trace/tracer.ts';
 import { counted } from '../../util/format.ts';
 import { inWords } from '../../util/usage.ts';
 import { encode } from '../../wire/codec.ts';
 import { Channels, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
 import { show } from '../histories/json.ts';
+import { ChartClient, CLIENT_MUST_COMPLETE } from '../workloads/chart-client.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes, successesIn } from '../workloads/maelstrom.ts';
 import { FINAL_READS_MS, mustRecover, probeRecovery, RECOVERY_MS } from '../workloads/recovery.ts';
 import { type ReplyBody, replyProblem } from '../workloads/replies.ts';
 import { askService, createServices, type Service } from '../workloads/services.ts';
-import { findOversized, livenessHorizon, workloadOf } from '../workloads/user-protocol.ts';
-import { hasFinalReads, type Verdict } from '../workloads/workload.ts';
+import {
+  bindToNodes,
+  findOversized,
+  listExtraRequests,
+  listServers,
+  livenessHorizon,
+  workloadOf,
+} from '../workloads/user-protocol.ts';
+import { hasFinalReads, type Request, type Verdict } from '../workloads/workload.ts';
 import type { EndedCall } from './clients.ts';
 import { DeterminismChecker } from './determinism.ts';
-import type { SimulatedHost } from './host.ts';
+import { EPOCH_MS, type SimulatedHost } from './host.ts';
 import type { Body } from './network.ts';
 import { CALM, type SimulationOptions, simulatedNodes } from './options.ts';
 import { PropertyMonitor, withFailure } from './property-monitor.ts';
@@ -35,7 +43,12 @@ const MAX_PER_NODE = { values: 500_000, timers: 50_000, messages: 10_000 };
 
 /** A run of a user's protocol. Its workload's checker and its own properties judge it. */
 export class ProtocolRun extends SimulatedRun<object> {
-  readonly #monitor: PropertyMonitor;
+  protected readonly monitor: PropertyMonitor;
+  /** For each client beside those of the workload, its requests. */
+  protected readonly extraRequests: readonly (readonly ScriptedRequest[])[];
+  readonly #definition: ProtocolDefinition;
+  /** The nodes that get the workload's requests. */
+  readonly #servers: readonly string[];
   readonly #determinism: DeterminismChecker;
   readonly #channels: Channels;
   readonly #crashPrng = this.prng.fork();
@@ -45,25 +58,22 @@ export class ProtocolRun extends SimulatedRun<object> {
   readonly #ignoredRequests = new Set<string>();
 
   constructor(
-    protocol: ProtocolDefinition,
+    definition: ProtocolDefinition,
     options: SimulationOptions,
     observe: (line: string) => void = () => {},
     records: TraceSink | null = null,
   ) {
-    const monitor = new PropertyMonitor(protocol, simulatedNodes(options));
-    const name = options.protocol?.workload ?? protocol.workload;
-    const workload = workloadOf({ ...protocol, workload: name }, options.mode);
+    const names = simulatedNodes(options);
+    const protocol = bindToNodes(definition, names);
+    const monitor = new PropertyMonitor(protocol, names);
+    const chosen = options.protocol?.isWorkloadReplaced ? options.workload : protocol.workload;
+    const workload = workloadOf({ ...protocol, workload: chosen }, options.mode);
+    const servers = listServers(protocol, chosen, names);
     const host: ProtocolHost = {
       isStrict: true,
       isVirtual: true,
       drawSeed: () => this.prng.seed(),
-      onStep: (id, cause, step, actor) => {
-        this.#determinism.record(id, cause, step, actor);
-        monitor.observe(id, cause, step, actor);
-        this.#noteIgnored(cause, step);
-        this.#failOnViolation();
-        this.#failOnGrowth(id, cause, step, actor);
-      },
+      onStep: (id, cause, step, actor) => this.#observeStep(id, cause, step, actor),
       onError(error) {
         throw error;
       },
@@ -73,10 +83,15 @@ export class ProtocolRun extends SimulatedRun<object> {
         ...workload,
         check: (history, context) => workload.check(monitor.excuseStopped(workload, history), context),
       },
+      servers,
       createCore: (...parts) => new ProtocolReplica(protocol, host, parts),
+      openChart: protocol.client === null ? undefined : (name) => this.#openClientChart(name, host),
     });
+    this.#definition = definition;
+    this.#servers = servers;
+    this.extraRequests = listExtraRequests(protocol, chosen);
     const { network } = this;
-    this.#monitor = monitor;
+    this.monitor = monitor;
     this.#determinism = new DeterminismChecker(protocol);
     const { synchronous } = protocol.network;
     // On a synchronous network, a message does not wait for the restart of its receiver.
@@ -87,6 +102,48 @@ export class ProtocolRun extends SimulatedRun<object> {
     network.channels = this.#channels;
     for (const [name, service] of createServices(this.prng.fork()))
       network.attach(name, (line) => this.#serve(name, service, line, records));
+  }
+
+  #observeStep(id: string, cause: Cause, step: Step, actor: NodeActor): void {
+    this.#determinism.record(id, cause, step, actor);
+    this.monitor.observe(id, cause, step, actor);
+    this.#noteIgnored(cause, step);
+    this.#failOnViolation();
+    this.#failOnGrowth(id, cause, step, actor);
+  }
+
+  #openClientChart(name: string, { drawSeed, onError }: ProtocolHost): ChartClient {
+    const { schedule, network } = this;
+    const clocks = { nowMs: () => schedule.nowMs, wallMs: () => EPOCH_MS + Math.floor(schedule.nowMs) };
+    const client = new ChartClient(this.monitor.protocol, name, {
+      nodes: this.cluster.names,
+      read: createReadings(clocks, drawSeed),
+      after(delayMs, fire) {
+        const timer = schedule.after(delayMs, fire);
+        return () => schedule.cancel(timer);
+      },
+      send: (dest, body) =>
+        SERVICE_NAMES.includes(dest)
+          ? network.sendForService(name, dest, body)
+          : network.send(name, dest, body),
+      onStep: (cause, step, actor) => {
+        for (const transition of step.transitions) this.traceStep(name, transition);
+        this.#observeStep(name, cause, step, actor);
+      },
+      onError,
+    });
+    network.peerClients.add(name);
+    network.attach(name, (line) => {
+      const { src, body } = JSON.parse(line) as { src: string; body: JsonEvent };
+      client.receive(src, body);
+    });
+    return client;
+  }
+
+  // biome-ignore lint/correctness/useYield: the clients wait for nothing, but some are started here.
+  protected override *beforeClients(): Phase {
+    for (const [index, requests] of this.extraRequests.entries())
+      this.clients.runExtra(`extra ${index}`, requests, this.options.seconds * 1000);
   }
 
   /** Replies to a request for a service, and notes in the trace if the reply is stale. */
@@ -119,10 +176,10 @@ export class ProtocolRun extends SimulatedRun<object> {
 
   onCrash(host: SimulatedHost): void {
     // Otherwise the crash would lose messages that nobody sends again.
-    if (!this.#monitor.protocol.network.lossy || this.workload.script) host.finishInput();
+    if (!this.monitor.protocol.network.lossy || this.workload.script) host.finishInput();
     this.#awaitedSetups.delete(host.name);
     this.#channels.crash(host.name, this.#crashPrng);
-    this.#monitor.observeCrash(host.name);
+    this.monitor.observeCrash(host.name);
     // After the crash has been recorded.
     this.schedule.after(0, () => this.#failOnViolation());
   }
@@ -141,7 +198,8 @@ export class ProtocolRun extends SimulatedRun<object> {
   }
 
   #noteIgnored(cause: Cause, { transitions, sent }: Step): void {
-    if (cause.type !== 'message' || !isClient(cause.src)) return;
+    // A node may ignore the message of a client chart, which then tries again.
+    if (cause.type !== 'message' || !isClient(cause.src) || this.monitor.protocol.client !== null) return;
     const isIgnored = sent.length === 0 && transitions.every((transition) => transition.isIgnored);
     if (isIgnored) this.#ignoredRequests.add(cause.body.type);
     else this.#ignoredRequests.delete(cause.body.type);
@@ -158,7 +216,7 @@ export class ProtocolRun extends SimulatedRun<object> {
   }
 
   #failOnViolation(): void {
-    if (this.#monitor.violation !== null) throw new RunFailure(this.#monitor.violation);
+    if (this.monitor.violation !== null) throw new RunFailure(this.monitor.violation);
   }
 
   #failOnGrowth(id: string, _cause: Cause, step: Step, { timers }: NodeActor): void {
@@ -181,8 +239,9 @@ export class ProtocolRun extends SimulatedRun<object> {
     // A fault lasts until the last message that it has delayed arrives.
     const calmMs = Math.max(healedMs, ...cluster.names.map((name) => network.arrivedMs(name))) + ARRIVAL_MS;
     yield until(calmMs);
+    yield* this.#awaitClientCharts();
     const hadFaults = cluster.faults.bands.length > 0;
-    for (const waitMs of this.#monitor.watchGoals(hadFaults, livenessHorizon))
+    for (const waitMs of this.monitor.watchGoals(hadFaults, livenessHorizon))
       yield until(schedule.nowMs + waitMs);
     this.#failOnViolation();
     const converges = hasFinalReads(workload);
@@ -192,13 +251,39 @@ export class ProtocolRun extends SimulatedRun<object> {
       throw new RunFailure(
         `${[...this.#awaitedSetups].join(', ')} did not respond to topology with topology_ok`,
       );
-    if (workload.script === undefined) yield* this.#makeFinalCalls(converges);
+    if (workload.script === undefined) yield* this.makeFinalCalls(converges);
     this.recoveryMs = schedule.nowMs - healedMs;
   }
 
+  /** A client chart has no timeout but its own, so it must complete its open operation when the faults have ended. */
+  *#awaitClientCharts(): Phase {
+    const { clients, schedule, workload, monitor } = this;
+    const blocking = clients.listBusyCharts().filter(([, request]) => this.#mayBlock(request));
+    const listStuck = () =>
+      clients.listBusyCharts().filter(([name]) => !blocking.some(([other]) => other === name));
+    const isRequired = hasFinalReads(workload) ? monitor.down.size === 0 : this.#mustRecover();
+    const limitMs = isRequired || workload.script ? RECOVERY_MS : FINAL_READS_MS;
+    yield until(schedule.nowMs + limitMs, () => monitor.hasLeft || listStuck().length === 0);
+    const [stuck] = listStuck();
+    if (stuck === undefined || !isRequired || monitor.hasLeft) return;
+    const [name, { type }] = stuck;
+    const waitedS = RECOVERY_MS / 1000;
+    throw new RunFailure(
+      `${name} did not complete its "${type}" within ${waitedS} s after the last fault. Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}`,
+    );
+  }
+
+  #mayBlock(request: Request): boolean {
+    return this.workload.mayBlock?.(request, this.clients.recorder.events) ?? false;
+  }
+
+  #mustRecover(): boolean {
+    return mustRecover(this.workload, this.monitor.protocol, this.cluster.names, [...this.monitor.down]);
+  }
+
   /** As in Maelstrom, some nodes may refuse all requests, unless the workload compares their final reads. */
-  *#makeFinalCalls(mustAllServe: boolean): Phase {
-    const names = this.cluster.names.filter((name) => !this.#monitor.down.has(name));
+  protected *makeFinalCalls(mustAllServe: boolean): Phase {
+    const names = this.#servers.filter((name) => !this.monitor.down.has(name));
     const waiting = new Set(names);
     for (const name of names) {
       this.clients.finish(name, () => waiting.delete(name));
@@ -210,7 +295,7 @@ export class ProtocolRun extends SimulatedRun<object> {
     if (mustAllServe) {
       yield until(this.schedule.nowMs + RECOVERY_MS, () => waiting.size === 0);
       if (waiting.size > 0) this.#failRecovery([...waiting], 'served no request');
-    } else if (mustRecover(this.workload, names.length, this.cluster.names.length))
+    } else if (this.#mustRecover() && !this.monitor.hasLeft)
       yield* this.#probe(names, waiting.size < names.length);
   }
 
@@ -222,14 +307,18 @@ export class ProtocolRun extends SimulatedRun<object> {
     let attempt = attempts.next();
     while (!attempt.done) {
       yield until(schedule.nowMs + attempt.value.pauseMs);
-      let isServed: boolean | undefined;
-      clients.attempt(attempt.value.call, (served) => {
-        isServed = served;
-      });
-      yield until(schedule.nowMs + clients.timeoutMs + ARRIVAL_MS, () => isServed !== undefined);
+      const { call } = attempt.value;
+      let isServed = this.#mayBlock(call.request) ? true : undefined;
+      if (isServed === undefined) {
+        clients.attempt(call, (served) => {
+          isServed = served;
+        });
+      }
+      const timeoutMs = this.monitor.protocol.client === null ? clients.timeoutMs : RECOVERY_MS;
+      yield until(schedule.nowMs + timeoutMs + ARRIVAL_MS, () => isServed !== undefined);
       attempt = attempts.next(isServed === true);
     }
-    if (attempt.value !== null && !this.#monitor.hasLeft) this.#failRecovery(running, attempt.value);
+    if (attempt.value !== null && !this.monitor.hasLeft) this.#failRecovery(running, attempt.value);
   }
 
   #failRecovery(nodes: readonly string[], problem: string): never {
@@ -239,9 +328,13 @@ export class ProtocolRun extends SimulatedRun<object> {
 
   protected override amend(ofWorkload: Verdict): Verdict {
     const { nemesis, maxDelayMs, syncMs } = this.options;
-    const verdict = this.#monitor.judge(ofWorkload, nemesis, maxDelayMs + syncMs);
+    const verdict = this.monitor.judge(ofWorkload, nemesis, maxDelayMs + syncMs);
     // A run that has ended early has its failure already.
-    if (this.recoveryMs === null || verdict.valid === false) return verdict;
+    return this.recoveryMs === null || verdict.valid === false ? verdict : this.requireSuccesses(verdict);
+  }
+
+  /** Makes a verdict invalid if some kind of operation never succeeds. */
+  protected requireSuccesses(verdict: Verdict): Verdict {
     const successes = successesIn(this.workload, this.clients.recorder.events);
     const text = describeNoSuccess(successes);
     const amended = { ...verdict, details: { ...verdict.details, successes } };
@@ -266,7 +359,7 @@ export class ProtocolRun extends SimulatedRun<object> {
       moves: [],
       crashAt: null,
     };
-    const run = new ProtocolRun(this.#monitor.protocol, options);
+    const run = new ProtocolRun(this.#definition, options);
     const describe = () =>
       describeNoSuccess(mergeSuccesses(before, successesIn(run.workload, run.clients.recorder.events)));
     while (!run.isOver && describe() !== null) run.advance(run.schedule.nowMs + 500);

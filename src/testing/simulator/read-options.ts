@@ -3,7 +3,13 @@ import { hasLog, isKeyValue, WORKLOADS } from '../../../machines/workloads.ts';
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { SOLUTIONS } from '../../maelstrom/solutions.ts';
 import { concurrencyOption, inWords, numberOption, oneOf, UsageError } from '../../util/usage.ts';
-import { formatNemesis, isMemberFault, readNemesis, readTimedFaults } from '../faults/grammar.ts';
+import {
+  checkTargets,
+  formatNemesis,
+  isMemberFault,
+  readNemesis,
+  readTimedFaults,
+} from '../faults/grammar.ts';
 import { countNodes, defaultModeOf } from '../workloads/user-protocol.ts';
 import { readMoves } from './moves.ts';
 import {
@@ -112,8 +118,14 @@ export function readFixed(given: Given): Fixed {
 
 /** The parts of a protocol from which a seed draws its options. */
 export function summarizeProtocol(protocol: ProtocolDefinition): SimulatedProtocol {
-  const { workload, network, failures } = protocol;
-  return { workload, network, failures, mode: defaultModeOf(protocol), nodes: countNodes(protocol) };
+  const { workload, network, roles } = protocol;
+  return {
+    workload: typeof workload === 'object' && workload !== null ? 'model' : workload,
+    network,
+    roles: roles.map(({ name, count, failures }) => ({ name, count, failures })),
+    mode: defaultModeOf(protocol),
+    nodes: countNodes(protocol),
+  };
 }
 
 function refuseOthers(name: string, only: readonly string[], workload: string | undefined): void {
@@ -150,6 +162,7 @@ export function optionsFor({ fixed }: { readonly fixed: Fixed }, seed: number): 
 export function checkNames(options: SimulationOptions): void {
   const names = [...simulatedNodes(options), ...spareNodes(options)];
   const { crashAt, moves = [], timedFaults = [], nemesis } = options;
+  checkTargets(nemesis, names, options.protocol);
   const named = {
     '--crash-at': crashAt === null ? [] : [crashAt.node],
     '--moves': moves.flatMap(({ nodes }) => nodes),

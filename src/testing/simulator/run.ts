@@ -17,7 +17,7 @@ import { clientTimeoutMs } from '../workloads/maelstrom.ts';
 import type { Figure, Verdict, Workload } from '../workloads/workload.ts';
 import { headlineText } from '../workloads/workload.ts';
 import { Unavailable } from './availability.ts';
-import { Clients, type EndedCall } from './clients.ts';
+import { Clients, type ClientsOptions, type EndedCall } from './clients.ts';
 import { Cluster, type ClusterWatcher } from './cluster.ts';
 import { Coverage } from './coverage.ts';
 import type { HostEnvironment, SimulatedHost } from './host.ts';
@@ -37,9 +37,12 @@ export type Period = { readonly untilMs: number; readonly isDone: () => boolean 
 export type Phase<Result = void> = Generator<Period, Result, undefined>;
 
 /** The user's machines, and the workload that uses them. */
-export type OwnActors = Pick<HostEnvironment, 'createCore' | 'wireProtocol'> & {
-  readonly workload: Workload;
-};
+export type OwnActors = Pick<HostEnvironment, 'createCore' | 'wireProtocol'> &
+  Pick<ClientsOptions, 'openChart'> & {
+    readonly workload: Workload;
+    /** The nodes that clients use. Default: all. */
+    readonly servers?: readonly string[];
+  };
 
 /** Ends a run with this message as its failure. */
 export class RunFailure extends Error {}
@@ -115,7 +118,8 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     this.clients = new Clients(this.schedule, clientPrng, this.network, {
       workload: this.workload,
       count: options.concurrency,
-      nodes: this.cluster.names,
+      nodes: actors?.servers ?? this.cluster.names,
+      openChart: actors?.openChart,
       keys: options.keys,
       valueBytes: actors === undefined && WITH_LARGE_VALUES.includes(workload) ? options.valueBytes : 0,
       maelstrom: options.protocol && {
@@ -195,8 +199,12 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   protected onEnd(_ended: EndedCall): void {}
 
   onStep(host: SimulatedHost, step: ActorStep): void {
-    const { name } = host;
     this.onWatch?.(host, step);
+    this.traceStep(host.name, step);
+  }
+
+  /** Records a step of a node or of a client chart. */
+  protected traceStep(name: string, step: ActorStep): void {
     this.#trace.step(this.schedule.nowMs, name, step.actor, step.event.type);
     this.#tracer?.step(name, step);
     this.#coverage.step(step, () => this.cluster.faults.open);

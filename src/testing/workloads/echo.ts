@@ -32,7 +32,9 @@ export const echo: ProtocolWorkload = {
 
 /** Maelstrom requires an echo for every request. Faults that it does not have, such as `kill`, excuse a missing one. */
 function check(history: readonly HistoryEvent[]): Verdict {
-  const isExcused = history.some(({ process, f }) => process === 'nemesis' && !/^(partition|heal)/.test(f));
+  const isExcused = history.some(
+    ({ process, f }) => process === 'nemesis' && !/^(partition|heal|request)/.test(f),
+  );
   const problems = new Problems();
   let echoes = 0;
   for (const operation of operations(history, false)) {

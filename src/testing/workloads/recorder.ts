@@ -1,5 +1,8 @@
 import type { HistoryEvent, Json } from '../histories/history.ts';
-import type { Call, Outcome } from './workload.ts';
+import type { Call, Outcome, Request } from './workload.ts';
+
+/** The `f` of the events that `extraRequest` adds. */
+export const EXTRA_REQUEST = 'request';
 
 /** Records the history of a run, real or simulated: operations, their outcomes, and faults, in order. */
 export class Recorder {
@@ -23,6 +26,11 @@ export class Recorder {
   /** Adds a fault to the history. */
   nemesis(f: string, value: Json): void {
     this.add({ process: 'nemesis', type: 'info', f, value });
+  }
+
+  /** Adds a request that is not the workload's, such as a reconfiguration. As in Jepsen, checkers take it for a fault. */
+  extraRequest(client: string, node: string, request: Request): void {
+    this.add({ process: 'nemesis', type: 'info', f: EXTRA_REQUEST, client, node, value: request as Json });
   }
 
   add(event: Omit<HistoryEvent, 'index' | 'timeMs'>): void {

@@ -1,3 +1,5 @@
+import { assignRoles } from '../../maelstrom/protocol/roles.ts';
+import type { Assumptions } from '../faults/assumptions.ts';
 import { type Call, type Clients, hasFinalReads, type Workload } from './workload.ts';
 
 /**
@@ -17,10 +19,21 @@ const PAUSE_MS = { first: 100, most: 1600 };
 /** One request that must be served. It returns a new call for each attempt, because some writes must be unique. */
 export type Probe = (node: string) => Call;
 
-/** Whether the rule applies, with so many of all nodes running. A protocol without a workload has only its properties. */
-export function mustRecover(workload: Workload, running: number, all: number): boolean {
+/**
+ * Whether the rule applies while these nodes are down. A protocol without a workload has only its properties. Each role
+ * needs as many of its nodes as the workload needs of a whole cluster.
+ */
+export function mustRecover(
+  workload: Workload,
+  { roles }: Pick<Assumptions, 'roles'>,
+  nodes: readonly string[],
+  down: readonly string[],
+): boolean {
   if (workload.script !== undefined || hasFinalReads(workload)) return false;
-  return workload.needs === 'majority' ? 2 * running > all : running > 0;
+  return assignRoles(roles, nodes).every(({ members }) => {
+    const running = members.filter((name) => !down.includes(name)).length;
+    return workload.needs === 'majority' ? 2 * running > members.length : running > 0;
+  });
 }
 
 /**
@@ -37,7 +50,7 @@ export function listProbes(clients: Clients, anyNode: string, hasRead: boolean):
 
 /**
  * Asks the nodes in turn until one has served each probe. The caller waits for `pauseMs`, makes the call, and passes
- * back whether it was served.
+ * back whether it was served. A request that may block needs no attempt, and counts as served.
  * @returns what has not been served in time; null if the cluster has recovered
  */
 export function* probeRecovery(

@@ -92,6 +92,16 @@ export const rywKv: ProtocolWorkload = {
     clients: (options) => new TokenClients(options, BASIC_MIX),
     check: (history, context) => sessionsVerdict(history, context, ['read-your-writes']),
   },
+  // The chart keeps the session, so its operations have no token.
+  withClientCharts: {
+    clients: (options) => new ChartSessions(options, BASIC_MIX),
+    toOperations(call, history) {
+      const { client: session, request } = call;
+      if (request.type === 'ryw_read') return [{ f: 'ryw_read', key: request.key ?? null, session }];
+      return toOperations(call, history);
+    },
+    toProbe: (request) => request,
+  },
 };
 
 /** A token binds a node only if an earlier reply has shown that index. A read with too low a token has no session. */
@@ -121,7 +131,7 @@ class TokenClients extends RegisterClients {
     const kind = draw(this.#mix, this.prng);
     const key = this.keyOf(client);
     const { operation, request } =
-      kind === 'ryw_read' ? readByToken(key, this.#tokens.get(client) ?? 0, true) : this.register(kind, key);
+      kind === 'ryw_read' ? this.read(key, this.#tokens.get(client) ?? 0) : this.register(kind, key);
     const node = this.prng.pick(this.options.nodes());
     return { node, request, operation: { ...operation, session: `s${client + 1}` } };
   }
@@ -142,7 +152,18 @@ class TokenClients extends RegisterClients {
   }
 
   #readLatest(key: number, node: string): Call {
-    return { node, ...readByToken(key, Math.max(0, ...this.#tokens.values()), true) };
+    return { node, ...this.read(key, Math.max(0, ...this.#tokens.values())) };
+  }
+
+  protected read(key: number, token: number): Omit<Call, 'node'> {
+    return readByToken(key, token, true);
+  }
+}
+
+/** The operations for client charts, which add the tokens themselves. */
+class ChartSessions extends TokenClients {
+  protected override read(key: number): Omit<Call, 'node'> {
+    return readByToken(key, undefined, true);
   }
 }
 

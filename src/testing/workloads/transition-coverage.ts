@@ -1,4 +1,5 @@
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { eventText, guardText } from '../../runtime/introspection/labels.ts';
 import { hash } from '../../util/hash.ts';
 
@@ -6,6 +7,8 @@ import { hash } from '../../util/hash.ts';
 
 /** The names of the transitions that a run has taken, and of all others. It is JSON, so that runs can be merged. */
 export type TransitionCoverage = { readonly taken: readonly string[]; readonly untaken: readonly string[] };
+
+export type Charts = Pick<ProtocolDefinition, 'roles' | 'client'>;
 
 /** The id that XState gives to a machine without one. */
 const NO_ID = '(machine)';
@@ -16,18 +19,20 @@ export function listStates(state: AnyStateNode): AnyStateNode[] {
 }
 
 /**
- * The machine of a node and those of its children, each with the words that follow the names of its states. Children that
- * the chart declares get numbers if their names are equal, or one would hide the untaken transitions of another.
+ * The charts of a protocol and their children, each with the words that follow the names of its states. Machines that
+ * the protocol declares get numbers if their names are equal, or one would hide the untaken transitions of another.
  * Other children start in another order in each run, so those without an id get a hash of their definition.
  * @param started machines that have run. One that a function spawns is not a part of any configuration
  */
 export function listMachines(
-  node: AnyStateMachine,
+  { roles, client }: Charts,
   started: Iterable<AnyStateMachine> = [],
 ): Map<AnyStateMachine, string> {
-  const owners = new Map([[node, '']]);
-  // `provide` returns another machine with the same configuration.
-  const ownersByConfig = new Map([[node.config, '']]);
+  const owners = new Map<AnyStateMachine, string>();
+  // `provide` returns another machine with the same configuration. The only chart of all nodes needs no name.
+  const ownersByConfig = new Map(
+    roles.flatMap(({ name, node }) => (name === null ? [[node.config, '']] : [])),
+  );
   const namesakes = new Map<string, number>();
   const nameOwner = (machine: AnyStateMachine, key: string, isDeclared: boolean) => {
     const name = machine.id === NO_ID ? key : machine.id;
@@ -49,7 +54,8 @@ export function listMachines(
       if ('root' in Object(logic) && !owners.has(logic as AnyStateMachine))
         addWithChildren(logic as AnyStateMachine, key, isDeclared);
   };
-  addWithChildren(node, '', true);
+  for (const { name, node } of roles) addWithChildren(node, name ?? '', true);
+  if (client !== null) addWithChildren(client, 'the client', true);
   for (const machine of started) if (!owners.has(machine)) addWithChildren(machine, 'a child', false);
   return owners;
 }
@@ -86,12 +92,12 @@ function hashDefinition({ root }: AnyStateMachine): string {
  * @param taken as `Step` reports them
  */
 export function nameTransitions(
-  node: AnyStateMachine,
+  charts: Charts,
   taken: Iterable<AnyTransitionDefinition>,
 ): Map<AnyTransitionDefinition, string> {
   const names = new Map<AnyTransitionDefinition, string>();
   const started = new Set(Array.from(taken, ({ source }) => source.machine));
-  for (const [machine, owner] of listMachines(node, started)) {
+  for (const [machine, owner] of listMachines(charts, started)) {
     for (const state of listStates(machine.root)) {
       const place = `${state.path.join('.') || 'root'}${owner}`;
       for (const [type, branches] of [...state.transitions, ['', state.always ?? []] as const]) {
@@ -117,10 +123,10 @@ function describeConditions(branches: readonly AnyTransitionDefinition[]): strin
 
 /** @param taken as `Step` reports them */
 export function measureCoverage(
-  node: AnyStateMachine,
+  charts: Charts,
   taken: ReadonlySet<AnyTransitionDefinition>,
 ): TransitionCoverage {
-  const names = nameTransitions(node, taken);
+  const names = nameTransitions(charts, taken);
   return splitNames(
     [...names.values()],
     [...taken].flatMap((transition) => names.get(transition) ?? []),

@@ -1,22 +1,34 @@
 import { greatest } from 'd3-array';
-import type { AnyEventObject, AnyStateMachine, AnyStateNode } from 'xstate';
+import type { AnyEventObject, AnyStateNode } from 'xstate';
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
-import { ERROR } from '../../../machines/operations.ts';
 import {
   type ClusterStatus,
+  listCharts,
   listClients,
   type NodeSnapshots,
   type ProtocolDefinition,
+  type RoleSnapshots,
   type ScriptedRequest,
 } from '../../maelstrom/protocol/definition.ts';
 import type { Step } from '../../maelstrom/protocol/node-actor.ts';
-import { deepFreeze, toJsonText } from '../../maelstrom/protocol/values.ts';
+import { createClaim } from '../../maelstrom/protocol/properties.ts';
+import {
+  assignRoles,
+  countMembers,
+  findShortage,
+  listMembers,
+  type RoleMembers,
+} from '../../maelstrom/protocol/roles.ts';
+import { deepFreeze } from '../../maelstrom/protocol/values.ts';
 import { counted, messageOf } from '../../util/format.ts';
 import { UsageError } from '../../util/usage.ts';
+import type { Assumptions } from '../faults/assumptions.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { WORKLOADS } from './index.ts';
 import { outcomeBy } from './maelstrom.ts';
-import { listMachines, listStates } from './transition-coverage.ts';
+import { createModelWorkload } from './model-workload.ts';
+import { hasTransitionFor, nextRequest, toScriptedReply } from './requests.ts';
+import { type Charts, listMachines, listStates } from './transition-coverage.ts';
 import {
   type Call,
   type Clients,
@@ -50,10 +62,7 @@ export function livenessHorizon(longestDelayMs: number) {
  * The assumptions of a protocol, as each verdict repeats them.
  * @param losses a bound on lost messages that replaces the protocol's own assumption
  */
-export function describeAssumptions(
-  { network, failures }: Pick<ProtocolDefinition, 'network' | 'failures'>,
-  losses: number | null = null,
-): string {
+export function describeAssumptions({ network, roles }: Assumptions, losses: number | null = null): string {
   const lossy = network.lossy ? 'lossy' : 'not lossy';
   const links = [
     losses === null ? lossy : `lossy for at most ${counted(losses, 'message')}`,
@@ -61,7 +70,10 @@ export function describeAssumptions(
     network.ordered ? 'ordered' : 'not ordered',
     ...(network.synchronous ? ['synchronous'] : []),
   ];
-  return `the network is ${links.join(', ')}; failures are ${failures}`;
+  const { failures } = roles[0]!;
+  const byRole = roles.map((role) => `${role.failures} for ${role.name}`).join(', ');
+  const isUniform = roles.every((role) => role.failures === failures);
+  return `the network is ${links.join(', ')}; failures are ${isUniform ? failures : byRole}`;
 }
 
 /** XState does not report the transitions that a machine takes at its start, so only the chart shows these states. */
@@ -73,9 +85,9 @@ function isAlwaysLeft({ always }: AnyStateNode): boolean {
  * Names the states that a step enters and leaves again. Properties see only the snapshots between steps.
  * @param passedThrough as `NodeActor` collects it
  */
-export function listTransient(node: AnyStateMachine, passedThrough: ReadonlySet<AnyStateNode>): string[] {
+export function listTransient(charts: Charts, passedThrough: ReadonlySet<AnyStateNode>): string[] {
   const passed = new Set([...passedThrough].map(({ id }) => id));
-  const names = [...listMachines(node)].flatMap(([{ root }, owner]) =>
+  const names = [...listMachines(charts)].flatMap(([{ root }, owner]) =>
     listStates(root)
       .filter((state) => state !== root && (passed.has(state.id) || isAlwaysLeft(state)))
       .map(({ path }) => `"${path.join('.')}"${owner}`),
@@ -100,10 +112,10 @@ export function findOversized(
   return message === undefined ? null : describe(`the message "${message.body.type}"`);
 }
 
-/** The default size of a cluster in `sim` and `check`: three nodes, or as many as the requests name. */
+/** The default size of a cluster in `sim` and `check`: the counts of the roles, or as many as the requests name. */
 export function countNodes(protocol: ProtocolDefinition): number {
   return Math.max(
-    3,
+    countMembers(protocol.roles),
     ...listClients(protocol)
       .flat()
       .map(([node]) => Number(/^n(\d)$/.exec(node)?.[1] ?? 0)),
@@ -116,18 +128,98 @@ export function requireWorkloadOrProperties({ workload, properties }: ProtocolDe
     throw new UsageError('protocol() has nothing to check', 'give it a workload, or requests and properties');
 }
 
-/** @throws UsageError if a request is for a node that does not exist */
-export function checkReceivers(protocol: ProtocolDefinition, nodes: readonly string[]): void {
-  const stray = listClients(protocol)
-    .flat()
-    .find(([node]) => !nodes.includes(node));
+/**
+ * Returns the protocol for a cluster of these nodes: its requests name nodes in place of roles, and its properties get
+ * the snapshots by role.
+ * @throws UsageError if a role would have no node
+ */
+export function bindToNodes(protocol: ProtocolDefinition, nodes: readonly string[]): ProtocolDefinition {
+  const shortage = findShortage(protocol.roles, nodes);
+  if (shortage !== null) throw new UsageError(`the protocol ${shortage}`, 'raise the number of nodes');
+  const members = listMembers(protocol.roles, nodes);
+  if (Object.keys(members).length === 0) return protocol;
+  const withRoles =
+    <Status extends object>(predicate: (snapshots: NodeSnapshots, status: Status) => boolean) =>
+    (snapshots: NodeSnapshots, status: Status) =>
+      // `check` notes which fields of the status a property reads, so they must not be copied.
+      predicate(snapshots, Object.create(status, { roles: { get: () => groupByRole(members, snapshots) } }));
+  return {
+    ...protocol,
+    requests: listClients(protocol).map((own) =>
+      own.map(([name, body]) => [members[name]?.[0] ?? name, body] as const),
+    ),
+    within: protocol.within && withRoles(protocol.within),
+    properties: protocol.properties.map(({ kind, name, holds }) => createClaim(kind, name, withRoles(holds))),
+  };
+}
+
+/** The snapshots of the nodes of each role. */
+export function groupByRole(members: RoleMembers, snapshots: NodeSnapshots): RoleSnapshots['roles'] {
+  const select = (names: readonly string[]) =>
+    Object.fromEntries(names.map((name) => [name, snapshots[name]!]));
+  return Object.fromEntries(Object.entries(members).map(([role, names]) => [role, select(names)]));
+}
+
+/** @throws UsageError if one of these requests is for a node that does not exist */
+export function checkReceivers(
+  requests: readonly (readonly ScriptedRequest[])[],
+  nodes: readonly string[],
+): void {
+  const stray = requests.flat().find(([node]) => !nodes.includes(node));
   if (stray === undefined) return;
   throw new UsageError(
     `"requests" names the node "${stray[0]}", and this run has ${nodes.join(', ')}`,
     nodes[0] === 'n0'
       ? '--node-count counts from n0, as in Maelstrom; name one of these, or use --nodes'
-      : 'name one of these, or change --nodes',
+      : 'name one of these or a role, or change --nodes',
   );
+}
+
+/** Whether a workload has requests of this type. One with several modes has those of all modes. */
+function hasRequestType(workload: ProtocolDefinition['workload'], type: string): boolean {
+  if (typeof workload === 'object') return workload !== null && hasTransitionFor(workload.model, type);
+  return type === 'topology' || listWorkloadTypes(workload).includes(type);
+}
+
+function listWorkloadTypes(name: string): string[] {
+  const modes = WORKLOADS.filter((workload) => workload.name === name);
+  return name === 'echo' ? ['echo'] : modes.flatMap(({ replies }) => Object.keys(replies));
+}
+
+/**
+ * The requests that `sim` and `test` send beside a workload, for each client that has any: those that are not the
+ * workload's, such as a reconfiguration. The workload's own clients write unique values, so none of its requests is added.
+ * @param workload the one of this run, which `--workload` may have replaced
+ */
+export function listExtraRequests(
+  protocol: ProtocolDefinition,
+  workload: ProtocolDefinition['workload'],
+): ScriptedRequest[][] {
+  if (workload === null) return [];
+  const isExtra = (type: string) =>
+    !hasRequestType(workload, type) && !hasRequestType(protocol.workload, type);
+  return listClients(protocol)
+    .map((own) => {
+      const written = own.filter(([, body]) => typeof body !== 'function');
+      const extra = written.filter(([, body]) => isExtra((body as AnyEventObject).type));
+      // A computed body needs all earlier replies of its client.
+      return extra.length > 0 && extra.length === written.length ? [...own] : extra;
+    })
+    .filter((own) => own.length > 0);
+}
+
+/** The nodes that get a workload's requests: those of the roles that take one of them, or else all. */
+export function listServers(
+  { roles }: ProtocolDefinition,
+  workload: ProtocolDefinition['workload'],
+  nodes: readonly string[],
+): readonly string[] {
+  if (workload === null) return nodes;
+  const types = typeof workload === 'string' ? listWorkloadTypes(workload) : workload.model.events;
+  const servers = assignRoles(roles, nodes).flatMap(({ role, members }) =>
+    types.some((type) => hasTransitionFor(role.node, type)) ? members : [],
+  );
+  return servers.length > 0 ? servers : nodes;
 }
 
 /** A property has read the history in a search that does not keep all of it. */
@@ -171,33 +263,6 @@ function callPredicate(subject: string, nodes: NodeSnapshots, call: () => unknow
   return Boolean(result);
 }
 
-/**
- * The request that a client sends after these replies, and its receiver; null if the client is done.
- * @throws UsageError if the user's function throws, or returns no body
- */
-export function nextRequest(
-  requests: readonly ScriptedRequest[],
-  replies: readonly AnyEventObject[],
-): { readonly node: string; readonly request: AnyEventObject } | null {
-  const next = requests[replies.length];
-  if (next === undefined || !replies.every(isResult)) return null;
-  const [node, body] = next;
-  try {
-    const request = typeof body === 'function' ? body(...replies) : body;
-    if (typeof request?.type !== 'string') throw new Error(`it is ${JSON.stringify(request)}`);
-    return { node, request: JSON.parse(toJsonText(request, 'it')) };
-  } catch (error) {
-    throw new UsageError(
-      `"requests" has no valid body for ${node} after the replies ${JSON.stringify(replies)}: ${messageOf(error)}`,
-      'a body is JSON with a "type", or a function that gets the earlier replies as its arguments and returns that',
-    );
-  }
-}
-
-function isResult({ type, code }: AnyEventObject): boolean {
-  return type !== 'error' || code === ERROR.keyDoesNotExist || code === ERROR.preconditionFailed;
-}
-
 /** The types of those requests whose bodies are not computed. */
 export function listRequestTypes(protocol: ProtocolDefinition): string[] {
   return listClients(protocol)
@@ -208,7 +273,9 @@ export function listRequestTypes(protocol: ProtocolDefinition): string[] {
 /** A conflict store is tested with version vectors if it has their requests, unless its own clients send `write`. */
 export function defaultModeOf(protocol: ProtocolDefinition): Mode {
   const sent = listRequestTypes(protocol);
-  const types = sent.includes('write') ? sent : [...sent, ...protocol.node.events];
+  const types = sent.includes('write')
+    ? sent
+    : [...sent, ...listCharts(protocol).flatMap(({ events }) => events)];
   return types.some((type) => type.startsWith('vv_')) ? 'vv' : 'lww';
 }
 
@@ -239,8 +306,10 @@ export function workloadOf(
   protocol: ProtocolDefinition,
   mode: string = defaultModeOf(protocol),
 ): ProtocolWorkload {
-  const named = WORKLOADS.find((one) => one.name === protocol.workload && (one.mode ?? mode) === mode);
-  if (named !== undefined) return toBasic(named);
+  const { workload, client } = protocol;
+  if (typeof workload === 'object' && workload !== null) return createModelWorkload(protocol, workload);
+  const named = WORKLOADS.find((one) => one.name === workload && (one.mode ?? mode) === mode);
+  if (named !== undefined) return { ...toBasic(named), ...(client !== null && named.withClientCharts) };
   const first = createScriptedClients(protocol);
   return {
     name: 'requests',
@@ -250,7 +319,7 @@ export function workloadOf(
     replies: { '*': [] },
     needs: 'one',
     mix: {},
-    script: protocol.requests.map((_, client) => first.next(client)),
+    script: protocol.requests.map((_, index) => first.next(index)),
     clients: () => createScriptedClients(protocol),
     toOperations: () => [],
     check: () => ({
@@ -275,16 +344,9 @@ function createScriptedClients(protocol: ProtocolDefinition): Clients {
     },
     continues: (client) => findNext(client) !== null,
     ended(client, _call, reply) {
-      const timeout = { type: 'error', code: ERROR.timeout };
-      replies[client]?.push(typeof reply === 'string' ? timeout : withoutIds(reply));
+      replies[client]?.push(toScriptedReply(reply));
       return outcomeBy(reply, false, ({ type }) => type);
     },
     finalCalls: () => [],
   };
-}
-
-/** A body as properties and computed requests see it. It is frozen. */
-export function withoutIds({ msg_id: _own, in_reply_to: _request, ...body }: AnyEventObject): AnyEventObject {
-  deepFreeze(body);
-  return body;
 }

@@ -49,6 +49,11 @@ export type Workload = {
   check(history: readonly HistoryEvent[], context: CheckContext): Verdict;
   /** The same for a history that is read once, if the checker need not keep it. */
   checkStream?(history: Iterable<HistoryEvent>, settings: Settings | undefined): Verdict;
+  /**
+   * Whether a request may rightly wait for another operation, as for the release of a lock. Nothing then requires that
+   * it is served.
+   */
+  mayBlock?(request: Request, history: readonly HistoryEvent[]): boolean;
   /** What differs for users' charts and programs, if Actorum's own store offers more than the problem asks for. */
   readonly basic?: Partial<Pick<Workload, 'replies' | 'mix' | 'clients' | 'check'>>;
 };
@@ -65,6 +70,8 @@ export type ProtocolWorkload = Workload & {
   toOperations(call: ClientCall, history: readonly ClientCall[]): readonly Operation[];
   /** A form of a request that a correct cluster can always serve again. Default: the request itself. */
   toProbe?(request: Request): Request;
+  /** What differs if the protocol has a client chart, which does a part of the clients' work itself. */
+  readonly withClientCharts?: Pick<ProtocolWorkload, 'clients' | 'toOperations' | 'toProbe'>;
 };
 
 /** The workload for users' charts and programs. */

@@ -6,6 +6,7 @@ import { describe } from '../../testing/histories/explanation.ts';
 import type { Contradiction } from '../../testing/histories/index.ts';
 import { originOf } from '../../testing/histories/problems.ts';
 import type { SimulationOptions } from '../../testing/simulator/options.ts';
+import { EXTRA_REQUEST } from '../../testing/workloads/recorder.ts';
 import { headlineText } from '../../testing/workloads/workload.ts';
 import type { Diagnosis } from '../../trace/format.ts';
 import { roundTime } from '../../trace/tracer.ts';
@@ -33,14 +34,17 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
   const entryNotes = index === null ? [] : followEntry(session, index);
   session.advance(Number.POSITIVE_INFINITY);
 
-  const { verdict, faults } = session.run.run();
+  const { verdict, faults, history } = session.run.run();
+  const extraRequests = history
+    .filter(({ process, f }) => process === 'nemesis' && f === EXTRA_REQUEST)
+    .map((event) => ({ atMs: event.timeMs, text: historyText(event, '') }));
   const isFromHistory = verdict.headlines.some((headline) => headlineText(headline) === failure);
   const contradiction = isFromHistory ? verdict.contradictions[0] : undefined;
   const summary = summarize(failure, contradiction).map((sentence) => sentence.replace(/\.?$/, '.'));
   const nodes = namesIn(summary.join(' ')).filter((name) => session.run.cluster.names.includes(name));
   // Such an anomaly has no time, and lists its own events.
   if (isFromHistory && contradiction === undefined) {
-    const steps = chart ? toSteps(listAllFaults(session.notes, faults)) : [];
+    const steps = chart ? toSteps([...listAllFaults(session.notes, faults), ...extraRequests]) : [];
     return { summary, nodes, index, t: roundTime(session.nowMs), steps };
   }
 
@@ -60,7 +64,7 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
     ...transitions,
     // The steps of a chart show its replies.
     ...(chart
-      ? listAllFaults(notes, faults)
+      ? [...listAllFaults(notes, faults), ...extraRequests.filter(({ atMs }) => atMs <= t)]
       : [...evidence.slice(-MOST.evidence), ...selectFaults(notes, faults, involved, sinceMs)]),
   ]);
   const diagnosis = { summary, nodes, index, t: roundTime(t), steps };

@@ -1,4 +1,5 @@
 import type { HistoryEvent } from '../../testing/histories/history.ts';
+import { EXTRA_REQUEST } from '../../testing/workloads/recorder.ts';
 import { valueText } from '../../util/html/messages.ts';
 import { inWords } from '../../util/usage.ts';
 
@@ -40,6 +41,7 @@ export function historyText(event: HistoryEvent, details: string): string {
   const { process, type, f, node, value } = event;
   if (type === 'invoke') return `A client sends “${operationText(event)}” to ${node}.`;
   if (process !== 'nemesis') return `The request to ${node} ends with “${outcomeText(event)}”.`;
+  if (f === EXTRA_REQUEST) return `${event.client} sends ${JSON.stringify(value)} to ${node}.`;
   const usual = f.endsWith('-end')
     ? `The fault ${f.slice(0, -4)} ends.`
     : `Fault ${f}${details && `: ${details}`}.`;

@@ -10,6 +10,7 @@ import {
 import { check } from '../../../src/testing/model-check/check.ts';
 import { CALM, drawProtocolOptions } from '../../../src/testing/simulator/options.ts';
 import { ProtocolRun } from '../../../src/testing/simulator/protocol-run.ts';
+import { summarizeProtocol } from '../../../src/testing/simulator/read-options.ts';
 
 const charts: Record<string, AnyStateMachine> = await import(
   new URL('stock-charts.mjs', import.meta.url).href
@@ -48,7 +49,7 @@ describe.each(Object.entries(charts))('the chart %s behaves as in stock XState',
 
   it('in sim', () => {
     const definition = expectStockLog(node, eventuallyAlways);
-    const options = { ...drawProtocolOptions(1, { ...definition, nodes: 1 }), ...CALM, seconds: 0.1 };
+    const options = { ...drawProtocolOptions(1, { ...summarizeProtocol(definition), nodes: 1 }), ...CALM, seconds: 0.1 };
     expect(withoutConsole(() => new ProtocolRun(definition, options).run()).failure).toBeNull();
   });
 });

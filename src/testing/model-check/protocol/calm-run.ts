@@ -291,7 +291,7 @@ export class CalmRun {
 
 /** Whether the requests and faults of a process are over, so that a calm run can start. */
 export function mayBeCalm(model: ProtocolModel, { isDown, queue }: Local): boolean {
-  if (isDown && model.reactions.cluster.protocol.failures === 'crash-recovery') return false;
+  if (isDown && model.reactions.cluster.protocol.roles.at(-1)!.failures === 'crash-recovery') return false;
   return !queue.some(({ src, dest }) => isClient(src) || isClient(dest));
 }
 

@@ -1,9 +1,10 @@
 import { withoutConsole } from '../../../host/virtual-globals.ts';
-import type { ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
+import { listClients, type ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
 import { counted } from '../../../util/format.ts';
 import { UsageError } from '../../../util/usage.ts';
 import type { ConsistencyModel } from '../../histories/index.ts';
 import {
+  bindToNodes,
   checkReceivers,
   countNodes,
   HistoryNeeded,
@@ -76,13 +77,14 @@ export class ProtocolCheck {
   /** Why the search was repeated with room for more copies. */
   #overflow: CutOff | null = null;
 
-  constructor(protocol: ProtocolDefinition, options: ProtocolCheckOptions) {
+  constructor(definition: ProtocolDefinition, options: ProtocolCheckOptions) {
     const nodes = Array.from(
-      { length: options.nodes ?? countNodes(protocol) },
+      { length: options.nodes ?? countNodes(definition) },
       (_, index) => `n${index + 1}`,
     );
+    const protocol = bindToNodes(definition, nodes);
     requireWorkloadOrProperties(protocol);
-    checkReceivers(protocol, nodes);
+    checkReceivers(listClients(protocol), nodes);
     const cluster = createCluster(protocol, nodes, options.consistencyModels);
     const { crashes = 0, timeouts = Number.POSITIVE_INFINITY, losses = null } = options;
     this.options = options;

@@ -5,7 +5,8 @@ import {
 } from '../../../maelstrom/protocol/definition.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { deepFreeze } from '../../../maelstrom/protocol/values.ts';
-import { HistoryNeeded, withoutIds, workloadOf } from '../../workloads/user-protocol.ts';
+import { withoutIds } from '../../workloads/requests.ts';
+import { HistoryNeeded, workloadOf } from '../../workloads/user-protocol.ts';
 import { type Input, indexOfClient, type Message } from './processes.ts';
 import { type Interned, memoize } from './tables.ts';
 

@@ -1,5 +1,6 @@
-import type { AnyStateMachine, AnyTransitionDefinition } from 'xstate';
+import type { AnyTransitionDefinition } from 'xstate';
 import {
+  type Charts,
   measureCoverage,
   nameTransitions,
   type TransitionCoverage,
@@ -19,7 +20,7 @@ type Step = {
  * because a bound or the clock of a synchronous network may still forbid it.
  */
 export class SearchCoverage {
-  readonly #node: AnyStateMachine;
+  readonly #charts: Charts;
   /** The transitions of the search itself, after which it has checked the invariants. */
   readonly #searched = new Set<AnyTransitionDefinition>();
   /** The transitions of the runs without faults, which have no bound on timeouts. */
@@ -29,8 +30,8 @@ export class SearchCoverage {
   /** The states with a running timer, and those of them in which a node had no timeouts left. */
   readonly #waiting = { within: new Set<Observation>(), timeouts: new Set<Observation>() };
 
-  constructor(node: AnyStateMachine) {
-    this.#node = node;
+  constructor(charts: Charts) {
+    this.#charts = charts;
   }
 
   /** @param timeoutsLeft those of the node after this step */
@@ -47,7 +48,7 @@ export class SearchCoverage {
   }
 
   get transitions(): TransitionCoverage {
-    return measureCoverage(this.#node, new Set([...this.#searched, ...this.#played]));
+    return measureCoverage(this.#charts, new Set([...this.#searched, ...this.#played]));
   }
 
   /**
@@ -55,7 +56,7 @@ export class SearchCoverage {
    * A delayed event that has no such transition is named itself.
    */
   listUnfired(bound: 'timeouts' | 'within'): string[] {
-    const names = nameTransitions(this.#node, this.#searched);
+    const names = nameTransitions(this.#charts, this.#searched);
     const taken = new Set(Array.from(this.#searched, (transition) => names.get(transition)));
     const unfired = new Set<string>();
     for (const { timerEvents, snapshots } of this.#waiting[bound]) {

@@ -135,7 +135,8 @@ export class Exploration {
   /** A property that reads `down` needs nodes that do not restart at once. */
   #requireDownNodes(): void {
     const { crashes, restarts } = this.model.limits;
-    const recovers = crashes > 0 && this.model.reactions.cluster.protocol.failures === 'crash-recovery';
+    const recovers =
+      crashes > 0 && this.model.reactions.cluster.protocol.roles.at(-1)!.failures === 'crash-recovery';
     if (recovers && restarts === 'at once' && this.safety.view.readsDown)
       throw new LimitsTooNarrow({ restarts: 'at once or never' });
   }

@@ -1,7 +1,8 @@
 import { listClients } from '../../../maelstrom/protocol/definition.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { mustRecover } from '../../workloads/recovery.ts';
-import { isLiveness, nextRequest, workloadOf } from '../../workloads/user-protocol.ts';
+import { nextRequest } from '../../workloads/requests.ts';
+import { isLiveness, workloadOf } from '../../workloads/user-protocol.ts';
 import { hasFinalReads } from '../../workloads/workload.ts';
 import { Histories, type History, isAwaited, listCalls } from './clients.ts';
 import { applyTiming, type Clock, letTimePass, NO_TIMERS, type Timing } from './clock.ts';
@@ -145,13 +146,14 @@ export class ProtocolModel {
   readonly #effects = new Map<string, Effect>();
 
   constructor(reactions: Reactions, limits: Limits) {
-    const { network, failures, properties } = reactions.cluster.protocol;
+    const { network, roles, properties } = reactions.cluster.protocol;
+    const { failures } = roles.at(-1)!;
     this.reactions = reactions;
     this.histories = new Histories(this.#protocol, limits.showsHistory);
     this.#nodes = reactions.cluster.nodes;
     this.limits = limits;
     this.hasLiveness = properties.some(isLiveness) || hasFinalReads(workloadOf(this.#protocol));
-    this.hasRecovery = mustRecover(workloadOf(this.#protocol), this.#nodes.length, this.#nodes.length);
+    this.hasRecovery = mustRecover(workloadOf(this.#protocol), this.#protocol, this.#nodes, []);
     const showsLosses = network.ordered || network.synchronous || this.hasLiveness || this.hasRecovery;
     // Otherwise nothing can tell a lost message from a late one.
     this.isLossy = (network.lossy && limits.losses === null) || !showsLosses;

@@ -5,8 +5,9 @@ import { listClients, type ProtocolDefinition } from '../../../maelstrom/protoco
 import { type Cause, isClient, NodeActor, ROOT, type Step } from '../../../maelstrom/protocol/node-actor.ts';
 import { fmix32 } from '../../../util/hash.ts';
 import type { ConsistencyModel } from '../../histories/index.ts';
+import { nextRequest, withoutIds } from '../../workloads/requests.ts';
 import { createServices } from '../../workloads/services.ts';
-import { nextRequest, withoutIds, workloadOf } from '../../workloads/user-protocol.ts';
+import { workloadOf } from '../../workloads/user-protocol.ts';
 import { type Capture, capture, identify } from './capture.ts';
 import { fingerprint, type Interned } from './tables.ts';
 
@@ -42,7 +43,7 @@ export const NEW_NODE: Survivor = { stored: '{}', calls: 0, draws: 0 };
 
 export type Process = {
   /** `isIdle` says that the state is certainly unchanged. */
-  step(input: Input, choose: Choose): Omit<Step, 'readings'> & { readonly isIdle: boolean };
+  step(input: Input, choose: Choose): Omit<Step, 'readings' | 'completion'> & { readonly isIdle: boolean };
   observe(): Observation;
   /** Returns a function that tries to take this process back to its present state. */
   checkpoint?(): Rewind | null;

@@ -99,7 +99,7 @@ export class Reactions {
   /** @param onStep called before each step. It may throw, to end the search */
   constructor(cluster: Cluster, onStep: (isNew: boolean) => void) {
     this.cluster = cluster;
-    this.coverage = new SearchCoverage(cluster.protocol.node);
+    this.coverage = new SearchCoverage(cluster.protocol);
     this.#onStep = onStep;
   }
 

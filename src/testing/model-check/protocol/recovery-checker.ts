@@ -10,7 +10,7 @@ import {
   RECOVERY_MS,
   RECOVERY_RULE,
 } from '../../workloads/recovery.ts';
-import { nextRequest, withoutIds } from '../../workloads/user-protocol.ts';
+import { nextRequest, withoutIds } from '../../workloads/requests.ts';
 import type { Call, Request } from '../../workloads/workload.ts';
 import { type Budget, COSTS } from './budget.ts';
 import { CalmRun, classifyForCalmRun, mayBeCalm } from './calm-run.ts';
@@ -109,7 +109,7 @@ export class RecoveryChecker {
     const { workload } = this.#workloadChecker;
     const run = new CalmRun(this.#model, NO_GOAL, locals, history);
     const running = nodes.filter((name) => !run.down.includes(name));
-    if (!mustRecover(workload, running.length, nodes.length)) return null;
+    if (!mustRecover(workload, protocol, nodes, run.down)) return null;
     run.wait(0);
     const isExcused = this.#isEachWaiting(run, running);
     if (isExcused && this.hasExcused) return null;

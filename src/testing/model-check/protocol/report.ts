@@ -180,8 +180,8 @@ function listSampled({
 }
 
 function listUnseen({ reactions: { cluster } }: ProtocolCheck): string[] {
-  const { node, properties } = cluster.protocol;
-  return properties.length === 0 ? [] : listTransient(node, cluster.passedThrough);
+  const { protocol, passedThrough } = cluster;
+  return protocol.properties.length === 0 ? [] : listTransient(protocol, passedThrough);
 }
 
 const NEEDED_REQUESTS: { readonly [workload: string]: string } = {
@@ -213,7 +213,7 @@ function describeUnchecked({ reactions, workloadChecker }: ProtocolCheck): strin
     unhandledRequest === null
       ? 'no request of it was served'
       : `the chart has no transition for its final "${unhandledRequest}"`;
-  return `the workload ${workload} was not checked, because ${cause}`;
+  return `the workload ${workloadChecker.workload.name} was not checked, because ${cause}`;
 }
 
 /** More timers would hide the rest of the verdict. */

@@ -1,4 +1,3 @@
-import type { AnyStateMachine } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import type { ClientCall } from '../../../maelstrom/protocol/definition.ts';
 import { eventuallyAlways } from '../../../maelstrom/protocol/properties.ts';
@@ -8,13 +7,9 @@ import { HistoryError, type HistoryEvent, isServed } from '../../histories/histo
 import { Recorder } from '../../workloads/recorder.ts';
 import { RECOVERY_MS } from '../../workloads/recovery.ts';
 import { replyProblem } from '../../workloads/replies.ts';
+import { hasTransitionFor, withoutIds } from '../../workloads/requests.ts';
 import { withConsistencyModels } from '../../workloads/transactions.ts';
-import {
-  excuseStopped,
-  type ProtocolProperty,
-  withoutIds,
-  workloadOf,
-} from '../../workloads/user-protocol.ts';
+import { excuseStopped, type ProtocolProperty, workloadOf } from '../../workloads/user-protocol.ts';
 import {
   type Anomaly,
   type Call,
@@ -133,7 +128,7 @@ export class WorkloadChecker {
     };
     for (const node of nodes.filter((name) => !run.down.includes(name))) {
       for (const call of clients.finalCalls(node)) {
-        if (!hasTransitionFor(protocol.node, call.request.type)) {
+        if (!protocol.roles.some((role) => hasTransitionFor(role.node, call.request.type))) {
           this.unhandledRequest = call.request.type;
           return null;
         }
@@ -200,10 +195,6 @@ export class WorkloadChecker {
       );
     }
   }
-}
-
-function hasTransitionFor({ events }: AnyStateMachine, type: string): boolean {
-  return events.some((descriptor) => descriptor === type || descriptor.endsWith('*'));
 }
 
 /** Writes alone are always linearizable. */

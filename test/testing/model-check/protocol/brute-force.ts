@@ -142,7 +142,7 @@ class System {
   /** Whether no message can arrive any more, and no node is about to restart. */
   isQuiet({ nodes, packets }: State): boolean {
     const down = this.#names.filter((_, i) => nodes[i]?.isDown);
-    if (down.length > 0 && this.#definition.failures === 'crash-recovery') return false;
+    if (down.length > 0 && this.#definition.roles[0]!.failures === 'crash-recovery') return false;
     return packets.every((packet) => isRequest(packet) || down.includes(packet.dest));
   }
 
@@ -231,7 +231,7 @@ class System {
 
   #crashOrRestart(state: State, node: Node, index: number): State[] {
     const id = this.#names[index]!;
-    const recovers = this.#definition.failures === 'crash-recovery';
+    const recovers = this.#definition.roles[0]!.failures === 'crash-recovery';
     if (node.isDown) {
       const input = { id, nodes: this.#names, stored: node.chart.stored };
       return recovers
@@ -295,7 +295,7 @@ function replay(definition: Definition, history: History) {
     view,
     key,
     step: steps.at(-1)!,
-    stored: Object.fromEntries(definition.durable.map((field) => [field, context[field]])),
+    stored: Object.fromEntries(definition.roles[0]!.durable.map((field) => [field, context[field]])),
   };
 }
 

@@ -154,7 +154,7 @@ function listQuietViews(generated: Generated): string[] {
   while (!search.isComplete) search.advance();
   const nameQuiet = ({ state, isDown, queue }: Local) => {
     if (
-      (isDown && generated.definition.failures === 'crash-recovery') ||
+      (isDown && generated.definition.roles[0]!.failures === 'crash-recovery') ||
       queue.some(({ src }) => !isClient(src))
     )
       return null;

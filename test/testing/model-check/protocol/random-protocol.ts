@@ -228,8 +228,8 @@ export function listFeatures({ definition, bounds, extras }: ReturnType<typeof g
     ...features,
     ...definition.network,
     within: definition.within !== null,
-    crashStop: bounds.crashes > 0 && definition.failures === 'crash-stop',
-    crashRecovery: bounds.crashes > 0 && definition.failures === 'crash-recovery',
+    crashStop: bounds.crashes > 0 && definition.roles[0]!.failures === 'crash-stop',
+    crashRecovery: bounds.crashes > 0 && definition.roles[0]!.failures === 'crash-recovery',
     losses: Boolean(bounds.losses),
     timeouts: Number.isFinite(bounds.timeouts),
   };

@@ -5,6 +5,7 @@ import { readNemesis } from '../../../../src/testing/faults/grammar.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
 import { drawProtocolOptions } from '../../../../src/testing/simulator/options.ts';
 import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
+import { summarizeProtocol } from '../../../../src/testing/simulator/read-options.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
 import { generateProtocol, viewOf } from './random-protocol.ts';
 
@@ -42,7 +43,7 @@ function simulate({ definition, bounds }: ReturnType<typeof generateProtocol>, s
     wereDown = down.length;
     return crashes <= bounds.crashes && views.push(view) < MAX_STEPS;
   });
-  const drawn = drawProtocolOptions(seed, { ...definition, nodes: bounds.nodes });
+  const drawn = drawProtocolOptions(seed, { ...summarizeProtocol(definition), nodes: bounds.nodes });
   const nemesis = FAULTS.filter(
     (fault, index) => (seed >> index) % 2 === 1 && findBrokenAssumption(definition, fault) === null,
   );

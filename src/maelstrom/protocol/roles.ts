@@ -1,0 +1,76 @@
+import type { AnyStateMachine, ContextFrom } from 'xstate';
+
+/** What a crash does to a node: it restarts, it stays down, or the node never crashes. */
+export type Failures = 'crash-recovery' | 'crash-stop' | 'none';
+
+/** One item of `roles` in `protocol`. */
+export type RoleOptions<M> = {
+  /** The chart that the nodes of this role run. */
+  readonly node: M;
+  /** The number of these nodes. The last role takes all remaining nodes, so its count is only a default. Default: 1. */
+  readonly count?: number;
+  /** The context fields that survive a crash, and come back as `input.stored`. They must be JSON. Default: none. */
+  readonly durable?: readonly (M extends AnyStateMachine ? keyof ContextFrom<M> & string : never)[];
+  /** Default: the `failures` of the protocol. */
+  readonly failures?: Failures;
+};
+
+/** A role with its defaults. A protocol with a single `node` has one role, whose name is null. */
+export type ProtocolRole = {
+  readonly name: string | null;
+  readonly node: AnyStateMachine;
+  readonly count: number;
+  readonly durable: readonly string[];
+  readonly failures: Failures;
+};
+
+/** The names of the nodes of each role. Each role has at least one. */
+export type RoleMembers = { readonly [role: string]: readonly [string, ...string[]] };
+
+type Counted = Pick<ProtocolRole, 'name' | 'count'>;
+
+/**
+ * Gives each role its nodes, in the order of both lists. Every node gets the same list with `init`, so all of them
+ * agree on the result without a message.
+ */
+export function assignRoles<Role extends Counted>(
+  roles: readonly Role[],
+  nodes: readonly string[],
+): { readonly role: Role; readonly members: readonly string[] }[] {
+  const remaining = [...nodes];
+  return roles.map((role, index) => ({
+    role,
+    members: index === roles.length - 1 ? remaining : remaining.splice(0, role.count),
+  }));
+}
+
+/** The role of a node. A node that is not in the list has the last role. */
+export function roleOf<Role extends Counted>(
+  roles: readonly Role[],
+  nodes: readonly string[],
+  node: string,
+): Role {
+  return assignRoles(roles, nodes).find(({ members }) => members.includes(node))?.role ?? roles.at(-1)!;
+}
+
+/** The nodes of each named role. It is empty for a protocol with a single `node`. */
+export function listMembers(roles: readonly Counted[], nodes: readonly string[]): RoleMembers {
+  return Object.fromEntries(
+    assignRoles(roles, nodes).flatMap(({ role: { name }, members }) =>
+      name === null ? [] : [[name, members]],
+    ),
+  ) as unknown as RoleMembers;
+}
+
+/** The size of a cluster in which every role has its `count`. */
+export function countMembers(roles: readonly Counted[]): number {
+  return roles.reduce((sum, { count }) => sum + count, 0);
+}
+
+/** Says why these nodes are too few for the roles; null if every role gets a node. */
+export function findShortage(roles: readonly Counted[], nodes: readonly string[]): string | null {
+  const empty = assignRoles(roles, nodes).find(({ members }) => members.length === 0);
+  if (empty === undefined) return null;
+  const needed = countMembers(roles.slice(0, -1)) + 1;
+  return `needs at least ${needed} nodes, and with ${nodes.join(', ')} the role "${empty.role.name}" has none`;
+}

@@ -1,0 +1,238 @@
+import TinyQueue from 'tinyqueue';
+import type { Contradiction } from './contradictions.ts';
+import type { HistoryEvent, Json } from './history.ts';
+import { canonicalJson, show } from './json.ts';
+import { clientOf, type Operation, operations } from './operations.ts';
+import { originOf } from './problems.ts';
+import type { Verdict } from './search.ts';
+
+/** Checks linearizability against any sequential specification. Registers have a faster search in search.ts. */
+
+/** A reply body. An operation's `value` in the history has one on `ok`, and the fields of the request on `invoke`. */
+export type Result = { readonly [field: string]: Json };
+
+/** A deterministic object. Equal states must be the same value, because the search remembers them. */
+export type SequentialModel<State> = {
+  readonly initial: State;
+  /** The state after an operation, and its result; null if the operation is blocked in this state. */
+  apply(state: State, invocation: HistoryEvent): { readonly state: State; readonly result: Result } | null;
+  describe(state: State): string;
+};
+
+export type SequentialResult = {
+  /** The number of operations that have a result. */
+  readonly operations: number;
+} & (
+  | { readonly verdict: Exclude<Verdict, 'illegal'>; readonly reason: string }
+  | { readonly verdict: 'illegal'; readonly contradiction: Contradiction }
+);
+
+/** A partial linearization. */
+type Configuration<State> = {
+  /** All required operations before this position are placed. They are sorted by their completions. */
+  readonly position: number;
+  /** The positions of the later required operations that are placed too, in ascending order. */
+  readonly ahead: readonly number[];
+  /** One bit for each placed operation whose outcome is unknown. */
+  readonly unknown: bigint;
+  readonly state: State;
+  readonly last: { readonly operation: Operation; readonly before: Configuration<State> } | null;
+  /** The search continues with the highest score, and among equal scores with the latest configuration. */
+  readonly score: number;
+  readonly serial: number;
+};
+
+const MAX_CONFIGURATIONS = { base: 100_000, perOperation: 50 };
+const CONFIGURATIONS_BETWEEN_CANCEL_CHECKS = 1024;
+/**
+ * Placing an operation of unknown outcome lowers the score by as much as placing this many others raises it. A plain
+ * depth-first search would try every permutation of such operations before it revises an earlier choice.
+ */
+const UNKNOWN_COST = 30;
+const SHOWN_OPERATIONS = 6;
+
+/**
+ * Searches for an order of the operations that respects real time, and in which the model gives every result that the
+ * clients got (Wing and Gong 1993, with the memoization of Lowe, "Testing for linearizability", 2017). An operation of
+ * unknown outcome may take effect at any time after its invocation, or never. A result may have more fields than the
+ * model's.
+ *
+ * @param isCancelled called from time to time; true ends the search with the verdict `unknown`
+ * @throws HistoryError when the events are not a valid history
+ */
+export function checkSequential<State>(
+  events: readonly HistoryEvent[],
+  model: SequentialModel<State>,
+  isCancelled: () => boolean = () => false,
+): SequentialResult {
+  const search = new Search(operations(events, false), model);
+  const count = search.required.length;
+  if (count === 0)
+    return { verdict: 'unknown', operations: 0, reason: 'nothing was checked: no operation completed' };
+  const limit = MAX_CONFIGURATIONS.base + MAX_CONFIGURATIONS.perOperation * count;
+  for (let explored = 1; explored <= limit; explored += 1) {
+    const isExhausted = !search.expandNext();
+    if (search.longest.position === count)
+      return { verdict: 'ok', operations: count, reason: 'a linearization was found' };
+    if (isExhausted) return { verdict: 'illegal', operations: count, contradiction: explain(search, model) };
+    if (explored % CONFIGURATIONS_BETWEEN_CANCEL_CHECKS === 0 && isCancelled())
+      return { verdict: 'unknown', operations: count, reason: 'the check was cancelled' };
+  }
+  const reason = `undecided after ${limit} states; use fewer clients, or a client that retries, so that fewer operations overlap`;
+  return { verdict: 'unknown', operations: count, reason };
+}
+
+class Search<State> {
+  /** The operations with a result, in the order of their completions. */
+  readonly required: readonly Operation[];
+  /** The configuration with the most required operations so far. */
+  longest: Configuration<State>;
+  readonly #unknown: readonly Operation[];
+  /** For each position, those from it on whose operations were invoked before the one at that position completed. */
+  readonly #concurrent: number[][];
+  readonly #model: SequentialModel<State>;
+  readonly #queue = new TinyQueue<Configuration<State>>(
+    [],
+    (a, b) => b.score - a.score || b.serial - a.serial,
+  );
+  /** For each state and set of required operations, the sets of unknown ones with which the search has reached it. */
+  readonly #seen = new Map<State, Map<string, bigint[]>>();
+  #serial = 0;
+
+  constructor(all: readonly Operation[], model: SequentialModel<State>) {
+    this.#model = model;
+    this.#unknown = all.filter(({ outcome }) => outcome === 'info');
+    this.required = all
+      .filter(({ outcome }) => outcome === 'ok')
+      .sort((a, b) => completedAt(a) - completedAt(b));
+    this.#concurrent = this.required.map(() => []);
+    for (const [position, { invocation }] of this.required.entries()) {
+      for (let at = position; at >= 0 && completedAt(this.required[at]!) > invocation.index; at -= 1)
+        this.#concurrent[at]!.push(position);
+    }
+    this.longest = {
+      position: 0,
+      ahead: [],
+      unknown: 0n,
+      state: model.initial,
+      last: null,
+      score: 0,
+      serial: 0,
+    };
+    this.#queue.push(this.longest);
+  }
+
+  /** The positions of the required operations that may come next. */
+  listCandidates({ position, ahead }: Configuration<State>): number[] {
+    return this.#concurrent[position]!.filter((candidate) => !ahead.includes(candidate));
+  }
+
+  /** Tries each next operation of the most promising configuration. @returns false if there is none left */
+  expandNext(): boolean {
+    const before = this.#queue.pop();
+    if (before === undefined) return false;
+    if (!this.#markSeen(before)) return true;
+    const deadline = completedAt(this.required[before.position]!);
+    for (const [index, operation] of this.#unknown.entries()) {
+      if (operation.invocation.index > deadline) break;
+      const unknown = before.unknown | (1n << BigInt(index));
+      const step = unknown === before.unknown ? null : this.#model.apply(before.state, operation.invocation);
+      if (step === null || step.state === before.state) continue;
+      this.#add(before, operation, { unknown, state: step.state, score: before.score - UNKNOWN_COST });
+    }
+    for (const candidate of this.listCandidates(before).reverse()) {
+      const operation = this.required[candidate]!;
+      const step = this.#model.apply(before.state, operation.invocation);
+      if (step === null || !matches(step.result, resultOf(operation))) continue;
+      const ahead = [...before.ahead, candidate].sort((a, b) => a - b);
+      let { position } = before;
+      for (; ahead[0] === position; position += 1) ahead.shift();
+      this.#add(before, operation, { position, ahead, state: step.state, score: before.score + 1 });
+    }
+    return true;
+  }
+
+  #add(before: Configuration<State>, operation: Operation, changes: Partial<Configuration<State>>): void {
+    this.#serial += 1;
+    const after = { ...before, ...changes, last: { operation, before }, serial: this.#serial };
+    this.#queue.push(after);
+    const lead = after.position - this.longest.position || after.ahead.length - this.longest.ahead.length;
+    if (lead > 0) this.longest = after;
+  }
+
+  /**
+   * Returns false if an earlier configuration differs only in having placed a subset of these unknown operations. That
+   * one has every continuation that this one has.
+   */
+  #markSeen({ position, ahead, unknown, state }: Configuration<State>): boolean {
+    const byPlaced = this.#seen.get(state) ?? new Map<string, bigint[]>();
+    this.#seen.set(state, byPlaced);
+    const key = `${position} ${ahead}`;
+    const earlier = byPlaced.get(key) ?? [];
+    if (earlier.some((set) => (set & unknown) === set)) return false;
+    byPlaced.set(key, [...earlier, unknown]);
+    return true;
+  }
+}
+
+function completedAt({ completion }: Operation): number {
+  return completion!.index;
+}
+
+function resultOf({ completion }: Operation): Result {
+  return completion!.value as Result;
+}
+
+function matches(expected: Result, actual: Result): boolean {
+  return Object.entries(expected).every(
+    ([field, value]) => field in actual && canonicalJson(value) === canonicalJson(actual[field]!),
+  );
+}
+
+/** Describes the end of the longest partial linearization, and why no operation can follow it. */
+function explain<State>(search: Search<State>, model: SequentialModel<State>): Contradiction {
+  const { longest, required } = search;
+  const placed: (readonly [Operation, string])[] = [];
+  for (let at = longest; at.last !== null && placed.length < SHOWN_OPERATIONS; at = at.last.before)
+    placed.unshift([
+      at.last.operation,
+      `${describeCall(at.last.operation)}; the model is then ${model.describe(at.state)}`,
+    ]);
+  const stuck = search.listCandidates(longest).map((position) => {
+    const operation = required[position]!;
+    const step = model.apply(longest.state, operation.invocation);
+    const expected = step === null ? 'would not reply yet' : `replies ${describeBody(step.result)}`;
+    return [operation, `${describeCall(operation)}, but the model ${expected}`] as const;
+  });
+  const [culprit, problem] = stuck[0]!;
+  const title = `The ${clientOf(culprit)} sent ${problem} when it is ${model.describe(longest.state)}`;
+  const toLine = ([operation, label]: readonly [Operation, string]) => `  ${label}  (${originOf(operation)})`;
+  const covered = longest.position + longest.ahead.length;
+  const text = [
+    `${title}.`,
+    '',
+    `The longest possible order covers ${covered} of the ${required.length} operations that took place.${placed.length > 0 ? ' It ends with:' : ''}`,
+    ...placed.map(toLine),
+    '',
+    'One of these operations must come next, and none can:',
+    ...stuck.map(toLine),
+  ].join('\n');
+  const all = [...placed, ...stuck.slice(0, SHOWN_OPERATIONS).reverse()];
+  return {
+    title,
+    text,
+    operations: all.map(([operation]) => operation),
+    labels: all.map(([, label]) => label.replaceAll(';', ',')),
+    culprits: [culprit],
+  };
+}
+
+/** `push {"value":3} and got push_ok` */
+function describeCall(operation: Operation): string {
+  const request = describeBody({ ...(operation.invocation.value as Result), type: operation.f });
+  return operation.outcome === 'ok' ? `${request} and got ${describeBody(resultOf(operation))}` : request;
+}
+
+function describeBody({ type, ...fields }: Result): string {
+  return Object.keys(fields).length === 0 ? String(type) : `${type} ${show(fields)}`;
+}

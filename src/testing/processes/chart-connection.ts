@@ -1,0 +1,102 @@
+import type { JsonEvent } from '../../../machines/operations.ts';
+import { wallMs } from '../../host/clock.ts';
+import { createReadings } from '../../maelstrom/protocol/replica.ts';
+import type { Tracer } from '../../trace/tracer.ts';
+import { messageOf } from '../../util/format.ts';
+import type { Prng } from '../../util/prng.ts';
+import type { PropertyMonitor } from '../simulator/property-monitor.ts';
+import { ChartClient } from '../workloads/chart-client.ts';
+import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
+import type { Reply, Request } from '../workloads/workload.ts';
+import type { Connection } from './clients.ts';
+import type { Network } from './network.ts';
+
+export type ChartConnectionOptions = {
+  readonly monitor: PropertyMonitor;
+  readonly nodes: readonly string[];
+  readonly network: Network;
+  readonly replies: ReplyShapes;
+  readonly prng: Prng;
+  readonly nowMs: () => number;
+  readonly tracer: Tracer | undefined;
+  /** Resolves when an operation that begins now has taken too long. Under faults, a chart may retry for any time. */
+  awaitDeadline(request: Request, isOver: AbortSignal): Promise<void>;
+  /** Called if the chart has not completed this operation by its deadline. */
+  onStuck(request: Request): void;
+  /** Called if the chart fails. */
+  onError(problem: string): void;
+};
+
+/** Node fires a longer timer at once. */
+const MAX_TIMER_MS = 2 ** 31 - 1;
+
+/** A client chart in the process of the test. Its messages take the same network as those of the nodes. */
+export class ChartConnection implements Connection {
+  readonly id: string;
+  isClosed = false;
+  readonly #options: ChartConnectionOptions;
+  readonly #client: ChartClient;
+  #settle: ((reply: Reply) => void) | null = null;
+
+  constructor(id: string, options: ChartConnectionOptions) {
+    const { monitor, nodes, network, prng, nowMs, tracer, onError } = options;
+    this.id = id;
+    this.#options = options;
+    // Without latency, the network delivers at once, which must not be in the middle of a step.
+    network.attachPeerClient(id, {
+      receive: (src, body) => queueMicrotask(() => this.#client.receive(src, body as JsonEvent)),
+    });
+    this.#client = new ChartClient(monitor.protocol, id, {
+      nodes,
+      read: createReadings({ nowMs, wallMs }, () => prng.seed()),
+      after(delayMs, fire) {
+        const timer = setTimeout(fire, Math.min(delayMs, MAX_TIMER_MS));
+        return () => clearTimeout(timer);
+      },
+      send: (dest, body) => network.route(id, JSON.stringify({ src: id, dest, body })),
+      onStep(cause, step, actor) {
+        for (const transition of step.transitions) tracer?.step(id, transition);
+        monitor.observe(id, cause, step, actor);
+      },
+      onError: (error) => {
+        this.isClosed = true;
+        this.#settle?.('no reply');
+        onError(messageOf(error));
+      },
+    });
+  }
+
+  call(node: string, request: Request): Promise<Reply> {
+    if (this.isClosed) return Promise.resolve('no reply');
+    const { network, replies, awaitDeadline, onStuck } = this.#options;
+    const over = new AbortController();
+    void awaitDeadline(request, over.signal).then(() => {
+      if (over.signal.aborted) return;
+      onStuck(request);
+      this.close();
+    });
+    return new Promise((resolve) => {
+      this.#settle = (reply) => {
+        this.#settle = null;
+        over.abort();
+        resolve(reply);
+      };
+      this.#client.perform(node, request, (reply) => {
+        const problem = replyProblem(replies, request.type, reply, node);
+        if (problem !== undefined) network.onViolation(this.id, problem);
+        this.#settle?.(problem === undefined ? reply : 'malformed reply');
+      });
+    });
+  }
+
+  /** A chart cannot be told to forget its operation, so this ends the client. */
+  giveUp(): void {
+    this.close();
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.#client.stop();
+    this.#settle?.('no reply');
+  }
+}

@@ -1,0 +1,205 @@
+import type { AnyEventObject } from 'xstate';
+import type {
+  NodeSnapshots,
+  ProtocolDefinition,
+  RoleSnapshots,
+} from '../../maelstrom/protocol/definition.ts';
+import { listMembers, type RoleMembers } from '../../maelstrom/protocol/roles.ts';
+import { inWords, UsageError } from '../../util/usage.ts';
+import type { Link } from '../faults/fault.ts';
+import { kill, killOne } from '../faults/kill.ts';
+import { partition } from '../faults/partition.ts';
+import { nextRequest, toScriptedReply } from '../workloads/requests.ts';
+import { countNodes, groupByRole } from '../workloads/user-protocol.ts';
+import type { ProtocolWorkload, Reply, Verdict } from '../workloads/workload.ts';
+import { CALM, drawProtocolOptions } from './options.ts';
+import { ProtocolRun } from './protocol-run.ts';
+import { summarizeProtocol } from './read-options.ts';
+import { successLine } from './report.ts';
+import { type Phase, until } from './run.ts';
+
+/** The options of `startTestCluster`. */
+export type TestClusterOptions = {
+  /** The number of nodes, which are named n1, n2 and so on. Default: as in `sim`. */
+  readonly nodes?: number;
+  /** The seed for the delays of messages, and for the random numbers of the charts. Default: 1. */
+  readonly seed?: number;
+};
+
+/**
+ * A simulated cluster whose clients and faults a test controls. Virtual time passes only inside `advance`, `call` and
+ * `finish`, which throw an Error as soon as a chart fails or a property is violated. Wherever a method takes a node, it
+ * also takes a role: `call` then uses its first node, and a fault affects all of them.
+ */
+export type TestCluster = RoleSnapshots & {
+  /** The latest snapshots of all nodes, by their names. */
+  readonly nodes: NodeSnapshots;
+  /** Lets so many milliseconds pass. */
+  advance(ms: number): void;
+  /**
+   * Lets one of the clients c1 to c9 perform an operation, and waits for it.
+   * @returns the reply; null if there is none within 5 s. A client chart then goes on trying
+   */
+  call(client: string, node: string, request: AnyEventObject): AnyEventObject | null;
+  /** Cuts all links between these nodes and clients and all the others. */
+  partition(...names: string[]): void;
+  /** Crashes a node. It restarts at the next `heal`, unless its failures are `crash-stop`. */
+  kill(node: string): void;
+  /** Ends all faults. */
+  heal(): void;
+  /**
+   * Ends all faults, waits for open operations and liveness properties, and applies the workload's checker.
+   * @returns the verdict in words, and its explanation if the run is not valid
+   */
+  finish(): { readonly valid: boolean | 'unknown'; readonly text: string };
+};
+
+const CLIENTS = ['c1', 'c2', 'c3', 'c4', 'c5', 'c6', 'c7', 'c8', 'c9'];
+const CALL_TIMEOUT_MS = 5000;
+
+/**
+ * Starts a protocol in the simulator of `actorum sim`, without load and without random faults.
+ *
+ * @example
+ * const cluster = startTestCluster(protocol);
+ * cluster.call('c1', 'n1', { type: 'write', key: 'x', value: 1 });
+ * cluster.partition('n1');
+ * expect(cluster.call('c2', 'n2', { type: 'read', key: 'x' })).toEqual({ type: 'read_ok', value: 1 });
+ * expect(cluster.finish()).toMatchObject({ valid: true });
+ * @throws UsageError if a role would have no node
+ */
+export function startTestCluster(
+  protocol: ProtocolDefinition,
+  options: TestClusterOptions = {},
+): TestCluster {
+  const run = new ScriptedRun(protocol, options);
+  run.pass(0);
+  return {
+    get nodes() {
+      return run.snapshots;
+    },
+    get roles() {
+      return groupByRole(run.members, run.snapshots);
+    },
+    advance: (ms) => run.pass(ms),
+    call: (client, node, request) => run.call(client, node, request),
+    partition: (...names) => run.partition(names),
+    kill: (node) => run.kill(node),
+    heal: () => run.cluster.faults.lift(() => true),
+    finish: () => run.finish(),
+  };
+}
+
+class ScriptedRun extends ProtocolRun {
+  readonly members: RoleMembers;
+  #isFinishing = false;
+  /** The clients whose latest call has not ended. */
+  readonly #busy = new Set<string>();
+
+  constructor(protocol: ProtocolDefinition, { nodes = countNodes(protocol), seed = 1 }: TestClusterOptions) {
+    // The test makes all calls, so the protocol's own are left out.
+    const definition = { ...protocol, requests: [] };
+    const drawn = drawProtocolOptions(seed, summarizeProtocol(protocol));
+    const delays = protocol.network.synchronous ? {} : CALM;
+    super(definition, { ...drawn, ...delays, nemesis: [], nodes, seconds: 0, opsPerSecond: 0 });
+    this.members = listMembers(protocol.roles, this.cluster.names);
+    // Clients get their addresses in the order of their first use.
+    for (const name of CLIENTS) this.clients.addressOf(name);
+  }
+
+  get snapshots(): NodeSnapshots {
+    return this.monitor.snapshots;
+  }
+
+  protected override *beforeClients(): Phase {
+    yield until(Number.POSITIVE_INFINITY, () => this.#isFinishing);
+  }
+
+  /** The workload's probes would write values that the test may have used. */
+  protected override *makeFinalCalls(mustAllServe: boolean): Phase {
+    if (mustAllServe) yield* super.makeFinalCalls(true);
+  }
+
+  /** A test need not let each kind of operation succeed. */
+  protected override requireSuccesses(verdict: Verdict): Verdict {
+    return verdict;
+  }
+
+  /** Lets virtual time pass, but only until `isDone` holds. */
+  pass(ms: number, isDone = () => false): void {
+    if (!Number.isFinite(ms) || ms < 0)
+      throw new UsageError(`advance() got ${ms}`, 'it takes a number of milliseconds from 0');
+    if (this.#isFinishing) throw new UsageError('the cluster has finished', 'call finish() last');
+    if (!isDone()) this.advance(this.schedule.nowMs + ms, isDone);
+    if (this.isOver) throw new Error(this.finish().text);
+  }
+
+  call(client: string, receiver: string, body: AnyEventObject): AnyEventObject | null {
+    if (!CLIENTS.includes(client))
+      throw new UsageError(`call() names the client "${client}"`, 'it takes c1 to c9');
+    if (this.#busy.has(client))
+      throw new UsageError(
+        `${client} has not completed its last operation`,
+        'use another client, or call heal() and advance()',
+      );
+    const { node, request } = nextRequest([[this.#resolve('call', receiver)[0]!, body]], [])!;
+    const asCall = { client, node, request, reply: null, start: 1, end: Number.POSITIVE_INFINITY };
+    const { script, toOperations } = this.workload as ProtocolWorkload;
+    const [operation, ...others] = script ? [{ f: request.type }] : toOperations(asCall, [asCall]);
+    if (others.length > 0)
+      throw new UsageError(`"${request.type}" has several operations`, 'make one call for each of them');
+    let reply: Reply = 'no reply';
+    const onReply = (received: Reply) => {
+      reply = received;
+      this.#busy.delete(client);
+    };
+    this.#busy.add(client);
+    // Inside an event of the run, a chart that fails ends the run with its failure.
+    this.schedule.after(0, () => {
+      if (operation === undefined) this.clients.sendExtra(client, node, request, onReply);
+      else this.clients.call(client, { node, request, operation }, onReply);
+    });
+    this.pass(CALL_TIMEOUT_MS, () => !this.#busy.has(client));
+    return typeof reply === 'string' ? null : toScriptedReply(reply);
+  }
+
+  partition(names: readonly string[]): void {
+    const here = names.flatMap((name) => (CLIENTS.includes(name) ? name : this.#resolve('partition', name)));
+    const there = [...this.cluster.names, ...CLIENTS].filter((name) => !here.includes(name));
+    const links = here.flatMap((a) =>
+      there.flatMap((b): Link[] => [
+        [a, b],
+        [b, a],
+      ]),
+    );
+    this.cluster.faults.impose(partition, ({ cut }) => ({ nodes: here, text: 'isolated', end: cut(links) }));
+  }
+
+  kill(name: string): void {
+    for (const node of this.#resolve('kill', name)) {
+      const host = this.cluster.hosts.find((one) => one.name === node)!;
+      this.cluster.faults.impose(kill, (cluster) => killOne(cluster, host, 'lost'));
+      if (!host.isDown)
+        throw new UsageError(
+          `the protocol assumes that ${node} does not crash now`,
+          "its role has failures: 'none', or as many of its nodes are down for good as may be",
+        );
+    }
+  }
+
+  finish(): ReturnType<TestCluster['finish']> {
+    this.#isFinishing = true;
+    const result = this.run();
+    const { failure, verdict } = result;
+    if (failure === null) return { valid: verdict.valid, text: successLine(result) };
+    const details = verdict.anomalies.map(({ text }) => text).filter((text) => !failure.includes(text));
+    return { valid: false, text: [`${failure} (seed ${this.options.seed})`, ...details].join('\n') };
+  }
+
+  #resolve(method: string, name: string): readonly string[] {
+    if (Object.hasOwn(this.members, name)) return this.members[name]!;
+    if (this.cluster.names.includes(name)) return [name];
+    const known = inWords([...this.cluster.names, ...Object.keys(this.members)]);
+    throw new UsageError(`${method}() names "${name}"`, `it takes ${known}`);
+  }
+}

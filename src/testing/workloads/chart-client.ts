@@ -1,0 +1,93 @@
+import type { JsonEvent } from '../../../machines/operations.ts';
+import type { Readings } from '../../host/virtual-globals.ts';
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import { type Cause, NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
+import type { Request } from './workload.ts';
+
+/** What a client chart needs of a simulated or a real run. */
+export type ChartClientHost = {
+  readonly nodes: readonly string[];
+  readonly read: Readings;
+  /** Starts a timer. @returns a function that cancels it */
+  after(delayMs: number, fire: () => void): () => void;
+  send(dest: string, body: JsonEvent): void;
+  /** Called after each step, before its messages are sent. */
+  onStep(cause: Cause, step: Step, actor: NodeActor): void;
+  /** Called if the chart fails. It then gets no more events. */
+  onError(error: unknown): void;
+};
+
+/** The advice for a client whose operation stays open although the faults have ended. */
+export const CLIENT_MUST_COMPLETE =
+  "a client must retry, or give up with complete({ type: 'error', code: 0 })";
+
+/** Far above the ids that a chart counts by hand. */
+const FIRST_CALL_ID = 1_000_000;
+
+/** Runs the client chart of a protocol in `sim` and `test`. It never crashes, and has no timeout but its own. */
+export class ChartClient {
+  readonly #actor: NodeActor;
+  readonly #host: ChartClientHost;
+  /** The functions that cancel the running timers, by the names of the timers. */
+  readonly #timers = new Map<string, () => void>();
+  #open: { readonly request: Request; readonly onReply: (reply: JsonEvent) => void } | null = null;
+  #hasStopped = false;
+
+  constructor(protocol: ProtocolDefinition, id: string, host: ChartClientHost) {
+    this.#actor = new NodeActor(protocol, { isStrict: true });
+    this.#host = host;
+    this.#step({ type: 'start', input: { id, nodes: host.nodes, stored: {} }, lastCallId: FIRST_CALL_ID });
+  }
+
+  /** The request of the operation that the chart has not completed yet; null if it is idle. */
+  get openRequest(): Request | null {
+    return this.#open?.request ?? null;
+  }
+
+  /** Gives an idle client its next operation. */
+  perform(node: string, request: Request, onReply: (reply: JsonEvent) => void): void {
+    this.#open = { request, onReply };
+    this.#step({ type: 'operation', node, request: request as JsonEvent });
+  }
+
+  receive(src: string, body: JsonEvent): void {
+    this.#step({ type: 'message', src, body });
+  }
+
+  stop(): void {
+    this.#hasStopped = true;
+    for (const cancel of this.#timers.values()) cancel();
+  }
+
+  #step(cause: Cause): void {
+    const step = this.#tryStep(cause);
+    if (step === null) return;
+    for (const [name, delayMs] of step.timers) {
+      this.#timers.get(name)?.();
+      this.#timers.delete(name);
+      if (delayMs !== null)
+        this.#timers.set(
+          name,
+          this.#host.after(delayMs, () => this.#step({ type: 'timer', name })),
+        );
+    }
+    for (const { dest, body } of step.sent) this.#host.send(dest, body);
+    if (step.completion === null) return;
+    const { onReply } = this.#open!;
+    this.#open = null;
+    onReply(step.completion);
+  }
+
+  #tryStep(cause: Cause): Step | null {
+    if (this.#hasStopped) return null;
+    try {
+      const step = this.#actor.step(cause, this.#host.read);
+      this.#host.onStep(cause, step, this.#actor);
+      return step;
+    } catch (error) {
+      this.stop();
+      this.#host.onError(error);
+      return null;
+    }
+  }
+}

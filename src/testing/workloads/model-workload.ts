@@ -1,0 +1,272 @@
+import type { AnyEventObject } from 'xstate';
+import { ERROR, type JsonEvent } from '../../../machines/operations.ts';
+import { withoutConsole, withReadings } from '../../host/virtual-globals.ts';
+import type { ProtocolDefinition, WorkloadOptions } from '../../maelstrom/protocol/definition.ts';
+import { NodeActor } from '../../maelstrom/protocol/node-actor.ts';
+import { ChartError, deepFreeze, toJsonText } from '../../maelstrom/protocol/values.ts';
+import { stateText } from '../../runtime/plain-data.ts';
+import { counted, messageOf, shortened } from '../../util/format.ts';
+import { UsageError } from '../../util/usage.ts';
+import type { HistoryEvent, Json } from '../histories/history.ts';
+import { canonicalJson } from '../histories/json.ts';
+import { checkSequential, type Result, type SequentialModel } from '../histories/sequential.ts';
+import { errorOutcome, nodeOf } from './maelstrom.ts';
+import { hasTransitionFor, isResult, toScriptedReply } from './requests.ts';
+import {
+  type CheckContext,
+  type Clients,
+  type ClientsOptions,
+  type Headline,
+  type Operation,
+  type ProtocolWorkload,
+  type Request,
+  VALIDITY,
+  type Verdict,
+} from './workload.ts';
+
+/** A user's own workload: operations, and a chart that is their sequential specification. */
+
+/** A state of the model chart. */
+type ModelState = {
+  readonly text: string;
+  /** Takes the model's actor back to this state. */
+  readonly restore: () => boolean;
+  /** The known steps from here, by client and request. */
+  readonly steps: Map<string, ModelStep | null>;
+};
+
+type ModelStep = { readonly state: ModelState; readonly result: Result };
+type Invocation = Pick<HistoryEvent, 'f' | 'value' | 'client'>;
+
+/** The name of the model's only node, which errors in its chart begin with. */
+const MODEL = 'the model';
+/** The number of states in which `mayBlock` tries a request. */
+const MAX_TRIED_STATES = 200;
+const LONGEST_STATE = 160;
+
+export function createModelWorkload(
+  protocol: ProtocolDefinition,
+  options: WorkloadOptions,
+): ProtocolWorkload {
+  return {
+    name: options.model.id === '(machine)' ? 'of the model' : options.model.id,
+    help: 'the operations of a protocol, which must be linearizable',
+    rule: 'the replies are linearizable',
+    // The model decides which replies are right.
+    replies: { '*': [] },
+    needs: 'majority',
+    mix: {},
+    clients: (clientsOptions) => createClients(options, clientsOptions),
+    toOperations: ({ request }) =>
+      hasTransitionFor(options.model, request.type) ? [toOperation(request)] : [],
+    check: (history, context) => withoutConsole(() => judge(protocol, options, history, context)),
+    mayBlock: (request, history) => withoutConsole(() => mayBlock(protocol, options, request, history)),
+  };
+}
+
+function toOperation({ type, ...fields }: Request): Operation {
+  return { f: type, value: fields as Json };
+}
+
+function createClients(workload: WorkloadOptions, options: ClientsOptions): Clients {
+  const { prng } = options;
+  const replies = new Map<number, readonly AnyEventObject[]>();
+  let serial = 0;
+  return {
+    next(client) {
+      serial += 1;
+      const context = { serial, replies: replies.get(client) ?? [] };
+      for (const item of prng.shuffled([...workload.operations])) {
+        const request = createRequest(workload, () =>
+          typeof item === 'function'
+            ? withReadings(
+                () => prng.fraction(),
+                () => item(context),
+              )
+            : item,
+        );
+        if (request !== null)
+          return { node: nodeOf(client, options), request, operation: toOperation(request) };
+      }
+      throw new UsageError(
+        `every item of "workload.operations" returns null after the reply ${JSON.stringify(context.replies.at(-1))}`,
+        'a client needs an operation after any reply, and at its start',
+      );
+    },
+    ended(client, _call, reply) {
+      const body = toScriptedReply(reply);
+      // The clients that check the recovery all have the number -1, and no operation of theirs depends on a reply.
+      if (client >= 0) replies.set(client, Object.freeze([...(replies.get(client) ?? []), body]));
+      if (typeof reply === 'string') return { type: 'info', error: reply };
+      return isResult(body) ? { type: 'ok', value: body as Json } : errorOutcome(reply, 'info');
+    },
+    finalCalls: () => [],
+  };
+}
+
+/** @throws UsageError if the user's function throws, or returns no request of the model */
+function createRequest({ model }: WorkloadOptions, create: () => AnyEventObject | null): Request | null {
+  try {
+    const request = create();
+    if (request === null) return null;
+    if (typeof request?.type !== 'string') throw new Error(`it is ${JSON.stringify(request)}`);
+    if (!hasTransitionFor(model, request.type))
+      throw new Error(`the model has no transition for "${request.type}"`);
+    return JSON.parse(toJsonText(request, 'it'));
+  } catch (error) {
+    throw new UsageError(
+      `"workload.operations" has an invalid request: ${messageOf(error)}`,
+      'each item is JSON with a "type" that the model takes, or a function that returns that or null',
+    );
+  }
+}
+
+function judge(
+  protocol: ProtocolDefinition,
+  options: WorkloadOptions,
+  history: readonly HistoryEvent[],
+  { isCancelled }: CheckContext,
+): Verdict {
+  const toVerdict = (valid: Verdict['valid'], headline: Headline): Verdict => ({
+    valid,
+    headlines: [headline],
+    anomalies: [],
+    contradictions: [],
+    figures: [],
+    details: {},
+  });
+  try {
+    const result = checkSequential(history, new ChartModel(protocol, options), isCancelled);
+    const details = { linearizability: { verdict: result.verdict, operations: result.operations } };
+    if (result.verdict !== 'illegal') {
+      const headline: Headline =
+        result.verdict === 'ok'
+          ? {
+              kind: 'good',
+              mark: 'LINEARIZABLE',
+              text: `${counted(result.operations, 'operation')}; ${result.reason}`,
+            }
+          : { kind: 'fair', mark: 'UNKNOWN', text: result.reason };
+      return { ...toVerdict(VALIDITY[result.verdict], headline), details };
+    }
+    const { contradiction } = result;
+    return {
+      ...toVerdict(false, { kind: 'bad', mark: 'NOT LINEARIZABLE', text: contradiction.title }),
+      anomalies: [{ type: 'not-linearizable', text: contradiction.text }],
+      contradictions: [contradiction],
+      details,
+    };
+  } catch (error) {
+    if (!(error instanceof ChartError)) throw error;
+    return {
+      ...toVerdict(false, { kind: 'bad', mark: 'INVALID MODEL', text: error.message }),
+      anomalies: [{ type: 'invalid-model', text: error.message }],
+    };
+  }
+}
+
+/** Whether the model withholds its reply to a request in some state that the operations of a history can lead to. */
+function mayBlock(
+  protocol: ProtocolDefinition,
+  options: WorkloadOptions,
+  request: Request,
+  history: readonly HistoryEvent[],
+): boolean {
+  const invocation = { ...toOperation(request), client: 'c0' };
+  const others = [invocation, ...history.filter(({ type }) => type === 'invoke').slice(-MAX_TRIED_STATES)];
+  try {
+    const model = new ChartModel(protocol, options);
+    const states = new Set([model.initial]);
+    // The loop also reaches the states that it adds.
+    for (const state of states) {
+      if (model.apply(state, invocation) === null) return true;
+      for (const other of others)
+        if (states.size < MAX_TRIED_STATES) states.add(model.apply(state, other)?.state ?? state);
+    }
+    return false;
+  } catch (error) {
+    // The check of the history reports a faulty model.
+    if (error instanceof ChartError) return true;
+    throw error;
+  }
+}
+
+/** Runs the model as a cluster of one node. */
+class ChartModel implements SequentialModel<ModelState> {
+  readonly initial: ModelState;
+  readonly #actor: NodeActor;
+  readonly #states = new Map<string, ModelState>();
+
+  /** @throws ChartError if the chart fails at its start */
+  constructor(protocol: ProtocolDefinition, { model }: WorkloadOptions) {
+    const role = { name: null, node: model, count: 1, durable: [], failures: 'none' } as const;
+    this.#actor = new NodeActor({ ...protocol, roles: [role], client: null }, { isStrict: true });
+    this.#actor.step(
+      { type: 'start', input: { id: MODEL, nodes: [MODEL], stored: {} }, lastCallId: 0 },
+      refuseReading,
+    );
+    this.initial = this.#internState();
+  }
+
+  /** @throws ChartError if the chart fails, or is not sequential */
+  apply(state: ModelState, invocation: Invocation): ModelStep | null {
+    const key = JSON.stringify([invocation.client, invocation.f, invocation.value]);
+    if (!state.steps.has(key)) state.steps.set(key, this.#step(state, invocation));
+    return state.steps.get(key) ?? null;
+  }
+
+  describe({ text }: ModelState): string {
+    return text;
+  }
+
+  #step(state: ModelState, { client = 'c0', f, value }: Invocation): ModelStep | null {
+    state.restore();
+    const body = { ...(value as Result), type: f, msg_id: 1 } as JsonEvent;
+    const { sent } = this.#actor.step({ type: 'message', src: client, body }, refuseReading);
+    const after = this.#internState();
+    const [reply] = sent;
+    if (reply === undefined) return null;
+    if (sent.length > 1 || reply.dest !== client)
+      throw new ChartError(`${MODEL} sends more than a reply on "${f}"; to let a request wait, ignore it`);
+    const { in_reply_to: _request, ...result } = reply.body;
+    if (!isResult(result))
+      throw new ChartError(
+        `${MODEL} replies to "${f}" with error code ${result.code}; only ${ERROR.keyDoesNotExist} and ${ERROR.preconditionFailed} count as results`,
+      );
+    // The text of an error is free.
+    return { state: after, result: result.type === 'error' ? { type: 'error', code: result.code! } : result };
+  }
+
+  #internState(): ModelState {
+    const restore =
+      this.#actor.actors.size === 1 && this.#actor.timers.size === 0 && this.#actor.checkpoint();
+    if (!restore)
+      throw new ChartError(`${MODEL} has a timer, a child or a final state; it must only reply to requests`);
+    const { value, context = {}, historyValue } = this.#actor.snapshot;
+    deepFreeze(context);
+    const fields: Result = JSON.parse(toModelJson(context));
+    const remembered = Object.entries(historyValue as Record<string, { id: string }[]>).map(
+      ([id, states]) => [id, states.map((node) => node.id)],
+    );
+    const key = canonicalJson([value, fields, remembered]);
+    const words = [
+      stateText(value),
+      ...Object.entries(fields).map(([name, field]) => `${name}=${JSON.stringify(field)}`),
+    ];
+    const text = `in the state ${shortened(words.join(' ').trim(), LONGEST_STATE)}`;
+    const state = this.#states.get(key) ?? { text, restore, steps: new Map() };
+    this.#states.set(key, state);
+    return state;
+  }
+}
+
+/** JSON would make all maps equal, and all sets. */
+function toModelJson(context: object): string {
+  return JSON.stringify(context, (_name, value) =>
+    value instanceof Map || value instanceof Set ? [...value] : value,
+  );
+}
+
+function refuseReading(source: string): never {
+  throw new ChartError(`reads ${source}; a model must give the same reply each time`);
+}
