@@ -1,5 +1,5 @@
-import { clientTypes, complete, nodeTypes, protocol, reply, send, sometimes } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { always, clientTypes, complete, nodeTypes, protocol, reply, send, sometimes } from 'actorum/protocol';
+import { assign, enqueueActions, or, setup } from 'xstate';
 import {
   type Command,
   EMPTY,
@@ -173,6 +173,7 @@ const server = setup({
   guards: {
     isPrimary: ({ context }) => context.view.primary === context.id,
     isBackup: ({ context }) => context.view.backup === context.id,
+    isLocalRead: ({ event }) => BUG === 'local-read' && event.type === 'command' && event.command.request.type === 'read',
     hasNoBackup: ({ context }) => context.view.backup === null,
   },
   actions: {
@@ -283,10 +284,8 @@ const server = setup({
                   on: {
                     command: [
                       {
-                        guard: ({ context, event }) =>
-                          context.view.backup === null ||
-                          (BUG === 'local-read' && event.command.request.type === 'read'),
-                        actions: { type: 'executeAndReply', params: ({ event }) => event.command },
+                        guard: or(['hasNoBackup', 'isLocalRead']),
+actions: { type: 'executeAndReply', params: ({ event }) => event.command },
                       },
                       { target: 'forwarding', actions: assign({ pending: ({ event }) => event.command }) },
                     ],
@@ -304,6 +303,7 @@ const server = setup({
                     }),
                   ),
                   on: {
+                    command: { guard: 'isLocalRead', actions: { type: 'executeAndReply', params: ({ event }) => event.command } },
                     forward_ok: {
                       guard: ({ context: { view, pending }, event }) =>
                         event.number === view.number &&
@@ -412,6 +412,14 @@ export default protocol({
       return running.length >= (snapshot.matches({ view: 'unacknowledged' }) && backup !== null ? 2 : 1);
     }),
   properties: [
+    always('a primary without a pending command has the same values as its backup', (_, { roles }) =>
+      Object.values(roles.server).every((primary) => {
+        if (!primary.matches({ role: { primary: { serving: 'waiting' } } })) return true;
+        const { view, store } = primary.context;
+        const backup = view.backup === null ? undefined : roles.server[view.backup]?.context;
+        return backup?.view.number !== view.number || JSON.stringify(backup.store.values) === JSON.stringify(store.values);
+      }),
+    ),
     sometimes('two servers both take themselves for the primary', (_, { roles }) => {
       return (
         Object.values(roles.server).filter((snapshot) => snapshot.matches({ role: 'primary' })).length > 1

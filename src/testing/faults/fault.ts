@@ -199,6 +199,8 @@ export type FaultyCluster = {
   isActive?(faults: readonly Fault[]): boolean;
   /** What a crash does to each node. Only for a user's protocol; all other nodes restart. */
   readonly failures?: NodeFailures | undefined;
+  /** The clients that run a protocol's chart. Their links can be cut like those between nodes. */
+  listPeerClients?(): readonly string[];
   /** Blocks all messages on these links. @returns a function that undoes it */
   cut(links: readonly Link[]): () => void;
   /** @param links all links if absent. @returns a function that undoes it */

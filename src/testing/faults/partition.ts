@@ -10,7 +10,7 @@ export const partition: Fault<'one-way' | 'leader' | null> = {
   perSecond: 0.2,
   isTraced: true,
   drawn: { share: 0.5, as: ['@0.2', '@1', ':one-way@0.5', ':leader@0.5'] },
-  inject({ prng, nodes, targets, draw, cut }, kind, isFirst) {
+  inject({ prng, nodes, targets, draw, cut, listPeerClients }, kind, isFirst) {
     if (nodes.length < 2) return null;
     const names = prng.shuffled(nodes.map(({ name }) => name));
     const candidates: readonly (readonly (string | undefined)[])[] =
@@ -25,9 +25,13 @@ export const partition: Fault<'one-way' | 'leader' | null> = {
     const there = names.filter((name) => !here.includes(name));
     // A node that hears only some of the others is a harder case than one that hears none.
     const isSingle = isolated.length === 0 && prng.chance(0.3) && !isFirst;
-    const links = here.flatMap((a) => there.map((b): Link => [a, b])).slice(0, isSingle ? 1 : undefined);
+    // A client chart is on one of the sides, or reaches both.
+    const sides: string[][] = [[...here], [...there], []];
+    for (const client of isSingle ? [] : (listPeerClients?.() ?? [])) prng.pick(sides).push(client);
+    const [ours = [], theirs = []] = sides;
+    const links = ours.flatMap((a) => theirs.map((b): Link => [a, b])).slice(0, isSingle ? 1 : undefined);
     const back = kind === 'one-way' ? [] : links.map(([a, b]): Link => [b, a]);
-    const text = isSingle ? `${here[0]} | ${there[0]}` : `${here.join(' ')} | ${there.join(' ')}`;
+    const text = isSingle ? `${here[0]} | ${there[0]}` : `${ours.join(' ')} | ${theirs.join(' ')}`;
     return {
       nodes: here,
       text: kind === 'one-way' ? `${text}, one way` : text,

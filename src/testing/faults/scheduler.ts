@@ -83,6 +83,8 @@ export class FaultScheduler {
   readonly #waiting = new Map<Open, { readonly until: () => boolean; readonly expire: () => void }>();
   /** The faults with `:sender` that wait for a message, each with the function that begins it. */
   readonly #awaitingSender = new Map<Planned, () => void>();
+  /** The injections with `targets` whose latest fault has not ended, by their views of the cluster. */
+  readonly #busyTargets = new Set<FaultyCluster>();
   /** When each node has sent its latest message. */
   readonly #sentMs = new Map<string, number>();
   #isOver = false;
@@ -185,12 +187,24 @@ export class FaultScheduler {
 
   #inject(fault: Fault, cluster: FaultyCluster, parameter: Injection['parameter']): InjectedFault | null {
     if ([...this.#waiting.keys()].some((open) => open.fault === fault)) return null;
+    // An injection that names a role affects one of its nodes at a time.
+    if (this.#busyTargets.has(cluster)) return null;
     const fixed = { fault: fault.name, parameter, atMs: this.#options.clock.nowMs, seed: cluster.prng.state };
     const isFirst =
       this.#options.load !== undefined && !this.timedFaults.some((one) => one.fault === fault.name);
     const injected = fault.inject(cluster, cluster.targets === undefined ? parameter : null, isFirst);
-    if (injected !== null) this.timedFaults.push(fixed);
-    return injected;
+    if (injected === null) return null;
+    this.timedFaults.push(fixed);
+    const { end } = injected;
+    if (cluster.targets === undefined || end === undefined) return injected;
+    this.#busyTargets.add(cluster);
+    return {
+      ...injected,
+      end: () => {
+        this.#busyTargets.delete(cluster);
+        end();
+      },
+    };
   }
 
   #often(perSecond: number, planned: Planned, waitMs = planned.prng.waitMs(perSecond)): void {

@@ -61,6 +61,7 @@ export class FaultyProcesses {
         return members();
       },
       failures: options.failures,
+      listPeerClients: () => [...options.network.peerClients],
       cut: (links) => options.network.links.cut(links),
       disturb: (fault, links) => options.network.links.disturb(fault, links),
       pause: (node) => this.#pause(nodeOf(node)),

@@ -69,7 +69,7 @@ export class Network {
   readonly #nodes = new Map<string, NodeProcess>();
   readonly #clients = new Map<string, ClientInbox>();
   /** The clients that run a protocol's chart. Their links have the latency and the faults of the links between nodes. */
-  readonly #peerClients = new Set<string>();
+  readonly peerClients = new Set<string>();
   readonly #services: ReadonlyMap<string, Service>;
   /** Nodes that are not set up yet, each with the only client that reaches it. */
   readonly #reserved = new Map<string, string>();
@@ -103,7 +103,7 @@ export class Network {
     const isReachable = (src: string, dest: string) =>
       !this.#crashing.has(src) &&
       this.#findObstacle(src, dest) === null &&
-      (this.#peerClients.has(dest) || this.#nodes.get(dest)?.hasOutput === true);
+      (this.peerClients.has(dest) || this.#nodes.get(dest)?.hasOutput === true);
     this.channels = protocol && new Channels(protocol.assumptions, protocol.nemesis, isReachable);
   }
 
@@ -136,7 +136,7 @@ export class Network {
   /** Attaches a client chart, which sends with `route`, as a node does. */
   attachPeerClient(id: string, inbox: ClientInbox): void {
     this.attachClient(id, inbox);
-    this.#peerClients.add(id);
+    this.peerClients.add(id);
   }
 
   /** Drops all delayed messages. */
@@ -170,7 +170,7 @@ export class Network {
         return this.onViolation(sender, `wrote a message from "${src}", which does not exist: ${line}`);
       this.onNote(sender, 'sends messages whose "src" is another node or client; Maelstrom allows it');
     }
-    if (this.#nodes.has(dest) || this.#peerClients.has(dest)) return this.#carry(sender, message, text);
+    if (this.#nodes.has(dest) || this.peerClients.has(dest)) return this.#carry(sender, message, text);
     const service = this.#services.get(dest);
     const body = exactBody(message, text);
     if (service !== undefined) return this.#consult(sender, service, { ...message, body }, text);
@@ -229,10 +229,10 @@ export class Network {
 
   #carry(sender: string, message: Message, text: string): void {
     const { src, dest } = message;
-    if (!this.#peerClients.has(src)) this.#options.onPeerMessage?.(message);
+    if (!this.peerClients.has(src)) this.#options.onPeerMessage?.(message);
     const transit = this.#count(message, text, sender);
     // As in Maelstrom, a message with a client as `src` is not delayed.
-    const delayMs = this.#clients.has(src) && !this.#peerClients.has(src) ? 0 : this.#drawDelayMs();
+    const delayMs = this.#clients.has(src) && !this.peerClients.has(src) ? 0 : this.#drawDelayMs();
     const copies = deliveriesOf(this.links.faultOf(src, dest), this.#faultPrng);
     if (copies.length === 0) this.#lose(transit, 'loss');
     const arrive = () => this.#arrive(transit, message);
@@ -243,12 +243,12 @@ export class Network {
 
   #findObstacle(src: string, dest: string): keyof Network['lost'] | null {
     if (this.links.isCut(src, dest)) return 'partition';
-    if (this.#peerClients.has(dest)) return null;
+    if (this.peerClients.has(dest)) return null;
     return this.#reserved.has(dest) ? 'down' : obstacleAt(this.#nodes.get(dest)!);
   }
 
   #arrive(transit: Transit, { src, dest, body }: Message): void {
-    if (this.#peerClients.has(dest)) {
+    if (this.peerClients.has(dest)) {
       if (this.links.isCut(src, dest)) return this.#lose(transit, 'partition');
       this.#receive(transit);
       return this.#clients.get(dest)?.receive(src, body);

@@ -250,6 +250,7 @@ export class Cluster {
         return hosts();
       },
       failures: this.#failures,
+      listPeerClients: () => [...network.peerClients],
       cut: (links) => network.links.cut(links),
       disturb: (fault, links) => network.links.disturb(fault, links),
       pause: (node) => this.#pause(hostOf(node)),

@@ -321,7 +321,7 @@ export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): 
   const drawn = drawOptions(seed, protocol.workload === 'model' ? 'echo' : (protocol.workload ?? 'echo'));
   const prng = new Prng(seed ^ 0xfa17);
   const faults = PROTOCOL_FAULTS.filter(() => prng.chance(0.5)).map((strengths) => prng.pick(strengths));
-  return {
+  const options: SimulationOptions = {
     ...drawn,
     protocol,
     nodes: protocol.nodes,
@@ -335,9 +335,32 @@ export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): 
       maxDelayMs: SYNCHRONOUS_DELAY_MS.most,
       syncMs: 0,
     }),
-    nemesis: readNemesis(faults.join() || 'none').filter(
-      (one) => findBrokenAssumption(protocol, one) === null,
-    ),
+    nemesis: readNemesis(faults.join() || 'none'),
+  };
+  const hasRoles = protocol.roles[0]!.name !== null;
+  const { nemesis, ...others } = hasRoles && prng.chance(ROLE_RUN_SHARE) ? focusOnRole(options, protocol, prng) : options;
+  return { ...others, nemesis: nemesis.filter((one) => findBrokenAssumption(protocol, one) === null) };
+}
+
+const ROLE_RUN_SHARE = 0.6;
+
+/**
+ * A long run in which one node of a role after the other is out of reach, and returns. Bugs of a failover need several of
+ * them under load, and a crash for good or a slow network would leave time for only one.
+ */
+function focusOnRole(drawn: SimulationOptions, { roles }: SimulatedProtocol, prng: Prng): SimulationOptions {
+  const crashing = roles.filter(({ failures }) => failures !== 'none');
+  const role = prng.pick((crashing.length > 0 ? crashing : roles).flatMap((one) => Array(one.count).fill(one)));
+  const isolation = prng.pick(['partition:ROLE@2', 'partition:ROLE@1,partition:ROLE@1', 'partition:ROLE@2,partition:ROLE@0.5', 'partition:ROLE@2,pause:ROLE@1']);
+  const links = prng.pick(['loss:0.05,late:0.02', 'loss:0.2,duplicate:0.1', 'duplicate:0.5,reorder:0.1', 'loss:0.1,reorder:0.3']);
+  const crashes = role.failures === 'crash-recovery' && prng.chance(0.5) ? ['kill:ROLE@0.5'] : [];
+  return {
+    ...drawn,
+    seconds: 15,
+    opsPerSecond: prng.pick([5, 10, 20, 40]),
+    keys: prng.pick([1, 2, 5]),
+    maxDelayMs: Math.min(drawn.maxDelayMs, 30),
+    nemesis: readNemesis([isolation, links, ...crashes].join().replaceAll('ROLE', role.name)),
   };
 }
 
