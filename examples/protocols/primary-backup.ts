@@ -173,7 +173,8 @@ const server = setup({
   guards: {
     isPrimary: ({ context }) => context.view.primary === context.id,
     isBackup: ({ context }) => context.view.backup === context.id,
-    isLocalRead: ({ event }) => BUG === 'local-read' && event.type === 'command' && event.command.request.type === 'read',
+    isLocalRead: ({ event }) =>
+      BUG === 'local-read' && event.type === 'command' && event.command.request.type === 'read',
     hasNoBackup: ({ context }) => context.view.backup === null,
   },
   actions: {
@@ -285,7 +286,7 @@ const server = setup({
                     command: [
                       {
                         guard: or(['hasNoBackup', 'isLocalRead']),
-actions: { type: 'executeAndReply', params: ({ event }) => event.command },
+                        actions: { type: 'executeAndReply', params: ({ event }) => event.command },
                       },
                       { target: 'forwarding', actions: assign({ pending: ({ event }) => event.command }) },
                     ],
@@ -303,7 +304,10 @@ actions: { type: 'executeAndReply', params: ({ event }) => event.command },
                     }),
                   ),
                   on: {
-                    command: { guard: 'isLocalRead', actions: { type: 'executeAndReply', params: ({ event }) => event.command } },
+                    command: {
+                      guard: 'isLocalRead',
+                      actions: { type: 'executeAndReply', params: ({ event }) => event.command },
+                    },
                     forward_ok: {
                       guard: ({ context: { view, pending }, event }) =>
                         event.number === view.number &&
@@ -417,7 +421,10 @@ export default protocol({
         if (!primary.matches({ role: { primary: { serving: 'waiting' } } })) return true;
         const { view, store } = primary.context;
         const backup = view.backup === null ? undefined : roles.server[view.backup]?.context;
-        return backup?.view.number !== view.number || JSON.stringify(backup.store.values) === JSON.stringify(store.values);
+        return (
+          backup?.view.number !== view.number ||
+          JSON.stringify(backup.store.values) === JSON.stringify(store.values)
+        );
       }),
     ),
     sometimes('two servers both take themselves for the primary', (_, { roles }) => {

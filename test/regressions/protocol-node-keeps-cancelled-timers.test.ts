@@ -20,7 +20,10 @@ it('drops cancelled timers that are behind a heartbeat', () => {
     },
   });
   const definition = protocol({ node, properties: [always('nothing', () => true)] });
-  new ProtocolRun(definition, { ...drawProtocolOptions(1, { ...summarizeProtocol(definition), nodes: 1 }), ...CALM }).run();
+  new ProtocolRun(definition, {
+    ...drawProtocolOptions(1, { ...summarizeProtocol(definition), nodes: 1 }),
+    ...CALM,
+  }).run();
   expect(add.mock.calls.length).toBeGreaterThan(200);
   for (const queue of new Set(add.mock.contexts)) expect(Object(queue).size).toBeLessThan(20);
 });

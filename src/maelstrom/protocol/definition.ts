@@ -55,7 +55,9 @@ export type RoleCharts = { readonly [role: string]: AnyStateMachine };
 
 /** A part of a property's second argument: the snapshots of each role's nodes, such as `roles.server.n2`. */
 export type RoleSnapshots<Charts = RoleCharts> = {
-  readonly roles: Charts extends AnyStateMachine ? never : { readonly [Role in keyof Charts]: NodeSnapshots<SnapshotFrom<Charts[Role]>> };
+  readonly roles: Charts extends AnyStateMachine
+    ? never
+    : { readonly [Role in keyof Charts]: NodeSnapshots<SnapshotFrom<Charts[Role]>> };
 };
 
 /**
@@ -104,7 +106,10 @@ type ScriptedBody<Node extends AnyStateMachine, Client extends AnyStateMachine> 
  * The machines of all nodes.
  * @inline
  */
-type MachineOf<Charts> = Extract<Charts extends AnyStateMachine ? Charts : Charts[keyof Charts], AnyStateMachine>;
+type MachineOf<Charts> = Extract<
+  Charts extends AnyStateMachine ? Charts : Charts[keyof Charts],
+  AnyStateMachine
+>;
 
 /**
  * The options of `protocol`. It needs either `node` or `roles`.

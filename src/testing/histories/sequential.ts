@@ -37,18 +37,27 @@ type Configuration<State> = {
   readonly unknown: bigint;
   readonly state: State;
   readonly last: { readonly operation: Operation; readonly before: Configuration<State> } | null;
-  /** The search continues with the highest score, and among equal scores with the latest configuration. */
+  /** The number of required operations, less the costs of the unknown ones since it last was the longest. */
   readonly score: number;
+};
+
+/** Work for the search. It continues with the highest priority, and among equal ones with the latest task. */
+type Task<State> = {
+  readonly from: Configuration<State>;
+  /** The index of the unknown operation to try next; null to try the required ones. */
+  readonly unknownIndex: number | null;
+  readonly priority: number;
   readonly serial: number;
 };
 
-const MAX_CONFIGURATIONS = { base: 100_000, perOperation: 50 };
-const CONFIGURATIONS_BETWEEN_CANCEL_CHECKS = 1024;
+const MAX_TASKS = { base: 100_000, perOperation: 50 };
+const TASKS_BETWEEN_CANCEL_CHECKS = 1024;
 /**
- * Placing an operation of unknown outcome lowers the score by as much as placing this many others raises it. A plain
- * depth-first search would try every permutation of such operations before it revises an earlier choice.
+ * The cost of placing an operation of unknown outcome, and its further cost for each event since its invocation. Most of
+ * them take effect soon or never. A plain depth-first search would try all their permutations before it revises an
+ * earlier choice.
  */
-const UNKNOWN_COST = 30;
+const UNKNOWN_COST = { base: 10, perEvent: 0.2 };
 const SHOWN_OPERATIONS = 6;
 
 /**
@@ -69,16 +78,16 @@ export function checkSequential<State>(
   const count = search.required.length;
   if (count === 0)
     return { verdict: 'unknown', operations: 0, reason: 'nothing was checked: no operation completed' };
-  const limit = MAX_CONFIGURATIONS.base + MAX_CONFIGURATIONS.perOperation * count;
+  const limit = MAX_TASKS.base + MAX_TASKS.perOperation * count;
   for (let explored = 1; explored <= limit; explored += 1) {
     const isExhausted = !search.expandNext();
     if (search.longest.position === count)
       return { verdict: 'ok', operations: count, reason: 'a linearization was found' };
     if (isExhausted) return { verdict: 'illegal', operations: count, contradiction: explain(search, model) };
-    if (explored % CONFIGURATIONS_BETWEEN_CANCEL_CHECKS === 0 && isCancelled())
+    if (explored % TASKS_BETWEEN_CANCEL_CHECKS === 0 && isCancelled())
       return { verdict: 'unknown', operations: count, reason: 'the check was cancelled' };
   }
-  const reason = `undecided after ${limit} states; use fewer clients, or a client that retries, so that fewer operations overlap`;
+  const reason = `undecided after ${limit} steps; use fewer clients, or a client that retries, so that fewer operations overlap`;
   return { verdict: 'unknown', operations: count, reason };
 }
 
@@ -91,10 +100,7 @@ class Search<State> {
   /** For each position, those from it on whose operations were invoked before the one at that position completed. */
   readonly #concurrent: number[][];
   readonly #model: SequentialModel<State>;
-  readonly #queue = new TinyQueue<Configuration<State>>(
-    [],
-    (a, b) => b.score - a.score || b.serial - a.serial,
-  );
+  readonly #queue = new TinyQueue<Task<State>>([], (a, b) => b.priority - a.priority || b.serial - a.serial);
   /** For each state and set of required operations, the sets of unknown ones with which the search has reached it. */
   readonly #seen = new Map<State, Map<string, bigint[]>>();
   #serial = 0;
@@ -110,16 +116,8 @@ class Search<State> {
       for (let at = position; at >= 0 && completedAt(this.required[at]!) > invocation.index; at -= 1)
         this.#concurrent[at]!.push(position);
     }
-    this.longest = {
-      position: 0,
-      ahead: [],
-      unknown: 0n,
-      state: model.initial,
-      last: null,
-      score: 0,
-      serial: 0,
-    };
-    this.#queue.push(this.longest);
+    this.longest = { position: 0, ahead: [], unknown: 0n, state: model.initial, last: null, score: 0 };
+    this.#schedule(this.longest, null, 0);
   }
 
   /** The positions of the required operations that may come next. */
@@ -127,19 +125,17 @@ class Search<State> {
     return this.#concurrent[position]!.filter((candidate) => !ahead.includes(candidate));
   }
 
-  /** Tries each next operation of the most promising configuration. @returns false if there is none left */
+  /** Does the most promising task. @returns false if there is none left */
   expandNext(): boolean {
-    const before = this.#queue.pop();
-    if (before === undefined) return false;
-    if (!this.#markSeen(before)) return true;
-    const deadline = completedAt(this.required[before.position]!);
-    for (const [index, operation] of this.#unknown.entries()) {
-      if (operation.invocation.index > deadline) break;
-      const unknown = before.unknown | (1n << BigInt(index));
-      const step = unknown === before.unknown ? null : this.#model.apply(before.state, operation.invocation);
-      if (step === null || step.state === before.state) continue;
-      this.#add(before, operation, { unknown, state: step.state, score: before.score - UNKNOWN_COST });
-    }
+    const task = this.#queue.pop();
+    if (task === undefined) return false;
+    if (task.unknownIndex !== null) this.#tryUnknown(task.from, task.unknownIndex, task.priority);
+    else if (this.#markSeen(task.from)) this.#tryRequired(task.from);
+    return true;
+  }
+
+  #tryRequired(before: Configuration<State>): void {
+    this.#scheduleUnknown(before, this.#unknown.length);
     for (const candidate of this.listCandidates(before).reverse()) {
       const operation = this.required[candidate]!;
       const step = this.#model.apply(before.state, operation.invocation);
@@ -147,17 +143,37 @@ class Search<State> {
       const ahead = [...before.ahead, candidate].sort((a, b) => a - b);
       let { position } = before;
       for (; ahead[0] === position; position += 1) ahead.shift();
-      this.#add(before, operation, { position, ahead, state: step.state, score: before.score + 1 });
+      const isLongest = (position - this.longest.position || ahead.length - this.longest.ahead.length) > 0;
+      // Unknown operations that have led further than any other choice no longer count against it.
+      const score = isLongest ? position + ahead.length : before.score + 1;
+      const after = { ...before, position, ahead, state: step.state, last: { operation, before }, score };
+      if (isLongest) this.longest = after;
+      this.#schedule(after, null, score);
     }
-    return true;
   }
 
-  #add(before: Configuration<State>, operation: Operation, changes: Partial<Configuration<State>>): void {
+  #tryUnknown(before: Configuration<State>, index: number, score: number): void {
+    this.#scheduleUnknown(before, index);
+    const operation = this.#unknown[index]!;
+    const step = this.#model.apply(before.state, operation.invocation);
+    if (step === null || step.state === before.state) return;
+    const unknown = before.unknown | (1n << BigInt(index));
+    this.#schedule({ ...before, unknown, state: step.state, last: { operation, before }, score }, null, score);
+  }
+
+  /** Schedules the latest unknown operation below this index that may come next. */
+  #scheduleUnknown(from: Configuration<State>, belowIndex: number): void {
+    const deadline = completedAt(this.required[from.position]!);
+    for (let index = belowIndex - 1; index >= 0; index -= 1) {
+      const age = deadline - this.#unknown[index]!.invocation.index;
+      if (age < 0 || (from.unknown >> BigInt(index)) & 1n) continue;
+      return this.#schedule(from, index, from.score - UNKNOWN_COST.base - UNKNOWN_COST.perEvent * age);
+    }
+  }
+
+  #schedule(from: Configuration<State>, unknownIndex: number | null, priority: number): void {
     this.#serial += 1;
-    const after = { ...before, ...changes, last: { operation, before }, serial: this.#serial };
-    this.#queue.push(after);
-    const lead = after.position - this.longest.position || after.ahead.length - this.longest.ahead.length;
-    if (lead > 0) this.longest = after;
+    this.#queue.push({ from, unknownIndex, priority, serial: this.#serial });
   }
 
   /**

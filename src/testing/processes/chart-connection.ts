@@ -34,6 +34,7 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
 export class ChartConnection implements Connection {
   readonly id: string;
   isClosed = false;
+  server: string | undefined;
   readonly #options: ChartConnectionOptions;
   readonly #client: ChartClient;
   #settle: ((reply: Reply) => void) | null = null;
@@ -69,6 +70,7 @@ export class ChartConnection implements Connection {
   call(node: string, request: Request): Promise<Reply> {
     if (this.isClosed) return Promise.resolve('no reply');
     const { network, replies, awaitDeadline, onStuck } = this.#options;
+    this.server = node;
     const over = new AbortController();
     void awaitDeadline(request, over.signal).then(() => {
       if (over.signal.aborted) return;
@@ -81,7 +83,8 @@ export class ChartConnection implements Connection {
         over.abort();
         resolve(reply);
       };
-      this.#client.perform(node, request, (reply) => {
+      this.#client.perform(node, request, (reply, server) => {
+        this.server = server;
         const problem = replyProblem(replies, request.type, reply, node);
         if (problem !== undefined) network.onViolation(this.id, problem);
         this.#settle?.(problem === undefined ? reply : 'malformed reply');

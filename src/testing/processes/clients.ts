@@ -35,6 +35,8 @@ export type Connection = {
   close(): void;
   /** Whether it can make no more calls. */
   readonly isClosed?: boolean;
+  /** The node that has served the latest call, if the client chooses its nodes itself. */
+  readonly server?: string | undefined;
 };
 
 type Waiting = { readonly msgId: number; readonly type: string; readonly resolve: (reply: Reply) => void };
@@ -129,6 +131,7 @@ export class Client implements Connection {
 /** Called for every operation. */
 export type Observer = {
   began(process: number, call: Call, client: string): void;
+  redirect?(process: number, node: string): void;
   ended(process: number, call: Call, outcome: Outcome, latencyMs: number): void;
 };
 
@@ -195,7 +198,9 @@ export class ClientRunner {
       const beganMs = nowMs();
       const reply = await connection.call(call.node, call.request);
       const outcome = this.#clients.ended(client, call, reply);
-      observer.ended(process, call, outcome, nowMs() - beganMs);
+      const { server: node = call.node } = connection;
+      if (node !== call.node) observer.redirect?.(process, node);
+      observer.ended(process, { ...call, node }, outcome, nowMs() - beganMs);
       if (outcome.type === 'info') process = this.#processes++;
       return outcome;
     };

@@ -78,8 +78,12 @@ h2 { margin-top: 2.4rem; }
 .tiles div { background: var(--panel); border: 1px solid var(--line); border-radius: 10px; padding: 0.6rem 0.75rem; }
 .tiles dt, .tiles small { color: var(--soft); font-size: 0.85rem; }
 .tiles dd { margin: 0; font-size: 1.45rem; font-weight: 650; line-height: 1.25; }
-.tiles dd.text { font-size: 0.95rem; }
 .tiles small { display: block; font-weight: 400; line-height: 1.3; }
+.sentences { display: grid; grid-template-columns: max-content 1fr; gap: 0.3rem 1.2rem; margin: 1rem 0; }
+.sentences div { display: contents; }
+.sentences dt, .sentences small { color: var(--soft); }
+.sentences dd { margin: 0; }
+.sentences small { display: block; }
 .over-time figure { margin-bottom: 0.8rem; padding: 0.7rem 1rem; border-top-width: 1px; }
 figcaption, .over-time figcaption { font-size: 1rem; margin-bottom: 0.4rem; }
 .legend { font-weight: 400; font-size: 0.88rem; color: var(--soft); }
@@ -113,7 +117,8 @@ tbody th { font-weight: 400; }
 .evidence .groups > :has([data-size=wide]) { grid-column: 1 / -1; }
 .evidence pre { font-size: 0.85rem; }
 .evidence > pre:not(.table) { white-space: pre-wrap; }
-@media (max-width: 600px) { figure, .over-time figure { padding: 0.6rem; } .tiles { grid-template-columns: 1fr 1fr; } }
+@media (max-width: 600px) { figure, .over-time figure { padding: 0.6rem; } .tiles { grid-template-columns: 1fr 1fr; }
+  .sentences { display: block; } .sentences dd { margin-bottom: 0.5rem; } }
 @media print { .tools, .keys { display: none; } }
 `;
 

@@ -32,7 +32,7 @@ export function comparisonTable(runs: readonly ReportedRun[]): string {
 ${table('the modes side by side', heads, rows, 'numbers modes')}</section>`;
 }
 
-/** The main figures of a run, with the same names and values as in the terminal. */
+/** The main figures of a run, with the same names and values as in the terminal. Numbers get tiles, and sentences rows. */
 export function tiles({ source, summary }: ReportedRun): string {
   const { total, fail, info } = summary.operations.all;
   // The verdict also counts the final reads, which follow the load.
@@ -45,17 +45,21 @@ export function tiles({ source, summary }: ReportedRun): string {
     // The figures of a workload with modes are in its verdict, and in the table that compares them.
     ...rowsOf(source, summary).slice(source.mode === null ? 0 : source.verdict.figures.length),
   ] as const;
-  const cells: string[] = [];
+  const cells: { readonly isNumber: boolean; html: string }[] = [];
   for (const [name, value] of all) {
     // A history from a file does not say how many messages or faults there were.
     if (source.ran === 'verify' && name === 'messages between nodes') break;
-    if (name.startsWith(' ')) cells.push(`${cells.pop()}<small>${name.trim()}: ${escaped(value)}</small>`);
+    if (name.startsWith(' ')) cells.at(-1)!.html += `<small>${name.trim()}: ${escaped(value)}</small>`;
     else
-      cells.push(
-        `<dt>${name}</dt><dd${value.length > LONGEST_NUMBER ? ' class="text"' : ''}>${escaped(value)}`,
-      );
+      cells.push({ isNumber: value.length <= LONGEST_NUMBER, html: `<dt>${name}</dt><dd>${escaped(value)}` });
   }
-  return `<dl class="tiles">${cells.map((cell) => `<div>${cell}</dd></div>`).join('')}</dl>`;
+  const toList = (className: string, areNumbers: boolean) => {
+    const items = cells
+      .filter(({ isNumber }) => isNumber === areNumbers)
+      .map(({ html }) => `<div>${html}</dd></div>`);
+    return items.length === 0 ? '' : `<dl class="${className}">${items.join('')}</dl>`;
+  };
+  return toList('tiles', true) + toList('sentences', false);
 }
 
 /** The throughput and the latency as a table, with wide windows. */

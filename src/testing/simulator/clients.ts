@@ -252,23 +252,24 @@ export class Clients {
     const name = this.addressOf(label);
     this.recorder.began(process, call, name);
     const startedMs = this.#schedule.nowMs;
-    this.#exchange(name, call, (reply, isLost) => {
+    this.#exchange(name, call, (reply, node, isLost) => {
       const outcome = this.#drawn.ended(client, call, reply);
-      this.recorder.ended(process, call, outcome);
+      if (node !== call.node) this.recorder.redirect(process, node);
+      this.recorder.ended(process, { ...call, node }, outcome);
       this.#options.onEnd({ call, startedMs, outcome, reply, isLost });
       done(outcome, reply);
     });
   }
 
   /** Gives a call to the client's chart, or else sends its request and waits for the reply until the timeout. */
-  #exchange(name: string, call: Call, onReply: (reply: Reply, isLost: boolean) => void): void {
+  #exchange(name: string, call: Call, onReply: (reply: Reply, node: string, isLost: boolean) => void): void {
     const { node, operation } = call;
     const { f, session } = operation;
     const { maelstrom, openChart } = this.#options;
     if (openChart !== undefined) {
       const chart = this.#charts.get(name) ?? openChart(name);
       this.#charts.set(name, chart);
-      return chart.perform(node, call.request, (reply) => onReply(reply, false));
+      return chart.perform(node, call.request, (reply, server) => onReply(reply, server, false));
     }
     const msgId = maelstrom ? (this.#requests.get(name)?.msgId ?? 0) + 1 : this.recorder.events.length;
     const request = { msgId, sent: 0, lost: 0 };
@@ -278,7 +279,7 @@ export class Clients {
       if (isOver) return;
       isOver = true;
       this.#schedule.cancel(timeout);
-      onReply(reply, reply === 'no reply' && request.lost > 0 && request.lost >= request.sent);
+      onReply(reply, node, reply === 'no reply' && request.lost > 0 && request.lost >= request.sent);
     };
     const timeout = this.#schedule.after(this.timeoutMs, () => end('no reply'));
     this.#network.attachClient(name, (reply) => {

@@ -338,7 +338,8 @@ export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): 
     nemesis: readNemesis(faults.join() || 'none'),
   };
   const hasRoles = protocol.roles[0]!.name !== null;
-  const { nemesis, ...others } = hasRoles && prng.chance(ROLE_RUN_SHARE) ? focusOnRole(options, protocol, prng) : options;
+  const { nemesis, ...others } =
+    hasRoles && prng.chance(ROLE_RUN_SHARE) ? focusOnRole(options, protocol, prng) : options;
   return { ...others, nemesis: nemesis.filter((one) => findBrokenAssumption(protocol, one) === null) };
 }
 
@@ -350,9 +351,21 @@ const ROLE_RUN_SHARE = 0.6;
  */
 function focusOnRole(drawn: SimulationOptions, { roles }: SimulatedProtocol, prng: Prng): SimulationOptions {
   const crashing = roles.filter(({ failures }) => failures !== 'none');
-  const role = prng.pick((crashing.length > 0 ? crashing : roles).flatMap((one) => Array(one.count).fill(one)));
-  const isolation = prng.pick(['partition:ROLE@2', 'partition:ROLE@1,partition:ROLE@1', 'partition:ROLE@2,partition:ROLE@0.5', 'partition:ROLE@2,pause:ROLE@1']);
-  const links = prng.pick(['loss:0.05,late:0.02', 'loss:0.2,duplicate:0.1', 'duplicate:0.5,reorder:0.1', 'loss:0.1,reorder:0.3']);
+  const role = prng.pick(
+    (crashing.length > 0 ? crashing : roles).flatMap((one) => Array(one.count).fill(one)),
+  );
+  const isolation = prng.pick([
+    'partition:ROLE@2',
+    'partition:ROLE@1,partition:ROLE@1',
+    'partition:ROLE@2,partition:ROLE@0.5',
+    'partition:ROLE@2,pause:ROLE@1',
+  ]);
+  const links = prng.pick([
+    'loss:0.05,late:0.02',
+    'loss:0.2,duplicate:0.1',
+    'duplicate:0.5,reorder:0.1',
+    'loss:0.1,reorder:0.3',
+  ]);
   const crashes = role.failures === 'crash-recovery' && prng.chance(0.5) ? ['kill:ROLE@0.5'] : [];
   return {
     ...drawn,

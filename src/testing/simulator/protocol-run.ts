@@ -194,7 +194,8 @@ export class ProtocolRun extends SimulatedRun<object> {
 
   #checkReply(node: string, type: string, reply: ReplyBody): void {
     const problem = replyProblem(this.workload.replies, type, reply, node);
-    if (problem !== undefined) throw new RunFailure(`${node} ${problem}`);
+    const subject = this.monitor.protocol.client === null || type === 'topology' ? node : 'the client chart';
+    if (problem !== undefined) throw new RunFailure(`${subject} ${problem}`);
   }
 
   #noteIgnored(cause: Cause, { transitions, sent }: Step): void {

@@ -17,6 +17,17 @@ export type ChartClientHost = {
   onError(error: unknown): void;
 };
 
+/** @param server the node that the client has asked and whose message has completed the operation, or else the drawn one */
+export type OnCompletion = (reply: JsonEvent, server: string) => void;
+
+type OpenOperation = {
+  readonly node: string;
+  readonly request: Request;
+  readonly onCompletion: OnCompletion;
+  /** The nodes to which the client has sent a message during this operation. */
+  readonly asked: Set<string>;
+};
+
 /** The advice for a client whose operation stays open although the faults have ended. */
 export const CLIENT_MUST_COMPLETE =
   "a client must retry, or give up with complete({ type: 'error', code: 0 })";
@@ -30,7 +41,7 @@ export class ChartClient {
   readonly #host: ChartClientHost;
   /** The functions that cancel the running timers, by the names of the timers. */
   readonly #timers = new Map<string, () => void>();
-  #open: { readonly request: Request; readonly onReply: (reply: JsonEvent) => void } | null = null;
+  #open: OpenOperation | null = null;
   #hasStopped = false;
 
   constructor(protocol: ProtocolDefinition, id: string, host: ChartClientHost) {
@@ -45,8 +56,8 @@ export class ChartClient {
   }
 
   /** Gives an idle client its next operation. */
-  perform(node: string, request: Request, onReply: (reply: JsonEvent) => void): void {
-    this.#open = { request, onReply };
+  perform(node: string, request: Request, onCompletion: OnCompletion): void {
+    this.#open = { node, request, onCompletion, asked: new Set() };
     this.#step({ type: 'operation', node, request: request as JsonEvent });
   }
 
@@ -71,11 +82,14 @@ export class ChartClient {
           this.#host.after(delayMs, () => this.#step({ type: 'timer', name })),
         );
     }
-    for (const { dest, body } of step.sent) this.#host.send(dest, body);
+    for (const { dest, body } of step.sent) {
+      if (this.#host.nodes.includes(dest)) this.#open?.asked.add(dest);
+      this.#host.send(dest, body);
+    }
     if (step.completion === null) return;
-    const { onReply } = this.#open!;
+    const { node, asked, onCompletion } = this.#open!;
     this.#open = null;
-    onReply(step.completion);
+    onCompletion(step.completion, cause.type === 'message' && asked.has(cause.src) ? cause.src : node);
   }
 
   #tryStep(cause: Cause): Step | null {

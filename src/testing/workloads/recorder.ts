@@ -23,6 +23,12 @@ export class Recorder {
     this.add({ process, ...repeated, node, ...outcome });
   }
 
+  /** Corrects the node of an open operation. A client chart need not use the one that the workload has drawn. */
+  redirect(process: number, node: string): void {
+    const index = this.events.findLastIndex((event) => event.process === process);
+    this.events[index] = { ...this.events[index]!, node };
+  }
+
   /** Adds a fault to the history. */
   nemesis(f: string, value: Json): void {
     this.add({ process: 'nemesis', type: 'info', f, value });

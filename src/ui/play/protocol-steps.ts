@@ -27,7 +27,7 @@ export type ProtocolStep = {
 type Body = SendRecord['body'];
 
 /** The most steps of each kind in a selection, and the most actors in a list of states. */
-const MOST = { ofOperation: 6, change: 6, ignored: 2, stale: 2, loss: 3, states: 12 } as const;
+const MOST = { ofClient: 3, ofOperation: 6, change: 6, ignored: 2, stale: 2, loss: 3, states: 12 } as const;
 /** The most characters of the fields of a message, of a changed field, and of all changes or messages of a step. */
 const LONGEST = { body: 100, field: 50, part: 160 } as const;
 
@@ -148,7 +148,8 @@ function selectHandling(
   const between = during
     .slice(during.indexOf(own[0]!), during.indexOf(own.at(-1)!))
     .filter((step) => step.node === node && !step.partners.some(isClient));
-  return [...own, ...between.slice(-MOST.ofOperation)];
+  // A client chart may have tried many times.
+  return [...own.slice(-MOST.ofClient), ...between.slice(-MOST.ofOperation)];
 }
 
 function describeEvent({ src, ...body }: Body): string {

@@ -49,7 +49,11 @@ describe.each(Object.entries(charts))('the chart %s behaves as in stock XState',
 
   it('in sim', () => {
     const definition = expectStockLog(node, eventuallyAlways);
-    const options = { ...drawProtocolOptions(1, { ...summarizeProtocol(definition), nodes: 1 }), ...CALM, seconds: 0.1 };
+    const options = {
+      ...drawProtocolOptions(1, { ...summarizeProtocol(definition), nodes: 1 }),
+      ...CALM,
+      seconds: 0.1,
+    };
     expect(withoutConsole(() => new ProtocolRun(definition, options).run()).failure).toBeNull();
   });
 });

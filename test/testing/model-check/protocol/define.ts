@@ -1,7 +1,13 @@
 import { createMachine } from 'xstate';
-import { type ProtocolDefinition, type ProtocolRole, protocol } from '../../../../src/maelstrom/protocol/index.ts';
+import {
+  type ProtocolDefinition,
+  type ProtocolRole,
+  protocol,
+} from '../../../../src/maelstrom/protocol/index.ts';
 
-export type Options = Partial<Omit<ProtocolDefinition, 'network'> & Pick<ProtocolRole, 'durable' | 'failures'>> & { network?: object };
+export type Options = Partial<
+  Omit<ProtocolDefinition, 'network'> & Pick<ProtocolRole, 'durable' | 'failures'>
+> & { network?: object };
 
 /** A protocol from the config of a machine. By default, n1 gets one request `go`. */
 export function define(config: object, options: Options): ProtocolDefinition {

@@ -1,0 +1,148 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import type { HistoryEvent, Json } from '../../../src/testing/histories/history.ts';
+import { type Operation, operations } from '../../../src/testing/histories/operations.ts';
+import {
+  checkSequential,
+  type Result,
+  type SequentialModel,
+} from '../../../src/testing/histories/sequential.ts';
+import { Prng } from '../../../src/util/prng.ts';
+import { MORE } from '../../support/more.ts';
+
+/** A queue as JSON text. `take` is blocked while it is empty, and `pop` then returns null. */
+const QUEUE: SequentialModel<string> = {
+  initial: '[]',
+  apply(state, { f, value }) {
+    const items: Json[] = JSON.parse(state);
+    if (f === 'push')
+      return { state: JSON.stringify([...items, Object(value).item]), result: { type: 'push_ok' } };
+    if (f === 'take' && items.length === 0) return null;
+    return { state: JSON.stringify(items.slice(1)), result: { type: 'pop_ok', item: items[0] ?? null } };
+  },
+  describe: (state) => `in the state ${state}`,
+};
+
+type Shape = {
+  operations: number;
+  clients: number;
+  unknownShare: number;
+  wrongShare: number;
+  items?: number;
+};
+
+/** Each operation takes effect at some moment while it is open, so only its wrong results make a history illegal. */
+function generate(seed: number, shape: Shape): HistoryEvent[] {
+  const prng = new Prng(seed);
+  const events: HistoryEvent[] = [];
+  const add = (event: Omit<HistoryEvent, 'index' | 'timeMs'>) => {
+    events.push({ ...event, index: events.length, timeMs: events.length });
+    return events.at(-1)!;
+  };
+  const open = new Map<number, { invocation: HistoryEvent; result?: Result | undefined }>();
+  let state = QUEUE.initial;
+  for (let begun = 0; begun < shape.operations; ) {
+    const client = prng.below(shape.clients);
+    const call = open.get(client);
+    if (call === undefined) {
+      begun += 1;
+      const f = prng.pick(['push', 'push', 'pop', 'pop', 'take']);
+      const value = f === 'push' ? { item: begun % (shape.items ?? Number.MAX_SAFE_INTEGER) } : {};
+      open.set(client, { invocation: add({ process: begun, type: 'invoke', f, value }) });
+      continue;
+    }
+    const { process, f } = call.invocation;
+    if (prng.chance(shape.unknownShare / 2)) {
+      add({ process, type: 'info', f });
+      open.delete(client);
+    } else if (call.result === undefined) {
+      const step = QUEUE.apply(state, call.invocation);
+      state = step?.state ?? state;
+      call.result = step?.result;
+      if (step !== null) continue;
+      add({ process, type: 'fail', f });
+      open.delete(client);
+    } else {
+      const isWrong = f !== 'push' && prng.chance(shape.wrongShare);
+      add({ process, type: 'ok', f, value: isWrong ? { type: 'pop_ok', item: prng.below(3) } : call.result });
+      open.delete(client);
+    }
+  }
+  return events;
+}
+
+/** Tries every order, without remembering or skipping anything. */
+function isLinearizable(left: readonly Operation[], state: string): boolean {
+  const required = left.filter(({ outcome }) => outcome === 'ok');
+  if (required.length === 0) return true;
+  return left.some((operation) => {
+    if (required.some(({ completion }) => completion!.index < operation.invocation.index)) return false;
+    const step = operation.outcome === 'fail' ? null : QUEUE.apply(state, operation.invocation);
+    if (step === null) return false;
+    const fits = JSON.stringify(step.result) === JSON.stringify(operation.completion?.value);
+    const others = left.filter((other) => other !== operation);
+    return (fits || operation.outcome === 'info') && isLinearizable(others, step.state);
+  });
+}
+
+it('agrees with a search through all orders', () => {
+  const verdicts = { ok: 0, illegal: 0, unknown: 0 };
+  fc.assert(
+    fc.property(fc.nat(), fc.integer({ min: 1, max: 4 }), (seed, clients) => {
+      const events = generate(seed, {
+        operations: 9,
+        clients,
+        unknownShare: 0.25,
+        wrongShare: 0.3,
+        items: 3,
+      });
+      const { verdict, operations: count } = checkSequential(events, QUEUE);
+      verdicts[verdict] += 1;
+      if (count > 0)
+        expect(verdict).toBe(isLinearizable(operations(events, false), QUEUE.initial) ? 'ok' : 'illegal');
+    }),
+    { numRuns: 1000 * MORE },
+  );
+  expect(Math.min(verdicts.ok, verdicts.illegal)).toBeGreaterThan(100);
+});
+
+it.each([1, 2, 3])('decides a long history with many unknown outcomes (seed %i)', (seed) => {
+  const events = generate(seed, { operations: 400, clients: 4, unknownShare: 0.05, wrongShare: 0 });
+  expect(events.filter(({ type }) => type === 'info').length).toBeGreaterThan(10);
+  expect(checkSequential(events, QUEUE).verdict).toBe('ok');
+});
+
+function inSequence(...calls: readonly (readonly [f: string, value: Json, result: Json])[]): HistoryEvent[] {
+  return calls.flatMap(([f, value, result], at): HistoryEvent[] => [
+    { index: 2 * at, timeMs: at, process: 0, client: 'c1', type: 'invoke', f, value },
+    { index: 2 * at + 1, timeMs: at, process: 0, type: 'ok', f, value: result },
+  ]);
+}
+
+it('names the operation that no order allows, and what the model replies', () => {
+  const events = inSequence(
+    ['push', { item: 1 }, { type: 'push_ok' }],
+    ['pop', {}, { type: 'pop_ok', item: 2 }],
+  );
+  expect(checkSequential(events, QUEUE)).toMatchObject({
+    verdict: 'illegal',
+    contradiction: {
+      title:
+        'The client c1 sent pop and got pop_ok {"item":2}, but the model replies pop_ok {"item":1} when it is in the state [1]',
+      culprits: [{ f: 'pop' }],
+    },
+  });
+});
+
+it('ignores the fields of a result that the model does not have, but not missing ones', () => {
+  expect(
+    checkSequential(inSequence(['pop', {}, { type: 'pop_ok', item: null, index: 7 }]), QUEUE).verdict,
+  ).toBe('ok');
+  expect(checkSequential(inSequence(['pop', {}, { type: 'pop_ok' }]), QUEUE).verdict).toBe('illegal');
+});
+
+it('has no verdict without a completed operation, or after it is cancelled', () => {
+  expect(checkSequential([], QUEUE).verdict).toBe('unknown');
+  const events = generate(1, { operations: 3000, clients: 3, unknownShare: 0, wrongShare: 0 });
+  expect(checkSequential(events, QUEUE, () => true)).toMatchObject({ reason: 'the check was cancelled' });
+});
