@@ -36,11 +36,15 @@ const warn = warnAs('check');
 
 /** The bounds of a user's protocol. */
 const OWN_LIMITS = new Map([
-  ['nodes', { min: 1, max: 25, help: 'number of nodes (default: 3)' }],
+  ['nodes', { min: 1, max: 25, help: 'number of nodes (default: 3, or as the roles say)' }],
   ['crashes', { min: 0, max: 9, help: 'crashes that keep only the durable fields (default: 0)' }],
   [
     'timeouts',
-    { min: 0, max: 99, help: 'timers that fire at each node before the faults end (default: no limit)' },
+    {
+      min: 0,
+      max: 99,
+      help: 'timers that fire at each node or client before the faults end (default: no limit)',
+    },
   ],
   ['losses', { min: 0, max: 9, help: 'messages that the network loses (default: as the protocol assumes)' }],
 ]);

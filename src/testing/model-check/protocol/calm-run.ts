@@ -1,22 +1,34 @@
-import { min } from 'd3-array';
+import { min, sum } from 'd3-array';
+import type { AnyEventObject } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import { listClients, type ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
-import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { Prng } from '../../../util/prng.ts';
+import { RECOVERY_MS } from '../../workloads/recovery.ts';
+import { withoutIds } from '../../workloads/requests.ts';
 import { livenessHorizon, type ProtocolProperty } from '../../workloads/user-protocol.ts';
 import { type History, isAwaited, listCalls } from './clients.ts';
 import { listRemaining } from './clock.ts';
 import { GoalVerdicts } from './goal-verdicts.ts';
 import { type Beginning, type Local, ProtocolModel } from './model.ts';
-import { type Choose, createCluster, type Input, type Message, READINGS } from './processes.ts';
-import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
+import {
+  type Choose,
+  createCluster,
+  type Input,
+  type Invocation,
+  type Message,
+  nameOfProcess,
+  type Operation,
+  READINGS,
+} from './processes.ts';
+import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions, START } from './reactions.ts';
 import { fingerprint } from './tables.ts';
 
 /**
  * Judges a liveness property by a run without faults from a state that the search has reached (Killian et al., "Life,
  * Death, and the Critical Transition: Finding Liveness Bugs in Systems Code", 2007). Earlier messages are lost if they
- * may be. All others arrive at once and in the order of sending, and timers fire when they are due.
+ * may be. All others arrive at once and in the order of sending, and timers fire when they are due. A client chart
+ * begins its next operation as soon as it is idle.
  */
 
 /** How a run misses its goal. */
@@ -55,7 +67,7 @@ export class CalmRun {
   #keepsHistory: boolean;
   /** For each process, when its timers are due. */
   readonly #timers: Map<string, number>[];
-  readonly #messages: Message[] = [];
+  readonly #messages: (Message | Operation)[] = [];
   readonly #steps: Reaction[] = [];
   /** Most runs make no choice, and need none. */
   #prng: Prng | null = null;
@@ -71,6 +83,10 @@ export class CalmRun {
   #isSettling = false;
   /** So many further choices of services take the first option, which is the stalest read. */
   #staleReadsLeft = 0;
+  /** The number of calls that this run has added. */
+  #callCount = 0;
+  /** The node of the latest call through a client chart. */
+  #calledNode: string | null = null;
 
   /** @param history null if the verdict does not depend on it */
   constructor(
@@ -86,7 +102,7 @@ export class CalmRun {
     this.#states = locals.map(({ state }) => state);
     this.down = Object.freeze(model.reactions.cluster.nodes.filter((_, i) => locals[i]?.isDown));
     this.#verdicts = GoalVerdicts.of(model, goal);
-    const { clock } = locals.at(-1)!;
+    const { clock } = locals[model.reactions.cluster.nodes.length]!;
     this.#timers = locals.map(({ zone }, process) =>
       model.reactions.cluster.protocol.network.synchronous
         ? new Map(listRemaining(clock, process))
@@ -94,6 +110,7 @@ export class CalmRun {
     );
     for (const { queue } of locals)
       for (const message of queue) if (!model.mayLose(message)) this.#messages.push(message);
+    for (const state of this.#states) this.#queueOperation(state);
     this.#evaluate();
   }
 
@@ -120,19 +137,78 @@ export class CalmRun {
     return { ...this.#miss(null), steps: [...this.#steps] };
   }
 
-  /** Sends a request that is not a part of the history, and runs until its reply. Null after the timeout. */
-  call(request: Message, timeoutMs: number): JsonEvent | null {
+  /** The client that has made the latest call. */
+  get caller(): string {
+    const { cluster } = this.#model.reactions;
+    if (cluster.protocol.client === null) return `c${cluster.protocol.requests.length + 1}`;
+    return nameOfProcess(cluster, this.#states.length - 1)!;
+  }
+
+  /**
+   * Lets an additional client make a call that is not a part of the history, and runs until its reply.
+   * @param timeoutMs that of a default client. A chart has its own timeouts, and gets as long as a recovery may take
+   * @returns null if there is no reply in time
+   */
+  call(invocation: Invocation, timeoutMs: number): AnyEventObject | null {
+    this.#keepsHistory = false;
+    this.#staleReadsLeft = STALE_READS_PER_CALL;
+    this.#callCount += 1;
+    const hasCharts = this.#model.reactions.cluster.protocol.client !== null;
+    return hasCharts ? this.#callThroughChart(invocation) : this.#callDirectly(invocation, timeoutMs);
+  }
+
+  #callDirectly({ node, request: body }: Invocation, timeoutMs: number): AnyEventObject | null {
+    const request = this.#model.reactions.message(this.caller, node, {
+      ...body,
+      msg_id: this.#callCount,
+    } as JsonEvent);
     const firstStep = this.#steps.length;
     const findReply = () =>
       this.#steps
         .slice(firstStep)
         .flatMap(({ sent }) => sent)
         .find(({ dest, body }) => dest === request.src && body.in_reply_to === request.body.msg_id);
-    this.#keepsHistory = false;
-    this.#staleReadsLeft = STALE_READS_PER_CALL;
     this.#messages.push(request);
     this.wait(timeoutMs, () => findReply() !== undefined);
-    return findReply()?.body ?? null;
+    const reply = findReply();
+    return reply === undefined ? null : withoutIds(reply.body);
+  }
+
+  /** As in `sim`, the calls for another node get a new client, and so does a call after one that has not completed. */
+  #callThroughChart(invocation: Invocation): AnyEventObject | null {
+    const { reactions } = this.#model;
+    if (invocation.node !== this.#calledNode || this.#states.at(-1)?.session?.open) {
+      this.#timers.push(new Map());
+      this.#states.push(reactions.stopped(this.#states.length));
+      this.#step(this.#states.length - 1, START);
+    }
+    this.#calledNode = invocation.node;
+    const listReplies = () => this.#states.at(-1)?.session?.replies ?? [];
+    const known = listReplies().length;
+    this.#messages.push(reactions.operation(this.caller, invocation));
+    this.wait(RECOVERY_MS, () => this.hasLeft || listReplies().length > known);
+    return listReplies()[known] ?? null;
+  }
+
+  /**
+   * Runs until the client charts have completed their operations, for as long as a recovery may take after each.
+   * @param mayBlock whether a request may stay open
+   * @returns an operation that is still open; null if there is none
+   */
+  awaitClients(
+    mayBlock: (request: AnyEventObject) => boolean,
+  ): (Invocation & { readonly client: string }) | null {
+    const findBusy = () =>
+      this.#states.find(({ session }) => session?.open && !mayBlock(session.open.request));
+    const countReplies = () => sum(this.#states, ({ session }) => session?.replies.length);
+    this.wait(0);
+    for (let known = -1; countReplies() > known && findBusy() !== undefined; ) {
+      known = countReplies();
+      this.wait(RECOVERY_MS, () => this.hasLeft || countReplies() > known);
+    }
+    const { process, session } = findBusy() ?? {};
+    if (process === undefined || !session?.open) return null;
+    return { ...session.open, client: nameOfProcess(this.#model.reactions.cluster, process)! };
   }
 
   /** Runs for this time, or until `isDone` says so. */
@@ -231,7 +307,7 @@ export class CalmRun {
     for (let left = MAX_DELIVERIES + this.#messages.length; left > 0; left -= 1) {
       const message = this.#messages.shift();
       if (message === undefined) return;
-      if (this.#messages.length > MAX_IN_FLIGHT)
+      if (this.#messages.length > MAX_IN_FLIGHT && message.type === 'message')
         throw new CutOff(`the message "${message.body.type}" keeps multiplying in a run without faults`);
       if (!this.down.includes(message.dest)) this.#step(this.#model.indexOf(message.dest), message);
     }
@@ -257,14 +333,26 @@ export class CalmRun {
     this.#states[process] = reaction.after;
     const { history } = this;
     if (this.#keepsHistory)
-      this.history = this.#model.histories.record(history, listCalls(input, reaction.sent));
-    for (const message of reaction.sent)
-      if (isAwaited(this.#model.reactions.cluster.protocol, message)) this.#messages.push(message);
+      this.history = this.#model.histories.record(history, listCalls(this.#model.reactions, reaction));
+    for (const message of reaction.sent) if (this.#hasReceiver(message)) this.#messages.push(message);
+    if (input.type === 'operation' || !reaction.before.session?.next) this.#queueOperation(reaction.after);
     for (const [name, delayMs] of reaction.timers) {
       this.#timers[process]?.delete(name);
       if (delayMs !== null) this.#timers[process]?.set(name, this.#nowMs + Math.ceil(delayMs));
     }
     if (reaction.after !== reaction.before || this.history !== history) this.#evaluate();
+  }
+
+  #hasReceiver(message: Message): boolean {
+    const { cluster } = this.#model.reactions;
+    if (isAwaited(cluster, message)) return true;
+    // The search does not know the client charts that this run has added.
+    return Boolean(this.#states[this.#model.indexOf(message.dest)]?.session);
+  }
+
+  #queueOperation(state: ProcessState): void {
+    const operation = this.#model.reactions.nextOperation(state);
+    if (operation !== null) this.#messages.push(operation);
   }
 
   /** The clocks agree, and go on from the latest value that the search may have chosen. */
@@ -290,9 +378,9 @@ export class CalmRun {
 }
 
 /** Whether the requests and faults of a process are over, so that a calm run can start. */
-export function mayBeCalm(model: ProtocolModel, { isDown, queue }: Local): boolean {
-  if (isDown && model.reactions.cluster.protocol.roles.at(-1)!.failures === 'crash-recovery') return false;
-  return !queue.some(({ src, dest }) => isClient(src) || isClient(dest));
+export function mayBeCalm(model: ProtocolModel, { state, isDown, queue }: Local): boolean {
+  if (isDown && model.recovers(state.process)) return false;
+  return !state.session?.next && !queue.some((message) => model.isOfDefaultClient(message));
 }
 
 /** Names what a calm run needs of a local state. Null if none can start. */

@@ -19,18 +19,18 @@ import { type Counterexample, followSteps, type ProtocolStep } from './counterex
 import { Exploration, LimitsTooNarrow, TooManyCopies } from './exploration.ts';
 import { suggestBound } from './growth.ts';
 import { type Limits, ProtocolModel } from './model.ts';
-import { createCluster, type Message } from './processes.ts';
+import { createCluster, type Message, nameOfProcess } from './processes.ts';
 import { CutOff, Nondeterminism, Reactions } from './reactions.ts';
 import type { RecoveryChecker } from './recovery-checker.ts';
 import type { WorkloadChecker } from './workload-checker.ts';
 
 /** The bounds of a search through a user's protocol. */
 export type ProtocolBounds = {
-  /** The number of nodes, which are named n1, n2 and so on. Default: 3, or as many as the requests name. */
+  /** The number of nodes, which are named n1, n2 and so on. Default: 3 or the counts of the roles, or as many as the requests name. */
   readonly nodes?: number;
   /** The number of crashes in one run. Default: 0. */
   readonly crashes?: number;
-  /** How many timers may fire at each node before the faults end. Default: any number. */
+  /** How many timers may fire at each node and each client chart before the faults end. Default: any number. */
   readonly timeouts?: number;
   /** How many messages the network loses in one run, whatever `lossy` says. Default: any number if it is lossy. */
   readonly losses?: number;
@@ -166,7 +166,7 @@ export class ProtocolCheck {
   /** Takes the steps of a trace, and returns what they violate. Null also if the protocol cannot take them. */
   replay(steps: readonly ProtocolStep[]): string | null {
     const restartsLater =
-      this.model.restartsLater || steps.some(({ event }) => event.type === 'actorum.restart');
+      this.model.limits.restarts === 'later' || steps.some(({ event }) => event.type === 'actorum.restart');
     this.#changeLimits({
       showsHistory: true,
       copies: Number.POSITIVE_INFINITY,
@@ -184,7 +184,7 @@ export class ProtocolCheck {
     const { overdrawn } = this.reactions.choices;
     if (overdrawn !== null) {
       throw new CutOff(
-        `a step of ${this.reactions.cluster.nodes[overdrawn.before.process]} draws more than ${MAX_DRAWS} random numbers`,
+        `a step of ${nameOfProcess(this.reactions.cluster, overdrawn.before.process)} draws more than ${MAX_DRAWS} random numbers`,
         'draw fewer in one step; in place of a loop of attempts, choose among the allowed items',
       );
     }

@@ -1,3 +1,4 @@
+import type { JsonEvent } from '../../../../machines/operations.ts';
 import {
   type ClientCall,
   listClients,
@@ -7,7 +8,8 @@ import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { deepFreeze } from '../../../maelstrom/protocol/values.ts';
 import { withoutIds } from '../../workloads/requests.ts';
 import { HistoryNeeded, workloadOf } from '../../workloads/user-protocol.ts';
-import { type Input, indexOfClient, type Message } from './processes.ts';
+import { type Cluster, indexOfClient, indexOfProcess, type Message, nameOfProcess } from './processes.ts';
+import type { Reaction, Reactions } from './reactions.ts';
 import { type Interned, memoize } from './tables.ts';
 
 /** The calls of the clients so far. Client c1 sends the first item of the protocol's requests, c2 the second, and so on. */
@@ -92,15 +94,38 @@ function recordMessage(
   return calls.with(calls.indexOf(open), { ...open, reply: withoutIds(body), end: 2 * replies + 2 });
 }
 
-/** The request that arrives in a step, and the replies that leave. */
-export function listCalls(input: Input, sent: readonly Message[]): Message[] {
+/**
+ * What a step adds to the history: the request that arrives, and the replies that leave. For a client chart, the
+ * operation that begins and its completion take the form of those messages.
+ */
+export function listCalls(reactions: Reactions, reaction: Reaction): Message[] {
+  if (reactions.cluster.protocol.client !== null) return listChartCalls(reactions, reaction);
+  const { input, sent } = reaction;
   const request = input.type === 'message' && isClient(input.src) ? [input] : [];
   return [...request, ...sent.filter(({ dest }) => isClient(dest))];
 }
 
-/** Whether the receiver acts on a message. A client does so only for a reply after which it has another request. */
-export function isAwaited(protocol: ProtocolDefinition, { dest, body }: Message): boolean {
-  return (
-    !isClient(dest) || Number(body.in_reply_to) < (listClients(protocol)[indexOfClient(dest)]?.length ?? 0)
-  );
+function listChartCalls(reactions: Reactions, { before, input, after }: Reaction): Message[] {
+  const call = input.type === 'operation' ? input : before.session?.open;
+  if (!call || before.session === null) return [];
+  const client = nameOfProcess(reactions.cluster, before.process)!;
+  const id = before.session.replies.length + 1;
+  const reply = after.session?.replies[id - 1];
+  return [
+    ...(call === input
+      ? [reactions.message(client, call.node, { ...call.request, msg_id: id } as JsonEvent)]
+      : []),
+    ...(reply ? [reactions.message(call.node, client, { ...reply, in_reply_to: id } as JsonEvent)] : []),
+  ];
+}
+
+/**
+ * Whether a process of the search acts on a message. A default client does so only for a reply after which it has another
+ * request.
+ */
+export function isAwaited(cluster: Cluster, { dest, body }: Message): boolean {
+  if (!isClient(dest)) return true;
+  const requests = listClients(cluster.protocol)[indexOfClient(dest)];
+  if (requests === undefined) return false;
+  return indexOfProcess(cluster, dest) > cluster.nodes.length || Number(body.in_reply_to) < requests.length;
 }

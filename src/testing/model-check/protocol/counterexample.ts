@@ -1,13 +1,13 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
-import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { CHECK_STEP_MS, type TraceSink } from '../../../trace/format.ts';
 import { Tracer } from '../../../trace/tracer.ts';
 import { isSame } from '../digest.ts';
+import { jsonText } from '../model.ts';
 import type { Miss } from './calm-run.ts';
-import { isAwaited } from './clients.ts';
-import type { Beginning, Local, ProtocolModel, Transition, World } from './model.ts';
-import { type Message, type Process, READINGS } from './processes.ts';
+import { isAwaited, listCalls } from './clients.ts';
+import type { Beginning, ProtocolModel, Transition, World } from './model.ts';
+import { type Message, nameOfProcess, type Process, READINGS } from './processes.ts';
 import { Nondeterminism, type ProcessState, type Reaction, repeatChoices } from './reactions.ts';
 import type { Path } from './search.ts';
 import type { Violation } from './workload-checker.ts';
@@ -22,7 +22,7 @@ export type Counterexample = Violation & { readonly run: Run; readonly miss: Mis
 export type ProtocolStep = {
   /** A node, a service or a client; `clock` where time passes on a synchronous network. */
   readonly actor: string;
-  /** The body of a message with `src`, or `actorum.` and one of `timer`, `crash`, `restart`, `loss`, `elapse` and `start`. */
+  /** The body of a message with `src`, or `actorum.` and one of `operation`, `timer`, `crash`, `restart`, `loss`, `elapse` and `start`. */
   readonly event: JsonEvent;
   /** What the clock, `Math.random()` or a service has returned. */
   readonly choices?: readonly { readonly source: string; readonly value: number }[];
@@ -59,17 +59,30 @@ export function listHappenings({ run, miss }: Counterexample) {
 
 export function toStep(model: ProtocolModel, { cause, choices: made, before }: Happening): ProtocolStep {
   if (cause.type === 'elapse') return { actor: 'clock', event: { type: 'actorum.elapse' } };
-  const actor = model.reactions.cluster.nodes[before.process] ?? (cause as Message).dest;
+  const actor = nameOfProcess(model.reactions.cluster, before.process) ?? (cause as Message).dest;
   if (cause.type === 'loss') {
     const { src, body } = cause.message;
     return { actor, event: { type: 'actorum.loss', src, body, by: cause.by } };
   }
-  const event =
-    cause.type === 'message'
-      ? { ...cause.body, src: cause.src }
-      : { ...cause, type: `actorum.${cause.type}` };
   const choices = made.map(({ source, value }) => ({ source, value }));
-  return { actor, event, ...(choices.length > 0 && { choices }) };
+  return { actor, event: toEvent(cause), ...(choices.length > 0 && { choices }) };
+}
+
+function toEvent(cause: Exclude<Happening['cause'], { type: 'loss' }>): JsonEvent {
+  if (cause.type === 'message') return { ...cause.body, src: cause.src };
+  if (cause.type === 'operation')
+    return { type: 'actorum.operation', node: cause.node, request: cause.request };
+  return { ...cause, type: `actorum.${cause.type}` };
+}
+
+/** `write {"key":"x","value":1}` */
+export function describeBody({
+  type,
+  msg_id: _own,
+  in_reply_to: _request,
+  ...fields
+}: Message['body']): string {
+  return Object.keys(fields).length === 0 ? type : `${type} ${jsonText(fields)}`;
 }
 
 /** Takes the steps of a trace; null if one of them is not possible. */
@@ -96,7 +109,8 @@ function follow(model: ProtocolModel, beginning: Beginning, steps: readonly Prot
     const world = worlds.at(-1)!;
     if (model.limits.constraint?.holdsIn(world.locals) === false) break;
     const inbox = [...world.duplicable].filter(({ dest }) => dest === step.actor);
-    const possible = model.listTransitions(world.locals[model.indexOf(step.actor)]!, inbox);
+    const local = world.locals[model.indexOf(step.actor)];
+    const possible = local === undefined ? [] : model.listTransitions(local, inbox);
     const transition = possible.find((one) => matches(model, one, step));
     const next = transition && model.apply(world, transition);
     if (!next) continue;
@@ -140,7 +154,7 @@ export function shrink(model: ProtocolModel, path: Path, fails: (run: Run) => bo
 export function findDroppedCopy(model: ProtocolModel, { transitions, worlds }: Run): Message | null {
   for (const [index, { from, to, effect }] of transitions.entries()) {
     for (const message of effect?.queued ?? []) {
-      const receiver = worlds[index]?.locals[model.indexOf(message.dest)] as Local;
+      const receiver = worlds[index]!.locals[model.indexOf(message.dest)]!;
       const { queue } = receiver === from ? to : receiver;
       if (!model.mayLose(message) && model.isFull(queue, message)) return message;
     }
@@ -149,11 +163,11 @@ export function findDroppedCopy(model: ProtocolModel, { transitions, worlds }: R
 }
 
 /** The steps of a history that deliver a duplicate, and the messages that it leaves undelivered. */
-export function tallyMessages({ beginning, transitions }: Run) {
+export function tallyMessages(model: ProtocolModel, { beginning, transitions }: Run) {
   const undelivered = beginning.starts.flatMap(({ reaction }) => reaction?.sent ?? []);
   const duplicates: Message[] = [];
   for (const { cause, reaction } of transitions) {
-    if (cause.type === 'message' && !isClient(cause.src)) {
+    if (cause.type === 'message' && !model.isOfDefaultClient(cause)) {
       if (undelivered.includes(cause)) undelivered.splice(undelivered.indexOf(cause), 1);
       else duplicates.push(cause);
     }
@@ -163,7 +177,7 @@ export function tallyMessages({ beginning, transitions }: Run) {
   }
   return {
     duplicates,
-    undelivered: undelivered.filter(({ src, dest }) => !isClient(src) && !isClient(dest)),
+    undelivered: undelivered.filter((message) => !model.isOfDefaultClient(message)),
   };
 }
 
@@ -232,7 +246,8 @@ class Recorder {
       this.#tracer.fault({ fault: 'crash', nodes: [actor], text: `${actor} crashes` });
     if (cause.type === 'restart' || (cause.type === 'crash' && cause.restarts))
       this.#tracer.fault({ fault: 'restart', nodes: [actor], text: `${actor} restarts` });
-    else if (cause.type === 'crash' && !this.#model.restartsLater) this.#down.add(actor);
+    else if (cause.type === 'crash' && !this.#model.restartsLater(happening.before.process))
+      this.#down.add(actor);
     // The choice of a service shows in its reply.
     for (const { source, value } of choices)
       if (source in READINGS) this.#note(`${source} returns ${value} at ${actor}.`);
@@ -258,7 +273,7 @@ class Recorder {
     this.#sink({ kind: 'note', t: this.nowMs, text });
   }
 
-  /** A message that is not in flight is a duplicate, or else the request of a client. */
+  /** A message that is not in flight is a duplicate, or else the request of a default client. */
   #deliver(message: Message): void {
     const [oldest] = [...this.#inFlight].find(([, one]) => one === message) ?? [];
     const id =
@@ -274,9 +289,17 @@ class Recorder {
     if (input.type === 'start') this.#processes[before.process] = this.#model.reactions.createProcess(before);
     const step = withoutConsole(() => this.#processes[before.process]?.step(input, repeatChoices(reaction)));
     for (const transition of step?.transitions ?? []) this.#tracer.step(node, transition);
+    if (before.session !== null)
+      for (const { src, body } of listCalls(this.#model.reactions, reaction))
+        this.#note(
+          `${node} ${src === node ? 'begins' : 'completes its operation with'} ${describeBody(body)}.`,
+        );
     for (const message of sent) {
       const id = this.#tracer.sent(message.src, message.dest, message.body);
-      if (isAwaited(this.#model.reactions.cluster.protocol, message)) this.#inFlight.set(id, message);
+      const hasReceiver =
+        this.#processes[this.#model.indexOf(message.dest)] !== undefined &&
+        !this.#model.isOfDefaultClient(message);
+      if (hasReceiver || isAwaited(this.#model.reactions.cluster, message)) this.#inFlight.set(id, message);
       else this.#tracer.received(id);
     }
   }

@@ -136,7 +136,7 @@ export class Exploration {
   #requireDownNodes(): void {
     const { crashes, restarts } = this.model.limits;
     const recovers =
-      crashes > 0 && this.model.reactions.cluster.protocol.roles.at(-1)!.failures === 'crash-recovery';
+      crashes > 0 && this.model.reactions.cluster.nodes.some((_, node) => this.model.recovers(node));
     if (recovers && restarts === 'at once' && this.safety.view.readsDown)
       throw new LimitsTooNarrow({ restarts: 'at once or never' });
   }

@@ -3,7 +3,7 @@ import { ROOT } from '../../../maelstrom/protocol/node-actor.ts';
 import { counted } from '../../../util/format.ts';
 import { Prng } from '../../../util/prng.ts';
 import { ProtocolModel } from './model.ts';
-import { createCluster } from './processes.ts';
+import { createCluster, nameOfProcess } from './processes.ts';
 import { takeRandomStep } from './random-step.ts';
 import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
 import { fingerprint, memoize } from './tables.ts';
@@ -41,7 +41,7 @@ export function suggestBound(model: ProtocolModel, increases = EVIDENT_INCREASES
     return `copies of the message "${model.overflow.body.type}" pile up while timers fire; add --timeouts 2`;
   for (const state of model.deepest) {
     for (const [name, steps] of listIncreases(state)) {
-      const subject = `${name} of ${nodes[state.process]} keeps growing`;
+      const subject = `${name} of ${nameOfProcess(model.reactions.cluster, state.process)} keeps growing`;
       const timeouts = steps.filter(({ input }) => input.type === 'timer');
       if (model.hasUnboundedTimeouts && timeouts.length >= increases)
         return `${subject} when a timer fires; add --timeouts 1, or bound it with "within"`;

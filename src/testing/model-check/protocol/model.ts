@@ -1,5 +1,5 @@
 import { listClients } from '../../../maelstrom/protocol/definition.ts';
-import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
+import type { Failures } from '../../../maelstrom/protocol/roles.ts';
 import { mustRecover } from '../../workloads/recovery.ts';
 import { nextRequest } from '../../workloads/requests.ts';
 import { isLiveness, workloadOf } from '../../workloads/user-protocol.ts';
@@ -7,7 +7,14 @@ import { hasFinalReads } from '../../workloads/workload.ts';
 import { Histories, type History, isAwaited, listCalls } from './clients.ts';
 import { applyTiming, type Clock, letTimePass, NO_TIMERS, type Timing } from './clock.ts';
 import type { Constraint } from './constraint.ts';
-import type { Input, Message } from './processes.ts';
+import {
+  countProcesses,
+  type Input,
+  indexOfProcess,
+  isDefaultClient,
+  type Message,
+  roleOfProcess,
+} from './processes.ts';
 import { type ProcessState, type Reaction, type Reactions, START } from './reactions.ts';
 import { fingerprint, type Interned, memoize } from './tables.ts';
 import { fireTimer, includesZone, updateTimers, withoutTimes, type Zone } from './zone.ts';
@@ -21,8 +28,11 @@ import { fireTimer, includesZone, updateTimers, withoutTimes, type Zone } from '
  * arrive, a crash makes orphans of those that its node has sent, and each of them may be lost in a step of its own.
  * With a bound on losses, messages must arrive, too, and any message may be lost in such a step while the bound lasts.
  *
- * On a synchronous network, the last process has the clock of all nodes. Time passes in a step of that process, which
- * each queue refuses while it has a message that must arrive.
+ * A client chart has links and timers like a node, but never crashes. While it is idle, it may begin its next operation
+ * in a step of its own, so the histories have every order of invocations and completions.
+ *
+ * On a synchronous network, the process of the services has the clock of all others. Time passes in a step of that
+ * process, which each queue refuses while it has a message that must arrive.
  */
 
 /** All that concerns only one process. */
@@ -39,7 +49,7 @@ type LocalFields = {
   readonly clock: Clock;
   readonly timeoutsLeft: number;
   readonly isDown: boolean;
-  /** At the start, it has the first request of each client. */
+  /** At the start, it has the first request of each default client. */
   readonly queue: readonly Message[];
   /** The part of the queue whose senders have crashed since. */
   readonly orphans: readonly Message[];
@@ -116,6 +126,8 @@ export type Limits = {
 };
 
 const NONE: readonly never[] = [];
+const CRASH: Crash = { type: 'crash', restarts: false };
+const CRASH_AND_RESTART: Crash = { type: 'crash', restarts: true };
 const RESTART: Restart = { type: 'restart' };
 const ELAPSE: Elapse = { type: 'elapse' };
 
@@ -131,38 +143,35 @@ export class ProtocolModel {
   hasRandomIds = false;
   /** For each process, its state with the longest history. */
   readonly deepest: ProcessState[] = [];
-  /** Whether a node that is down keeps its queue, and restarts in a step of its own. */
-  readonly restartsLater: boolean;
   /** Whether some verdict depends on runs without faults. */
   readonly hasLiveness: boolean;
   /** Whether the cluster must serve requests again after the faults, although the workload has no final reads. */
   readonly hasRecovery: boolean;
-  /** Whether any message between two nodes may be lost, without a step for that. */
+  /** Whether any message between two charts may be lost, without a step for that. */
   readonly isLossy: boolean;
   readonly #nodes: readonly string[];
-  readonly #crashes: readonly Crash[];
+  /** What a crash does to each process. */
+  readonly #failures: readonly Failures[];
   readonly #locals = new Map<string, Local>();
   readonly #shared = new Map<string, Shared>();
   readonly #effects = new Map<string, Effect>();
 
   constructor(reactions: Reactions, limits: Limits) {
-    const { network, roles, properties } = reactions.cluster.protocol;
-    const { failures } = roles.at(-1)!;
+    const { cluster } = reactions;
+    const { network, properties } = cluster.protocol;
     this.reactions = reactions;
     this.histories = new Histories(this.#protocol, limits.showsHistory);
-    this.#nodes = reactions.cluster.nodes;
+    this.#nodes = cluster.nodes;
     this.limits = limits;
     this.hasLiveness = properties.some(isLiveness) || hasFinalReads(workloadOf(this.#protocol));
     this.hasRecovery = mustRecover(workloadOf(this.#protocol), this.#protocol, this.#nodes, []);
     const showsLosses = network.ordered || network.synchronous || this.hasLiveness || this.hasRecovery;
     // Otherwise nothing can tell a lost message from a late one.
     this.isLossy = (network.lossy && limits.losses === null) || !showsLosses;
-    const recovers = failures === 'crash-recovery';
-    this.restartsLater = recovers && limits.restarts === 'later';
-    const crashes: Crash[] = [];
-    if (recovers && !this.restartsLater) crashes.push({ type: 'crash', restarts: true });
-    if (!recovers || limits.restarts !== 'at once') crashes.push({ type: 'crash', restarts: false });
-    this.#crashes = limits.crashes === 0 ? NONE : crashes;
+    this.#failures = Array.from(
+      { length: countProcesses(cluster) },
+      (_, process) => roleOfProcess(cluster, process)?.failures ?? 'none',
+    );
   }
 
   get #protocol() {
@@ -171,30 +180,45 @@ export class ProtocolModel {
 
   /** The index of the process with this address. */
   indexOf(name: string): number {
-    const index = this.#nodes.indexOf(name);
-    return index < 0 ? this.#nodes.length : index;
+    return indexOfProcess(this.reactions.cluster, name);
+  }
+
+  /** Whether this process is a node that restarts after a crash. */
+  recovers(process: number): boolean {
+    return this.#failures[process] === 'crash-recovery';
+  }
+
+  /** Whether this process keeps its queue while it is down, and restarts in a step of its own. */
+  restartsLater(process: number): boolean {
+    return this.limits.restarts === 'later' && this.recovers(process);
+  }
+
+  /** Whether a default client sends or gets this message. No assumption about the network applies to it. */
+  isOfDefaultClient({ src, dest }: Message): boolean {
+    const { cluster } = this.reactions;
+    return isDefaultClient(cluster, src) || isDefaultClient(cluster, dest);
   }
 
   /** Whether the network may lose this message. */
   mayLose(message: Message): boolean {
-    return this.isLossy && this.#isBetweenNodes(message);
+    return this.isLossy && this.#isBetweenCharts(message);
   }
 
   /** Whether this message never overtakes an earlier one on its link. */
   isOrdered(message: Message): boolean {
-    return this.#protocol.network.ordered && this.#isBetweenNodes(message);
+    return this.#protocol.network.ordered && this.#isBetweenCharts(message);
   }
 
   *listBeginnings(): Generator<Beginning> {
     // As in Maelstrom, each client counts its requests from 1.
     const requests = listClients(this.#protocol).flatMap((own, index) => {
-      const first = nextRequest(own, []);
+      const first = this.#protocol.client === null && nextRequest(own, []);
       return first
         ? this.reactions.message(`c${index + 1}`, first.node, { ...first.request, msg_id: 1 })
         : [];
     });
     const options: Transition[][] = [];
-    for (let process = 0; process <= this.#nodes.length; process += 1) {
+    for (let process = 0; process < this.#failures.length; process += 1) {
       const stopped = this.#intern({
         state: this.reactions.stopped(process),
         zone: NONE,
@@ -221,7 +245,7 @@ export class ProtocolModel {
 
   /** @param inbox the duplicable messages for this process */
   listTransitions(local: Local, inbox: readonly Message[]): Transition[] {
-    if (local.isDown && !this.restartsLater) return [];
+    if (local.isDown && !this.restartsLater(local.state.process)) return [];
     const all: Transition[] = [];
     for (const message of local.isDown ? NONE : inbox) {
       const transitions = local.transitions.get(message) ?? this.#addTransitions(local, message);
@@ -282,7 +306,7 @@ export class ProtocolModel {
 
   /** Applies an effect to the queue and the clock of a process. Null if one of them forbids it. */
   receive(local: Local, effect: Effect | null): Local | null {
-    if (effect === null || (local.isDown && !this.restartsLater)) return local;
+    if (effect === null || (local.isDown && !this.restartsLater(local.state.process))) return local;
     const { queued, crashed, timing } = effect;
     const { process } = local.state;
     if (timing === 'elapse') return this.#elapse(local);
@@ -294,7 +318,7 @@ export class ProtocolModel {
     if (clock === null || queue === null) return null;
     const orphans = [
       ...local.orphans.filter(({ src }) => src !== crashed),
-      ...local.queue.filter((one) => one.src === crashed && this.#isBetweenNodes(one)),
+      ...local.queue.filter((one) => one.src === crashed && this.#isBetweenCharts(one)),
     ];
     return this.#intern({ ...local, clock, orphans, queue });
   }
@@ -308,10 +332,10 @@ export class ProtocolModel {
   enqueue(queue: readonly Message[], arrived: readonly Message[]): Message[] | null {
     const extended = [...queue];
     for (const message of arrived) {
-      // A client takes only the first reply to a request.
+      // A default client takes only the first reply to a request.
       const isSameReply = ({ dest, body }: Message) =>
         dest === message.dest && body.in_reply_to === message.body.in_reply_to;
-      if (isClient(message.dest) && extended.some(isSameReply)) continue;
+      if (isDefaultClient(this.reactions.cluster, message.dest) && extended.some(isSameReply)) continue;
       if (!this.isFull(queue, message)) extended.push(message);
       // A message that the network may duplicate can arrive any number of times anyway. See `findDroppedCopy`.
       else if (!this.#isDuplicable(message)) {
@@ -324,9 +348,9 @@ export class ProtocolModel {
     return extended.sort((a, b) => rankOf(a) - rankOf(b));
   }
 
-  /** Messages that have not arrived when time passes are lost. Null if one of them must arrive. Clients take any time. */
+  /** Messages that have not arrived when time passes are lost. Null if one of them must arrive. Default clients take any time. */
   #elapse(local: Local): Local | null {
-    const queue = local.queue.filter(({ src, dest }) => isClient(src) || isClient(dest));
+    const queue = local.queue.filter((message) => this.isOfDefaultClient(message));
     const mustArrive = (message: Message) => !queue.includes(message) && !this.mayLose(message);
     if (!local.isDown && local.queue.some(mustArrive)) return null;
     return this.#intern({ ...local, queue, orphans: NONE, clock: letTimePass(local.clock) });
@@ -340,19 +364,29 @@ export class ProtocolModel {
       const arriving = this.#protocol.network.synchronous ? [...new Set(local.queue)] : NONE;
       return [
         ...this.#react(local, RESTART, { ...local, state, isDown: false }),
-        ...arriving.flatMap((message) => (isClient(message.src) ? [] : this.#lose(local, message, 'crash'))),
+        ...arriving.flatMap((message) =>
+          this.isOfDefaultClient(message) ? [] : this.#lose(local, message, 'crash'),
+        ),
       ];
     }
     const messages = [...new Set(local.queue)];
-    const crashes = process < this.#nodes.length ? this.#crashes : NONE;
+    const operation = this.reactions.nextOperation(local.state);
     return [
+      ...(operation === null ? NONE : this.#react(local, operation, local)),
       ...messages.flatMap((message) => this.#deliver(local, message)),
       ...this.#listTimeouts(local),
-      ...crashes.flatMap((crash) => this.#crash(local, crash)),
+      ...this.#listCrashes(process).flatMap((crash) => this.#crash(local, crash)),
       ...local.orphans.flatMap((message, index) => this.#loseOrphan(local, message, index)),
       ...messages.flatMap((message) => this.#loseInNetwork(local, message)),
       ...(local.clock.timers.length > 0 ? [this.#createTransition(local, ELAPSE, null, local)] : NONE),
     ];
+  }
+
+  #listCrashes(process: number): readonly Crash[] {
+    const { crashes, restarts } = this.limits;
+    if (crashes === 0 || this.#failures[process] === 'none') return NONE;
+    if (!this.recovers(process) || restarts === 'later') return [CRASH];
+    return restarts === 'at once' ? [CRASH_AND_RESTART] : [CRASH_AND_RESTART, CRASH];
   }
 
   #listTimeouts(local: Local): Transition[] {
@@ -380,7 +414,7 @@ export class ProtocolModel {
     const isOptional =
       position < 0 ||
       (!isOrdered && this.mayLose(message)) ||
-      (isClient(message.src) && !this.hasLiveness && !this.histories.isKept);
+      (isDefaultClient(this.reactions.cluster, message.src) && !this.hasLiveness && !this.histories.isKept);
     if (isOptional && this.reactions.listAll(local.state, message).every(isIgnored)) {
       this.#coverStep(local.state, message, local);
       return NONE;
@@ -392,7 +426,7 @@ export class ProtocolModel {
   }
 
   #loseInNetwork(local: Local, message: Message): Transition[] {
-    const isCounted = Boolean(this.limits.losses) && !this.isLossy && this.#isBetweenNodes(message);
+    const isCounted = Boolean(this.limits.losses) && !this.isLossy && this.#isBetweenCharts(message);
     // Without an order, an orphan can be lost at no cost.
     const isFree = !this.isOrdered(message) && local.orphans.includes(message);
     return isCounted && !isFree ? this.#lose(local, message, 'network') : [];
@@ -437,8 +471,8 @@ export class ProtocolModel {
         state: this.reactions.stopped(process, survivor),
         zone: NONE,
       });
-    const queue = local.queue.filter(({ src }) => isClient(src));
-    const remains = this.restartsLater ? local : { ...local, timeoutsLeft: 0, queue, orphans: NONE };
+    const queue = local.queue.filter((message) => this.isOfDefaultClient(message));
+    const remains = this.restartsLater(process) ? local : { ...local, timeoutsLeft: 0, queue, orphans: NONE };
     const to = this.#intern({ ...remains, zone: NONE, isDown: true });
     return [this.#createTransition(local, crash, null, to)];
   }
@@ -472,9 +506,9 @@ export class ProtocolModel {
     const { sent = NONE, choices = NONE, error = null } = reaction ?? {};
     const duplicable = sent.filter((message) => this.#isDuplicable(message));
     const queued = sent.filter(
-      (one) => isAwaited(this.#protocol, one) && !(this.isLossy && duplicable.includes(one)),
+      (one) => isAwaited(this.reactions.cluster, one) && !(this.isLossy && duplicable.includes(one)),
     );
-    const calls = this.histories.isKept && reaction !== null ? listCalls(reaction.input, sent) : NONE;
+    const calls = this.histories.isKept && reaction !== null ? listCalls(this.reactions, reaction) : NONE;
     const crashes = cause.type === 'crash' ? 1 : 0;
     const losses = cause.type === 'loss' && cause.by === 'network' ? 1 : 0;
     const timing = this.#protocol.network.synchronous
@@ -497,12 +531,14 @@ export class ProtocolModel {
     };
   }
 
-  #isBetweenNodes({ src, dest }: Message): boolean {
-    return this.#nodes.includes(src) && this.#nodes.includes(dest);
+  /** Whether both ends are nodes or client charts. The assumptions about the network apply only to such messages. */
+  #isBetweenCharts({ src, dest }: Message): boolean {
+    const runsChart = (process: number) => process !== this.#nodes.length && process < this.#failures.length;
+    return runsChart(this.indexOf(src)) && runsChart(this.indexOf(dest));
   }
 
   #isDuplicable(message: Message): boolean {
-    return this.#protocol.network.duplicating && this.#isBetweenNodes(message);
+    return this.#protocol.network.duplicating && this.#isBetweenCharts(message);
   }
 
   #intern({ state, zone, clock, timeoutsLeft, isDown, queue, orphans }: LocalFields): Local {

@@ -1,8 +1,13 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import type { Readings } from '../../../host/virtual-globals.ts';
-import { listClients, type ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
+import {
+  listClients,
+  type ProtocolDefinition,
+  type ScriptedRequest,
+} from '../../../maelstrom/protocol/definition.ts';
 import { type Cause, isClient, NodeActor, ROOT, type Step } from '../../../maelstrom/protocol/node-actor.ts';
+import { type ProtocolRole, roleOf } from '../../../maelstrom/protocol/roles.ts';
 import { fmix32 } from '../../../util/hash.ts';
 import type { ConsistencyModel } from '../../histories/index.ts';
 import { nextRequest, withoutIds } from '../../workloads/requests.ts';
@@ -11,7 +16,10 @@ import { workloadOf } from '../../workloads/user-protocol.ts';
 import { type Capture, capture, identify } from './capture.ts';
 import { fingerprint, type Interned } from './tables.ts';
 
-/** The running processes of a check: one for each node, and one for all services and clients. The search makes their choices. */
+/**
+ * The running processes of a check, in this order: one for each node, one for all services and default clients, and one
+ * for each client that runs a chart. The search makes their choices.
+ */
 
 export type Message = Interned & {
   readonly type: 'message';
@@ -19,7 +27,20 @@ export type Message = Interned & {
   readonly dest: string;
   readonly body: JsonEvent;
 };
-export type Input = Message | { readonly type: 'timer'; readonly name: string } | { readonly type: 'start' };
+/** What a client is asked to do. */
+export type Invocation = { readonly node: string; readonly request: AnyEventObject };
+/** The event that gives an invocation to the client chart `dest`. */
+export type Operation = Interned & {
+  readonly type: 'operation';
+  readonly dest: string;
+  readonly node: string;
+  readonly request: JsonEvent;
+};
+export type Input =
+  | Message
+  | Operation
+  | { readonly type: 'timer'; readonly name: string }
+  | { readonly type: 'start' };
 
 /** Decides what a source such as `Math.random()` returns. The search tries each of the options. */
 export type Choose = (source: string, options: readonly number[]) => number;
@@ -33,6 +54,18 @@ export type Observation = {
   readonly timerEvents: ReadonlyMap<string, string>;
   /** What a crash leaves of a node. */
   readonly survivor: Survivor;
+  /** Null unless the process is a client chart. */
+  readonly session: Session | null;
+};
+
+/** How far a client chart is with its requests. */
+type Session = {
+  /** The replies with which it has completed its operations. */
+  readonly replies: readonly AnyEventObject[];
+  /** The operation that it has not completed yet. */
+  readonly open: Invocation | null;
+  /** The operation that it may begin at any time. Null while it is busy, and after its last request. */
+  readonly next: Invocation | null;
 };
 
 export const NO_TIMER_EVENTS: Observation['timerEvents'] = new Map();
@@ -43,7 +76,7 @@ export const NEW_NODE: Survivor = { stored: '{}', calls: 0, draws: 0 };
 
 export type Process = {
   /** `isIdle` says that the state is certainly unchanged. */
-  step(input: Input, choose: Choose): Omit<Step, 'readings' | 'completion'> & { readonly isIdle: boolean };
+  step(input: Input, choose: Choose): Omit<Step, 'readings'> & { readonly isIdle: boolean };
   observe(): Observation;
   /** Returns a function that tries to take this process back to its present state. */
   checkpoint?(): Rewind | null;
@@ -94,7 +127,42 @@ export function createCluster(
   };
 }
 
-export class NodeProcess implements Process {
+/** The number of processes in a state of the search. A run without faults may add clients. */
+export function countProcesses({ protocol, nodes }: Cluster): number {
+  return nodes.length + 1 + (protocol.client === null ? 0 : protocol.requests.length);
+}
+
+/** The index of the process with this address. */
+export function indexOfProcess({ protocol, nodes }: Cluster, name: string): number {
+  const index = nodes.indexOf(name);
+  if (index >= 0) return index;
+  return nodes.length + (protocol.client !== null && /^c[1-9]\d*$/.test(name) ? 1 + indexOfClient(name) : 0);
+}
+
+/** The name of a node or a client chart; null for the process of the services. */
+export function nameOfProcess({ nodes }: Cluster, process: number): string | null {
+  return process > nodes.length ? `c${process - nodes.length}` : (nodes[process] ?? null);
+}
+
+/** The role of a process; null if it is not a node. */
+export function roleOfProcess({ protocol, nodes }: Cluster, process: number): ProtocolRole | null {
+  const name = nodes[process];
+  return name === undefined ? null : roleOf(protocol.roles, nodes, name);
+}
+
+/** Whether this is a client that sends each request once, over a perfect link. */
+export function isDefaultClient({ protocol }: Cluster, name: string): boolean {
+  return protocol.client === null && isClient(name);
+}
+
+export function createProcess(cluster: Cluster, index: number, survivor: Survivor): Process {
+  if (index < cluster.nodes.length) return new ChartProcess(cluster, index, survivor);
+  return index === cluster.nodes.length
+    ? new ServicesProcess(cluster.protocol)
+    : new ClientProcess(cluster, index);
+}
+
+class ChartProcess implements Process {
   readonly #actor: NodeActor;
   readonly #index: number;
   readonly #startup: Cause[];
@@ -106,10 +174,11 @@ export class NodeProcess implements Process {
     this.#actor = new NodeActor(protocol, { isStrict: true, passedThrough });
     this.#index = index;
     this.#draws = draws;
-    const input = { id: nodes[index]!, nodes, stored: JSON.parse(stored) };
+    const input = { id: nameOfProcess(cluster, index)!, nodes, stored: JSON.parse(stored) };
     this.#startup = [{ type: 'start', input, lastCallId: FIRST_CALL_ID + calls }];
     const setup = protocol.workload && (workloadOf(protocol).setup?.(nodes) as JsonEvent | undefined);
-    if (setup) this.#startup.push({ type: 'message', src: 'c0', body: { ...setup, msg_id: 1 } });
+    if (setup && index < nodes.length)
+      this.#startup.push({ type: 'message', src: 'c0', body: { ...setup, msg_id: 1 } });
   }
 
   step(input: Input, choose: Choose) {
@@ -121,14 +190,17 @@ export class NodeProcess implements Process {
         timers: new Map(steps.flatMap(({ timers }) => [...timers])),
         transitions: steps.flatMap(({ transitions }) => transitions),
         taken: steps.flatMap(({ taken }) => taken),
+        completion: null,
         isIdle: false,
       };
     }
     const { snapshot, actors } = this.#actor;
     const isAlone = actors.size === 1;
-    const { sent, timers, transitions, taken, readings } = this.#actor.step(input, read);
+    const cause =
+      input.type === 'operation' ? { type: input.type, node: input.node, request: input.request } : input;
+    const { sent, timers, transitions, taken, completion, readings } = this.#actor.step(cause, read);
     const isIdle = isAlone && this.#actor.snapshot === snapshot && timers.size + readings.length === 0;
-    return { sent, timers, transitions, taken, isIdle };
+    return { sent, timers, transitions, taken, completion, isIdle };
   }
 
   observe(): Observation {
@@ -145,6 +217,7 @@ export class NodeProcess implements Process {
       snapshots,
       timerEvents: timerEvents.length === 0 ? NO_TIMER_EVENTS : new Map(timerEvents),
       survivor,
+      session: null,
     };
   }
 
@@ -187,13 +260,58 @@ export class NodeProcess implements Process {
   }
 }
 
+/** A client chart, with the requests that it has to perform. A client beyond those of the protocol has none. */
+class ClientProcess implements Process {
+  readonly #chart: ChartProcess;
+  readonly #requests: readonly ScriptedRequest[];
+  #replies: Session['replies'] = [];
+  #open: Session['open'] = null;
+
+  constructor(cluster: Cluster, index: number) {
+    this.#chart = new ChartProcess(cluster, index, NEW_NODE);
+    this.#requests = listClients(cluster.protocol)[index - cluster.nodes.length - 1] ?? [];
+  }
+
+  step(input: Input, choose: Choose) {
+    const step = this.#chart.step(input, choose);
+    if (input.type !== 'operation' && step.completion === null) return step;
+    if (input.type === 'operation') this.#open = { node: input.node, request: input.request };
+    if (step.completion !== null) {
+      this.#replies = [...this.#replies, withoutIds(step.completion)];
+      this.#open = null;
+    }
+    return { ...step, isIdle: false };
+  }
+
+  observe(): Observation {
+    const observation = this.#chart.observe();
+    const replies = this.#replies;
+    const open = this.#open;
+    const session = { replies, open, next: open === null ? nextRequest(this.#requests, replies) : null };
+    return { ...observation, key: fingerprint([observation.key, replies, open]), session };
+  }
+
+  checkpoint(): Rewind | null {
+    const rewind = this.#chart.checkpoint();
+    if (rewind === null) return null;
+    const replies = this.#replies;
+    const open = this.#open;
+    return () => {
+      if (rewind() === null) return null;
+      this.#replies = replies;
+      this.#open = open;
+      return this;
+    };
+  }
+}
+
 /** Maps distinct 32-bit integers to distinct numbers in [0, 1). */
 export function scatter(integer: number): number {
   return (fmix32(integer) >>> 0) / 2 ** 32;
 }
 
-/** The services of `sim` and `test`, with a choice in place of each random decision, and the clients. */
-export class ServicesProcess implements Process {
+/** The services of `sim` and `test`, with a choice in place of each random decision, and the default clients. */
+class ServicesProcess implements Process {
   #choose: (options: number) => number = () => 0;
   readonly #services = createServices({
     below: (options) => this.#choose(options),
@@ -209,7 +327,14 @@ export class ServicesProcess implements Process {
   }
 
   step(input: Input, choose: Choose) {
-    const step = { sent: [] as Step['sent'], timers: new Map(), transitions: [], taken: [], isIdle: false };
+    const step = {
+      sent: [] as Step['sent'],
+      timers: new Map(),
+      transitions: [],
+      taken: [],
+      completion: null,
+      isIdle: false,
+    };
     if (input.type !== 'message') return step;
     const { src, dest, body } = input;
     if (isClient(dest)) return { ...step, sent: this.#continueClient(indexOfClient(dest), body) };
@@ -236,6 +361,7 @@ export class ServicesProcess implements Process {
       snapshots: new Map(),
       timerEvents: NO_TIMER_EVENTS,
       survivor: NEW_NODE,
+      session: null,
     };
   }
 }

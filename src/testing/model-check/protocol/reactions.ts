@@ -9,15 +9,17 @@ import { SearchCoverage } from './coverage.ts';
 import {
   type Choose,
   type Cluster,
+  createProcess,
   type Input,
+  type Invocation,
   type Message,
   NEW_NODE,
   NO_TIMER_EVENTS,
-  NodeProcess,
+  nameOfProcess,
   type Observation,
+  type Operation,
   type Process,
   type Rewind,
-  ServicesProcess,
 } from './processes.ts';
 import { fingerprint, type Interned, memoize } from './tables.ts';
 
@@ -30,7 +32,7 @@ import { fingerprint, type Interned, memoize } from './tables.ts';
 
 export type ProcessState = Interned &
   Observation & {
-    /** The index of the node. The services come after the nodes. */
+    /** The index of the process, in the order of processes.ts. */
     readonly process: number;
     /** The last step of the shortest known way from a start, and the length of that way. */
     origin: Reaction | null;
@@ -92,6 +94,7 @@ export class Reactions {
   readonly #outcomes = new Map<Decision, readonly Reaction[]>();
   readonly #serial = ++checkCount;
   readonly #timers = new Map<string, Input>();
+  readonly #operations = new Map<string, Operation>();
   readonly #live = new Map<ProcessState, Process>();
   readonly #samples = new Map<string, Reaction[]>();
   readonly #onStep: (isNew: boolean) => void;
@@ -108,6 +111,22 @@ export class Reactions {
     return memoize(this.messages, JSON.stringify([src, dest, body]), create);
   }
 
+  operation(client: string, { node, request }: Invocation): Operation {
+    return memoize(this.#operations, JSON.stringify([client, node, request]), () => ({
+      type: 'operation',
+      // Messages have the other ids.
+      id: ~this.#operations.size,
+      dest: client,
+      node,
+      request: request as JsonEvent,
+    }));
+  }
+
+  /** The operation that a process may begin in this state; null unless it is an idle client chart with a further request. */
+  nextOperation({ process, session }: ProcessState): Operation | null {
+    return session?.next ? this.operation(nameOfProcess(this.cluster, process)!, session.next) : null;
+  }
+
   timer(name: string): Input {
     return memoize(this.#timers, name, () => ({ type: 'timer', name }));
   }
@@ -119,12 +138,12 @@ export class Reactions {
       snapshots: new Map(),
       timerEvents: NO_TIMER_EVENTS,
       survivor,
+      session: null,
     });
   }
 
   createProcess({ process, survivor }: ProcessState): Process {
-    if (process === this.cluster.nodes.length) return new ServicesProcess(this.cluster.protocol);
-    return new NodeProcess(this.cluster, process, survivor);
+    return createProcess(this.cluster, process, survivor);
   }
 
   /** One reaction for each outcome that the choices of a step can have. */
@@ -188,7 +207,7 @@ export class Reactions {
       if (oversized !== null) throw new CutOff(oversized);
       nameMachines(step.transitions, () => this.#nameStep({ before, input, choices }));
       const after = step.isIdle ? before : this.#intern(before.process, process.observe());
-      const src = this.cluster.nodes[before.process] ?? (input as Message).dest;
+      const src = nameOfProcess(this.cluster, before.process) ?? (input as Message).dest;
       const sent = step.sent.map(({ dest, body }) => this.message(src, dest, body));
       const timers = step.timers.size === 0 ? NO_EFFECTS.timers : step.timers;
       // A copy has no spare capacity, and a search keeps every reaction.
@@ -264,7 +283,7 @@ export class Reactions {
 
   #blame({ before, input }: Reaction): Nondeterminism {
     return new Nondeterminism(
-      `${this.cluster.nodes[before.process]}, on ${nameOf(input)}: the chart is not deterministic, because the same events gave two results; keep all that changes in the context, and call Math.random() and Date.now() through their globals`,
+      `${nameOfProcess(this.cluster, before.process)}, on ${nameOf(input)}: the chart is not deterministic, because the same events gave two results; keep all that changes in the context, and call Math.random() and Date.now() through their globals`,
     );
   }
 }
@@ -290,5 +309,6 @@ export function repeatChoices({ choices }: Reaction): Choose {
 }
 
 function nameOf(input: Input): string {
+  if (input.type === 'operation') return `the operation "${input.request.type}"`;
   return input.type === 'message' ? `event "${input.body.type}"` : `a ${input.type}`;
 }

@@ -1,5 +1,3 @@
-import type { JsonEvent } from '../../../../machines/operations.ts';
-import { listClients } from '../../../maelstrom/protocol/definition.ts';
 import { eventually } from '../../../maelstrom/protocol/properties.ts';
 import { Prng } from '../../../util/prng.ts';
 import { isServed } from '../../histories/history.ts';
@@ -10,8 +8,7 @@ import {
   RECOVERY_MS,
   RECOVERY_RULE,
 } from '../../workloads/recovery.ts';
-import { nextRequest, withoutIds } from '../../workloads/requests.ts';
-import type { Call, Request } from '../../workloads/workload.ts';
+import type { Call } from '../../workloads/workload.ts';
 import { type Budget, COSTS } from './budget.ts';
 import { CalmRun, classifyForCalmRun, mayBeCalm } from './calm-run.ts';
 import type { History } from './clients.ts';
@@ -25,6 +22,7 @@ import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
 
 /**
  * Applies the rule of workloads/recovery.ts to the states of a search, with the protocol's own requests as the probes.
+ * Before those, the client charts must complete their open operations.
  *
  * A run from each state would cost many times as much as the search, so this gets a share of the work. That covers all
  * states of a small search. In a large one, states of a new shape come first, and late ones before early ones, because a
@@ -53,13 +51,13 @@ export class RecoveryChecker {
   readonly #shapes: Combinations;
   #spent = 0;
 
-  /** Null if the rule does not apply to the protocol, or if that has no requests of its workload. */
+  /** Null if the rule does not apply to the protocol, or if that has no requests of its workload that cannot block. */
   static create(
     model: ProtocolModel,
     workloadChecker: WorkloadChecker,
     budget: Budget,
   ): RecoveryChecker | null {
-    const probes = model.hasRecovery ? listScriptedProbes(model, workloadChecker) : [];
+    const probes = model.hasRecovery ? listScriptedProbes(workloadChecker) : [];
     return probes.length === 0 ? null : new RecoveryChecker(model, workloadChecker, budget, probes);
   }
 
@@ -104,29 +102,29 @@ export class RecoveryChecker {
 
   /** Sends the probes in a run without faults. Returns how they fail, or null. */
   play(locals: readonly Local[], history: History): MissedGoal | null {
-    const { reactions } = this.#model;
-    const { nodes, protocol } = reactions.cluster;
-    const { workload } = this.#workloadChecker;
+    const { nodes, protocol } = this.#model.reactions.cluster;
+    const { workload, servers } = this.#workloadChecker;
     const run = new CalmRun(this.#model, NO_GOAL, locals, history);
-    const running = nodes.filter((name) => !run.down.includes(name));
+    const running = servers.filter((name) => !run.down.includes(name));
     if (!mustRecover(workload, protocol, nodes, run.down)) return null;
     run.wait(0);
     const isExcused = this.#isEachWaiting(run, running);
     if (isExcused && this.hasExcused) return null;
-    const client = `c${protocol.requests.length + 1}`;
+    const stuck = this.#workloadChecker.awaitClients(run);
+    if (stuck !== null || run.hasLeft) return stuck;
     const clients = this.#workloadChecker.createClients();
     const attempts = probeRecovery(this.#probes, running, () => run.nowMs);
     let attempt = attempts.next();
-    for (let id = 1; !attempt.done; id += 1) {
+    while (!attempt.done) {
       const { pauseMs, call } = attempt.value;
       run.wait(pauseMs);
-      const request = reactions.message(client, call.node, { ...call.request, msg_id: id } as JsonEvent);
-      const response = run.call(request, workload.timeoutMs ?? CLIENT_TIMEOUT_MS);
+      const reply = run.call(call, workload.timeoutMs ?? CLIENT_TIMEOUT_MS);
       if (run.hasLeft) return null;
-      const reply = response && withoutIds(response);
-      const property = run.error ?? this.#workloadChecker.findMalformed({ ...call, reply });
+      const property =
+        run.error ?? this.#workloadChecker.findMalformed({ ...call, client: run.caller, reply });
       if (property !== null) return { property, miss: run.summarize() };
-      attempt = attempts.next(isServed(clients.ended(-1, call, reply ?? 'no reply')));
+      const hasServed = isServed(clients.ended(-1, call, reply ?? 'no reply'));
+      attempt = attempts.next(hasServed || this.#workloadChecker.mayBlock(call.request, run.history.calls));
     }
     if (attempt.value === null) return null;
     this.hasExcused ||= isExcused;
@@ -136,9 +134,10 @@ export class RecoveryChecker {
 
   /**
    * Papers describe many protocols without retries, and leave those to the links. If a lossy network has left every node
-   * of such a chart in the middle of a request, no node is free for a probe.
+   * of such a chart in the middle of a request, no node is free for a probe. A client chart can retry, and must.
    */
   #isEachWaiting(run: CalmRun, running: readonly string[]): boolean {
+    if (this.#model.reactions.cluster.protocol.client !== null) return false;
     const isWaiting = (name: string) =>
       run.history.calls.some(({ node, reply }) => node === name && reply === null);
     return this.#model.isLossy && !run.hasTimers && running.length > 1 && running.every(isWaiting);
@@ -198,18 +197,13 @@ export class RecoveryChecker {
   }
 }
 
-/** The different requests of the workload that the protocol's clients send, as far as they need no earlier reply. */
-function listScriptedProbes({ reactions }: ProtocolModel, { workload }: WorkloadChecker): Probe[] {
-  const written = listClients(reactions.cluster.protocol).flatMap((own) =>
-    own.filter(([, body], index) => index === 0 || typeof body !== 'function'),
-  );
+/** The different requests of the workload that the protocol's clients send, as far as they need no earlier reply and cannot block. */
+function listScriptedProbes(checker: WorkloadChecker): Probe[] {
   const calls = new Map<string, Omit<Call, 'node'>>();
-  for (const one of written) {
-    const { node, request: original } = nextRequest([one], []) as { node: string; request: Request };
-    const request = workload.toProbe?.(original) ?? original;
-    const call = { client: 'c0', node, request, reply: null, start: 1, end: Number.POSITIVE_INFINITY };
-    const [operation] = workload.toOperations(call, [call]);
-    if (operation !== undefined)
+  for (const { node, request: original } of checker.scriptedCalls) {
+    const request = checker.workload.toProbe?.(original) ?? original;
+    const [operation] = checker.listOperations({ node, request });
+    if (operation !== undefined && !checker.mayBlock(request))
       calls.set(JSON.stringify([request.type, operation.key ?? request]), { request, operation });
   }
   return [...calls.values()].map((call) => (node) => ({ ...call, node }));

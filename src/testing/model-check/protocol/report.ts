@@ -1,6 +1,7 @@
 import type { AnyMachineSnapshot } from 'xstate';
 import { type ClientCall, listClients } from '../../../maelstrom/protocol/definition.ts';
 import { isClient, ROOT } from '../../../maelstrom/protocol/node-actor.ts';
+import { listMembers } from '../../../maelstrom/protocol/roles.ts';
 import { durationText, eventText } from '../../../runtime/introspection/labels.ts';
 import { counted, formatNumber } from '../../../util/format.ts';
 import { inWords } from '../../../util/usage.ts';
@@ -18,6 +19,7 @@ import type { Conclusion, ProtocolCheck } from './check.ts';
 import { MAX_DRAWS } from './choices.ts';
 import {
   type Counterexample,
+  describeBody,
   type Happening,
   listHappenings,
   type ProtocolStep,
@@ -26,7 +28,7 @@ import {
 } from './counterexample.ts';
 import { findGrowth } from './growth.ts';
 import type { ProtocolModel } from './model.ts';
-import { type Message, READINGS } from './processes.ts';
+import { type Cluster, type Message, nameOfProcess, READINGS, roleOfProcess } from './processes.ts';
 import type { ProcessState } from './reactions.ts';
 
 /** The result of `check` for a protocol. `actorum check --json` prints it. */
@@ -141,12 +143,17 @@ function describeNotFound({ sampledValues }: ProtocolCheck, property: string): s
 
 function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }: ProtocolCheck): string {
   const { nodes, protocol } = reactions.cluster;
+  const roles = Object.entries(listMembers(protocol.roles, nodes)).map(
+    ([role, members]) => `${role} ${members.join(', ')}`,
+  );
   const parts = [
-    counted(nodes.length, 'node'),
+    counted(nodes.length, 'node') + (roles.length > 0 ? ` (${roles.join('; ')})` : ''),
     counted(listClients(protocol).flat().length, 'request'),
     counted(crashes, 'crash', 'crashes'),
   ];
-  if (timeouts !== undefined) parts.push(`${counted(timeouts, 'timeout')} per node before the faults end`);
+  const owners = protocol.client === null ? 'node' : 'node and client';
+  if (timeouts !== undefined)
+    parts.push(`${counted(timeouts, 'timeout')} per ${owners} before the faults end`);
   const { losses, constraint } = model.limits;
   if (losses !== null) parts.push(counted(losses, 'lost message'));
   if (constraint !== null)
@@ -181,7 +188,7 @@ function listSampled({
 
 function listUnseen({ reactions: { cluster } }: ProtocolCheck): string[] {
   const { protocol, passedThrough } = cluster;
-  return protocol.properties.length === 0 ? [] : listTransient(protocol, passedThrough);
+  return protocol.properties.length === 0 ? [] : listTransient({ ...protocol, client: null }, passedThrough);
 }
 
 const NEEDED_REQUESTS: { readonly [workload: string]: string } = {
@@ -238,7 +245,8 @@ function listUnfired({ model: { limits }, reactions: { coverage } }: ProtocolChe
 }
 
 function listGaps({ options, workloadChecker, reactions: { cluster, coverage } }: ProtocolCheck): string[] {
-  const { workload, requests } = cluster.protocol;
+  const { workload, requests, roles } = cluster.protocol;
+  const mayCrash = roles.some(({ failures }) => failures !== 'none');
   const calls = [...workloadChecker.verdicts.keys()].flatMap((history) => history.calls);
   const unserved = new Set([
     ...listRequestTypes(cluster.protocol),
@@ -247,7 +255,7 @@ function listGaps({ options, workloadChecker, reactions: { cluster, coverage } }
   for (const { request, reply } of calls)
     if (reply !== null && reply.type !== 'error') unserved.delete(request.type);
   return [
-    ...(options.crashes ? [] : ['crashes (add --crashes 1)']),
+    ...(options.crashes || !mayCrash ? [] : ['crashes (add --crashes 1)']),
     ...(workload !== null && requests.length === 0 ? ['clients (add "requests" to the protocol)'] : []),
     ...describeUntaken(coverage.transitions),
     ...(workload === null ? [] : [...unserved].map((type) => `a successful reply to "${type}"`)),
@@ -310,14 +318,15 @@ const HEADLINES = {
 function formatCounterexample(check: ProtocolCheck, found: Counterexample): string {
   const { model, workloadChecker } = check;
   const { property, run, miss, explanation } = found;
-  const { nodes, protocol } = model.reactions.cluster;
+  const { cluster } = model.reactions;
+  const { protocol } = cluster;
   const rules = [
     { kind: 'always', name: workloadChecker.workload.rule },
     { kind: 'eventually', name: RECOVERY_RULE },
   ] as const;
   const kind = [...rules, ...protocol.properties].find(({ name }) => name === property)?.kind;
   const { history, calm, loop } = listHappenings(found);
-  const { duplicates, undelivered } = tallyMessages(run);
+  const { duplicates, undelivered } = tallyMessages(model, run);
   const { locals, shared } = run.worlds.at(-1)!;
   const rows = formatSteps([...history, ...calm, ...loop].map((one) => describeHappening(model, one)));
   const lines = rows.splice(0, history.length);
@@ -342,14 +351,18 @@ function formatCounterexample(check: ProtocolCheck, found: Counterexample): stri
     lines.join('\n') || 'This happens at the start.',
   ];
   if (duplicates[0] !== undefined) parts.push(describeDuplicate(check, duplicates[0]));
-  const replies = describeReplies(found.calls ?? shared.history.calls);
+  const replies = describeReplies(cluster, found.calls ?? shared.history.calls);
   if (miss === null ? history.length > 0 : found.calls === undefined) {
     const last = locals.map(({ state }) => state);
     for (const { after } of miss?.steps.slice(0, miss.loopStart ?? undefined) ?? [])
       last[after.process] = after;
-    const states = nodes.map(
-      (name, i) => `${name}  ${locals[i]?.isDown ? '(down) ' : ''}${showState(last[i])}`,
-    );
+    // The state of a client chart matters only while it is busy.
+    const states = last
+      .filter(({ process, session }) => process < cluster.nodes.length || session?.open)
+      .map(
+        (state) =>
+          `${labelOf(cluster, state.process)}  ${locals[state.process]?.isDown ? '(down) ' : ''}${showState(state)}`,
+      );
     const title = loop.length > 0 ? 'Before and after each round of the loop:' : 'In the end:';
     parts.push([title, ...states, ...(miss === null ? replies : [])].join('\n      '));
   } else if (found.calls !== undefined)
@@ -394,11 +407,20 @@ function foldRepeats(rows: readonly string[]): string[] {
 }
 
 /** A final read may be repeated, so equal lines are shown once. */
-function describeReplies(calls: readonly ClientCall[]): string[] {
-  const lines = calls.flatMap(({ client, node, reply }) =>
-    reply ? `${client}  got ${describeBody(reply)} from ${node}` : [],
-  );
+function describeReplies({ protocol }: Cluster, calls: readonly ClientCall[]): string[] {
+  const lines = calls.flatMap(({ client, node, request, reply }) => {
+    if (reply === null) return [];
+    // A chart may have got its reply from any node.
+    return `${client}  got ${describeBody(reply)} ${protocol.client === null ? `from ${node}` : `for ${describeBody(request)}`}`;
+  });
   return lines.filter((line, index) => line !== lines[index - 1]);
+}
+
+/** The name of a node with its role, or that of a client chart. */
+function labelOf(cluster: Cluster, process: number): string | null {
+  const name = nameOfProcess(cluster, process);
+  const role = roleOfProcess(cluster, process)?.name;
+  return role ? `${name} (${role})` : name;
 }
 
 function describeHappening(model: ProtocolModel, happening: Happening): [string, string, string] {
@@ -411,11 +433,17 @@ function describeHappening(model: ProtocolModel, happening: Happening): [string,
   const [reply] = before.process === model.reactions.cluster.nodes.length ? (reaction?.sent ?? []) : [];
   const verb = isClient(actor) ? 'sends' : 'replies';
   const result = reply ? `${verb} ${describeBody(reply.body)}` : showState(reaction?.after, before);
-  return [actor, describeCause(happening) + readings.join(''), result];
+  const completion = before.session && reaction?.after.session?.replies[before.session.replies.length];
+  return [
+    labelOf(model.reactions.cluster, before.process) ?? actor,
+    describeCause(happening) + readings.join(''),
+    [result, completion && `completes with ${describeBody(completion)}`].filter(Boolean).join('; '),
+  ];
 }
 
 function describeCause({ cause, before }: Happening): string {
   if (cause.type === 'message') return describeMessage(cause);
+  if (cause.type === 'operation') return `begins ${describeBody(cause.request)}`;
   if (cause.type === 'start') return 'starts';
   if (cause.type === 'restart') return 'restarts';
   if (cause.type === 'elapse') return 'time passes';
@@ -436,10 +464,6 @@ function childName(path: string): string {
 
 function describeMessage({ src, body }: Message): string {
   return describeBody({ ...body, type: `${body.type} from ${src}` });
-}
-
-function describeBody({ type, msg_id: _own, in_reply_to: _request, ...fields }: Message['body']): string {
-  return Object.keys(fields).length === 0 ? type : `${type} ${jsonText(fields)}`;
 }
 
 /** The states and contexts of a node's machines. After a step, it shows only what has changed. */

@@ -2,7 +2,7 @@ import TinyQueue from 'tinyqueue';
 import { PairMap } from '../tables.ts';
 import type { Constraint } from './constraint.ts';
 import type { Beginning, Effect, Local, ProtocolModel, Shared, Transition } from './model.ts';
-import type { Message } from './processes.ts';
+import { countProcesses, type Message } from './processes.ts';
 import { hashOf, type IdSet, IdSets, isSubset, memoize } from './tables.ts';
 
 /**
@@ -175,7 +175,7 @@ export class ProtocolSearch {
         const seeds = before.map((local) => this.#model.receive(local, label.effect));
         const index = undoSilent(state.leaves[leaf.process]!, seeds);
         if (leaf === mover) taken = transitions[index];
-        wanted[leaf.process] = (leaf === mover ? taken?.from : before[index]) as Local;
+        wanted[leaf.process] = (leaf === mover ? taken?.from : before[index])!;
       }
       reversed.push(taken!);
     }
@@ -361,9 +361,8 @@ export class ProtocolSearch {
       memoize(this.#labels, effect, () => new Map()),
       sent,
       () => {
-        const receivers = [...this.#model.reactions.cluster.nodes, 'services'];
-        const parts = receivers.map((name) =>
-          this.#messageSets.of(messages.filter(({ dest }) => dest === name)),
+        const parts = Array.from({ length: countProcesses(this.#model.reactions.cluster) }, (_, process) =>
+          this.#messageSets.of(messages.filter(({ dest }) => this.#model.indexOf(dest) === process)),
         );
         const traffic = (effect?.queued ?? []).reduce((sum, { id }) => (sum + hashOf(id).low) | 0, 0);
         return { sent, parts, effect, traffic, receivers: new Map() };

@@ -47,7 +47,7 @@ export class View {
     const fields = [...this.#fields];
     return ({ state, isDown }) => {
       const [root, ...children] = state.snapshots.values();
-      if (root === undefined) return 'services';
+      if (root === undefined || state.process >= this.#nodes.length) return 'unseen';
       const context = [Object.keys(root.context), fields.map((name) => root.context[name])];
       return fingerprint([isDown, identify({ ...root, context }), children.map(identify)]);
     };

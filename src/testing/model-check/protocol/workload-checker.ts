@@ -1,15 +1,21 @@
-import type { JsonEvent } from '../../../../machines/operations.ts';
-import type { ClientCall } from '../../../maelstrom/protocol/definition.ts';
+import type { AnyEventObject } from 'xstate';
+import { type ClientCall, listClients } from '../../../maelstrom/protocol/definition.ts';
 import { eventuallyAlways } from '../../../maelstrom/protocol/properties.ts';
 import { Prng } from '../../../util/prng.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { HistoryError, type HistoryEvent, isServed } from '../../histories/history.ts';
+import { CLIENT_MUST_COMPLETE } from '../../workloads/chart-client.ts';
 import { Recorder } from '../../workloads/recorder.ts';
-import { RECOVERY_MS } from '../../workloads/recovery.ts';
+import { RECOVERY_MS, RECOVERY_RULE } from '../../workloads/recovery.ts';
 import { replyProblem } from '../../workloads/replies.ts';
-import { hasTransitionFor, withoutIds } from '../../workloads/requests.ts';
+import { hasTransitionFor, nextRequest } from '../../workloads/requests.ts';
 import { withConsistencyModels } from '../../workloads/transactions.ts';
-import { excuseStopped, type ProtocolProperty, workloadOf } from '../../workloads/user-protocol.ts';
+import {
+  excuseStopped,
+  listServers,
+  type ProtocolProperty,
+  workloadOf,
+} from '../../workloads/user-protocol.ts';
 import {
   type Anomaly,
   type Call,
@@ -20,7 +26,7 @@ import {
 import { CalmRun, type Miss } from './calm-run.ts';
 import type { History } from './clients.ts';
 import type { Local, ProtocolModel } from './model.ts';
-import { type Cluster, indexOfClient } from './processes.ts';
+import { type Cluster, type Invocation, indexOfClient } from './processes.ts';
 import { memoize } from './tables.ts';
 
 /** What a run violates. If a workload's checker has found it, there are its explanation and the calls that it has read. */
@@ -49,13 +55,55 @@ export class WorkloadChecker {
   unhandledRequest: string | null = null;
   /** The verdict on each history before the final reads. */
   readonly verdicts = new Map<History, Violation | null>();
+  /** The nodes that get the final reads and the probes of a recovery. */
+  readonly servers: readonly string[];
+  /** The first calls of the protocol's clients, and the later ones that need no earlier reply. */
+  readonly scriptedCalls: readonly ClientCall[];
   readonly #cluster: Cluster;
+  readonly #blocking = new Map<string, boolean>();
   readonly #finalVerdicts = new Map<string, Violation | null>();
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
     this.workload = withConsistencyModels(workloadOf(cluster.protocol), cluster.consistencyModels);
     this.settling = hasFinalReads(this.workload) ? eventuallyAlways(this.workload.rule, () => true) : null;
+    this.servers = listServers(cluster.protocol, cluster.protocol.workload, cluster.nodes);
+    this.scriptedCalls = listClients(cluster.protocol).flatMap((own, client) =>
+      own
+        .filter(([, body], index) => index === 0 || typeof body !== 'function')
+        .map((one) => toOpenCall(`c${client + 1}`, nextRequest([one], [])!)),
+    );
+  }
+
+  /** Whether the workload may withhold its reply to a request after any of the scripted calls, or of these further ones. */
+  mayBlock(request: AnyEventObject, further: readonly ClientCall[] = []): boolean {
+    if (this.workload.mayBlock === undefined) return false;
+    const nameCall = (call: ClientCall) => JSON.stringify([call.client, call.request]);
+    const calls = new Map([...this.scriptedCalls, ...further].map((call) => [nameCall(call), call]));
+    const key = JSON.stringify([request, [...calls.keys()].sort()]);
+    return memoize(this.#blocking, key, () => {
+      const [operation] = this.listOperations({ node: this.servers[0]!, request });
+      const open = [...calls.values()].map((call) => toOpenCall(call.client, call));
+      const { events } = this.#record(open, this.createClients());
+      return operation !== undefined && this.workload.mayBlock?.(request, events) === true;
+    });
+  }
+
+  /** The operations of a call that has no others before it; none if the workload has no such request. */
+  listOperations(invocation: Invocation): ReturnType<ProtocolWorkload['toOperations']> {
+    const call = toOpenCall('c0', invocation);
+    return this.workload.toOperations(call, [call]);
+  }
+
+  /** Lets the client charts complete their operations in a run without faults. Returns how one fails to, or null. */
+  awaitClients(run: CalmRun): MissedGoal | null {
+    if (this.#cluster.protocol.client === null) return null;
+    const stuck = run.awaitClients((request) => this.mayBlock(request, run.history.calls));
+    if (run.hasLeft) return null;
+    if (run.error !== null) return { property: run.error, miss: run.summarize() };
+    if (stuck === null) return null;
+    const explanation = `${stuck.client} did not complete its "${stuck.request.type}" within ${RECOVERY_MS / 1000} s after the last fault. Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}.`;
+    return { property: RECOVERY_RULE, explanation, miss: run.summarize() };
   }
 
   /** @throws UsageError if the checker cannot judge the protocol's requests */
@@ -84,33 +132,32 @@ export class WorkloadChecker {
     if (!history.calls.some((call) => this.workload.toOperations(call, history.calls).length > 0))
       return null;
     const run = new CalmRun(model, this.settling!, locals, history);
+    // A client may wait for a node that stays down.
+    const stuck = run.down.length === 0 ? this.awaitClients(run) : null;
+    if (stuck !== null) return stuck;
     const failure = run.settle(passed);
     if (failure !== null) return { property: run.error ?? this.workload.rule, miss: failure };
     if (run.hasJoinedPassed || run.hasLeft) return null;
     const settled = run.summarize();
-    const violation = this.findViolation(run.history) ?? this.#makeFinalCalls(model, run);
+    const violation = this.findViolation(run.history) ?? this.#makeFinalCalls(run);
     if (run.hasLeft) return null;
     if (run.error !== null) return { property: run.error, miss: run.summarize() };
     return violation && { ...violation, miss: settled };
   }
 
-  #makeFinalCalls(model: ProtocolModel, run: CalmRun): Violation | null {
-    const { protocol, nodes } = this.#cluster;
+  #makeFinalCalls(run: CalmRun): Violation | null {
+    const { protocol } = this.#cluster;
     const calls = [...run.history.calls];
     const clients = this.createClients();
     const recorder = this.#record(calls, clients);
     // One more client makes all these calls.
     const process = protocol.requests.length;
-    const client = `c${process + 1}`;
-    let requestCount = 0;
     /** Repeats a call until the node serves it. */
     const perform = (call: Call): Violation | null => {
       const { node, request } = call;
       for (const deadlineMs = run.nowMs + FINAL_READS.deadlineMs; run.nowMs < deadlineMs; ) {
-        requestCount += 1;
-        const body = { ...request, msg_id: requestCount } as JsonEvent;
-        const response = run.call(model.reactions.message(client, node, body), FINAL_READS.timeoutMs);
-        const reply = response && withoutIds(response);
+        const reply = run.call(call, FINAL_READS.timeoutMs);
+        const client = run.caller;
         const start = 2 * calls.length + 1;
         calls.push({ client, node, request, reply, start, end: start + 1 });
         const property = this.findMalformed(calls.at(-1)!);
@@ -126,9 +173,12 @@ export class WorkloadChecker {
       const explanation = `${node} did not serve the final "${request.type}" within ${FINAL_READS.deadlineMs / 1000} s.`;
       return { property: this.workload.rule, explanation, calls };
     };
-    for (const node of nodes.filter((name) => !run.down.includes(name))) {
+    for (const node of this.servers.filter((name) => !run.down.includes(name))) {
       for (const call of clients.finalCalls(node)) {
-        if (!protocol.roles.some((role) => hasTransitionFor(role.node, call.request.type))) {
+        if (
+          protocol.client === null &&
+          !protocol.roles.some((role) => hasTransitionFor(role.node, call.request.type))
+        ) {
           this.unhandledRequest = call.request.type;
           return null;
         }
@@ -145,11 +195,13 @@ export class WorkloadChecker {
     return this.workload.clients({ prng: new Prng(1), count: 0, keys: 0, nodes: () => this.#cluster.nodes });
   }
 
-  findMalformed({ node, request, reply }: Pick<ClientCall, 'node' | 'request' | 'reply'>): string | null {
+  findMalformed({ client, node, request, reply }: Omit<ClientCall, 'start' | 'end'>): string | null {
     const { replies } = this.workload;
     if (reply === null || !Object.hasOwn(replies, request.type)) return null;
     const problem = replyProblem(replies, request.type, reply, node);
-    return problem === undefined ? null : `${node} ${problem}`;
+    return problem === undefined
+      ? null
+      : `${this.#cluster.protocol.client === null ? node : client} ${problem}`;
   }
 
   /** Translates calls into the events that checkers read. These have an order, but no times. */
@@ -195,6 +247,10 @@ export class WorkloadChecker {
       );
     }
   }
+}
+
+function toOpenCall(client: string, { node, request }: Invocation): ClientCall {
+  return { client, node, request, reply: null, start: 1, end: Number.POSITIVE_INFINITY };
 }
 
 /** Writes alone are always linearizable. */

@@ -5,7 +5,8 @@ import { contextsOf, countIn, createNode, isMajority, peers, RELIABLE, union } f
 
 /** It blocks while its coordinator is down: Skeen, "Nonblocking Commit Protocols", 1981. */
 export function twoPhaseCommit(flaw) {
-  const { node, requests, durable, properties } = commitExample;
+  const { roles, requests, properties } = commitExample;
+  const [{ node, durable }] = roles;
   const termination = eventually('every running node decides', (nodes, { down }) =>
     contextsOf(nodes).every(
       ({ phase }, i) => down.includes(`n${i + 1}`) || phase === 'committed' || phase === 'aborted',

@@ -1,11 +1,12 @@
 import { type ClientCall, listClients } from '../../../../src/maelstrom/protocol/definition.ts';
 import { type Cause, NodeActor } from '../../../../src/maelstrom/protocol/node-actor.ts';
+import { roleOf } from '../../../../src/maelstrom/protocol/roles.ts';
 import { type generateProtocol, viewOf, viewOfHistory } from './random-protocol.ts';
 
 /**
  * A search without any reduction, which shares no code with the model checker. Each new state of a node comes from a new
  * actor, time passes in single milliseconds, an ordered link loses its messages one by one, and a crash loses those of
- * its node at once.
+ * its node at once. A client chart is one more item of `nodes`, which never crashes and which no view shows.
  */
 
 type History = readonly { readonly cause: Cause; readonly coins: number }[];
@@ -48,7 +49,10 @@ export function listReachableViews(generated: ReturnType<typeof generateProtocol
   const quietViews = new Set<string>();
   for (const state of states.values()) {
     if (states.size > maxStates) return null;
-    const view = state.nodes.map(({ chart, isDown }) => chart.view + isDown).join(' ');
+    const view = state.nodes
+      .slice(0, generated.nodes.length)
+      .map(({ chart, isDown }) => chart.view + isDown)
+      .join(' ');
     views.add(generated.extras.history ? `${view}|${viewOfHistory(state.history)}` : view);
     const values = state.history.flatMap(({ reply }) => reply?.id?.x ?? []);
     repeatsValue ||= new Set(values).size < values.length;
@@ -63,13 +67,11 @@ function textOf({ src, dest, body }: Packet): string {
   return src + dest + body;
 }
 
-function isRequest({ src }: Packet): boolean {
-  return src.startsWith('c');
-}
-
 class System {
   readonly hasPerfectLinks: boolean;
   readonly #definition: Definition;
+  readonly #nodeNames: readonly string[];
+  /** The nodes, and then the client charts. */
   readonly #names: readonly string[];
   readonly #bounds: ReturnType<typeof generateProtocol>['bounds'];
   readonly #network: Definition['network'];
@@ -77,7 +79,8 @@ class System {
 
   constructor({ definition, nodes, bounds }: ReturnType<typeof generateProtocol>) {
     this.#definition = definition;
-    this.#names = nodes;
+    this.#nodeNames = nodes;
+    this.#names = [...nodes, ...(definition.client ? definition.requests.map((_, i) => `c${i + 1}`) : [])];
     this.#bounds = bounds;
     this.#network = { ...definition.network, lossy: definition.network.lossy && bounds.losses === undefined };
     this.#react = createStepper(definition);
@@ -86,11 +89,17 @@ class System {
 
   start(): State[] {
     const { crashes, timeouts, losses = 0 } = this.#bounds;
-    const packets = this.#definition.requests.flatMap((_, i) => this.#nextRequest(`c${i + 1}`, []));
+    const packets = this.#definition.requests
+      .flatMap((_, i) => this.#nextRequest(`c${i + 1}`, []))
+      .filter((packet) => this.#isRequest(packet));
     const counters = { crashesLeft: crashes, lossesLeft: losses, timestamp: 0, isInExtraTime: false };
     let states: State[] = [{ nodes: [], packets, history: [], ...counters }];
     for (const [index, id] of this.#names.entries()) {
-      const cause: Cause = { type: 'start', input: { id, nodes: this.#names, stored: {} }, lastCallId: 0 };
+      const cause: Cause = {
+        type: 'start',
+        input: { id, nodes: this.#nodeNames, stored: {} },
+        lastCallId: 0,
+      };
       const node = { timers: [], timeoutsLeft: timeouts, isDown: false };
       states = states.flatMap((state) => this.#take(state, index, cause, node));
     }
@@ -99,6 +108,7 @@ class System {
 
   #nextRequest(client: string, history: State['history']): Packet[] {
     const replies = history.flatMap((call) => (call.client === client ? call.reply! : []));
+    if (replies.some((reply) => reply === null || reply.type === 'error')) return [];
     const next = listClients(this.#definition)[Number(client.slice(1)) - 1]?.[replies.length];
     if (next === undefined) return [];
     const [dest, request] = next;
@@ -106,9 +116,38 @@ class System {
     return [{ src: client, dest, body: JSON.stringify({ ...body, msg_id: replies.length + 1 }) }];
   }
 
+  /** Whether this is the request of a default client. */
+  #isRequest({ src }: Pick<Packet, 'src'>): boolean {
+    return src.startsWith('c') && !this.#names.includes(src);
+  }
+
+  #beginOperation(state: State, index: number): State[] {
+    if (index < this.#nodeNames.length) return [];
+    return this.#nextRequest(this.#names[index]!, state.history).flatMap(({ dest, body }) => {
+      const { msg_id: _, ...request } = JSON.parse(body);
+      return this.#take(state, index, { type: 'operation', node: dest, request });
+    });
+  }
+
+  /** Records the operation that a client chart begins, and its completion. */
+  #recordOperation(state: State, client: string, cause: Cause, { step: { completion } }: Chart): State {
+    let { history } = state;
+    const now = () => history.length + history.filter(({ reply }) => reply !== null).length;
+    if (cause.type === 'operation') {
+      const { node, request } = cause;
+      history = [
+        ...history,
+        { client, node, request, reply: null, start: now(), end: Number.POSITIVE_INFINITY },
+      ];
+    }
+    const close = (call: ClientCall) =>
+      call.client === client && call.reply === null ? { ...call, reply: completion, end: now() } : call;
+    return { ...state, history: completion === null ? history : history.map(close) };
+  }
+
   /** Records a request that arrives. The charts reply at once or never, and the client then sends its next request. */
   #recordCall(state: State, node: string, cause: Cause, { step }: Chart): State {
-    if (cause.type !== 'message' || !cause.src.startsWith('c')) return state;
+    if (cause.type !== 'message' || !this.#isRequest(cause)) return state;
     const { src: client, body: request } = cause;
     const reply = step.sent.find(({ dest }) => dest === client)?.body ?? null;
     const start = 2 * state.history.length;
@@ -134,7 +173,7 @@ class System {
   }
 
   isWithin({ nodes }: State): boolean {
-    const snapshots = Object.fromEntries(nodes.map(({ chart }, i) => [this.#names[i], chart.snapshot]));
+    const snapshots = Object.fromEntries(this.#nodeNames.map((name, i) => [name, nodes[i]!.chart.snapshot]));
     const down = this.#names.filter((_, i) => nodes[i]?.isDown);
     return this.#definition.within?.(snapshots, { down }) ?? true;
   }
@@ -142,14 +181,15 @@ class System {
   /** Whether no message can arrive any more, and no node is about to restart. */
   isQuiet({ nodes, packets }: State): boolean {
     const down = this.#names.filter((_, i) => nodes[i]?.isDown);
-    if (down.length > 0 && this.#definition.roles[0]!.failures === 'crash-recovery') return false;
-    return packets.every((packet) => isRequest(packet) || down.includes(packet.dest));
+    if (down.some((name) => this.#failuresOf(name) === 'crash-recovery')) return false;
+    return packets.every((packet) => this.#isRequest(packet) || down.includes(packet.dest));
   }
 
   listSuccessors(state: State): State[] {
     return [
       ...state.packets.flatMap((packet) => this.#deliverOrLose(state, packet)),
       ...state.nodes.flatMap((node, i) => [
+        ...this.#beginOperation(state, i),
         ...this.#fireTimer(state, node, i),
         ...this.#crashOrRestart(state, node, i),
       ]),
@@ -170,10 +210,13 @@ class System {
       const timers = [...kept, ...started].sort((a, b) => a[1] - b[1]);
       const src = this.#names[index]!;
       const sent = chart.step.sent
-        .filter(({ dest }) => !dest.startsWith('c'))
+        .filter(({ dest }) => !dest.startsWith('c') || this.#names.includes(dest))
         .map(({ dest, body }) => ({ src, dest, body: JSON.stringify(body) }));
       const nodes = state.nodes.toSpliced(index, 1, { ...node, chart, timers });
-      return this.#recordCall({ ...state, nodes, packets: [...state.packets, ...sent] }, src, cause, chart);
+      const after = { ...state, nodes, packets: [...state.packets, ...sent] };
+      return index < this.#nodeNames.length
+        ? this.#recordCall(after, src, cause, chart)
+        : this.#recordOperation(after, src, cause, chart);
     });
   }
 
@@ -192,7 +235,7 @@ class System {
     const isFirst = state.packets.find((one) => one.src === src && one.dest === dest) === packet;
     if (this.#isOrdered(packet) && !isFirst) return lost;
     const index = this.#names.indexOf(dest);
-    if (state.nodes[index]?.isDown) return synchronous && !isRequest(packet) ? [without] : lost;
+    if (state.nodes[index]?.isDown) return synchronous && !this.#isRequest(packet) ? [without] : lost;
     const delivered = this.#take(duplicating && isPeer ? state : without, index, {
       type: 'message',
       src,
@@ -226,19 +269,21 @@ class System {
       );
     }
     const isDue = state.nodes.some(({ timers }) => timers[0]?.[1] === 0);
-    return isDue || !state.packets.every(isRequest) ? [] : [{ ...state, nodes: state.nodes.map(tick) }];
+    return isDue || !state.packets.every((packet) => this.#isRequest(packet))
+      ? []
+      : [{ ...state, nodes: state.nodes.map(tick) }];
   }
 
   #crashOrRestart(state: State, node: Node, index: number): State[] {
     const id = this.#names[index]!;
-    const recovers = this.#definition.roles[0]!.failures === 'crash-recovery';
+    const recovers = this.#failuresOf(id) === 'crash-recovery';
     if (node.isDown) {
-      const input = { id, nodes: this.#names, stored: node.chart.stored };
+      const input = { id, nodes: this.#nodeNames, stored: node.chart.stored };
       return recovers
         ? this.#take(state, index, { type: 'start', input, lastCallId: 10 }, { isDown: false })
         : [];
     }
-    if (state.crashesLeft === 0) return [];
+    if (state.crashesLeft === 0 || this.#failuresOf(id) === 'none') return [];
     const nodes = state.nodes.with(index, { ...node, timers: [], isDown: true });
     const crashesLeft = state.crashesLeft - 1;
     return this.#listSurvivors(state.packets, id).map((packets) => ({
@@ -265,6 +310,12 @@ class System {
     return survivors;
   }
 
+  #failuresOf(name: string) {
+    return this.#nodeNames.includes(name)
+      ? roleOf(this.#definition.roles, this.#nodeNames, name).failures
+      : 'none';
+  }
+
   #isPeer({ src, dest }: Packet): boolean {
     return this.#names.includes(src) && this.#names.includes(dest);
   }
@@ -288,14 +339,16 @@ function replay(definition: Definition, history: History) {
   const view = viewOf(actor.snapshot);
   const tick = actor.timers.get('node tick')?.event.type;
   const pending = [[...actor.timers.keys()].sort(), tick, ...actor.pendingCalls.keys()];
-  const key = [view, context.index, context.budget, historyValue.history?.[0]?.id, pending].join();
+  const { input } = history[0]!.cause as Cause & { type: 'start' };
+  const key = [input.id, view, JSON.stringify(context), historyValue.history?.[0]?.id, pending].join();
+  const { durable } = roleOf(definition.roles, input.nodes, input.id);
   return {
     history,
     snapshot: actor.snapshot,
     view,
     key,
     step: steps.at(-1)!,
-    stored: Object.fromEntries(definition.roles[0]!.durable.map((field) => [field, context[field]])),
+    stored: Object.fromEntries(durable.map((field) => [field, context[field]])),
   };
 }
 

@@ -12,7 +12,6 @@ import {
   type NodeSnapshots,
   sometimes,
 } from '../../../../src/maelstrom/protocol/index.ts';
-import { isClient } from '../../../../src/maelstrom/protocol/node-actor.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
 import {
   CalmRun,
@@ -25,7 +24,7 @@ import {
 } from '../../../../src/testing/model-check/protocol/check.ts';
 import { Combinations } from '../../../../src/testing/model-check/protocol/combinations.ts';
 import type { Local, ProtocolModel, World } from '../../../../src/testing/model-check/protocol/model.ts';
-import { rootOf } from '../../../../src/testing/model-check/protocol/processes.ts';
+import { isDefaultClient, rootOf } from '../../../../src/testing/model-check/protocol/processes.ts';
 import { CutOff } from '../../../../src/testing/model-check/protocol/reactions.ts';
 import { ProtocolSearch } from '../../../../src/testing/model-check/protocol/search.ts';
 import { SymbolicSearch } from '../../../../src/testing/model-check/protocol/symbolic/search.ts';
@@ -153,12 +152,10 @@ function listQuietViews(generated: Generated): string[] {
   const search = new ProtocolSearch(finished.model, true);
   while (!search.isComplete) search.advance();
   const nameQuiet = ({ state, isDown, queue }: Local) => {
-    if (
-      (isDown && generated.definition.roles[0]!.failures === 'crash-recovery') ||
-      queue.some(({ src }) => !isClient(src))
-    )
-      return null;
-    return state.snapshots.size === 0 ? '' : viewOf(rootOf(state)) + isDown;
+    const { model } = finished;
+    if (isDown && model.recovers(state.process)) return null;
+    if (queue.some(({ src }) => !isDefaultClient(model.reactions.cluster, src))) return null;
+    return state.process >= generated.nodes.length ? '' : viewOf(rootOf(state)) + isDown;
   };
   const combinations = new Combinations(nameQuiet);
   const views = new Set<string>();

@@ -13,6 +13,7 @@ import {
   sometimes,
 } from '../../../../src/maelstrom/protocol/index.ts';
 import { loadProtocol } from '../../../../src/maelstrom/protocol/load.ts';
+import type { ProtocolRole } from '../../../../src/maelstrom/protocol/roles.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
 import { CALM, drawProtocolOptions } from '../../../../src/testing/simulator/options.ts';
 import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
@@ -28,8 +29,13 @@ function simulate(definition: ProtocolDefinition): string | null {
   return new ProtocolRun(definition, options).run().failure;
 }
 
-async function loadExample(name: string, changes: object): Promise<ProtocolDefinition> {
-  return { ...(await loadProtocol(`examples/protocols/${name}.ts`)), ...changes };
+async function loadExample(
+  name: string,
+  changes: object,
+  ofRole: Partial<ProtocolRole> = {},
+): Promise<ProtocolDefinition> {
+  const example = await loadProtocol(`examples/protocols/${name}.ts`);
+  return { ...example, roles: example.roles.map((role) => ({ ...role, ...ofRole })), ...changes };
 }
 
 // test/project/lessons.test.ts checks the solutions, and stores.test.ts the other workloads.
@@ -69,13 +75,13 @@ it.each([
 
 describe('the final reads', () => {
   it('find a write that a crash has erased', async () => {
-    const volatile = await loadExample('g-counter', { durable: [], properties: [] });
+    const volatile = await loadExample('g-counter', { properties: [] }, { durable: [] });
     expect(check(volatile, { nodes: 2 }).verdict).toBe('holds');
     expect(check(volatile, { nodes: 2, crashes: 1 }).property).toBe('every node ends with the sum');
   });
 
   it('excuse what only a stopped node knew', async () => {
-    const stopping = await loadExample('g-counter', { failures: 'crash-stop', properties: [] });
+    const stopping = await loadExample('g-counter', { properties: [] }, { failures: 'crash-stop' });
     expect(check(stopping, { nodes: 2, crashes: 1 }).verdict).toBe('holds');
   });
 

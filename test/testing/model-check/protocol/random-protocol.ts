@@ -11,6 +11,7 @@ import {
 import {
   always,
   type ClusterStatus,
+  complete,
   type NodeSnapshots,
   type ProtocolDefinition,
   protocol,
@@ -20,7 +21,7 @@ import {
 } from '../../../../src/maelstrom/protocol/index.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 
-/** The variants after the first stress one assumption each. The last one draws all features independently. */
+/** The variants after the first stress one assumption or one option each. "all features" draws the others independently. */
 export const VARIANTS = [
   'plain',
   'within',
@@ -28,6 +29,8 @@ export const VARIANTS = [
   'losses',
   'crash of a sender',
   'all features',
+  'roles',
+  'client charts',
 ] as const;
 
 function drawAssumptions(seed: number, variant: (typeof VARIANTS)[number]) {
@@ -48,21 +51,25 @@ function drawAssumptions(seed: number, variant: (typeof VARIANTS)[number]) {
     within: (has('within') ? prng.pick(constraints) : null) ?? undefined,
     synchronous: has('synchronous'),
     losses: has('losses') ? prng.pick([0, 1, 1, 2]) : undefined,
-    crashes: variant === 'crash of a sender' || (variant !== 'plain' && prng.chance(0.3)) ? 1 : 0,
+    crashes:
+      variant === 'crash of a sender' || variant === 'roles' || (variant !== 'plain' && prng.chance(0.3))
+        ? 1
+        : 0,
   };
 }
 
-/** What clients do beyond one request without a reply, and the other features that only the last variant has. */
+/** What clients do beyond one request without a reply, and the other features that only some variants have. */
 function drawExtras(seed: number, variant: (typeof VARIANTS)[number]) {
   const prng = new Prng(seed ^ 0xc11e);
-  const has = (share = 0.5) => variant === 'all features' && prng.chance(share);
+  const hasAny = ['all features', 'roles', 'client charts'].includes(variant);
+  const has = (share = 0.5) => hasAny && prng.chance(share);
   return {
     /** The properties read `history`. */
     history: has(),
     /** A client computes a request from an earlier reply. */
     sequence: has(),
     /** More equal messages are in flight than the search allows at first. */
-    burst: has(0.35),
+    burst: has(0.35) && variant === 'all features',
     workload: has(),
     randomStart: has(0.35),
     volatile: has(),
@@ -96,6 +103,53 @@ function createId({
   return event.id === undefined ? { x } : { x, count, request: event.id };
 }
 
+/** A client that may repeat a request once, and then gives up. It may complete `go` as soon as it has sent it. */
+function createClient(prng: Prng) {
+  const ask = send(
+    ({ context }) => context.node,
+    ({ context }) => ({ ...context.request, msg_id: context.serial }),
+  );
+  const begin = [
+    assign(({ context, event: { node, request } }) => ({ node, request, serial: context.serial + 1 })),
+    ask,
+  ];
+  const giveUp = { target: '#idle', actions: complete({ type: 'error', code: 0 }) };
+  const retry = { target: 'again', actions: ask };
+  return createMachine({
+    context: { node: null, request: null, serial: 0 },
+    initial: 'idle',
+    states: {
+      idle: {
+        id: 'idle',
+        on: {
+          operation: [
+            {
+              guard: ({ event }: { event: AnyEventObject }) => event.request.type === 'go',
+              actions: [...begin, complete({ type: 'go_ok' })],
+            },
+            { target: 'busy', actions: begin },
+          ],
+        },
+      },
+      busy: {
+        on: {
+          generate_ok: {
+            guard: ({ context, event }: AnyMachineSnapshot & { event: AnyEventObject }) =>
+              event.in_reply_to === context.serial,
+            target: 'idle',
+            actions: complete(({ event }: { event: AnyEventObject }) => event),
+          },
+        },
+        initial: 'first',
+        states: {
+          first: { after: { [1 + prng.below(2)]: prng.pick([retry, giveUp]) } },
+          again: { after: { 1: giveUp } },
+        },
+      },
+    },
+  } as never);
+}
+
 const REQUEST_HANDLERS = {
   generate: {
     actions: reply((args: Parameters<typeof createId>[0]) => ({ type: 'generate_ok', id: createId(args) })),
@@ -114,7 +168,7 @@ export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number
   const prng = new Prng(seed);
   const { within, synchronous, losses, crashes } = drawAssumptions(seed, variant);
   const extras = drawExtras(seed, variant);
-  const isFull = variant === 'all features';
+  const isFull = variant === 'all features' || variant === 'client charts';
   const nodes = ['n1', 'n2', 'n3'].slice(0, isFull ? 2 : prng.pick([2, 2, 3]));
   const network = {
     lossy: prng.chance(0.6),
@@ -178,40 +232,57 @@ export function generateProtocol(seed: number, variant: (typeof VARIANTS)[number
     if (variant !== 'crash of a sender' || !('budget' in Object(event).input.stored)) return;
     enqueue(send(nodes[(context.index + 1) % nodes.length]!, { type: 'q', value: context.x }));
   });
-  const node = createMachine({
-    entry: reportRestart,
-    on: REQUEST_HANDLERS,
-    context: ({ input }: { input: { id: string; stored: object } }) => ({
-      index: nodes.indexOf(input.id),
-      x: 0,
-      y: extras.randomStart ? Math.floor(Math.random() * 2) : 0,
-      count: 0,
-      budget: isFull ? 1 : 2,
-      ...input.stored,
-    }),
-    invoke: prng.chance(0.15) ? call : [],
-    initial: 'a',
-    states: {
-      a: createState('a'),
-      b: {
-        initial: 'b1',
-        states: { b1: createState('b1'), b2: createState('b2'), history: { id: 'history', type: 'history' } },
+  const createNode = () =>
+    createMachine({
+      entry: reportRestart,
+      on: REQUEST_HANDLERS,
+      context: ({ input }: { input: { id: string; stored: object } }) => ({
+        index: nodes.indexOf(input.id),
+        x: 0,
+        y: extras.randomStart ? Math.floor(Math.random() * 2) : 0,
+        count: 0,
+        budget: isFull ? 1 : 2,
+        ...input.stored,
+      }),
+      invoke: prng.chance(0.15) ? call : [],
+      initial: 'a',
+      states: {
+        a: createState('a'),
+        b: {
+          initial: 'b1',
+          states: {
+            b1: createState('b1'),
+            b2: createState('b2'),
+            history: { id: 'history', type: 'history' },
+          },
+        },
+        c: { ...createState('c'), invoke: { id: 'child', src: child, onDone: createEdge(['#a', '#b2']) } },
       },
-      c: { ...createState('c'), invoke: { id: 'child', src: child, onDone: createEdge(['#a', '#b2']) } },
-    },
-  } as never);
+    } as never);
+  const node = createNode();
+  const hasRoles = variant === 'roles' || (variant === 'client charts' && seed % 2 === 1);
+  const [first, second] = hasRoles ? prng.shuffled(['crash-recovery', 'crash-stop', 'none']) : [];
+  const durable = extras.volatile ? ['budget'] : ['x', 'budget'];
   const definition = protocol({
-    node,
+    ...(hasRoles
+      ? {
+          roles: {
+            first: { node, durable, failures: first },
+            second: { node: createNode(), durable: ['y', 'budget'], failures: second },
+          },
+        }
+      : { node, durable }),
+    ...(variant === 'client charts' && { client: createClient(prng) }),
     ...(extras.workload && { workload: 'unique-ids' }),
-    durable: extras.volatile ? ['budget'] : ['x', 'budget'],
-    requests: isFull
-      ? (drawRequests(prng, nodes, extras) as never)
-      : Array.from({ length: 1 + prng.below(2) }, () => [prng.pick(nodes), { type: 'go' }]),
+    requests:
+      isFull || extras.workload
+        ? drawRequests(prng, nodes, extras)
+        : Array.from({ length: 1 + prng.below(2) }, () => [prng.pick(nodes), { type: 'go' }]),
     network,
     failures: prng.pick(['crash-recovery', 'crash-stop'] as const),
     ...(within && { within }),
     properties: [always('nothing', () => true)],
-  });
+  } as never);
   const bounds = {
     nodes: nodes.length,
     crashes: Math.max(crashes, prng.pick([0, 0, 1]), extras.secondCrash ? 2 : 0),

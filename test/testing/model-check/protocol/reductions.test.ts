@@ -11,6 +11,8 @@ const SAFETY_SEEDS = {
   losses: [0, 1, 20],
   'crash of a sender': [1, 22, 27],
   'all features': [1, 15, 33, 36, 42, 46, 51, 60, 64],
+  roles: [2, 7, 10, 13],
+  'client charts': [0, 2, 3, 10, 11, 23, 26],
 };
 const LIVENESS_SEEDS = { ...SAFETY_SEEDS, plain: [...SAFETY_SEEDS.plain, 3, 5] };
 

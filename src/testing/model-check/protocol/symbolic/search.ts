@@ -32,11 +32,18 @@ export class SymbolicSearch {
 
   /**
    * Whether this search can take the place of the explicit one. Liveness needs a run from each single state, and both
-   * `within` and a clock relate all processes to each other. With duplicates, the explicit search is as fast.
+   * `within` and a clock relate all processes to each other. With duplicates, the explicit search is as fast. The
+   * encoding has no levels for client charts.
    */
   static supports(model: ProtocolModel): boolean {
-    const { duplicating, synchronous } = model.reactions.cluster.protocol.network;
-    return !duplicating && !synchronous && !model.hasLiveness && model.limits.constraint === null;
+    const { network, client } = model.reactions.cluster.protocol;
+    return (
+      client === null &&
+      !network.duplicating &&
+      !network.synchronous &&
+      !model.hasLiveness &&
+      model.limits.constraint === null
+    );
   }
 
   /** @param poll called now and then. It may throw, to end the search */
