@@ -55,10 +55,11 @@ const EXAMPLES = [...EXAMPLES_PAGE.matchAll(/^\| \[.*\]\(([\w-]+\.ts)\).*\| (?:`
   ([, file = '', options = '']) => ({ file, options }),
 );
 
-it('each example is the solution of a workload, or has a row on their page', () => {
+it('each example is the solution of a workload or a lab, or has a row on their page', () => {
   const files = readdirSync('examples/protocols').filter((name) => name.endsWith('.ts'));
   const solutions = Object.keys(SOLUTIONS).map((name) => `${name}.ts`);
-  expect([...solutions, ...EXAMPLES.map(({ file }) => file)].sort()).toEqual(files.sort());
+  const labs = ['primary-backup.ts', 'sharded-kv.ts'];
+  expect([...solutions, ...labs, ...EXAMPLES.map(({ file }) => file)].sort()).toEqual(files.sort());
 });
 
 it.each(EXAMPLES.filter(({ file }) => SOAK || !SLOW_EXAMPLES.includes(file)))(

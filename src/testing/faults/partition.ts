@@ -11,7 +11,8 @@ export const partition: Fault<'one-way' | 'leader' | null> = {
   isTraced: true,
   drawn: { share: 0.5, as: ['@0.2', '@1', ':one-way@0.5', ':leader@0.5'] },
   inject({ prng, nodes, targets, draw, cut, listPeerClients }, kind, isFirst) {
-    if (nodes.length < 2) return null;
+    const clients = listPeerClients?.() ?? [];
+    if (nodes.length + clients.length < 2) return null;
     const names = prng.shuffled(nodes.map(({ name }) => name));
     const candidates: readonly (readonly (string | undefined)[])[] =
       targets ?? (kind === 'leader' ? [[draw(true)?.name]] : []);
@@ -19,16 +20,17 @@ export const partition: Fault<'one-way' | 'leader' | null> = {
     const isolated = names.filter((name) =>
       candidates.some((group) => names.find((other) => group.includes(other)) === name),
     );
-    if (candidates.length > 0 && (isolated.length === 0 || isolated.length === names.length)) return null;
-    const size = 1 + prng.below(names.length - 1);
+    if (candidates.length > 0 && isolated.length === 0) return null;
+    const size = 1 + prng.below(Math.max(1, names.length - 1));
     const here = isolated.length > 0 ? isolated : names.slice(0, size);
     const there = names.filter((name) => !here.includes(name));
     // A node that hears only some of the others is a harder case than one that hears none.
-    const isSingle = isolated.length === 0 && prng.chance(0.3) && !isFirst;
+    const isSingle = isolated.length === 0 && prng.chance(0.3) && !isFirst && there.length > 0;
     // A client chart is on one of the sides, or reaches both.
     const sides: string[][] = [[...here], [...there], []];
-    for (const client of isSingle ? [] : (listPeerClients?.() ?? [])) prng.pick(sides).push(client);
+    for (const client of isSingle ? [] : clients) prng.pick(sides).push(client);
     const [ours = [], theirs = []] = sides;
+    if (theirs.length === 0) return null;
     const links = ours.flatMap((a) => theirs.map((b): Link => [a, b])).slice(0, isSingle ? 1 : undefined);
     const back = kind === 'one-way' ? [] : links.map(([a, b]): Link => [b, a]);
     const text = isSingle ? `${here[0]} | ${there[0]}` : `${ours.join(' ')} | ${theirs.join(' ')}`;

@@ -158,7 +158,11 @@ class Search<State> {
     const step = this.#model.apply(before.state, operation.invocation);
     if (step === null || step.state === before.state) return;
     const unknown = before.unknown | (1n << BigInt(index));
-    this.#schedule({ ...before, unknown, state: step.state, last: { operation, before }, score }, null, score);
+    this.#schedule(
+      { ...before, unknown, state: step.state, last: { operation, before }, score },
+      null,
+      score,
+    );
   }
 
   /** Schedules the latest unknown operation below this index that may come next. */

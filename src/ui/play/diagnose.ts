@@ -54,9 +54,12 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
   const elections = selectElections(notes, nodes, evidence[0]?.atMs);
   const votes = isFromHistory ? [] : selectVotes(notes, elections.at(-1)?.term);
   const last = notes.findLast(({ node }) => node !== undefined && nodes.includes(node));
+  const disputedMs = Math.min(
+    ...(contradiction?.operations.map(({ invocation }) => invocation.timeMs) ?? []),
+  );
   const transitions = [
     ...notes.filter((note) => note === last || elections.includes(note) || votes.includes(note)),
-    ...(chart?.select(contradiction?.operations.slice(-MOST.evidence) ?? [], nodes, t) ?? []),
+    ...(chart?.select(contradiction?.operations.slice(-MOST.evidence) ?? [], nodes, disputedMs, t) ?? []),
   ];
   const involved = [...nodes, ...votes.flatMap(({ node }) => node ?? [])];
   const sinceMs = (evidence[0] ?? transitions[0])?.atMs ?? 0;

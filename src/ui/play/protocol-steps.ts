@@ -27,7 +27,16 @@ export type ProtocolStep = {
 type Body = SendRecord['body'];
 
 /** The most steps of each kind in a selection, and the most actors in a list of states. */
-const MOST = { ofClient: 3, ofOperation: 6, change: 6, ignored: 2, stale: 2, loss: 3, states: 12 } as const;
+const MOST = {
+  ofClient: 3,
+  meanwhile: 16,
+  ofOperation: 6,
+  change: 6,
+  ignored: 2,
+  stale: 2,
+  loss: 3,
+  states: 12,
+} as const;
 /** The most characters of the fields of a message, of a changed field, and of all changes or messages of a step. */
 const LONGEST = { body: 100, field: 50, part: 160 } as const;
 
@@ -56,8 +65,14 @@ export class ProtocolSteps {
   /**
    * Selects how the nodes have handled these operations, and the latest unusual steps and changes before this time.
    * @param nodes those that the failure names; all nodes if it names none
+   * @param sinceMs when the first operation in dispute began
    */
-  select(operations: readonly Operation[], nodes: readonly string[], untilMs: number): ProtocolStep[] {
+  select(
+    operations: readonly Operation[],
+    nodes: readonly string[],
+    sinceMs: number,
+    untilMs: number,
+  ): ProtocolStep[] {
     const earlier = this.#steps.filter(({ atMs }) => atMs <= roundTime(untilMs));
     const involved = [...nodes, ...operations.flatMap(({ invocation }) => invocation.node ?? [])];
     const isInvolved = (name: string) => involved.length === 0 || involved.includes(name);
@@ -65,7 +80,10 @@ export class ProtocolSteps {
     const local = earlier.filter(
       ({ node, kind, partners }) => isInvolved(node) || (kind === 'loss' && partners.some(isInvolved)),
     );
+    // The cause may be a step that belongs to none of the operations, such as a duplicate.
+    const changesMeanwhile = local.filter(({ kind, atMs }) => kind === 'change' && atMs >= sinceMs);
     const selected = new Set([
+      ...(changesMeanwhile.length <= MOST.meanwhile ? changesMeanwhile : []),
       ...operations.flatMap((operation) => selectHandling(earlier, operation)),
       ...(['change', 'ignored', 'stale', 'loss'] as const).flatMap((kind) =>
         local.filter((step) => step.kind === kind).slice(-MOST[kind]),

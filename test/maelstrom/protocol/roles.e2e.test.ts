@@ -157,7 +157,12 @@ const LOAD = '--time-limit 2 --rate 100 --no-report';
 describe('test with real processes', () => {
   it.each<Case>([
     ["masterAndProxies('none')", `${LOAD} --node-count 4 --nemesis kill:n2`, 0, 'kill: n2: stays down'],
-    ['movingShard({ takesData: false })', `${LOAD} --node-count 2 --concurrency 5 --key-count 5 --mix 7:3:0`, 1, 'NOT LINEARIZABLE'],
+    [
+      'movingShard({ takesData: false })',
+      `${LOAD} --node-count 2 --concurrency 5 --key-count 5 --mix 7:3:0`,
+      1,
+      'NOT LINEARIZABLE',
+    ],
     [
       'blockingLock()',
       `${LOAD} --node-count 1 --concurrency 3 --nemesis loss:0.1,duplicate`,
