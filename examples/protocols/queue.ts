@@ -41,8 +41,7 @@ const model = setup({ types: nodeTypes<Operation, { items: Json[] }>() }).create
 type Request = { type: 'push'; value: Json } | { type: 'pop' };
 type Result = { type: 'push_ok' } | { type: 'pop_ok'; value: Json };
 type Message =
-  | { type: 'request'; seq: number; request: Request }
-  | { type: 'result'; seq: number; result: Result };
+  { type: 'request'; seq: number; request: Request } | { type: 'result'; seq: number; result: Result };
 /** `sessions` has the latest result of each client. */
 type Server = { items: Json[]; sessions: Record<string, { seq: number; result: Result }> };
 
@@ -103,7 +102,11 @@ const client = setup({ types: clientTypes<Operation, Client, Message>() }).creat
 export default protocol({
   roles: { server: { node: server, durable: ['items', 'sessions'] } },
   client,
-  workload: { model, operations: [({ serial }) => ({ type: 'push', value: serial }), { type: 'pop' }] },
+  // More pops than pushes keep the queue short, so that the checker soon learns the order of concurrent pushes.
+  workload: {
+    model,
+    operations: [({ serial }) => ({ type: 'push', value: serial }), { type: 'pop' }, { type: 'pop' }],
+  },
   requests: [
     ['server', { type: 'push', value: 'a' }],
     [

@@ -8,9 +8,7 @@ import type { Json, OperationOf } from 'actorum/protocol';
 export type Request = OperationOf<'lin-kv'>;
 export type Command = { client: string; seq: number; request: Request };
 export type Result =
-  | { type: 'read_ok'; value: Json }
-  | { type: 'write_ok' | 'cas_ok' }
-  | { type: 'error'; code: number };
+  { type: 'read_ok'; value: Json } | { type: 'write_ok' | 'cas_ok' } | { type: 'error'; code: number };
 
 export type Store = {
   /** The values, by the JSON of their keys. */

@@ -12,8 +12,7 @@ import type { ReplyTo, SendEvent, Sender } from './messages.ts';
 
 /** A value, or a function that computes it from the arguments of an action. */
 export type Computed<Value, Context, Event, Params> =
-  | Value
-  | ((args: { context: Context; event: Event }, params: Params) => Value);
+  Value | ((args: { context: Context; event: Event }, params: Params) => Value);
 
 /** The name of a node, a client or a service, or a list of names. */
 export type Destination = string | readonly string[];

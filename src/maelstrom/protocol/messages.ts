@@ -59,8 +59,7 @@ export type ReplyTo<Event> = Event extends unknown
 
 /** A micro-operation of `txn-list-append`. The value of a read is null in the request. */
 export type ListOperation =
-  | [f: 'r', key: Json, value: readonly Json[] | null]
-  | [f: 'append', key: Json, value: Json];
+  [f: 'r', key: Json, value: readonly Json[] | null] | [f: 'append', key: Json, value: Json];
 
 /** A micro-operation of `txn-rw-register`. The value of a read is null in the request. */
 export type RegisterOperation = [f: 'r' | 'w', key: Json, value: Json];

@@ -21,6 +21,8 @@ export type Contradiction = {
   readonly type?: string;
   /** For each operation, the part of it that matters here. Semicolons separate the steps of a transaction. */
   readonly labels?: readonly string[];
+  /** For each operation, what it does to a sequential model, or what that model would reply instead. */
+  readonly remarks?: readonly string[];
   /** For each operation, why it must precede the next one. The last one must precede the first. */
   readonly cycle?: readonly { readonly kind: string; readonly reason: string }[];
 };

@@ -16,6 +16,7 @@ export type SequentialModel<State> = {
   readonly initial: State;
   /** The state after an operation, and its result; null if the operation is blocked in this state. */
   apply(state: State, invocation: HistoryEvent): { readonly state: State; readonly result: Result } | null;
+  /** Completes "the model has …". */
   describe(state: State): string;
 };
 
@@ -212,21 +213,25 @@ function matches(expected: Result, actual: Result): boolean {
 /** Describes the end of the longest partial linearization, and why no operation can follow it. */
 function explain<State>(search: Search<State>, model: SequentialModel<State>): Contradiction {
   const { longest, required } = search;
-  const placed: (readonly [Operation, string])[] = [];
+  const placed: { readonly operation: Operation; readonly remark: string }[] = [];
   for (let at = longest; at.last !== null && placed.length < SHOWN_OPERATIONS; at = at.last.before)
-    placed.unshift([
-      at.last.operation,
-      `${describeCall(at.last.operation)}; the model is then ${model.describe(at.state)}`,
-    ]);
+    placed.unshift({
+      operation: at.last.operation,
+      remark: `the model then has ${model.describe(at.state)}`,
+    });
   const stuck = search.listCandidates(longest).map((position) => {
     const operation = required[position]!;
     const step = model.apply(longest.state, operation.invocation);
-    const expected = step === null ? 'would not reply yet' : `replies ${describeBody(step.result)}`;
-    return [operation, `${describeCall(operation)}, but the model ${expected}`] as const;
+    return {
+      operation,
+      remark: `the model ${step === null ? 'would not reply yet' : `replies ${describeBody(step.result)}`}`,
+    };
   });
-  const [culprit, problem] = stuck[0]!;
-  const title = `The ${clientOf(culprit)} sent ${problem} when it is ${model.describe(longest.state)}`;
-  const toLine = ([operation, label]: readonly [Operation, string]) => `  ${label}  (${originOf(operation)})`;
+  const { operation: culprit, remark } = stuck[0]!;
+  const call = `${describeRequest(culprit)} of ${clientOf(culprit)} returned ${describeBody(resultOf(culprit))}`;
+  const title = `The ${call}, but with ${model.describe(longest.state)} ${remark}`;
+  const toLine = (one: (typeof placed)[number]) =>
+    `  ${describeCall(one.operation)}  (${originOf(one.operation)}): ${one.remark}`;
   const covered = longest.position + longest.ahead.length;
   const text = [
     `${title}.`,
@@ -237,20 +242,25 @@ function explain<State>(search: Search<State>, model: SequentialModel<State>): C
     'One of these operations must come next, and none can:',
     ...stuck.map(toLine),
   ].join('\n');
-  const all = [...placed, ...stuck.slice(0, SHOWN_OPERATIONS).reverse()];
+  const shown = [...placed, ...stuck.slice(0, SHOWN_OPERATIONS).reverse()];
   return {
     title,
     text,
-    operations: all.map(([operation]) => operation),
-    labels: all.map(([, label]) => label.replaceAll(';', ',')),
+    operations: shown.map(({ operation }) => operation),
+    labels: shown.map(({ operation }) => describeCall(operation)),
+    remarks: shown.map((one) => one.remark),
     culprits: [culprit],
   };
 }
 
-/** `push {"value":3} and got push_ok` */
+/** `push {"value":3} → push_ok` */
 function describeCall(operation: Operation): string {
-  const request = describeBody({ ...(operation.invocation.value as Result), type: operation.f });
-  return operation.outcome === 'ok' ? `${request} and got ${describeBody(resultOf(operation))}` : request;
+  const request = describeRequest(operation);
+  return operation.outcome === 'ok' ? `${request} → ${describeBody(resultOf(operation))}` : request;
+}
+
+function describeRequest({ f, invocation }: Operation): string {
+  return describeBody({ ...(invocation.value as Result), type: f });
 }
 
 function describeBody({ type, ...fields }: Result): string {

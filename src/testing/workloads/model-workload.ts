@@ -253,7 +253,7 @@ class ChartModel implements SequentialModel<ModelState> {
       stateText(value),
       ...Object.entries(fields).map(([name, field]) => `${name}=${JSON.stringify(field)}`),
     ];
-    const text = `in the state ${shortened(words.join(' ').trim(), LONGEST_STATE)}`;
+    const text = `the state ${shortened(words.join(' ').trim(), LONGEST_STATE)}`;
     const state = this.#states.get(key) ?? { text, restore, steps: new Map() };
     this.#states.set(key, state);
     return state;

@@ -181,10 +181,11 @@ function followEntry({ run }: Session, index: number): Note[] {
 }
 
 /** One line for each operation, with the reason why it must precede the next one if they form a cycle. */
-function describeOperations({ operations, labels, cycle }: Contradiction): string[] {
+function describeOperations({ operations, labels, remarks, cycle }: Contradiction): string[] {
   const lines = operations.map((operation, i) => {
     const text = labels === undefined ? describe(operation) : `${labels[i]}  (${originOf(operation)})`;
-    return cycle === undefined ? text : `${text}: ${cycle[i]?.reason}`;
+    const remark = cycle?.[i]?.reason ?? remarks?.[i];
+    return remark === undefined ? text : `${text}: ${remark}`;
   });
   const hidden = lines.length - MOST.operations;
   return hidden > 0 ? [`… ${hidden} earlier`, ...lines.slice(hidden)] : lines;

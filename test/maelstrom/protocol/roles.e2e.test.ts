@@ -121,7 +121,7 @@ const SIMULATED: { readonly [subject: string]: readonly Case[] } = {
       "blockingLock({ bug: 'forgets-holder' })",
       `${UNTIL_FOUND} --nemesis kill@2`,
       1,
-      /but the model .* in the state holder="c\d"/,
+      /but with the state holder="c\d" the model/,
     ],
     [
       "blockingLock({ operations: [{ type: 'aquire' }] })",

@@ -112,7 +112,7 @@ describe('a test cluster', () => {
     cluster.call('c1', 'server', { type: 'pop' });
     expect(cluster.finish()).toEqual({
       valid: false,
-      text: expect.stringContaining('in the state items=["a"]'),
+      text: expect.stringContaining('with the state items=["a"]'),
     });
   });
 

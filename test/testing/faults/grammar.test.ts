@@ -1,5 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { drawInjections, formatNemesis, readNemesis } from '../../../src/testing/faults/grammar.ts';
+import {
+  checkTargets,
+  drawInjections,
+  formatNemesis,
+  readNemesis,
+} from '../../../src/testing/faults/grammar.ts';
 import { FAULTS } from '../../../src/testing/faults/index.ts';
 
 describe('--nemesis', () => {
@@ -18,13 +23,15 @@ describe('--nemesis', () => {
     ['kil', '--nemesis contains "kil"', 'kill'],
     ['', '--nemesis contains ""', 'none'],
     ['kill,', '--nemesis contains ""', 'none'],
-    ['kill:leeder', '--nemesis contains "kill:leeder"', 'kill takes leader, sender or torn'],
+    ['kill:n1+', '--nemesis contains "kill:n1+"', 'kill takes leader, sender or torn'],
+    ['kill:leeder', '--nemesis contains "kill:leeder"', 'kill takes leader, sender, torn, n1 or n2'],
+    ['partition:n1+n3', '--nemesis contains "partition:n1+n3"', 'partition takes one-way, leader, n1 or n2'],
     ['transfer:n1', '--nemesis contains "transfer:n1"', 'write transfer alone'],
     ['loss:2', '--nemesis loss: is "2"', 'from 0 to 1'],
     ['kill@0', '--nemesis kill@ is "0"', 'from 0.000001 to 100'],
     ['kill@', '--nemesis kill@ is ""', 'from'],
   ])('refuses %j', (text, message, hint) => {
-    expect(() => readNemesis(text)).toThrow(
+    expect(() => checkTargets(readNemesis(text), ['n1', 'n2'])).toThrow(
       expect.objectContaining({ message, hint: expect.stringContaining(hint) }),
     );
   });

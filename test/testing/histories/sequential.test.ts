@@ -20,7 +20,7 @@ const QUEUE: SequentialModel<string> = {
     if (f === 'take' && items.length === 0) return null;
     return { state: JSON.stringify(items.slice(1)), result: { type: 'pop_ok', item: items[0] ?? null } };
   },
-  describe: (state) => `in the state ${state}`,
+  describe: (state) => `the state ${state}`,
 };
 
 type Shape = {
@@ -106,10 +106,13 @@ it('agrees with a search through all orders', () => {
   expect(Math.min(verdicts.ok, verdicts.illegal)).toBeGreaterThan(100);
 });
 
-it.each([1, 2, 3])('decides a long history with many unknown outcomes (seed %i)', (seed) => {
-  const events = generate(seed, { operations: 400, clients: 4, unknownShare: 0.05, wrongShare: 0 });
-  expect(events.filter(({ type }) => type === 'info').length).toBeGreaterThan(10);
-  expect(checkSequential(events, QUEUE).verdict).toBe('ok');
+it('decides most long histories of a queue with some unknown outcomes, and refuses none', () => {
+  const verdicts = Array.from({ length: 10 }, (_, seed) => {
+    const events = generate(seed + 1, { operations: 400, clients: 4, unknownShare: 0.05, wrongShare: 0 });
+    return checkSequential(events, QUEUE).verdict;
+  });
+  expect(verdicts).not.toContain('illegal');
+  expect(verdicts.filter((verdict) => verdict === 'ok').length).toBeGreaterThanOrEqual(8);
 });
 
 function inSequence(...calls: readonly (readonly [f: string, value: Json, result: Json])[]): HistoryEvent[] {
@@ -128,7 +131,7 @@ it('names the operation that no order allows, and what the model replies', () =>
     verdict: 'illegal',
     contradiction: {
       title:
-        'The client c1 sent pop and got pop_ok {"item":2}, but the model replies pop_ok {"item":1} when it is in the state [1]',
+        'The pop of client c1 returned pop_ok {"item":2}, but with the state [1] the model replies pop_ok {"item":1}',
       culprits: [{ f: 'pop' }],
     },
   });

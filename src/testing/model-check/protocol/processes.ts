@@ -37,10 +37,7 @@ export type Operation = Interned & {
   readonly request: JsonEvent;
 };
 export type Input =
-  | Message
-  | Operation
-  | { readonly type: 'timer'; readonly name: string }
-  | { readonly type: 'start' };
+  Message | Operation | { readonly type: 'timer'; readonly name: string } | { readonly type: 'start' };
 
 /** Decides what a source such as `Math.random()` returns. The search tries each of the options. */
 export type Choose = (source: string, options: readonly number[]) => number;

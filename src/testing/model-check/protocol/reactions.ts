@@ -56,8 +56,7 @@ export type Reaction = {
 
 /** A decision tree over the choices of one step. */
 type Decision =
-  | Reaction
-  | (Pick<Choice, 'source' | 'options'> & { readonly branches: Map<number, Decision> });
+  Reaction | (Pick<Choice, 'source' | 'options'> & { readonly branches: Map<number, Decision> });
 
 /** The same inputs and choices gave two results. */
 export class Nondeterminism extends Error {}

@@ -18,9 +18,11 @@ export function headlineOf(world: World): string {
 
 /** The roles of other programs and of users' protocols are not known. */
 function opaqueNodesOf({ nodes }: World): string | null {
-  const { length } = [...nodes.values()].filter(
-    ({ isOpaque, actors }) => (isOpaque && actors.size === 0) || actors.has('node'),
+  const running = [...nodes].filter(
+    ([, { isOpaque, actors }]) => (isOpaque && actors.size === 0) || actors.has('node'),
   );
+  // The client charts of a protocol report their steps, as its nodes do.
+  const { length } = running.filter(([name]) => !/^c\d+$/.test(name));
   return length === 0 ? null : counted(length, 'node runs', 'nodes run');
 }
 

@@ -20,6 +20,9 @@ export function NodeContexts({
   chosen,
 }: Props & { readonly chosen: ReturnType<typeof chosenActor> }) {
   const { world } = chosen;
+  const rootCharts = new Set(
+    [...world.nodes.values()].flatMap(({ actors }) => actors.get('node')?.chart ?? []),
+  );
   const cards = statusesOf(world, [...world.nodes.keys()]).map(({ name: node, role, isCutOff }) => {
     const view = world.nodes.get(node);
     const actors = new Map(view?.actors);
@@ -51,6 +54,9 @@ export function NodeContexts({
             <div key={name} class={isChosen ? 'chosen' : ''} data-actor={name}>
               <button type="button" class="title row" onClick={() => setView({ node, actor: name })}>
                 <b>{name.replace('node', node)}</b>
+                {name === 'node' && rootCharts.size > 1 ? (
+                  <span>{actor.chart.replace(/ node$/, '')}</span>
+                ) : null}
                 <span class="badge">{stateText(actor.chart, actor.state) || null}</span>
                 <i>
                   {view?.actors.has(name) ? eventText(actor.event) : 'ended'} at{' '}

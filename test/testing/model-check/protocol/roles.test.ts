@@ -277,7 +277,7 @@ describe('a workload with a model', () => {
         ONE_NODE,
       );
       expect(text).toMatch(
-        /sent acquire and got acquire_ok, but the model would not reply yet when it is in the state holder="c\d"\.\n/,
+        /returned acquire_ok, but with the state holder="c\d" the model would not reply yet\.\n/,
       );
     });
   });
