@@ -721,11 +721,10 @@ export const MUTANTS: readonly Mutant[] = [
   },
   // A lease deletes only its own keys.
   {
-    name: 'lease 1 lists the keys of lease 12',
-    file: 'src/server/stores/raft/keys/leases.ts',
-    // biome-ignore lint/suspicious/noTemplateCurlyInString: this is source code
-    search: '`${LEASED_KEY_PREFIX}${id}/`',
-    replace: 'LEASED_KEY_PREFIX + id',
+    name: 'a lease lists the keys of later leases',
+    file: 'src/server/stores/raft/keys/lease-table.ts',
+    search: 'to: rangeOfPrefix(prefix).to',
+    replace: 'to: rangeOfPrefix(KIND.key).to',
     test: 'test/server/guarantees/one-interface.test.ts',
     title: 'distinguishes leases whose ids have the same prefix',
   },

@@ -20,9 +20,10 @@ type BasicFields = [written: number, value: Json, created: number, version: numb
  * Neighbouring keys with their items, in ascending order. A page is one string of bytes, so it is stored, sent and cached
  * without being parsed, and the garbage collector sees one object for dozens of keys. Each record is:
  *
- *     recordLength keyLength key written created version form [leaseLength lease] (valueId valueBytes | value)
+ *     recordLength keyLength key written created version form [lease] (valueId valueBytes | value)
  *
- * Numbers are varints with one code unit for each byte, and `recordLength` counts the units after it.
+ * Numbers are varints with one code unit for each byte, and `recordLength` counts the units after it. `lease` is the
+ * eight bytes of its id.
  */
 export type KeyPage = Bytes;
 
@@ -38,13 +39,16 @@ const IS_UTF8 = 1 << 6;
 /** From this length on, V8's slices refer to the original string. */
 const MIN_SHARED_SLICE = 13;
 
+export const INT64_BYTES = 8;
+const int64 = new DataView(new ArrayBuffer(INT64_BYTES));
+
 export function encodeRecord(key: Bytes, item: KeyItem): KeyPage {
   const [written, value, created, version, lease = null, encoding = null, valueId, valueBytes = 0] = item;
   let form = encoding === null ? 0 : ENCODINGS.indexOf(encoding) + 1;
   let tail = '';
   if (lease !== null) {
     form |= HAS_LEASE;
-    tail = encodeVarint(lease.length) + lease;
+    tail = encodeInt64(lease);
   }
   if (valueId !== undefined) {
     form |= HAS_VALUE_ID;
@@ -58,6 +62,19 @@ export function encodeRecord(key: Bytes, item: KeyItem): KeyPage {
   const counters = encodeVarint(written) + encodeVarint(created) + encodeVarint(version);
   const record = encodeVarint(key.length) + key + counters + encodeVarint(form) + tail;
   return encodeVarint(record.length) + record;
+}
+
+/** Encodes a number, or the decimal id of a lease. Positive ones keep their order. */
+export function encodeInt64(value: number | string): Bytes {
+  int64.setBigInt64(0, BigInt(value));
+  let bytes = '';
+  for (let i = 0; i < INT64_BYTES; i += 1) bytes += String.fromCharCode(int64.getUint8(i));
+  return bytes;
+}
+
+export function decodeInt64(bytes: Bytes, start: number): bigint {
+  for (let i = 0; i < INT64_BYTES; i += 1) int64.setUint8(i, bytes.charCodeAt(start + i));
+  return int64.getBigInt64(0);
 }
 
 function encodeVarint(value: number): string {
@@ -131,7 +148,7 @@ export class PageReader {
     const version = this.#readVarint();
     const form = this.#readVarint();
     const encoding = (form & ENCODING_MASK) === 0 ? null : ENCODINGS[(form & ENCODING_MASK) - 1]!;
-    const lease = form & HAS_LEASE ? this.#readString(this.#readVarint()) : null;
+    const lease = form & HAS_LEASE ? String(decodeInt64(this.#readString(INT64_BYTES), 0)) : null;
     if (form & HAS_VALUE_ID)
       return [written, null, created, version, lease, encoding, this.#readVarint(), this.#readVarint()];
     const text = this.#readString(this.offsetOf(record + 1) - this.#position);

@@ -10,13 +10,12 @@ const count = v.custom<number>(isCount);
 /** All items of a Maelstrom node. */
 export const REGISTER_ITEMS: readonly ItemShape[] = [
   ['key/', isKeyItem],
-  ['page/', (item, name) => isPair(item) && isKeyPage(item[1], name.slice('page/'.length))],
+  ...shapesOfPages('page'),
   ['values/', (item) => isListOf(item, isStorable)],
   ['recovery', isIndexedValue],
   shapeOf('origin/', v.tuple([count, count, v.array(count)])),
   shapeOf('values-used/', v.array(count)),
   shapeOf('values-open', v.tuple([count, count])),
-  shapeOf('page-index/', v.tuple([v.array(v.string()), v.array(count)])),
   shapeOf('revisions', v.tuple([count, count, v.number(), count])),
   shapeOf(
     'restore',
@@ -46,4 +45,12 @@ export function isStateItem(value: unknown, shapes: readonly ItemShape[]): boole
 
 function isPair(value: unknown): value is readonly [unknown, unknown] {
   return Array.isArray(value) && value.length === 2;
+}
+
+/** The shapes of the pages of a table, and of their index. */
+export function shapesOfPages(table: string): ItemShape[] {
+  return [
+    [`${table}/`, (item, name) => isPair(item) && isKeyPage(item[1], name.slice(table.length + 1))],
+    shapeOf(`${table}-index/`, v.tuple([v.array(v.string()), v.array(count)])),
+  ];
 }

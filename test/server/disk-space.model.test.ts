@@ -2,13 +2,14 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { randomLeaseId } from '../../src/host/entropy.ts';
 import { Prng } from '../../src/util/prng.ts';
 import { MORE, SOAK } from '../support/more.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 
 /**
  * A model of space: real nodes on small file systems go through random phases. Whatever they have written before, they
- * accept writes if their keys and history take at most a third of their disks, and their files level off. The test is
+ * accept writes if their keys, leases and history take at most a third of their disks, and their files level off. The test is
  * skipped for a user who may not mount a file system.
  */
 
@@ -21,15 +22,24 @@ const TENANTS = 8;
 const KEYS_PER_SIZE = 15_000;
 /** The limits of one transaction. */
 const BATCH = { keys: 128, bytes: 400_000 };
+/** What the rule counts for a lease. */
+const LEASE_BYTES = 100;
+const TTL_MS = 3_600_000;
 
 type Write = readonly [key: string, valueBytes: number];
+type StoredKey = { readonly valueBytes: number; readonly lease: string | undefined };
 
 class SpaceModel {
   readonly #phases: string[] = [];
   readonly #cluster: EmbeddedCluster;
   readonly #prng: Prng;
   readonly #diskBytes: ReadonlyMap<string, number>;
-  readonly #valueBytesByKey = new Map<string, number>();
+  readonly #keys = new Map<string, StoredKey>();
+  readonly #leases = new Set<string>();
+  /** The leases for the next writes, each as often as it still takes a key. */
+  readonly #nextLeases: string[] = [];
+  #keysPerLease = 0;
+  #keyBytes = 0;
   #leader = 'n1';
   #keyCount = 0;
 
@@ -37,6 +47,13 @@ class SpaceModel {
     this.#cluster = cluster;
     this.#prng = prng;
     this.#diskBytes = diskBytes;
+  }
+
+  /** From now on, so many writes share a lease. With 0, they have none. */
+  useLeases(keysPerLease: number): void {
+    this.#phases.push(`${keysPerLease} keys for each lease`);
+    this.#keysPerLease = keysPerLease;
+    this.#nextLeases.length = 0;
   }
 
   /**
@@ -66,6 +83,19 @@ class SpaceModel {
     }
   }
 
+  /** Revokes some leases, whose keys belong to all tenants. */
+  async revokeLeases(count: number): Promise<void> {
+    this.#phases.push(`revoke ${count} leases`);
+    this.#nextLeases.length = 0;
+    for (const id of this.#prng.shuffled([...this.#leases]).slice(0, count)) {
+      // After an unknown outcome, the lease may have ended already.
+      const hasEnded = async () => [200, 404].includes((await this.#ask('DELETE', `/leases/${id}`)).status);
+      await expect.poll(hasEnded, { ...PATIENCE, message: this.#describe() }).toBe(true);
+      this.#leases.delete(id);
+      for (const [key, { lease }] of this.#keys) if (lease === id) this.#record(key, undefined);
+    }
+  }
+
   /** Deletes random tenants, and then random parts of the others, until the keys take less than this share of a disk. */
   async deleteDownTo(share: number): Promise<void> {
     this.#phases.push(`delete down to ${share}`);
@@ -79,10 +109,10 @@ class SpaceModel {
   /** Gives random keys values of up to twice their size, as long as the data stays within a third of a disk. */
   async overwrite(totalBytes: number): Promise<void> {
     this.#phases.push(`overwrite ${totalBytes} bytes`);
-    const originals = [...this.#valueBytesByKey];
+    const originals = [...this.#keys];
     for (let written = 0; written < totalBytes; written += BATCH.bytes) {
       const writes = createBatch(() => {
-        const [key, valueBytes] = this.#prng.pick(originals);
+        const [key, { valueBytes }] = this.#prng.pick(originals);
         return [key, Math.min(100_000, Math.max(100, this.#prng.below(2 * valueBytes)))];
       });
       if (this.#dataBytes + 2 * BATCH.bytes > this.#smallestDiskBytes / 3) return;
@@ -115,19 +145,15 @@ class SpaceModel {
 
   async expectSameKeys(): Promise<void> {
     const { keys } = this.#cluster.node(this.#leader);
-    const stored = Array.from(keys.scan({ from: '', to: null }), ({ key, value }) => [
+    const stored = Array.from(keys.scan({ from: '', to: null }), ({ key, value, lease }) => [
       key,
-      `${value}`.length,
+      { valueBytes: `${value}`.length, lease: lease ?? undefined },
     ]);
-    expect(JSON.stringify(stored)).toBe(
-      JSON.stringify([...this.#valueBytesByKey].sort(([a], [b]) => (a < b ? -1 : 1))),
-    );
+    expect(JSON.stringify(stored)).toBe(JSON.stringify([...this.#keys].sort(([a], [b]) => (a < b ? -1 : 1))));
   }
 
   get #dataBytes(): number {
-    let bytes = 0;
-    for (const [key, valueBytes] of this.#valueBytesByKey) bytes += key.length + valueBytes;
-    return bytes;
+    return this.#keyBytes + LEASE_BYTES * this.#leases.size;
   }
 
   get #smallestDiskBytes(): number {
@@ -142,7 +168,13 @@ class SpaceModel {
   }
 
   async #tryToWrite(writes: readonly Write[]): Promise<boolean> {
-    const success = writes.map(([key, bytes]) => ({ type: 'put', key, value: 'x'.repeat(bytes) }));
+    if (!(await this.#tryToGrantLeases(writes.length))) return false;
+    const success = writes.map(([key, bytes], i) => ({
+      type: 'put',
+      key,
+      value: 'x'.repeat(bytes),
+      lease: this.#nextLeases[i],
+    }));
     const send = () => this.#ask('POST', '/txn', { success });
     let answer = await send();
     // The outcome is unknown if the machine has stalled. A repetition has the same effect.
@@ -150,16 +182,38 @@ class SpaceModel {
       await expect.poll(send, PATIENCE).toMatchObject({ status: 200 });
       answer = { ...answer, status: 200 };
     }
-    if (answer.status === 200) for (const write of writes) this.#valueBytesByKey.set(...write);
-    return answer.status === 200;
+    if (answer.status !== 200) return false;
+    for (const [key, valueBytes] of writes)
+      this.#record(key, { valueBytes, lease: this.#nextLeases.shift() });
+    return true;
+  }
+
+  /** Grants the leases for so many writes. It bypasses HTTP, which would take most of the test's time. */
+  async #tryToGrantLeases(writeCount: number): Promise<boolean> {
+    if (this.#keysPerLease === 0) return true;
+    const grant = async () => {
+      const id = randomLeaseId();
+      const op = { type: 'lease', action: 'grant', id, ttlMs: TTL_MS } as const;
+      if ((await this.#cluster.node(this.#leader).request(op, 100)).outcome.type !== 'lease_ok') return;
+      this.#leases.add(id);
+      this.#nextLeases.push(...Array(this.#keysPerLease).fill(id));
+    };
+    const length = Math.ceil((writeCount - this.#nextLeases.length) / this.#keysPerLease);
+    await Promise.all(Array.from({ length }, grant));
+    return this.#nextLeases.length >= writeCount;
+  }
+
+  #record(key: string, stored: StoredKey | undefined): void {
+    this.#keyBytes += countBytes(key, stored) - countBytes(key, this.#keys.get(key));
+    if (stored === undefined) this.#keys.delete(key);
+    else this.#keys.set(key, stored);
   }
 
   async #deletePrefix(prefix: string): Promise<void> {
     await expect
       .poll(() => this.#ask('DELETE', `/kv?prefix=${prefix}`), { ...PATIENCE, message: this.#describe() })
       .toMatchObject({ status: 200 });
-    for (const key of this.#valueBytesByKey.keys())
-      if (key.startsWith(prefix)) this.#valueBytesByKey.delete(key);
+    for (const key of this.#keys.keys()) if (key.startsWith(prefix)) this.#record(key, undefined);
   }
 
   #ask(method: string, path: string, body?: unknown) {
@@ -174,6 +228,12 @@ class SpaceModel {
     const disks = JSON.stringify(this.#listMembers().map(({ disk }) => disk));
     return `${this.#dataBytes} bytes of keys on ${disks}, after: ${this.#phases.join('; ')}`;
   }
+}
+
+/** Returns what the rule counts for a key. */
+function countBytes(key: string, stored: StoredKey | undefined): number {
+  if (stored === undefined) return 0;
+  return (stored.lease === undefined ? 1 : 2) * key.length + stored.valueBytes;
 }
 
 function createBatch(createWrite: () => Write): Write[] {
@@ -217,8 +277,10 @@ it.for(SEEDS)(
     const model = (await startCluster(prng, sizesMib)) ?? skip('this user may not mount a file system');
     for (let round = 0; round < 3; round += 1) {
       await model.changeLeader();
+      model.useLeases(prng.pick([0, 10, 200]));
       await model.fill(() => prng.pick(VALUE_BYTES));
       await model.changeLeader();
+      await model.revokeLeases(3);
       await model.deleteDownTo(prng.pick([0.15, 0.3, 0.32]));
       await model.expectSpace();
       if (prng.chance(0.5)) await model.overwrite((smallMib * MIB) / 2);
@@ -229,11 +291,17 @@ it.for(SEEDS)(
 );
 
 it.runIf(SOAK).for([
-  { what: 'the smallest values', valueBytes: 100, writesPerKey: 1 },
-  { what: 'values that are the last of their blocks', valueBytes: 2100, writesPerKey: 30 },
-])('a third of a disk can be filled with $what', async ({ valueBytes, writesPerKey }, { skip }) => {
-  const model = (await startCluster(new Prng(1), [48])) ?? skip('this user may not mount a file system');
-  await model.fill(() => valueBytes, writesPerKey);
-  model.expectFilesLevelledOff();
-  await model.expectSameKeys();
-});
+  { what: 'the smallest values', valueBytes: 100, writesPerKey: 1, keysPerLease: 0 },
+  { what: 'the smallest values, many on each lease', valueBytes: 100, writesPerKey: 1, keysPerLease: 10_000 },
+  { what: 'the smallest values, each on its own lease', valueBytes: 100, writesPerKey: 1, keysPerLease: 1 },
+  { what: 'values that are the last of their blocks', valueBytes: 2100, writesPerKey: 30, keysPerLease: 0 },
+])(
+  'a third of a disk can be filled with $what',
+  async ({ valueBytes, writesPerKey, keysPerLease }, { skip }) => {
+    const model = (await startCluster(new Prng(1), [48])) ?? skip('this user may not mount a file system');
+    model.useLeases(keysPerLease);
+    await model.fill(() => valueBytes, writesPerKey);
+    model.expectFilesLevelledOff();
+    await model.expectSameKeys();
+  },
+);

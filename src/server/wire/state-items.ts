@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { parseJson } from '../../../machines/json.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
 import { isKeyItem, isLeaseId, isWritable } from '../../wire/key-shapes.ts';
-import { type ItemShape, isIndexedValue, REGISTER_ITEMS, shapeOf } from '../../wire/state-items.ts';
+import { type ItemShape, isIndexedValue, REGISTER_ITEMS, shapeOf, shapesOfPages } from '../../wire/state-items.ts';
 import { isCount, isFields, isListOf, isStorable } from '../../wire/values.ts';
 import { isTextDelta } from './delta.ts';
 
@@ -49,7 +49,6 @@ export function isOutboxMessage(value: unknown): boolean {
 
 /** The schemas of the server's items, by the beginning of their names. */
 const SCHEMAS: readonly (readonly [prefix: string, schema: v.GenericSchema])[] = [
-  ['lease/', v.tuple([count, count, count, v.optional(v.string())])],
   ['lease-clock', v.tuple([count, count])],
   ['lease-term/', v.tuple([count, count, count])],
   ['lease-count', v.tuple([count, count])],
@@ -83,6 +82,7 @@ const SCHEMAS: readonly (readonly [prefix: string, schema: v.GenericSchema])[] =
 /** The items of `ServedState`. Those without a shape of their own are entries of indexes. */
 export const SERVED_ITEMS: readonly ItemShape[] = [
   ...REGISTER_ITEMS,
+  ...shapesOfPages('lease-page'),
   ['replaced/', (item) => isListOf(item, (one) => one === null || isKeyItem(one))],
   ...SCHEMAS.map(([prefix, schema]) => shapeOf(prefix, schema)),
   ['', isIndexedValue],

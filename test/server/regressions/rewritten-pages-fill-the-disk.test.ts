@@ -1,14 +1,11 @@
 import { expect, it } from 'vitest';
-import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
-import { rangeOfKey } from '../../../machines/keys/values.ts';
+import { transactionOf } from '../../../machines/keys/transactions.ts';
 import type { Snapshots } from '../../../machines/raft/context.ts';
-import { StateItems } from '../../../src/replica/raft/state-items.ts';
-import type { Timers } from '../../../src/runtime/ports.ts';
+import type { StateChange, Timers } from '../../../src/runtime/ports.ts';
 import { GrowthGate } from '../../../src/server/stores/raft/growth-gate.ts';
-import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import type { DiskUse } from '../../../src/storage/files/disk-space.ts';
-import { runToEnd } from '../../../src/util/sliced.ts';
 import { pack } from '../../../src/wire/packing.ts';
+import { createLeasedKeyStore, deleteKey } from './leased-key-store.ts';
 
 /**
  * A node with a full disk accepted the revocation of a lease, ran out of space, and did so again at each start. Purges
@@ -17,58 +14,38 @@ import { pack } from '../../../src/wire/packing.ts';
  * Cause: these write whole pages and blocks again, which the estimates left out, or counted in characters.
  */
 
-const KEY_COUNT = 400;
-const keyAt = (i: number) => `key${1000 + i}`;
-const SCATTERED_KEYS = Array.from({ length: KEY_COUNT / 8 }, (_, i) => keyAt(8 * i));
+const KEYS = Array.from({ length: 400 }, (_, i) => `key${1000 + i}`);
+/** The keys with a lease. */
+const SCATTERED_KEYS = KEYS.filter((_, i) => i % 8 === 0);
 
-/** Every eighth key has a lease. */
-function createStore(value: string) {
-  const items = new StateItems();
-  const keys = new KeyStore(items, 0);
-  let revision = 0;
-  const apply = (op: Parameters<KeyStore['apply']>[0]) => {
-    revision += 1;
-    return runToEnd(keys.apply(op, revision));
-  };
-  /** Returns the size of its records. */
-  const checkpoint = () => {
-    keys.flush();
-    const records = items.takeChanges().map(({ value = null }) => pack(value));
-    return records.reduce((sum, record) => sum + Buffer.byteLength(record), 0);
-  };
-  apply({ type: 'lease', action: 'grant', id: '1', ttlMs: 5000 });
-  for (let i = 0; i < KEY_COUNT; i += 1)
-    apply({ type: 'write', key: keyAt(i), value, lease: i % 8 === 0 ? '1' : null });
-  checkpoint();
-  return { keys, apply, checkpoint };
+function measureRecords(changes: readonly StateChange[]): number {
+  return changes.reduce((sum, { value = null }) => sum + Buffer.byteLength(pack(value)), 0);
 }
-
-const deleteKey = (key: string): Step => ({ type: 'delete', range: rangeOfKey(key), returnsPrevious: false });
 
 it.each([
   transactionOf(...SCATTERED_KEYS.map(deleteKey)),
   { type: 'lease', action: 'revoke', id: '1' } as const,
 ])('a deletion counts the large pages that it writes again: $type', (op) => {
-  const { keys, apply, checkpoint } = createStore('漢'.repeat(500));
+  const { keys, apply, checkpoint } = createLeasedKeyStore(KEYS, '漢'.repeat(500));
   expect(apply({ ...op, deletionLimit: 400_000 })).toMatchObject({ reason: 'noRoomToDelete' });
   expect(apply({ ...op, deletionLimit: 1_000_000 }).type).not.toBe('error');
-  const writtenBytes = checkpoint();
+  const writtenBytes = measureRecords(checkpoint());
   expect(writtenBytes).toBeGreaterThan(400_000);
   expect(keys.deletedBytes.unsavedBytes).toBeGreaterThan(writtenBytes);
 });
 
 it('a purge counts the bytes of the values that it writes again', () => {
-  const { keys, apply, checkpoint } = createStore('漢'.repeat(2000));
+  const { keys, apply, checkpoint } = createLeasedKeyStore(KEYS, '漢'.repeat(2000));
   apply({ type: 'lease', action: 'revoke', id: '1' });
   checkpoint();
   apply({ type: 'purge', from: 0, deletionLimit: keys.deletedBytes.unsavedBytes + 500_000 });
-  const writtenBytes = checkpoint();
+  const writtenBytes = measureRecords(checkpoint());
   expect(writtenBytes).toBeGreaterThan(300_000);
   expect(writtenBytes).toBeLessThan(500_000);
 });
 
 it('short writes wait while the pages that they change could fill the disk', () => {
-  const { keys, apply, checkpoint } = createStore('x'.repeat(500));
+  const { keys, apply, checkpoint } = createLeasedKeyStore(KEYS, 'x'.repeat(500));
   const snapshots = { checkpointing: null as object | null, appliedBytes: 0 };
   const countAdmitted = () => {
     const gate = new GrowthGate({

@@ -1,11 +1,10 @@
 import { expect, it } from 'vitest';
 import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
-import { rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
+import { rangeOfPrefix } from '../../../machines/keys/values.ts';
 import type { PageItem } from '../../../src/replica/raft/registers/pages.ts';
-import { StateItems } from '../../../src/replica/raft/state-items.ts';
-import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
-import { runToEnd } from '../../../src/util/sliced.ts';
+import type { StateChange } from '../../../src/runtime/ports.ts';
 import { isBytes } from '../../../src/wire/key-bytes.ts';
+import { createLeasedKeyStore, deleteKey } from './leased-key-store.ts';
 
 /**
  * The revocation of a lease with one key in each page ended a node with "heap out of memory", and again at each start.
@@ -16,55 +15,49 @@ import { isBytes } from '../../../src/wire/key-bytes.ts';
 
 const USER_COUNT = 1500;
 const NOTE = `It’s ${'x'.repeat(485)}`;
-const noteOf = (user: number, note: number) => `users/${10_000 + user}/notes/${note}`;
-const FIRST_NOTES = Array.from({ length: USER_COUNT }, (_, user) => noteOf(user, 0));
-
 /** Each user has eight notes, and the first one has a lease. */
-function createStore() {
-  const items = new StateItems();
-  const keys = new KeyStore(items, 0);
-  let revision = 0;
-  const apply = (op: Parameters<KeyStore['apply']>[0]) => {
-    revision += 1;
-    return runToEnd(keys.apply(op, revision));
-  };
-  /** Returns the pages that have changed since the last call. */
-  const takePages = () => {
-    keys.flush();
-    return items
-      .takeChanges()
-      .flatMap(({ name, value }) => (name.startsWith('page/') && value ? [(value as PageItem)[1]] : []));
-  };
-  apply({ type: 'lease', action: 'grant', id: '1', ttlMs: 5000 });
-  for (let i = 0; i < 8 * USER_COUNT; i += 1)
-    apply({ type: 'write', key: noteOf(i >> 3, i % 8), value: NOTE, lease: i % 8 === 0 ? '1' : null });
-  takePages();
-  return { apply, takePages };
-}
+const NOTES = Array.from({ length: 8 * USER_COUNT }, (_, i) => `users/${10_000 + (i >> 3)}/notes/${i % 8}`);
+const FIRST_NOTES = NOTES.filter((_, i) => i % 8 === 0);
 
-const deleteKey = (key: string): Step => ({ type: 'delete', range: rangeOfKey(key), returnsPrevious: false });
+/** Returns the pages of keys and of leases among these changes. */
+function listPages(changes: readonly StateChange[]): string[] {
+  return changes.flatMap(({ name, value }) =>
+    name.includes('page/') && value ? [(value as PageItem)[1]] : [],
+  );
+}
 
 it.each([
   { type: 'lease', action: 'revoke', id: '1' } as const,
   transactionOf(...FIRST_NOTES.map(deleteKey)),
 ])('an accepted deletion changes pages of at most a quarter of its limit: $type', (op) => {
-  const { apply, takePages } = createStore();
+  const { apply, checkpoint } = createLeasedKeyStore(NOTES, NOTE);
   let deletionLimit = 2_000_000;
   while (apply({ ...op, deletionLimit }).type === 'error') deletionLimit *= 1.25;
-  const pages = takePages();
+  const pages = listPages(checkpoint());
   expect(pages.length).toBeGreaterThan(USER_COUNT / 2);
   expect(pages.every(isBytes)).toBe(true);
   expect(pages.reduce((sum, page) => sum + page.length, 0)).toBeLessThan(deletionLimit / 4);
 });
 
 it('the deletion of neighbouring keys needs nothing for their pages', () => {
-  const { apply } = createStore();
+  const { apply } = createLeasedKeyStore(NOTES, NOTE);
   const op = transactionOf({ type: 'delete', range: rangeOfPrefix('users/'), returnsPrevious: false });
-  expect(apply({ ...op, deletionLimit: 8 * USER_COUNT * 4200 }).type).toBe('txn_ok');
+  expect(apply({ ...op, deletionLimit: NOTES.length * 4200 }).type).toBe('txn_ok');
+});
+
+it('the deletion of neighbouring keys counts the pages of their leases', () => {
+  const leaseCount = 400;
+  const names = Array.from({ length: 20 * leaseCount }, (_, i) => `${10_000 + i}`.padEnd(300, 'x'));
+  const { apply, checkpoint } = createLeasedKeyStore(names, 1, (i) => `${1 + (i % leaseCount)}`);
+  const range = { from: '', to: names[leaseCount] as string };
+  const op = transactionOf({ type: 'delete', range, returnsPrevious: false });
+  let deletionLimit = 1_000_000;
+  while (apply({ ...op, deletionLimit }).type === 'error') deletionLimit *= 1.25;
+  expect(listPages(checkpoint()).join('').length).toBeLessThan(deletionLimit / 4);
 });
 
 it('nested transactions cannot put keys into any number of pages', () => {
-  const { apply, takePages } = createStore();
+  const { apply, checkpoint } = createLeasedKeyStore(NOTES, NOTE);
   const putAll = (keys: readonly string[]) =>
     transactionOf(
       ...keys.map(
@@ -81,6 +74,6 @@ it('nested transactions cannot put keys into any number of pages', () => {
     reason: 'tooLarge',
     text: expect.stringContaining('split it'),
   });
-  expect(takePages()).toEqual([]);
+  expect(listPages(checkpoint())).toEqual([]);
   expect(apply(putAll(FIRST_NOTES.map((key) => `new/${key}`))).type).toBe('txn_ok');
 });

@@ -10,11 +10,11 @@ import { type ItemReader, type StateItems, walkItems } from '../state-items.ts';
 import type { KeyEntry } from './key-items.ts';
 
 /** `page/KEY` has the string keys from KEY up to the next page. The first page begins at the empty key. */
-export const PAGE_PREFIX = 'page/';
+const TABLE_NAME = 'page';
+export const PAGE_PREFIX = `${TABLE_NAME}/`;
 export type PageItem = readonly [unused: 0, page: KeyPage];
 
 /** `page-index/KEY` lists a group of pages, from the one that begins at KEY. A node reads all groups at its start. */
-const GROUP_PREFIX = 'page-index/';
 type GroupItem = readonly [starts: readonly Bytes[], counts: readonly number[]];
 /** A group has about so many pages, and fewer if their keys would exceed this length together. */
 const GROUP_SIZE = { pages: 64, keyLength: 4096 } as const;
@@ -116,6 +116,8 @@ export class KeyPages {
   keyCount = 0;
   readonly #items: StateItems;
   readonly #maxKeys: number;
+  readonly #pagePrefix: string;
+  readonly #groupPrefix: string;
   readonly #index: PageIndex = sortedMap();
   readonly #view: PageView;
   /** While `isolate` pauses: the index without the writes of the unfinished work. */
@@ -124,22 +126,27 @@ export class KeyPages {
   /** The starts of the pages that have changed since the last `flush`, and whether their entries have, too. */
   readonly #changedPages = new Map<Bytes, boolean>();
 
-  /** Creates an empty index. */
-  constructor(items: StateItems, maxKeys: number) {
+  /**
+   * Creates an empty index.
+   * @param tableName the beginning of the names of its items
+   */
+  constructor(items: StateItems, maxKeys: number, tableName = TABLE_NAME) {
     this.#items = items;
     this.#maxKeys = maxKeys;
+    this.#pagePrefix = `${tableName}/`;
+    this.#groupPrefix = `${tableName}-index/`;
     this.#view = new PageView(items, this.#index);
-    this.#index.set('', { start: '', name: PAGE_PREFIX, count: 0 });
+    this.#index.set('', { start: '', name: this.#pagePrefix, count: 0 });
     this.#groupStarts.set('', null);
   }
 
   /** Fills the empty index from a checkpoint. */
   *load(source: ItemReader): Sliced {
-    for (const [name, group] of walkItems<GroupItem>(source, GROUP_PREFIX)) {
+    for (const [name, group] of walkItems<GroupItem>(source, this.#groupPrefix)) {
       const [starts, counts] = group ?? [[], []];
-      if (group !== undefined) this.#groupStarts.set(name.slice(GROUP_PREFIX.length), null);
+      if (group !== undefined) this.#groupStarts.set(name.slice(this.#groupPrefix.length), null);
       for (const [i, start] of starts.entries())
-        this.#index.set(start, { start, name: PAGE_PREFIX + start, count: counts[i]! });
+        this.#index.set(start, { start, name: this.#pagePrefix + start, count: counts[i]! });
       this.keyCount += counts.reduce((sum, count) => sum + count, 0);
       yield 1 + starts.length;
     }
@@ -220,7 +227,7 @@ export class KeyPages {
 
   /** Removes the page with this name, without reading it. */
   removePage(name: string): void {
-    this.#store(this.#view.locate(name.slice(PAGE_PREFIX.length)), '', 0);
+    this.#store(this.#view.locate(name.slice(this.#pagePrefix.length)), '', 0);
   }
 
   /** Writes the changes of the index to the replicated state. Call it before a checkpoint. */
@@ -232,7 +239,7 @@ export class KeyPages {
     const newOrRemovedGroups = changedStarts.filter((start) => start !== '' && beginsGroup(start));
     for (const start of newOrRemovedGroups) {
       if (this.#index.has(start)) this.#groupStarts.set(start, null);
-      else if (this.#groupStarts.delete(start)) this.#items.set(GROUP_PREFIX + start, undefined);
+      else if (this.#groupStarts.delete(start)) this.#items.set(this.#groupPrefix + start, undefined);
     }
     for (const start of newOrRemovedGroups) changedGroups.add(this.#groupStarts.nextLowerKey(start)!);
     for (const start of changedStarts)
@@ -246,7 +253,7 @@ export class KeyPages {
    */
   validate(): void {
     const entries = this.#index.valuesArray();
-    const storedNames = Array.from(this.#items.scan(PAGE_PREFIX), ([name]) => name);
+    const storedNames = Array.from(this.#items.scan(this.#pagePrefix), ([name]) => name);
     const indexedNames = entries.flatMap(({ name, count }) => (count === 0 ? [] : [name]));
     invariant(entries[0]?.start === '', 'the first page begins at the empty key');
     invariant(
@@ -276,7 +283,7 @@ export class KeyPages {
   }
 
   #validateGroups(entries: readonly PageEntry[]): void {
-    const groups = Array.from(this.#items.scan<GroupItem>(GROUP_PREFIX), ([, group]) => group);
+    const groups = Array.from(this.#items.scan<GroupItem>(this.#groupPrefix), ([, group]) => group);
     const listed = groups.flatMap(([starts, counts]) => starts.map((start, i) => [start, counts[i]]));
     // A store that has never had a key has no group.
     if (listed.length === 0) listed.push(['', 0]);
@@ -295,7 +302,7 @@ export class KeyPages {
       starts.push(start);
       counts.push(count);
     }
-    this.#items.set(GROUP_PREFIX + groupStart, [starts, counts] satisfies GroupItem);
+    this.#items.set(this.#groupPrefix + groupStart, [starts, counts] satisfies GroupItem);
   }
 
   #fitsOnePage(page: KeyPage, count: number): boolean {
@@ -308,7 +315,7 @@ export class KeyPages {
     const reader = new PageReader(page);
     const half = count >>> 1;
     const start = findSeparator(reader.keyAt(half - 1), reader.keyAt(half));
-    const upperEntry = { start, name: PAGE_PREFIX + start, count: 0 };
+    const upperEntry = { start, name: this.#pagePrefix + start, count: 0 };
     this.#storeOrSplit(entry, page.slice(0, reader.offsetOf(half)), half);
     this.#storeOrSplit(upperEntry, page.slice(reader.offsetOf(half)), count - half);
   }

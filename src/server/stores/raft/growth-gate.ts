@@ -43,9 +43,12 @@ export function canGrow(op: ClientOperation): boolean {
   return op.type === 'restore' ? op.action === 'load' : GROWING.has(op.type);
 }
 
-function countWrittenKeys(op: ClientOperation): number {
-  if (op.type === 'txn') return listSteps(op).filter(({ type }) => type === 'put').length;
-  return Number(GROWING.has(op.type));
+/** A key with a lease also changes a page of the lease table. */
+function countChangedPages(op: ClientOperation): number {
+  if (op.type !== 'txn')
+    return Number(GROWING.has(op.type)) + Number(op.type === 'write' && op.lease != null);
+  const puts = listSteps(op).filter((step) => step.type === 'put');
+  return puts.length + puts.filter(({ lease }) => lease !== null).length;
 }
 
 type GrowthGateHost = {
@@ -88,7 +91,7 @@ export class GrowthGate {
     if (this.#waitingBytes > MAX_WAITING_BYTES)
       return done(refuse('too many requests are waiting for disk space; try again later'));
     this.#waitingBytes += counted;
-    const pageBytes = KEY_PAGE_BYTES * countWrittenKeys(op);
+    const pageBytes = KEY_PAGE_BYTES * countChangedPages(op);
     this.#waiting.push({ sinceMs: this.#host.nowMs(), bytes: counted, pageBytes, run, done });
     if (this.#waiting.length === 1) this.advance();
   }

@@ -7,7 +7,7 @@ type TotalItem = readonly [0, bytes: number];
 
 /** The record of a removal may split a page of the database. */
 const PAGE_BYTES = 4096;
-/** A key is in its removal record and in that of its lease's index, first in the journal and then in the database. */
+/** A name may be in two records that a removal writes, first in the journal and then in the database. */
 const KEY_COPIES_ON_DISK = 4;
 /** For a long key, memory is scarcer: several lists hold a copy, with up to two bytes for each character. */
 const HEAP_BYTES_PER_CHARACTER = 24;
@@ -88,25 +88,26 @@ export class DeletedBytes {
 
   /**
    * Returns a function that takes each key that one entry deletes, and reports whether all so far are within the limit.
+   * With a key, it takes the size of the page that lists the key for its lease, the first time that the entry changes it.
    * @param measurePage returns the size of a key's page, the first time that the entry changes it
    */
   createBudget(
     { deletionLimit = Number.POSITIVE_INFINITY }: Stamps,
     measurePage: (key: string) => number = () => 0,
-  ): (key: string) => boolean {
+  ): (key: string, leasePageBytes?: number) => boolean {
     const availableBytes = deletionLimit - this.#totalBytes;
     let removalBytes = 0;
     let changedPagesBytes = 0;
     /** The space for the latest page, as far as the estimates for its further keys do not cover it. */
     let uncoveredBytes = 0;
-    return (key) => {
+    return (key, leasePageBytes = 0) => {
       // The last key needs only its disk space, so that a full disk allows the deletion of any single key.
       const fitsDisk = removalBytes + uncoveredBytes + estimateDiskSpace(key) <= availableBytes;
       const pageBytes = measurePage(key);
-      removalBytes += estimateRemoval(key) + (pageBytes > 0 ? uncoveredBytes : 0);
+      removalBytes += estimateRemoval(key) + leasePageBytes + (pageBytes > 0 ? uncoveredBytes : 0);
       uncoveredBytes =
         pageBytes > 0 ? estimateLargePage(pageBytes) : Math.max(0, uncoveredBytes - PAGE_BYTES);
-      changedPagesBytes += pageBytes;
+      changedPagesBytes += pageBytes + leasePageBytes;
       const memoryBytes = (changedPagesBytes - NEGLIGIBLE_PAGES_BYTES) / PAGES_SHARE;
       const fits = fitsDisk && memoryBytes <= availableBytes;
       if (fits && Number.isFinite(deletionLimit)) this.#haltIfTooLarge(Math.max(removalBytes, memoryBytes));

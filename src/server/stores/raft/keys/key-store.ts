@@ -31,7 +31,8 @@ import type { KeyItem } from '../../../../wire/key-page.ts';
 import { DeletedBytes, estimateLargePage } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';
 import { CompactedError, KeyView } from './key-view.ts';
-import { moveKeyToLease, NO_TERM } from './lease-items.ts';
+import { NO_TERM } from './lease-items.ts';
+import { LEASE_PAGE_PREFIX, type LeasedKey, LeaseTable } from './lease-table.ts';
 import { Leases } from './leases.ts';
 import {
   checkRevision,
@@ -79,6 +80,7 @@ export class KeyStore {
   /** Called when a lease has too many keys to expire, with the number of those that were counted. */
   onRefusedExpiry: (id: string, keys: number) => void = () => {};
   readonly #items: StateItems;
+  readonly #leaseTable: LeaseTable;
   readonly #registers: KeyRegisters;
   readonly #historyBytes: number;
   #history: KeyHistory;
@@ -88,15 +90,18 @@ export class KeyStore {
   readonly #writtenKeys: Bytes[] = [];
   /** The keys that have just been deleted, and are still in their pages. */
   readonly #deletedKeys: Bytes[] = [];
+  /** Those of them that their leases still list. */
+  readonly #deletedLeasedKeys: LeasedKey[] = [];
 
   /** @param historyBytes the size of the history; 0 for none */
   constructor(items: StateItems, historyBytes: number, steps?: Subject<ActorStep>, keysPerPage?: number) {
     this.table = new KeyTable(items, keysPerPage);
+    this.#leaseTable = new LeaseTable(items, keysPerPage);
     this.#items = items;
     this.#historyBytes = historyBytes;
     this.#history = this.#createHistory();
     this.#registers = new KeyRegisters(items, steps);
-    this.leases = new Leases(items, steps);
+    this.leases = new Leases(items, this.#leaseTable, steps);
     this.deletedBytes = new DeletedBytes(items);
   }
 
@@ -116,7 +121,7 @@ export class KeyStore {
 
   /** The size of the pages and blocks that the next checkpoint will write again. */
   get changedBytes(): number {
-    return this.table.changedBytes;
+    return this.table.changedBytes + this.#leaseTable.pages.changedBytes;
   }
 
   /** About the space that a `purge` would free. */
@@ -198,6 +203,7 @@ export class KeyStore {
   flush(): void {
     this.flushedBytes = this.changedBytes;
     this.table.flush();
+    this.#leaseTable.pages.flush();
     this.#history.flush();
     this.deletedBytes.flush();
   }
@@ -210,23 +216,26 @@ export class KeyStore {
     const history = this.#createHistory();
     yield* history.load(checkpoint);
     const switchTable = yield* this.table.load(checkpoint);
+    const switchLeaseTable = yield* this.#leaseTable.load(checkpoint);
     return () => {
       this.leases.stopAsLeader();
       this.deletedBytes.reload();
       this.#history = history;
       switchTable();
+      switchLeaseTable();
       this.watches.resynchronize();
     };
   }
 
-  /** Checks the invariants of the stored keys, with the values that only the history refers to. */
+  /** Checks the invariants of the stored keys and leases, with the values that only the history refers to. */
   validate(): void {
     this.table.validate(this.#history.listReplacedValues());
+    this.#leaseTable.validate(this.table.pages.liveView);
   }
 
-  /** Removes a page of an aborted restore. Its large values stay until `clearValues`. */
+  /** Removes a page of keys or leases of an aborted restore. Its large values stay until `clearValues`. */
   removePage(name: string): void {
-    this.table.pages.removePage(name);
+    (name.startsWith(LEASE_PAGE_PREFIX) ? this.#leaseTable : this.table).pages.removePage(name);
   }
 
   /** Removes all large values, once an aborted restore has removed its pages. */
@@ -271,7 +280,8 @@ export class KeyStore {
     const decision = this.leases.apply(op, term);
     if (decision?.type === 'refuse') return decision.outcome;
     if (decision?.type === 'remove') {
-      const { names, hasMore } = yield* this.leases.listKeys(id, this.#createDeletionBudget(op));
+      const fits = this.#createDeletionBudget(op);
+      const { names, hasMore } = yield* this.leases.listKeys(id, (key) => fits(key, id));
       if (hasMore && op.action === 'expire') this.onRefusedExpiry(id, names.length);
       if (hasMore) return refuseDeletion(names.length);
       yield* this.#writeAtomically(names.map((key) => [key, null, 'unknown']));
@@ -299,18 +309,24 @@ export class KeyStore {
 
   *#changesTooManyPages(writes: TransactionPlan['writes']): Sliced<boolean> {
     const measurePage = this.table.pages.createPageMeter();
+    const measureLeasePage = this.#leaseTable.createPageMeter();
     let bytes = 0;
-    for (const [key, state] of writes) {
+    for (const [key, state, replaced] of writes) {
       if (state === null) continue;
       bytes += measurePage(key);
+      const oldLease = leaseOf(replaced === 'unknown' ? this.#findKey(key) : replaced);
+      if (oldLease !== state.lease)
+        bytes += measureLeasePage(key, oldLease) + measureLeasePage(key, state.lease);
       if (bytes > MAX_REWRITTEN_BYTES) return true;
       yield 1;
     }
     return false;
   }
 
-  #createDeletionBudget(stamps: Stamps): (key: Bytes) => boolean {
-    return this.deletedBytes.createBudget(stamps, this.table.pages.createPageMeter());
+  #createDeletionBudget(stamps: Stamps): (key: Bytes, lease: string | null) => boolean {
+    const fits = this.deletedBytes.createBudget(stamps, this.table.pages.createPageMeter());
+    const measureLeasePage = this.#leaseTable.createPageMeter();
+    return (key, lease) => fits(key, measureLeasePage(key, lease));
   }
 
   /** The writes are visible once this returns, so the entry must not pause again. */
@@ -321,7 +337,7 @@ export class KeyStore {
       yield* this.#history.isolate(
         this.#writeRevision,
         writes,
-        this.#items.isolate(this.table.pages.isolate(work)),
+        this.#items.isolate(this.table.pages.isolate(this.#leaseTable.pages.isolate(work))),
       );
     this.#items.markPublished();
   }
@@ -395,8 +411,11 @@ export class KeyStore {
 
   #removeDeletedKeys(): void {
     if (this.#deletedKeys.length === 0) return;
-    for (const pageLength of this.table.pages.delete(this.#deletedKeys.splice(0)))
-      this.deletedBytes.addBytes(estimateLargePage(pageLength));
+    const pageLengths = [
+      ...this.table.pages.delete(this.#deletedKeys.splice(0)),
+      ...this.#leaseTable.removeKeys(this.#deletedLeasedKeys.splice(0)),
+    ];
+    for (const length of pageLengths) this.deletedBytes.addBytes(estimateLargePage(length));
   }
 
   /** Writes or deletes a string key, and records the change. Call `#removeDeletedKeys` after deletions. */
@@ -416,9 +435,14 @@ export class KeyStore {
   }
 
   #replaceItem(key: Bytes, before: KeyItem | undefined, after: KeyItem | undefined): void {
-    if (after === undefined) this.#deletedKeys.push(key);
-    else this.table.putStringKey(key, after);
-    moveKeyToLease(this.#items, key, leaseOf(before), leaseOf(after));
+    const oldLease = leaseOf(before);
+    if (after === undefined) {
+      this.#deletedKeys.push(key);
+      if (oldLease !== null) this.#deletedLeasedKeys.push([key, oldLease]);
+    } else {
+      this.table.putStringKey(key, after);
+      this.#leaseTable.moveKey(key, oldLease, leaseOf(after));
+    }
   }
 
   /** Returns a view that is valid until the next write. */

@@ -1,68 +1,30 @@
-import type { Bytes } from '../../../../../machines/keys/values.ts';
 import type { StateItems } from '../../../../replica/raft/state-items.ts';
 
-/** The format in which leases are stored in the replicated state. */
+/** The items that the replicated state has about all leases together. `LeaseTable` stores the leases themselves. */
 
-/** `lease/ID` is a lease, and `leased/ID/KEY` exists for each of its keys. */
-export const LEASE_PREFIX = 'lease/';
-export const LEASED_KEY_PREFIX = 'leased/';
-/** `lease-due/TIME/ID` orders the leases by their stored due times. */
-export const DUE_PREFIX = 'lease-due/';
 /** `lease-term/TERM` exists while that is the term of some lease. */
 const TERM_PREFIX = 'lease-term/';
 const COUNT_ITEM = 'lease-count';
 const CLOCK_ITEM = 'lease-clock';
-/** The items that are derived from leases and keys, and so are in no backup. */
-export const LEASE_INDEXES = [LEASED_KEY_PREFIX, DUE_PREFIX, TERM_PREFIX, COUNT_ITEM];
+/** The items that are derived from leases, and so are in no backup. */
+export const LEASE_COUNTERS = [TERM_PREFIX, COUNT_ITEM];
 
 /** The term of a lease that no leader has granted or renewed, because it comes from a backup or a recovery. */
 export const NO_TERM = 0;
 
-/** `dueMs` and `term` are those of the latest grant or renewal in the log. */
-export type LeaseItem =
-  | readonly [dueMs: number, ttlMs: number, term: number]
-  | readonly [dueMs: number, ttlMs: number, term: number, owner: string];
 type TermItem = readonly [0, leaseCount: number, lastLoggedMs: number];
 type CountItem = readonly [0, count: number];
 type ClockItem = readonly [0, nowMs: number];
 
-const TIME_DIGITS = 16;
-
-export function buildLeaseItem(dueMs: number, ttlMs: number, term: number, owner?: string): LeaseItem {
-  return owner === undefined ? [dueMs, ttlMs, term] : [dueMs, ttlMs, term, owner];
-}
-
-export function readLease(items: StateItems, id: string): LeaseItem | undefined {
-  return items.get<LeaseItem>(LEASE_PREFIX + id);
-}
-
-/** Writes or deletes a lease, with its indexes. */
-export function storeLease(items: StateItems, id: string, item: LeaseItem | undefined): void {
-  const before = readLease(items, id);
-  items.set(LEASE_PREFIX + id, item);
-  if (before !== undefined) {
-    const { leaseCount, lastLoggedMs } = readTerm(items, before[2]);
-    storeTerm(items, before[2], leaseCount - 1, lastLoggedMs);
-    items.set(dueItemName(before[0], id), undefined);
+/** Records that a lease has moved from one term to another. Undefined stands for a lease that does not exist. */
+export function moveLeaseToTerm(items: StateItems, from: number | undefined, to: number | undefined): void {
+  if (from !== undefined) {
+    const { leaseCount, lastLoggedMs } = readTerm(items, from);
+    storeTerm(items, from, leaseCount - 1, lastLoggedMs);
   }
-  if (item !== undefined) {
-    storeTerm(items, item[2], readTerm(items, item[2]).leaseCount + 1, readLeaseTime(items));
-    items.add(dueItemName(item[0], id), [0, null]);
-  }
-  const countChange = Number(item !== undefined) - Number(before !== undefined);
+  if (to !== undefined) storeTerm(items, to, readTerm(items, to).leaseCount + 1, readLeaseTime(items));
+  const countChange = Number(to !== undefined) - Number(from !== undefined);
   if (countChange !== 0) items.set(COUNT_ITEM, [0, countLeases(items) + countChange] satisfies CountItem);
-}
-
-/** Stores a lease from a backup, with its full TTL. */
-export function loadLease(items: StateItems, id: string, ttlMs: number, owner?: string): void {
-  storeLease(items, id, buildLeaseItem(readLeaseTime(items) + ttlMs, ttlMs, NO_TERM, owner));
-}
-
-/** Records that a key has moved from one lease to another. Null stands for no lease. */
-export function moveKeyToLease(items: StateItems, key: Bytes, from: string | null, to: string | null): void {
-  if (from === to) return;
-  if (from !== null) items.set(`${LEASED_KEY_PREFIX}${from}/${key}`, undefined);
-  if (to !== null) items.set(`${LEASED_KEY_PREFIX}${to}/${key}`, [0, null]);
 }
 
 export function countLeases(items: StateItems): number {
@@ -92,13 +54,4 @@ export function storeLeaseTime(items: StateItems, nowMs: number, term: number): 
   items.set(CLOCK_ITEM, [0, nowMs] satisfies ClockItem);
   const { leaseCount } = readTerm(items, term);
   if (leaseCount > 0) storeTerm(items, term, leaseCount, nowMs);
-}
-
-export function dueItemName(dueMs: number, id: string): string {
-  return `${DUE_PREFIX}${String(dueMs).padStart(TIME_DIGITS, '0')}/${id}`;
-}
-
-export function parseDueItemName(name: string): { readonly id: string; readonly storedDueMs: number } {
-  const timeEnd = DUE_PREFIX.length + TIME_DIGITS;
-  return { id: name.slice(timeEnd + 1), storedDueMs: Number(name.slice(DUE_PREFIX.length, timeEnd)) };
 }

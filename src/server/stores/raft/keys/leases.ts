@@ -1,30 +1,18 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
-import {
-  type LeaseEffect,
-  type LeaseEvent,
-  leaseMachine,
-} from '../../../../../machines/keys/lease.machine.ts';
+import { type LeaseEffect, type LeaseEvent, leaseMachine } from '../../../../../machines/keys/lease.machine.ts';
 import type { Bytes } from '../../../../../machines/keys/values.ts';
 import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../../../machines/operations.ts';
-import { type StateItems, walkItems } from '../../../../replica/raft/state-items.ts';
 import { type ActorStep, emit } from '../../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../../runtime/step.ts';
 import { DueQueue } from '../../../../util/due-queue.ts';
 import { costOf, type Sliced } from '../../../../util/sliced.ts';
+import type { StateItems } from '../../../../replica/raft/state-items.ts';
 import { DueLeases } from './due-leases.ts';
 import { LeaseClock } from './lease-clock.ts';
-import {
-  buildLeaseItem,
-  countLeases,
-  DUE_PREFIX,
-  LEASED_KEY_PREFIX,
-  NO_TERM,
-  parseDueItemName,
-  readLease,
-  readTerm,
-  storeLease,
-} from './lease-items.ts';
+import { countLeases, moveLeaseToTerm, NO_TERM, readTerm } from './lease-items.ts';
+import { type LeaseTable, type StoredLease, walkDueTimes, walkLeasedKeys } from './lease-table.ts';
+import type { PageView } from '../../../../replica/raft/registers/pages.ts';
 
 /** Takes each name of a list, and reports whether all so far fit. */
 type NameBudget = (name: string) => boolean;
@@ -61,18 +49,20 @@ export function createByteBudget(maxBytes: number): NameBudget {
 }
 
 /**
- * Runs the `lease` chart of each lease. Between two events, a lease is its stored item. Entries of the log see only
+ * Runs the `lease` chart of each lease. Between two events, a lease is its stored record. Entries of the log see only
  * that, so they have the same effect on every node. The leader's own decisions also see its renewals in memory.
  */
 export class Leases {
   readonly clock: LeaseClock;
   readonly #items: StateItems;
+  readonly #table: LeaseTable;
   readonly #steps: Subject<ActorStep> | undefined;
   #leadership: Leadership | null = null;
 
-  constructor(items: StateItems, steps?: Subject<ActorStep>) {
+  constructor(items: StateItems, table: LeaseTable, steps?: Subject<ActorStep>) {
     this.clock = new LeaseClock(items);
     this.#items = items;
+    this.#table = table;
     this.#steps = steps;
   }
 
@@ -91,11 +81,11 @@ export class Leases {
   }
 
   has(id: string): boolean {
-    return readLease(this.#items, id) !== undefined;
+    return this.#table.find(id) !== undefined;
   }
 
   findOwner(id: string): string | undefined {
-    return readLease(this.#items, id)?.[3];
+    return this.#table.find(id)?.owner;
   }
 
   /**
@@ -103,10 +93,11 @@ export class Leases {
    * only the leader knows of the latest renewals.
    */
   *list(fits: NameBudget): Sliced<NamePage> {
-    const indexed = yield* this.#listNames(DUE_PREFIX, '', (name) => fits(parseDueItemName(name).id), 0);
     const queue = new DueQueue<string>();
-    for (const name of indexed.names) {
-      const { id, storedDueMs } = parseDueItemName(name);
+    let hasMore = false;
+    for (const { id, storedDueMs } of this.#walkFrozen((view) => walkDueTimes(view, null))) {
+      hasMore = !fits(id);
+      if (hasMore) break;
       queue.add(Math.max(storedDueMs, this.#findRememberedDueMs(id)), id);
       yield 1;
     }
@@ -115,12 +106,18 @@ export class Leases {
       names.push(id);
       yield 1;
     }
-    return { names, hasMore: indexed.hasMore };
+    return { names, hasMore };
   }
 
   /** Lists the keys of a lease in order, from the key `from` on, as they are when the work begins. */
-  listKeys(id: string, fits: NameBudget, from: Bytes = ''): Sliced<NamePage> {
-    return this.#listNames(`${LEASED_KEY_PREFIX}${id}/`, from, fits);
+  *listKeys(id: string, fits: NameBudget, from: Bytes = ''): Sliced<NamePage> {
+    const names: Bytes[] = [];
+    for (const key of this.#walkFrozen((view) => walkLeasedKeys(view, id, from))) {
+      yield costOf(key.length);
+      if (!fits(key)) return { names, hasMore: true };
+      names.push(key);
+    }
+    return { names, hasMore: false };
   }
 
   /** Returns a lease's TTL and its remaining time. Both are 0 if it does not exist. */
@@ -132,7 +129,7 @@ export class Leases {
   /** Starts the clock of a new leader, which must have applied all entries of earlier terms. */
   startAsLeader(term: number, monotonicMs: () => number): void {
     this.clock.start(monotonicMs);
-    const dueLeases = new DueLeases(this.#items, (id) => this.#loadAsLeader(id).context.dueMs);
+    const dueLeases = new DueLeases(this.#table, (id) => this.#loadAsLeader(id).context.dueMs);
     this.#leadership = { term, dueMsById: new Map(), dueLeases };
   }
 
@@ -198,8 +195,13 @@ export class Leases {
     }
   }
 
+  /** Stores a lease from a backup, with its full TTL. */
+  importLease(id: string, ttlMs: number, owner: string | undefined): void {
+    this.#store(id, { dueMs: this.clock.appliedMs + ttlMs, ttlMs, term: NO_TERM, owner });
+  }
+
   remove(id: string): void {
-    storeLease(this.#items, id, undefined);
+    this.#store(id, undefined);
     this.#leadership?.dueMsById.delete(id);
   }
 
@@ -207,9 +209,14 @@ export class Leases {
     const effect = this.#step(id, this.#load(id, term), event);
     if (effect?.type !== 'store') return effect;
     const owner = event.type === 'grant' ? newOwner : this.findOwner(id);
-    storeLease(this.#items, id, buildLeaseItem(effect.dueMs, effect.ttlMs, term, owner));
+    this.#store(id, { dueMs: effect.dueMs, ttlMs: effect.ttlMs, term, owner });
     this.#leadership?.dueLeases.onStored(id, effect.dueMs);
     return effect;
+  }
+
+  #store(id: string, lease: StoredLease | undefined): void {
+    const before = this.#table.store(id, lease);
+    moveLeaseToTerm(this.#items, before?.term, lease?.term);
   }
 
   #step(id: string, before: LeaseSnapshot, event: LeaseEvent): LeaseEffect | undefined {
@@ -231,10 +238,10 @@ export class Leases {
    * election costs the same with any number of leases.
    */
   #load(id: string, term: number | null, rememberedDueMs = 0): LeaseSnapshot {
-    const item = readLease(this.#items, id);
-    if (item === undefined) return absentSnapshot;
-    const [storedDueMs, ttlMs, leaseTerm] = item;
-    const held = leaseStepper.at(heldSnapshot, { ttlMs, dueMs: Math.max(storedDueMs, rememberedDueMs) });
+    const lease = this.#table.find(id);
+    if (lease === undefined) return absentSnapshot;
+    const { ttlMs, dueMs, term: leaseTerm } = lease;
+    const held = leaseStepper.at(heldSnapshot, { ttlMs, dueMs: Math.max(dueMs, rememberedDueMs) });
     if (leaseTerm === term) return held;
     const { lastLoggedMs } = readTerm(this.#items, leaseTerm);
     return leaseStepper.step(held, { type: 'term.ended', lastLoggedMs }).snapshot;
@@ -249,19 +256,11 @@ export class Leases {
     return this.#leadership?.dueMsById.get(id) ?? 0;
   }
 
-  /** @param skipped the number of characters to leave out at the start of each name */
-  *#listNames(prefix: string, from: string, fits: NameBudget, skipped = prefix.length): Sliced<NamePage> {
+  /** Walks the table as it is at the first step, so the caller may pause. */
+  *#walkFrozen<T>(walk: (view: PageView) => Iterable<T>): Iterable<T> {
     const items = this.#items.freeze();
     try {
-      const names: string[] = [];
-      for (const [name, item] of walkItems(items, prefix, prefix + from)) {
-        yield costOf(name.length);
-        if (item === undefined) continue;
-        const suffix = name.slice(skipped);
-        if (!fits(suffix)) return { names, hasMore: true };
-        names.push(suffix);
-      }
-      return { names, hasMore: false };
+      yield* walk(this.#table.pages.freeze(items));
     } finally {
       items.close();
     }

@@ -31,6 +31,7 @@ import {
   encodeKey,
   type KeyEntry,
   type KeyWrite,
+  leaseOf,
   valueIdOf,
   valueSizeOf,
 } from '../../../../replica/raft/registers/key-items.ts';
@@ -81,8 +82,8 @@ export type TransactionContext = {
   /** The revision of its writes. */
   readonly revision: number;
   readonly format: ResultFormat;
-  /** Takes each deleted key. If it returns false, the transaction is refused. */
-  readonly fitsDeletion?: (key: Bytes) => boolean;
+  /** Takes each deleted key, with its lease. If it returns false, the transaction is refused. */
+  readonly fitsDeletion?: (key: Bytes, lease: string | null) => boolean;
 };
 
 /** The result of a transaction, and its writes in order. */
@@ -431,7 +432,7 @@ class TransactionDraft {
       count += 1;
       if (returnsPrevious) previous.push(this.#addToResult(key, item, true));
       this.#write(key, null, item);
-      if (this.#context.fitsDeletion?.(key) === false)
+      if (this.#context.fitsDeletion?.(key, leaseOf(item)) === false)
         this.limitRefusal ??= refuseDeletion(this.#deletionCount);
       this.#deletionCount += 1;
     }

@@ -25,7 +25,8 @@ import { type KeyItem, PageReader } from '../../../../wire/key-page.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { fromPrintable, toPrintable } from '../../../wire/content.ts';
 import type { KeyStore } from '../keys/key-store.ts';
-import { LEASE_INDEXES, LEASE_PREFIX, type LeaseItem, loadLease } from '../keys/lease-items.ts';
+import { LEASE_COUNTERS } from '../keys/lease-items.ts';
+import { LEASE_PAGE_PREFIX, listLeases } from '../keys/lease-table.ts';
 import { ACTOR_PREFIXES, ACTORS_PREFIX, type ActorTables, toBackupRecords } from './actor-tables.ts';
 import { createRecordEncoder, EXPIRY_PREFIX, loadClientRecord, REQUESTS_PREFIX } from './idempotency.ts';
 import { OUTBOX_PREFIX } from './outbox-tables.ts';
@@ -33,10 +34,10 @@ import { OUTBOX_PREFIX } from './outbox-tables.ts';
 /** This module converts the replicated state to backup records, and restores the state from such records. */
 
 const KEY_PREFIXES = [PAGE_PREFIX, JSON_KEY_PREFIX];
-/** The key prefixes of the state items that restoring a backup writes, except blocks of values and the index of pages. */
+/** The key prefixes of the state items that restoring a backup writes, except blocks of values and the indexes of pages. */
 const RESTORED_PREFIXES = [
-  LEASE_PREFIX,
-  ...LEASE_INDEXES,
+  LEASE_PAGE_PREFIX,
+  ...LEASE_COUNTERS,
   ...KEY_PREFIXES,
   ...ACTOR_PREFIXES,
   REQUESTS_PREFIX,
@@ -66,7 +67,7 @@ export function* backupPages(items: FrozenItems): Generator<readonly string[], v
       }
       const records =
         prefix === REQUESTS_PREFIX ? [encodeClient(name, item)] : toRecords([name, item], items);
-      // This prefix belongs to an index, which is not part of a backup.
+      // The rest of this prefix belongs to an index, which is not part of a backup.
       if (records === null) break;
       for (const record of records) {
         const text = JSON.stringify(record);
@@ -85,14 +86,17 @@ export function* backupPages(items: FrozenItems): Generator<readonly string[], v
 }
 
 function toRecords([name, item]: StateItem, items: FrozenItems): Iterable<BackupRecord> | null {
-  if (LEASE_INDEXES.some((prefix) => name.startsWith(prefix))) return null;
-  if (name.startsWith(LEASE_PREFIX)) {
-    const [, ttlMs, , owner] = item as LeaseItem;
-    return [{ lease: name.slice(LEASE_PREFIX.length), ttlMs, ...(owner !== undefined && { owner }) }];
-  }
+  if (LEASE_COUNTERS.some((prefix) => name.startsWith(prefix))) return null;
+  if (name.startsWith(LEASE_PAGE_PREFIX)) return toLeaseRecords(item as PageItem);
   if (name.startsWith(PAGE_PREFIX)) return toKeyRecords(new PageReader((item as PageItem)[1]), items);
   if (name.startsWith(JSON_KEY_PREFIX)) return [toKeyRecord(name, item as KeyItem, items)];
   return toBackupRecords(name, item, items);
+}
+
+function toLeaseRecords(page: PageItem): BackupRecord[] | null {
+  const leases = listLeases(page);
+  if (leases.length === 0) return null;
+  return leases.map(([lease, { ttlMs, owner }]) => ({ lease, ttlMs, ...(owner !== undefined && { owner }) }));
 }
 
 /** Reads one value at a time, because those of a page may be large. */
@@ -180,7 +184,7 @@ export function* applyRestore(
 }
 
 function* hasData(items: StateItems): Sliced<boolean> {
-  for (const prefix of [LEASE_PREFIX, ...KEY_PREFIXES, ACTORS_PREFIX, OUTBOX_PREFIX]) {
+  for (const prefix of [LEASE_PAGE_PREFIX, ...KEY_PREFIXES, ACTORS_PREFIX, OUTBOX_PREFIX]) {
     if (yield* hasItem(items, prefix)) return true;
   }
   return false;
@@ -193,7 +197,7 @@ function importRecord(
   position: number,
 ): void {
   if ('key' in record) keys.importKey(nameOfKey(record.key), toKeyItem(record));
-  else if ('lease' in record) loadLease(items, record.lease, record.ttlMs, record.owner);
+  else if ('lease' in record) keys.leases.importLease(record.lease, record.ttlMs, record.owner);
   else if ('requests' in record) loadClientRecord(items, record, revision, position);
   else actorTables.importRecord(record);
 }
@@ -222,7 +226,7 @@ function* removeNextBatch(
     for (const [name, [revision]] of page) {
       // Keep the idempotency records that the cluster had before the restore began.
       if ((prefix === REQUESTS_PREFIX || prefix === EXPIRY_PREFIX) && revision < began) continue;
-      if (prefix === PAGE_PREFIX) keys.removePage(name);
+      if (prefix === PAGE_PREFIX || prefix === LEASE_PAGE_PREFIX) keys.removePage(name);
       else items.set(name, undefined);
     }
     if (page.length === MAX_ITEMS_PER_ABORT) return page.at(-1)?.[0] ?? null;

@@ -28,7 +28,8 @@ import type { Sliced } from '../../../../util/sliced.ts';
 import { hasActorData } from '../../../wire/idempotency.ts';
 import { HISTORY_BYTES } from '../keys/history.ts';
 import { KeyStore } from '../keys/key-store.ts';
-import { LEASE_INDEXES, LEASE_PREFIX } from '../keys/lease-items.ts';
+import { LEASE_COUNTERS } from '../keys/lease-items.ts';
+import { LEASE_PAGE_PREFIX } from '../keys/lease-table.ts';
 import { ACTOR_PREFIXES, ActorTables, type AppliedChange, isDeletedSince } from './actor-tables.ts';
 import { applyRestore, RESTORING_ERROR } from './backup.ts';
 import { IdempotencyRecords } from './idempotency.ts';
@@ -37,7 +38,7 @@ import { IdempotencyRecords } from './idempotency.ts';
  * The hash of the state covers keys, leases and actors, with their indexes. The other items are buffered until a
  * checkpoint, or contain error messages, which may differ between versions.
  */
-export const HASHED_PREFIXES = [...KEY_TABLE_PREFIXES, LEASE_PREFIX, ...LEASE_INDEXES, ...ACTOR_PREFIXES];
+export const HASHED_PREFIXES = [...KEY_TABLE_PREFIXES, LEASE_PAGE_PREFIX, ...LEASE_COUNTERS, ...ACTOR_PREFIXES];
 
 /** The read cache's share of a small heap. Parsed values can take eight times the size that it counts. */
 const CACHE_HEAP_SHARE = 1 / 32;
