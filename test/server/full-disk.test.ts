@@ -184,6 +184,55 @@ it('a slow backup ends with its reason before it costs the node its writes', asy
   expect((await ask(url, 'GET', '/backup')).text).toMatch(/\n\{"sha256":"\w+"\}\n$/);
 });
 
+it('a stalled snapshot gives way to a deletion, but not to each one', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan(['n1', 'n2', 'n3']);
+  if (mountSmallDisk(cluster, 'n1', 48) === null) skip('this user may not mount a file system');
+  const start = (id: string) => cluster.run(id, '--election-timeout-ms', '2500');
+  const send = (method: string, path: string, body?: string) => ask(cluster.url('n1'), method, path, body);
+  const succeed = (...request: Parameters<typeof send>) =>
+    expect.poll(() => send(...request), PATIENCE).toMatchObject({ status: 200 });
+  const isFull = () => cluster.node('n1').health().members[0]?.disk?.isFull;
+  let count = 0;
+  // Each prefix has 3 MB.
+  const put = () => send('PUT', `/kv/${Math.floor(count / 15)}-${count++}`, VALUE);
+  const fill = async () => {
+    while (!isFull()) await put();
+  };
+  await Promise.all(['n1', 'n2'].map(start));
+  await succeed('POST', '/leader', '{"to":"n1"}');
+  await fill();
+  await start('n3');
+  const follower = cluster.node('n3');
+  const deliver = follower.deliver.bind(follower);
+  // Chunks arrive without their items. The follower still responds, so the leader does not give up on it.
+  follower.deliver = (messages) =>
+    deliver(
+      messages.map((one) =>
+        one.type === 'snapshot.request' ? { ...one, after: '', items: [], next: '' } : one,
+      ),
+    );
+  const countRestarts = () => cluster.log('n1').split('n1 has restarted its snapshot for n3').length - 1;
+  const deleteDuringTransfer = async (prefix: number) => {
+    await expect.poll(() => cluster.node('n1').replica.snapshotProgressOf('n3'), PATIENCE).not.toBe(null);
+    await succeed('DELETE', `/kv?prefix=${prefix}-`);
+    const { appliedIndex } = cluster.node('n1').replica.state;
+    await expect.poll(() => cluster.checkpointIndex('n1'), PATIENCE).toBeGreaterThanOrEqual(appliedIndex);
+  };
+
+  for (const prefix of [0, 1]) {
+    await deleteDuringTransfer(prefix);
+    await expect.poll(isFull, PATIENCE).toBe(false);
+    await fill();
+  }
+  await deleteDuringTransfer(2);
+  await succeed('DELETE', '/kv?prefix=none');
+  cluster.heal();
+  const { appliedIndex } = cluster.node('n1').replica.state;
+  await expect.poll(() => follower.replica.state.appliedIndex, PATIENCE).toBeGreaterThanOrEqual(appliedIndex);
+  await expect.poll(isFull, PATIENCE).toBe(false);
+  expect(countRestarts()).toBe(2);
+});
+
 it('a backup goes on when its node receives a snapshot, and has space for both states', async () => {
   const ids = ['n1', 'n2', 'n3'];
   const cluster = await EmbeddedCluster.plan(ids);

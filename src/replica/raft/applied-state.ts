@@ -297,6 +297,18 @@ export class AppliedState {
     this.#readersByFollower.delete(follower);
   }
 
+  /**
+   * Closes the readers of all but the latest checkpoint. Raft then sends that one instead.
+   * @returns the followers that were receiving the others
+   */
+  endOutdatedTransfers(latestIndex: number): string[] {
+    const followers = [...this.#readersByFollower].flatMap(([follower, { reader }]) =>
+      reader.checkpoint.index < latestIndex ? [follower] : [],
+    );
+    for (const follower of followers) this.endTransfer(follower);
+    return followers;
+  }
+
   /** Closes the snapshot readers for all followers. */
   endAllTransfers(): void {
     for (const follower of [...this.#readersByFollower.keys()]) this.endTransfer(follower);

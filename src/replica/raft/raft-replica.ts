@@ -222,6 +222,16 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     return this.#appliedState.snapshotProgressOf(follower);
   }
 
+  /**
+   * Frees the records that only transfers of earlier checkpoints need. These start again with the latest one.
+   * @returns their followers
+   */
+  restartSnapshots(): string[] {
+    return this.#appliedState.endOutdatedTransfers(
+      this.raft.snapshot.context.snapshots.checkpoint?.index ?? 0,
+    );
+  }
+
   start(): void {
     const checkpoint = this.#raftInput.restored?.checkpoint;
     if (checkpoint != null) unlessCorrupt(() => runToEnd(this.#appliedState.restore(checkpoint)));

@@ -2,6 +2,7 @@ import { ERROR } from '../../../../machines/operations.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import { monotonicMs, pause } from '../../../host/clock.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';
+import type { Disk } from '../../../runtime/ports.ts';
 import { type DiskUse, spaceForDeletions } from '../../../storage/files/disk-space.ts';
 import { messageOf } from '../../../util/format.ts';
 import { operationFailed, unavailable } from '../../util/http-error.ts';
@@ -23,15 +24,22 @@ export class Compactor {
   readonly #replica: ServedReplica;
   readonly #space: DirectorySpace;
   readonly #watch: DiskWatch;
+  readonly #disk: Pick<Disk, 'pinnedBytes'>;
   /** The space of all deletions up to this index is reusable. A checkpoint alone can leave them in the journal. */
   #reclaimedIndex = 0;
   #isReclaiming = false;
   #isStopped = false;
 
-  constructor(replica: ServedReplica, space: DirectorySpace, watch: DiskWatch) {
+  constructor(
+    replica: ServedReplica,
+    space: DirectorySpace,
+    watch: DiskWatch,
+    disk: Pick<Disk, 'pinnedBytes'>,
+  ) {
     this.#replica = replica;
     this.#space = space;
     this.#watch = watch;
+    this.#disk = disk;
   }
 
   /** Forces a checkpoint if writes or deletions lack space, because none arrive then to trigger one. Call it every second. */
@@ -76,8 +84,10 @@ export class Compactor {
       if (this.#context.snapshots.checkpointing !== null) endMs = monotonicMs() + LEADER_MS;
       if (this.#isStopped || monotonicMs() > endMs) return false;
     }
+    // The records that a backup or a snapshot transfer still reads become garbage only when it ends.
+    const isComplete = !this.#disk.pinnedBytes;
     await this.#space.dropGarbage();
-    this.#reclaimedIndex = commitIndex;
+    if (isComplete) this.#reclaimedIndex = commitIndex;
     return true;
   }
 

@@ -80,8 +80,10 @@ const REQUEST_MS = 5000;
 const POLL_MS = 50;
 /** A history of keys up to this size stays even on a full disk. */
 const KEPT_HISTORY_BYTES = 256 * 1024;
-/** Backups may keep this much replaced data even on a full disk. */
+/** Backups and snapshot transfers may keep this much replaced data even on a full disk. */
 const KEPT_PINNED_BYTES = 1024 * 1024;
+/** Snapshot transfers that had to start again may keep more, up to this share of the disk. */
+const MAX_TRANSFER_SHARE = 1 / 8;
 /** How long a purge waits for a checkpoint to free space. */
 const PURGE_STALL_MS = 30_000;
 /** At shutdown, the maximum time to wait for a checkpoint that saves the next start much work. */
@@ -116,6 +118,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
   #isFreeingHistory = false;
+  /** How often a lack of space has restarted snapshot transfers, since no follower last needed one. */
+  #transferRestarts = 0;
   /** The block of values at which the purge for a full disk continues; null while an entry is on its way. */
   #nextPurgedBlock: number | null = 0;
 
@@ -195,7 +199,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     });
     this.#bootstrap = new Bootstrap(this.replica, this.#health, isManualInit);
     // A compactor waits in real time.
-    this.#compactor = simulated ? null : space && disk && new Compactor(this.replica, space, disk);
+    this.#compactor = simulated
+      ? null
+      : space && disk && new Compactor(this.replica, space, disk, storage.disk);
     listen(streams.applied, ({ entries }) => {
       const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
       this.#health.countApplied(bytes);
@@ -243,6 +249,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#compactor?.tick(this.#options.heapBytes ?? HEAP_BYTES);
       if (this.#compactor !== null) this.#watchScrubs();
       this.#freeHistory();
+      const { progress } = this.replica.raft.snapshot.context;
+      if (Object.values(progress).every(({ state }) => state !== 'snapshot')) this.#transferRestarts = 0;
       this.#freePinnedRecords();
       this.#freeValues();
     });
@@ -271,26 +279,43 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   /**
-   * A backup or a scrub keeps the data that is replaced while it runs. Ends them when that takes more space than this
-   * node has left.
+   * A backup, a scrub or a snapshot transfer keeps the data that is replaced while it runs. Ends them when that takes more
+   * space than this node has left. Transfers come last, because the cluster has one copy less until they finish.
    */
   #freePinnedRecords(): void {
-    const { pinnedBytes = 0 } = this.#options.storage.disk;
-    if (pinnedBytes <= KEPT_PINNED_BYTES) return;
     const disk = this.#health.ownDisk;
+    if (disk === undefined) return;
+    if (this.#pinsTooMuch(disk, KEPT_PINNED_BYTES)) this.#endBackups(disk);
+    // On a nearly full disk, a few writes would otherwise end every attempt.
+    const keptBytes = Math.min(
+      KEPT_PINNED_BYTES * 2 ** this.#transferRestarts,
+      MAX_TRANSFER_SHARE * disk.totalBytes,
+    );
+    if (this.#pinsTooMuch(disk, keptBytes)) this.#restartTransfers(disk);
+  }
+
+  #pinsTooMuch({ fileBytes, reusableBytes, headroomBytes }: DiskUse, keptBytes: number): boolean {
+    const { pinnedBytes = 0 } = this.#options.storage.disk;
     // After a snapshot has replaced the state, the size of the old one is not known. It is at most that of all data.
-    if (
-      disk === undefined ||
-      Math.min(pinnedBytes, disk.fileBytes - disk.reusableBytes) <= disk.headroomBytes
-    )
-      return;
+    return pinnedBytes > keptBytes && Math.min(pinnedBytes, fileBytes - reusableBytes) > headroomBytes;
+  }
+
+  #endBackups(disk: DiskUse): void {
     this.#scrubber.end();
     if (!this.backupAborts.observed) return;
-    const text =
-      `${this.id} has ended a backup, because the data that was replaced during it takes more than the ` +
-      `${formatBytes(disk.headroomBytes)} that its disk has left; read the backup faster, repeat it under less load, or enlarge the disk`;
+    const text = `${this.id} has ended a backup, ${describePinnedData(disk)}; read the backup faster, repeat it under less load, or enlarge the disk`;
     emit(this.#streams.notices, { kind: 'disk full', text });
     emit(this.backupAborts, text);
+  }
+
+  #restartTransfers(disk: DiskUse): void {
+    const followers = this.replica.restartSnapshots();
+    if (followers.length === 0) return;
+    this.#transferRestarts += 1;
+    const text =
+      `${this.id} has restarted its snapshot for ${followers.join(' and ')}, ${describePinnedData(disk)}; ` +
+      'if this repeats, speed up the link, reduce the writes, or enlarge the disk';
+    emit(this.#streams.notices, { kind: 'disk full', text });
   }
 
   /** Purges deleted values while they take more space than a member has left. */
@@ -504,6 +529,10 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.#timers.clearAll();
     this.#streams.complete();
   }
+}
+
+function describePinnedData({ headroomBytes }: DiskUse): string {
+  return `because the data that was replaced during it takes more than the ${formatBytes(headroomBytes)} that its disk has left`;
 }
 
 function createHostClock(expectsLateMessages: (delays: number) => boolean): Clock {
