@@ -2,7 +2,13 @@ import * as v from 'valibot';
 import { parseJson } from '../../../machines/json.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
 import { isKeyItem, isLeaseId, isWritable } from '../../wire/key-shapes.ts';
-import { type ItemShape, isIndexedValue, REGISTER_ITEMS, shapeOf, shapesOfPages } from '../../wire/state-items.ts';
+import {
+  type ItemShape,
+  isIndexedValue,
+  REGISTER_ITEMS,
+  shapeOf,
+  shapesOfPages,
+} from '../../wire/state-items.ts';
 import { isCount, isFields, isListOf, isStorable } from '../../wire/values.ts';
 import { isTextDelta } from './delta.ts';
 

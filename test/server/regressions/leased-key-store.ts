@@ -1,8 +1,8 @@
 import type { Json } from '../../../machines/json.ts';
 import type { Step } from '../../../machines/keys/transactions.ts';
 import { rangeOfKey } from '../../../machines/keys/values.ts';
-import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 
 /**

@@ -1,10 +1,21 @@
 import { invariant } from '../../../../../machines/assert.ts';
 import { type Bytes, rangeOfPrefix } from '../../../../../machines/keys/values.ts';
-import type { Sliced } from '../../../../util/sliced.ts';
-import { decodeInt64, encodeInt64, INT64_BYTES, type KeyItem, PageReader } from '../../../../wire/key-page.ts';
-import type { ItemReader, StateItems } from '../../../../replica/raft/state-items.ts';
 import { leaseOf } from '../../../../replica/raft/registers/key-items.ts';
-import { KeyPages, MAX_KEYS_PER_PAGE, type PageItem, type PageView } from '../../../../replica/raft/registers/pages.ts';
+import {
+  KeyPages,
+  MAX_KEYS_PER_PAGE,
+  type PageItem,
+  type PageView,
+} from '../../../../replica/raft/registers/pages.ts';
+import type { ItemReader, StateItems } from '../../../../replica/raft/state-items.ts';
+import type { Sliced } from '../../../../util/sliced.ts';
+import {
+  decodeInt64,
+  encodeInt64,
+  INT64_BYTES,
+  type KeyItem,
+  PageReader,
+} from '../../../../wire/key-page.ts';
 
 /** `dueMs` and `term` are those of the latest grant or renewal in the log. */
 export type StoredLease = {

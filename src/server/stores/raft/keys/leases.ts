@@ -1,18 +1,22 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
-import { type LeaseEffect, type LeaseEvent, leaseMachine } from '../../../../../machines/keys/lease.machine.ts';
+import {
+  type LeaseEffect,
+  type LeaseEvent,
+  leaseMachine,
+} from '../../../../../machines/keys/lease.machine.ts';
 import type { Bytes } from '../../../../../machines/keys/values.ts';
 import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../../../machines/operations.ts';
+import type { PageView } from '../../../../replica/raft/registers/pages.ts';
+import type { StateItems } from '../../../../replica/raft/state-items.ts';
 import { type ActorStep, emit } from '../../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../../runtime/step.ts';
 import { DueQueue } from '../../../../util/due-queue.ts';
 import { costOf, type Sliced } from '../../../../util/sliced.ts';
-import type { StateItems } from '../../../../replica/raft/state-items.ts';
 import { DueLeases } from './due-leases.ts';
 import { LeaseClock } from './lease-clock.ts';
 import { countLeases, moveLeaseToTerm, NO_TERM, readTerm } from './lease-items.ts';
 import { type LeaseTable, type StoredLease, walkDueTimes, walkLeasedKeys } from './lease-table.ts';
-import type { PageView } from '../../../../replica/raft/registers/pages.ts';
 
 /** Takes each name of a list, and reports whether all so far fit. */
 type NameBudget = (name: string) => boolean;

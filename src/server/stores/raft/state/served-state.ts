@@ -38,7 +38,12 @@ import { IdempotencyRecords } from './idempotency.ts';
  * The hash of the state covers keys, leases and actors, with their indexes. The other items are buffered until a
  * checkpoint, or contain error messages, which may differ between versions.
  */
-export const HASHED_PREFIXES = [...KEY_TABLE_PREFIXES, LEASE_PAGE_PREFIX, ...LEASE_COUNTERS, ...ACTOR_PREFIXES];
+export const HASHED_PREFIXES = [
+  ...KEY_TABLE_PREFIXES,
+  LEASE_PAGE_PREFIX,
+  ...LEASE_COUNTERS,
+  ...ACTOR_PREFIXES,
+];
 
 /** The read cache's share of a small heap. Parsed values can take eight times the size that it counts. */
 const CACHE_HEAP_SHARE = 1 / 32;
