@@ -36,8 +36,8 @@ it.each([
     'a request for an actor',
     forwarding({ actors: [{ origin, number: 1, ageMs: 0, op: { type: 'create', actor: 'a', id: '1' } }] }),
   ],
-  ['an item of a lease', sending(['lease/1', [1, 1, 1]])],
-  ['an entry of an index', sending(['leased/1/a', [0, null]])],
+  ['the count of leases', sending(['lease-count', [0, 1]])],
+  ['an entry of an index', sending(['unlisted/a', [0, null]])],
 ])('a served node accepts %s, and a Maelstrom node, which could not apply it, drops it', (_, body) => {
   expect([accepts(servedProtocol(), body), accepts(keyValueProtocol('lin-kv'), body)]).toEqual([true, false]);
 });
@@ -49,7 +49,8 @@ it.each([
   ['outbox/1', [1, [0, {}]]],
   ['actors/order/1', [1, null]],
   ['actors/order/1', [1, '{"value":']],
-  ['leased/1/a', 7],
+  ['unlisted/a', 7],
+  ['lease-page/', [0, 'no records']],
 ])('a served node drops a snapshot with a malformed item %s', (name, value) => {
   expect(accepts(servedProtocol(), sending([name, value]))).toBe(false);
 });
