@@ -186,21 +186,22 @@ it('a slow backup ends with its reason before it costs the node its writes', asy
 
 it('a stalled snapshot gives way to a deletion, but not to each one', async ({ skip }) => {
   const cluster = await EmbeddedCluster.plan(['n1', 'n2', 'n3']);
-  if (mountSmallDisk(cluster, 'n1', 48) === null) skip('this user may not mount a file system');
+  const root = mountSmallDisk(cluster, 'n1', 48) ?? skip('this user may not mount a file system');
+  cluster.settings = { trailingEntries: 50, retainedBytes: 0 };
   const start = (id: string) => cluster.run(id, '--election-timeout-ms', '2500');
-  const send = (method: string, path: string, body?: string) => ask(cluster.url('n1'), method, path, body);
-  const succeed = (...request: Parameters<typeof send>) =>
-    expect.poll(() => send(...request), PATIENCE).toMatchObject({ status: 200 });
-  const isFull = () => cluster.node('n1').health().members[0]?.disk?.isFull;
-  let count = 0;
-  // Each prefix has 3 MB.
-  const put = () => send('PUT', `/kv/${Math.floor(count / 15)}-${count++}`, VALUE);
-  const fill = async () => {
-    while (!isFull()) await put();
-  };
+  const succeed = (method: string, path: string, body?: string) =>
+    expect.poll(() => ask(cluster.url('n1'), method, path, body), PATIENCE).toMatchObject({ status: 200 });
   await Promise.all(['n1', 'n2'].map(start));
   await succeed('POST', '/leader', '{"to":"n1"}');
-  await fill();
+  const leader = cluster.node('n1');
+  const readDisk = () => leader.health().members[0]!.disk!;
+  // Each of three prefixes has 3 MB. The small writes push them out of the log.
+  for (let i = 0; i < 45; i += 1) await succeed('PUT', `/kv/${Math.floor(i / 15)}-${i}`, VALUE);
+  for (let i = 0; i < 50; i += 1) await succeed('PUT', '/kv/small', '1');
+  await succeed('POST', '/compact', '{}');
+  // The disk stays full until all three are deleted.
+  writeFileSync(join(root, 'filler'), Buffer.alloc(readDisk().freeBytes - 6.5 * MIB));
+
   await start('n3');
   const follower = cluster.node('n3');
   const deliver = follower.deliver.bind(follower);
@@ -211,26 +212,26 @@ it('a stalled snapshot gives way to a deletion, but not to each one', async ({ s
         one.type === 'snapshot.request' ? { ...one, after: '', items: [], next: '' } : one,
       ),
     );
-  const countRestarts = () => cluster.log('n1').split('n1 has restarted its snapshot for n3').length - 1;
-  const deleteDuringTransfer = async (prefix: number) => {
-    await expect.poll(() => cluster.node('n1').replica.snapshotProgressOf('n3'), PATIENCE).not.toBe(null);
-    await succeed('DELETE', `/kv?prefix=${prefix}-`);
-    const { appliedIndex } = cluster.node('n1').replica.state;
-    await expect.poll(() => cluster.checkpointIndex('n1'), PATIENCE).toBeGreaterThanOrEqual(appliedIndex);
-  };
-
+  const readSentIndex = () => leader.replica.raft.snapshot.context.progress.n3?.snapshot?.checkpoint.index;
+  await expect.poll(() => readDisk().isFull, PATIENCE).toBe(true);
+  await expect.poll(readSentIndex, PATIENCE).toBeDefined();
   for (const prefix of [0, 1]) {
-    await deleteDuringTransfer(prefix);
-    await expect.poll(isFull, PATIENCE).toBe(false);
-    await fill();
+    const { appliedIndex } = leader.replica.state;
+    await succeed('DELETE', `/kv?prefix=${prefix}-`);
+    await expect.poll(readSentIndex, PATIENCE).toBeGreaterThan(appliedIndex);
+    await expect.poll(() => readDisk().reusableBytes, PATIENCE).toBeGreaterThan((prefix + 1) * 2.5 * MIB);
   }
-  await deleteDuringTransfer(2);
+
+  // The third attempt may keep 4 MiB, so it outlasts the checkpoint that removes the last values.
+  await succeed('DELETE', '/kv?prefix=2-');
+  await expect.poll(() => leader.keys.history.bytes + leader.keys.unpurgedBytes, PATIENCE).toBeLessThan(MIB);
+  const { appliedIndex } = leader.replica.state;
+  await expect.poll(() => cluster.checkpointIndex('n1'), PATIENCE).toBeGreaterThanOrEqual(appliedIndex);
   await succeed('DELETE', '/kv?prefix=none');
   cluster.heal();
-  const { appliedIndex } = cluster.node('n1').replica.state;
-  await expect.poll(() => follower.replica.state.appliedIndex, PATIENCE).toBeGreaterThanOrEqual(appliedIndex);
-  await expect.poll(isFull, PATIENCE).toBe(false);
-  expect(countRestarts()).toBe(2);
+  await expect.poll(() => follower.replica.state.appliedIndex, PATIENCE).toBeGreaterThan(appliedIndex);
+  await expect.poll(() => readDisk().isFull, PATIENCE).toBe(false);
+  expect(cluster.log('n1').match(/n1 has restarted its snapshot for n3/g)).toHaveLength(2);
 });
 
 it('a backup goes on when its node receives a snapshot, and has space for both states', async () => {
