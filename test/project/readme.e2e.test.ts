@@ -1,10 +1,10 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { freePorts } from '../support/ports.ts';
 import { isInstalled } from '../support/programs.ts';
@@ -153,6 +153,25 @@ describe('the README', () => {
   it('names the test command that continuous integration runs', () => {
     expect(COMMANDS.some((line) => line.startsWith(TEST_COMMAND))).toBe(true);
     expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toContain(TEST_COMMAND);
+  });
+
+  // The oldest supported Node is the one that dependencies drop first.
+  if (process.version.startsWith('v20.'))
+    it('installs packages that all support this Node', () => {
+      const folder = mkdtempSync(join(tmpdir(), 'readme-'));
+      onTestFinished(() => rmSync(folder, { recursive: true }));
+      for (const name of ['package.json', 'package-lock.json']) cpSync(join(ROOT, name), join(folder, name));
+      const args = ['ci', '--dry-run', '--offline', '--no-audit', '--ignore-scripts', '--engine-strict'];
+      const { status, stderr } = spawnSync('npm', args, { cwd: folder, encoding: 'utf8' });
+      expect(status, stderr).toBe(0);
+    });
+
+  it('installs no package whose install script npm would warn about', () => {
+    const readJson = (name: string) => JSON.parse(readFileSync(join(ROOT, name), 'utf8'));
+    const withScripts = Object.entries<{ hasInstallScript?: true }>(readJson('package-lock.json').packages)
+      .filter(([, { hasInstallScript }]) => hasInstallScript)
+      .map(([path]) => path.split('node_modules/').at(-1));
+    expect(Object.keys(readJson('package.json').allowScripts)).toEqual(expect.arrayContaining(withScripts));
   });
 
   it('quotes the whole echo protocol', () => {
