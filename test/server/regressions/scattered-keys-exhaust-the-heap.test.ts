@@ -49,7 +49,7 @@ it('the deletion of neighbouring keys counts the pages of their leases', () => {
   const leaseCount = 400;
   const names = Array.from({ length: 20 * leaseCount }, (_, i) => `${10_000 + i}`.padEnd(300, 'x'));
   const { apply, checkpoint } = createLeasedKeyStore(names, 1, (i) => `${1 + (i % leaseCount)}`);
-  const range = { from: '', to: names[leaseCount] as string };
+  const range = { from: '', to: names[leaseCount]! };
   const op = transactionOf({ type: 'delete', range, returnsPrevious: false });
   let deletionLimit = 1_000_000;
   while (apply({ ...op, deletionLimit }).type === 'error') deletionLimit *= 1.25;
