@@ -276,6 +276,38 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/storage/checkpoints.test.ts',
     title: 'keeps its own version',
   },
+  {
+    name: 'space: a stalled snapshot keeps its records',
+    file: 'src/server/stores/raft/network-node.ts',
+    search: 'this.#restartTransfers(disk);',
+    replace: 'void disk;',
+    test: 'test/server/full-disk.test.ts',
+    title: 'a stalled snapshot',
+  },
+  {
+    name: 'space: every attempt at a snapshot has the same limit',
+    file: 'src/server/stores/raft/network-node.ts',
+    search: 'this.#transferRestarts += 1;',
+    replace: '',
+    test: 'test/server/full-disk.test.ts',
+    title: 'a stalled snapshot',
+  },
+  {
+    name: 'space: released records wait for the next entry',
+    file: 'src/server/stores/raft/compaction.ts',
+    search: 'if (isComplete) this',
+    replace: 'this',
+    test: 'test/server/full-disk.test.ts',
+    title: 'a stalled snapshot',
+  },
+  {
+    name: 'space: the pages of leases left out of the budget of a deletion',
+    file: 'src/server/stores/raft/keys/key-store.ts',
+    search: 'fits(key, measureLeasePage(key, lease))',
+    replace: 'fits(key)',
+    test: 'test/server/regressions/scattered-keys-exhaust-the-heap.test.ts',
+    title: 'the pages of their leases',
+  },
   // A follower that has lost entries counts for no majority until it has them again.
   {
     name: 'a quorum kept through a recovering follower',
