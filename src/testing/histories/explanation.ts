@@ -1,5 +1,5 @@
 import type { Json } from './history.ts';
-import { show } from './json.ts';
+import { canonicalJson, show } from './json.ts';
 import { clientOf, type Operation } from './operations.ts';
 import { INITIAL_PROCESS, isEnabled, NEED, type Step } from './register.ts';
 import { shrink } from './shrink.ts';
@@ -31,8 +31,11 @@ export function explain(key: Json, steps: readonly Step[], found: readonly Step[
   const order = extended(found, steps);
   const state = stateAfter(order);
   const stuck = nextOnes(steps, new Set(order));
-  const core = shrink(steps);
-  const sentence = sentenceOf(key, core);
+  const smallest = shrink(steps);
+  const refused = findRefusedWriter(smallest, steps);
+  const core =
+    refused === undefined ? smallest : [refused, ...smallest].sort((a, b) => a.calledAt - b.calledAt);
+  const sentence = refused === undefined ? sentenceOf(key, core) : explainRefusedValue(key, smallest[0]!);
   const required = (some: readonly Step[]) => some.filter((step) => Number.isFinite(step.returnedAt)).length;
   const text = [
     `Key ${show(key)} is not linearizable${sentence === null ? '' : `. ${sentence}`}.`,
@@ -55,7 +58,7 @@ export function explain(key: Json, steps: readonly Step[], found: readonly Step[
     title:
       sentence ??
       `Key ${show(key)} is not linearizable: no order of these operations fits what they returned`,
-    culprit: sentence === null ? null : (core.at(-1)?.operation ?? null),
+    culprit: sentence === null ? null : (smallest.at(-1)?.operation ?? null),
     text,
   };
 }
@@ -77,7 +80,7 @@ function sentenceOf(key: Json, core: readonly Step[]): string | null {
   const { node = 'a node' } = invocation;
   const written = latest.written!;
   if (last.need === NEED.absent) {
-    const writer = latest.operation.invocation.node ?? 'another node';
+    const writer = latest.operation.invocation.node ?? 'a client';
     return `${node} said that key ${show(key)} does not exist after ${writer === node ? 'it' : writer} had written it`;
   }
   if (f === 'read') {
@@ -101,6 +104,27 @@ function explainUnwrittenValue(key: Json, { need, needed, operation }: Step): st
   }
   if (need !== NEED.presentButNot) return null;
   return `${node} found a value other than ${needed} at key ${show(key)}, but no client had written one`;
+}
+
+/**
+ * If the core is a single operation that has found an unwritten value, the refused cas that would have written it. A
+ * server that executes a repeated cas twice refuses the second copy, although the first one has taken effect.
+ */
+function findRefusedWriter([reader, ...others]: readonly Step[], steps: readonly Step[]): Step | undefined {
+  if (reader?.need !== NEED.value || others.length > 0) return undefined;
+  return steps.findLast(
+    ({ calledAt, operation: { f, outcome, invocation } }) =>
+      f === 'cas' &&
+      outcome === 'fail' &&
+      calledAt < reader.returnedAt &&
+      Array.isArray(invocation.value) &&
+      canonicalJson(invocation.value[1]) === reader.needed,
+  );
+}
+
+function explainRefusedValue(key: Json, { needed, operation }: Step): string {
+  const { node = 'a node' } = operation.invocation;
+  return `${node} found ${needed} at key ${show(key)}, although the cas that would have written it was refused`;
 }
 
 /**

@@ -70,6 +70,20 @@ describe('contradictions', () => {
     ]);
   });
 
+  it('contain the refused cas whose value a client has read', () => {
+    const refused = { type: 'fail', error: 'precondition-failed' } as const;
+    const events = history(
+      ...whole(0, 'write', 0, { value: 5 }),
+      ...whole(0, 'cas', 0, { value: [4, 6] }, refused),
+      ...whole(0, 'cas', 0, { value: [4, 7] }, refused),
+      ...whole(1, 'read', 0, { node: 'n4' }, { value: 6 }),
+    );
+    const [found] = contradictionsIn(checkLinearizability(events), null, null);
+    expect(found?.title).toBe('n4 found 6 at key 0, although the cas that would have written it was refused');
+    expect(found?.operations.map(({ invocation }) => invocation.index)).toEqual([2, 6]);
+    expect(found?.culprits.map(({ invocation }) => invocation.index)).toEqual([6]);
+  });
+
   it('contain a wrong read rather than a wrongly refused cas', () => {
     const events = history(
       ...whole(0, 'write', 0, { value: 5 }),
