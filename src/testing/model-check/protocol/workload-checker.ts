@@ -114,8 +114,11 @@ export class WorkloadChecker {
         const property = this.findMalformed(call);
         if (property !== null) return { property, calls };
       }
-      const recorder = this.#record(calls, this.createClients());
-      return this.#check(recorder.events, calls, { isUnfinished: this.settling !== null });
+      const { events } = this.#record(calls, this.createClients());
+      // A client chart may have used any node, so the explanation of a register must not blame the one in `requests`.
+      const hidesNodes = this.#cluster.protocol.client !== null && this.workload.name === 'lin-kv';
+      const judged = hidesNodes ? events.map(({ node: _, ...event }) => event) : events;
+      return this.#check(judged, calls, { isUnfinished: this.settling !== null });
     });
   }
 

@@ -119,6 +119,11 @@ describe('a client chart', () => {
     expect(check(store({}), ONE_NODE)).toMatchObject({ verdict: 'holds', complete: true });
   });
 
+  it('may ask any node, so an explanation names none', () => {
+    const text = report(store({ requests: [[write(1), read('n2')]] }), { nodes: 2 });
+    expect(text).toContain('a node said that key 0 does not exist after a client had written it');
+  });
+
   it('shows a server that executes a duplicate, in steps that replay', () => {
     const faulty = store({ node: createRegister(false) });
     const { property, trace } = check(faulty, ONE_NODE);
