@@ -62,6 +62,13 @@ export function listMembers(roles: readonly Counted[], nodes: readonly string[])
   ) as unknown as RoleMembers;
 }
 
+/** `viewServer n1; server n2, n3`. It is empty for a protocol with a single `node`. */
+export function describeMembers(roles: readonly Counted[], nodes: readonly string[]): string {
+  return Object.entries(listMembers(roles, nodes))
+    .map(([role, members]) => `${role} ${members.join(', ')}`)
+    .join('; ');
+}
+
 /** The size of a cluster in which every role has its `count`. */
 export function countMembers(roles: readonly Counted[]): number {
   return roles.reduce((sum, { count }) => sum + count, 0);

@@ -7,7 +7,7 @@ import {
   type ProtocolDefinition,
 } from '../../maelstrom/protocol/definition.ts';
 import { type Cause, isClient, NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
-import { roleOf } from '../../maelstrom/protocol/roles.ts';
+import { describeMembers, roleOf } from '../../maelstrom/protocol/roles.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, formatSeconds, messageOf } from '../../util/format.ts';
 import { inWords } from '../../util/usage.ts';
@@ -206,12 +206,17 @@ export class PropertyMonitor {
     const assumptions = [describeAssumptions(this.protocol), ...this.#listUnkept(nemesis, latencyMs)].join(
       '; ',
     );
+    const members = describeMembers(this.protocol.roles, this.#names);
     const unseen = this.#listUnseen();
     // Real nodes report their steps only if there are properties.
     const transitions = this.#checks === 0 ? undefined : measureCoverage(this.protocol, this.#taken);
     const verdict: Verdict = {
       ...ofWorkload,
-      figures: [['assumptions', assumptions], ...ofWorkload.figures],
+      figures: [
+        ...(members === '' ? [] : [['roles', members] as const]),
+        ['assumptions', assumptions],
+        ...ofWorkload.figures,
+      ],
       details: { ...ofWorkload.details, assumptions, unseen, transitions },
     };
     if (this.violation !== null) return withFailure(verdict, 'property', this.violation);

@@ -1,6 +1,7 @@
 import type { Json } from '../../../machines/json.ts';
 import { isClient } from '../../maelstrom/protocol/node-actor.ts';
 import { stateText } from '../../runtime/plain-data.ts';
+import { canonicalJson } from '../../testing/histories/json.ts';
 import type { Operation } from '../../testing/histories/operations.ts';
 import {
   isProtocolActor,
@@ -22,6 +23,11 @@ export type ProtocolStep = {
   /** The sender of its event, and the receivers of its messages. */
   readonly partners: readonly string[];
   readonly text: string;
+  /** The type of its event; absent if it is a loss or a note. */
+  readonly eventType?: string;
+  /** The keys of the message that it has received, and of those that it has sent. Equal messages have equal keys. */
+  readonly received?: string | undefined;
+  readonly sent?: readonly string[];
 };
 
 type Body = SendRecord['body'];
@@ -74,7 +80,15 @@ export class ProtocolSteps {
     untilMs: number,
   ): ProtocolStep[] {
     const earlier = this.#steps.filter(({ atMs }) => atMs <= roundTime(untilMs));
-    const involved = [...nodes, ...operations.flatMap(({ invocation }) => invocation.node ?? [])];
+    const hasClientCharts = earlier.some(({ node }) => isClient(node));
+    const handling = operations.flatMap((operation) =>
+      hasClientCharts ? selectRoute(earlier, operation) : selectHandling(earlier, operation),
+    );
+    const involved = [
+      ...nodes,
+      ...operations.flatMap(({ invocation }) => invocation.node ?? []),
+      ...(hasClientCharts ? handling.map(({ node }) => node).filter((name) => !isClient(name)) : []),
+    ];
     const isInvolved = (name: string) => involved.length === 0 || involved.includes(name);
     // A lost message concerns its sender, too.
     const local = earlier.filter(
@@ -84,7 +98,9 @@ export class ProtocolSteps {
     const changesMeanwhile = local.filter(({ kind, atMs }) => kind === 'change' && atMs >= sinceMs);
     const selected = new Set([
       ...(changesMeanwhile.length <= MOST.meanwhile ? changesMeanwhile : []),
-      ...operations.flatMap((operation) => selectHandling(earlier, operation)),
+      // Among many requests, a rare event such as a failover would not be one of the latest changes.
+      ...(hasClientCharts ? selectLatestOfEachType(changesMeanwhile) : []),
+      ...handling,
       ...(['change', 'ignored', 'stale', 'loss'] as const).flatMap((kind) =>
         local.filter((step) => step.kind === kind).slice(-MOST[kind]),
       ),
@@ -139,6 +155,11 @@ export class ProtocolSteps {
       kind: isIgnored ? 'ignored' : changes === '' ? 'routine' : 'change',
       partners: [event.src, ...sends.map(({ dest }) => dest)].filter((name) => typeof name === 'string'),
       text: parts.filter((part) => part !== '').join('  '),
+      eventType: event.type,
+      received: toMessageKey(node, Object(event.output ?? event.error ?? event)),
+      sent: sends.flatMap(
+        ({ dest, body }) => toMessageKey(String(dest), { ...Object(body), src: node }) ?? [],
+      ),
     });
   }
 
@@ -166,8 +187,43 @@ function selectHandling(
   const between = during
     .slice(during.indexOf(own[0]!), during.indexOf(own.at(-1)!))
     .filter((step) => step.node === node && !step.partners.some(isClient));
-  // A client chart may have tried many times.
   return [...own.slice(-MOST.ofClient), ...between.slice(-MOST.ofOperation)];
+}
+
+/**
+ * The chain of messages that ends with the step in which a client chart completes the operation, and the latest steps
+ * in which its messages have changed a node. The chain may pass through nodes that the client never talks to.
+ */
+function selectRoute(steps: readonly ProtocolStep[], { invocation, completion }: Operation): ProtocolStep[] {
+  const { client = '' } = invocation;
+  const [fromMs, toMs] = [
+    roundTime(invocation.timeMs),
+    roundTime(completion?.timeMs ?? Number.POSITIVE_INFINITY),
+  ];
+  const during = steps.filter(({ atMs }) => atMs >= fromMs && atMs <= toMs);
+  const route: ProtocolStep[] = [];
+  let step = completion && during.findLast(({ node, received }) => node === client && received !== undefined);
+  while (step !== undefined && route.length < MOST.ofOperation) {
+    route.push(step);
+    const { received = '' } = step;
+    // The first of several equal messages shows how it came about. The later ones are retransmissions.
+    step = during
+      .slice(0, during.indexOf(step))
+      .find(({ node, sent }) => node !== client && sent?.includes(received));
+  }
+  const effects = during.filter(({ kind, partners }) => kind === 'change' && partners[0] === client);
+  return [...route, ...effects.slice(-MOST.ofClient)];
+}
+
+/** For each node and type of event, the latest of these steps. */
+function selectLatestOfEachType(steps: readonly ProtocolStep[]): ProtocolStep[] {
+  const latest = new Map(steps.map((step) => [`${step.node} ${step.eventType}`, step]));
+  return [...latest.values()].sort((a, b) => a.atMs - b.atMs).slice(-MOST.meanwhile);
+}
+
+/** Undefined for an event that is no message. A node may add `msg_id` after the step, so the key has none. */
+function toMessageKey(dest: string, { src, msg_id: _, ...body }: Body): string | undefined {
+  return src === undefined ? undefined : canonicalJson([src, dest, body]);
 }
 
 function describeEvent({ src, ...body }: Body): string {

@@ -45,7 +45,7 @@ function simulate(lab: string, bug: string, options: string) {
   const file = `${lab}-${bug}.ts`;
   const source = readFileSync(`examples/protocols/${lab}.ts`, 'utf8');
   writeFileSync(join(folder, file), source.replace('process.env.BUG', JSON.stringify(bug)));
-  return runCommand(simCommand, `--protocol ${file} --jobs 1 --quiet ${options}`.split(' '), folder);
+  return runCommand(simCommand, `--protocol ${file} --jobs 1 ${options}`.split(' '), folder);
 }
 
 describe.each(Object.entries(LABS))('the lab %s', (lab, seeds) => {
@@ -53,7 +53,7 @@ describe.each(Object.entries(LABS))('the lab %s', (lab, seeds) => {
     const { status, stdout } = await simulate(
       lab,
       bug,
-      SOAK ? '--seed 1 --test-count 200' : `--seed ${seed}`,
+      SOAK ? '--quiet --seed 1 --test-count 200' : `--quiet --seed ${seed}`,
     );
     expect({ status, stdout }).toEqual({
       status: 1,
@@ -71,6 +71,31 @@ describe.each(Object.entries(LABS))('the lab %s', (lab, seeds) => {
     const planted = readFileSync(`examples/protocols/${lab}.ts`, 'utf8').match(/(?<=BUG === ')[\w-]+/g);
     expect(listed).toEqual(Object.keys(seeds));
     expect(planted?.sort()).toEqual(Object.keys(seeds).sort());
+  });
+});
+
+describe('a failure shows', () => {
+  it('the roles, both executions of a repeated command, and the result that its client takes', async () => {
+    const { stdout } = await simulate(
+      'sharded-kv',
+      'table-stays',
+      `--seed ${LABS['sharded-kv']['table-stays']}`,
+    );
+    expect(stdout).toMatch(/roles +controller n1; group n2, n3/);
+    expect(stdout).toMatch(
+      /n2 {2}command from (c\d) (\S+) [^\n]*cas_ok.*n3 {2}handoff from n2.*n3 {2}command from \1 \2 .* \1 {2}result from n3 \S*"code":22/s,
+    );
+  });
+
+  it('the steps of a backup, to which no client talks, and the failovers', async () => {
+    const { stdout } = await simulate(
+      'primary-backup',
+      'no-ack',
+      `--seed ${LABS['primary-backup']['no-ack']}`,
+    );
+    expect(stdout).toMatch(/forward from n\d .* sends forward_ok/);
+    for (const node of ['n2', 'n3'])
+      expect(stdout).toMatch(new RegExp(`${node}  view from n1 .*role\\.primary`));
   });
 });
 

@@ -1,7 +1,7 @@
 import type { AnyMachineSnapshot } from 'xstate';
 import { type ClientCall, listClients } from '../../../maelstrom/protocol/definition.ts';
 import { isClient, ROOT } from '../../../maelstrom/protocol/node-actor.ts';
-import { listMembers } from '../../../maelstrom/protocol/roles.ts';
+import { describeMembers } from '../../../maelstrom/protocol/roles.ts';
 import { durationText, eventText } from '../../../runtime/introspection/labels.ts';
 import { counted, formatNumber } from '../../../util/format.ts';
 import { inWords } from '../../../util/usage.ts';
@@ -143,11 +143,9 @@ function describeNotFound({ sampledValues }: ProtocolCheck, property: string): s
 
 function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }: ProtocolCheck): string {
   const { nodes, protocol } = reactions.cluster;
-  const roles = Object.entries(listMembers(protocol.roles, nodes)).map(
-    ([role, members]) => `${role} ${members.join(', ')}`,
-  );
+  const roles = describeMembers(protocol.roles, nodes);
   const parts = [
-    counted(nodes.length, 'node') + (roles.length > 0 ? ` (${roles.join('; ')})` : ''),
+    counted(nodes.length, 'node') + (roles === '' ? '' : ` (${roles})`),
     counted(listClients(protocol).flat().length, 'request'),
     counted(crashes, 'crash', 'crashes'),
   ];
