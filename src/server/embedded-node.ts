@@ -4,7 +4,7 @@ import { checkOptionNames } from '../client/options.ts';
 import { ActorSnapshot } from '../client/snapshots.ts';
 import type { CreateArguments, MachineOf, Machines } from '../client/wire/machine-types.ts';
 import { buildCreateBody } from '../client/wire/machine-types.ts';
-import { isUsageError } from '../util/usage.ts';
+import { withHint } from '../util/usage.ts';
 import type { ActorService } from './actors/actor-service.ts';
 import { ActorTypes } from './actors/model/actor-types.ts';
 import type { Issue } from './actors/model/schemas.ts';
@@ -176,7 +176,7 @@ export async function explainUsageErrors<T>(run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (error) {
-    throw isUsageError(error) ? new Error(`${error.message}; ${error.hint}`) : error;
+    throw withHint(error);
   }
 }
 

@@ -19,6 +19,11 @@ export function isUsageError(error: unknown): error is UsageError {
   return error instanceof Error && error.name === 'UsageError';
 }
 
+/** For a caller other than the CLI, which would not see the hint: makes that of a `UsageError` part of its message. */
+export function withHint(error: unknown): unknown {
+  return isUsageError(error) ? new Error(`${error.message}; ${error.hint}`) : error;
+}
+
 /** A list for a sentence: `a, b or c`. */
 export function inWords(words: readonly string[], last: 'or' | 'and' = 'or'): string {
   return words.length < 2 ? words.join() : `${words.slice(0, -1).join(', ')} ${last} ${words.at(-1)}`;

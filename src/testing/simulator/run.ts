@@ -6,6 +6,7 @@ import { Tracer } from '../../trace/tracer.ts';
 import { formatSeconds, shortened } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import type { Tallied } from '../../util/tally.ts';
+import { isUsageError } from '../../util/usage.ts';
 import { isFields } from '../../wire/values.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { hasCrashes } from '../faults/grammar.ts';
@@ -310,6 +311,7 @@ function failureOf(error: unknown, node: string | null): string {
   if (error instanceof InvariantViolation)
     return `an invariant does not hold: ${describeViolation(error, node)}`;
   if (error instanceof Unavailable || error instanceof RunFailure) return error.message;
+  if (isUsageError(error)) return `${error.message}; ${error.hint}`;
   return error instanceof Error ? `${error.name}: ${error.message}` : String(error);
 }
 

@@ -5,7 +5,7 @@ import type {
   RoleSnapshots,
 } from '../../maelstrom/protocol/definition.ts';
 import { listMembers, type RoleMembers } from '../../maelstrom/protocol/roles.ts';
-import { inWords, UsageError } from '../../util/usage.ts';
+import { inWords, UsageError, withHint } from '../../util/usage.ts';
 import type { Link } from '../faults/fault.ts';
 import { kill, killOne } from '../faults/kill.ts';
 import { partition } from '../faults/partition.ts';
@@ -66,13 +66,13 @@ const CALL_TIMEOUT_MS = 5000;
  * cluster.partition('n1');
  * expect(cluster.call('c2', 'n2', { type: 'read', key: 'x' })).toEqual({ type: 'read_ok', value: 1 });
  * expect(cluster.finish()).toMatchObject({ valid: true });
- * @throws UsageError if a role would have no node
+ * @throws Error if a role would have no node
  */
 export function startTestCluster(
   protocol: ProtocolDefinition,
   options: TestClusterOptions = {},
 ): TestCluster {
-  const run = new ScriptedRun(protocol, options);
+  const run = explainErrors(() => new ScriptedRun(protocol, options));
   run.pass(0);
   return {
     get nodes() {
@@ -81,13 +81,21 @@ export function startTestCluster(
     get roles() {
       return groupByRole(run.members, run.snapshots);
     },
-    advance: (ms) => run.pass(ms),
-    call: (client, node, request) => run.call(client, node, request),
-    partition: (...names) => run.partition(names),
-    kill: (node) => run.kill(node),
+    advance: (ms) => explainErrors(() => run.pass(ms)),
+    call: (client, node, request) => explainErrors(() => run.call(client, node, request)),
+    partition: (...names) => explainErrors(() => run.partition(names)),
+    kill: (node) => explainErrors(() => run.kill(node)),
     heal: () => run.cluster.faults.lift(() => true),
     finish: () => run.finish(),
   };
+}
+
+function explainErrors<T>(action: () => T): T {
+  try {
+    return action();
+  } catch (error) {
+    throw withHint(error);
+  }
 }
 
 class ScriptedRun extends ProtocolRun {

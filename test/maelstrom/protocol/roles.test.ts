@@ -119,8 +119,12 @@ describe('a test cluster', () => {
   it('refuses what the protocol does not have or allow', () => {
     const cluster = startTestCluster(counters);
     expect(() => cluster.kill('observer')).toThrow('assumes that n1 does not crash');
-    expect(() => cluster.partition('n9')).toThrow('partition() names "n9"');
-    expect(() => cluster.call('alice', 'n1', { type: 'add' })).toThrow('names the client "alice"');
+    expect(() => cluster.partition('n9')).toThrow(
+      'partition() names "n9"; it takes n1, n2, n3, n4, observer, durable or volatile',
+    );
+    expect(() => cluster.call('alice', 'n1', { type: 'add' })).toThrow(
+      'names the client "alice"; it takes c1 to c9',
+    );
     expect(() => cluster.advance(Number.POSITIVE_INFINITY)).toThrow('advance() got Infinity');
   });
 
