@@ -35,7 +35,7 @@ export const partition: Fault<'one-way' | 'leader' | null> = {
     const back = kind === 'one-way' ? [] : links.map(([a, b]): Link => [b, a]);
     const text = isSingle ? `${here[0]} | ${there[0]}` : `${ours.join(' ')} | ${theirs.join(' ')}`;
     return {
-      nodes: here,
+      nodes: isSingle ? here.slice(0, 1) : here,
       text: kind === 'one-way' ? `${text}, one way` : text,
       // A leader that returns soon has entries that no other node has, at indices where the others have different ones.
       lastsMs: isolated.length > 0 ? [500, 2000] : [100, 5000],

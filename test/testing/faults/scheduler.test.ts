@@ -39,6 +39,14 @@ describe('the faults of a simulation', () => {
     expect(transfers.filter((line) => /(n\d),\1$/.test(line))).toEqual([]);
   });
 
+  it('name only the two nodes of a single link that is cut', () => {
+    const options = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 5, seconds: 10, opsPerSecond: 1 };
+    const { faults } = simulate({ ...options, nemesis: readNemesis('partition@5') });
+    const links = faults.map(({ text }) => text).filter((text) => /(^|: )n\d \| n\d$/.test(text));
+    expect(links.length).toBeGreaterThan(2);
+    expect(links.filter((text) => text.includes(':'))).toEqual([]);
+  });
+
   it('wait for a leader if they target it', () => {
     const options = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 5, seconds: 10, opsPerSecond: 1 };
     const { faults } = simulate({ ...options, nemesis: readNemesis('kill:leader@3,pause:leader@3') });
