@@ -5,6 +5,7 @@ import {
   nodeTypes,
   type OperationOf,
   protocol,
+  type ReplyTo,
   type Requests,
   reply,
   send,
@@ -122,10 +123,7 @@ const node = setup({ types: nodeTypes<'ryw-kv', Context, Message>() }).createMac
 });
 
 type Session = { lastWriteIndex: number; msgId: number };
-type Reply = { in_reply_to: number } & (
-  | { type: 'write_ok'; commit_index: number }
-  | { type: 'ryw_read_ok' | 'error' }
-);
+type Reply = ReplyTo<Requests['ryw-kv']> & { in_reply_to: number };
 type Request = OperationOf<'ryw-kv'> & { msg_id: number; last_write_index?: number };
 
 const client = setup({
@@ -166,7 +164,7 @@ const client = setup({
             complete(({ event }) => event),
           ],
         },
-        '*': { guard: 'isAwaited', target: 'idle', actions: complete(({ event }) => event) },
+        '*': { guard: 'isAwaited', target: 'idle', actions: complete(({ event }) => event as Reply) },
       },
       after: { 1000: { target: 'idle', actions: complete({ type: 'error', code: TIMEOUT }) } },
     },

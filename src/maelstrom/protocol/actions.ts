@@ -8,7 +8,7 @@ import {
   type ParameterizedObject,
   type Snapshot,
 } from 'xstate';
-import type { ReplyTo, SendEvent, Sender } from './messages.ts';
+import type { CompletionOf, ReplyTo, SendEvent, Sender } from './messages.ts';
 
 /** A value, or a function that computes it from the arguments of an action. */
 export type Computed<Value, Context, Event, Params> =
@@ -111,7 +111,8 @@ export function reply(...replyArguments: unknown[]): unknown {
  * An action with which a client chart ends its current operation. The workload's checker takes the body as the reply.
  * To give up, complete the operation with error code 0, which says that its outcome is unknown.
  *
- * @param body the reply, such as `{ type: 'write_ok' }`. Its `src`, `msg_id` and `in_reply_to` are dropped
+ * @param body the reply, such as `{ type: 'write_ok' }`. Its `src`, `msg_id` and `in_reply_to` are dropped. The result
+ * of an `rpc` has no declared type, so any body fits in its `onDone` and `onError`
  * @example
  * result: { target: 'idle', actions: complete(({ event }) => event.reply) }
  */
@@ -121,7 +122,12 @@ export function complete<
   Event extends EventObject,
   Params extends AnyParams,
 >(
-  body: Computed<AnyEventObject, Context, Current, Params>,
+  body: Computed<
+    Current extends { actorId: string } ? AnyEventObject : CompletionOf<Event>,
+    Context,
+    Current,
+    Params
+  >,
 ): ActionFunction<Context, Current, Event, Params, never, never, never, never, never>;
 export function complete(body: unknown): unknown {
   const action = enqueueActions((args, params) => {

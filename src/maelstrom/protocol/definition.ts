@@ -77,19 +77,22 @@ export type OperationContext = {
   readonly replies: readonly AnyEventObject[];
 };
 
-/** A workload of your own, whose histories must be linearizable (Herlihy and Wing, "Linearizability", 1990). */
-export type WorkloadOptions = {
+/**
+ * A workload of your own, whose histories must be linearizable (Herlihy and Wing, "Linearizability", 1990).
+ * @typeParam Type keeps the `type` that a function returns a literal, while `Body` is still being inferred
+ */
+export type WorkloadOptions<Body = AnyEventObject, Type extends string = string> = {
   /**
    * The sequential specification: a chart that serves all requests by itself, and replies at once. A request to which it
    * does not reply is blocked in that state.
    */
   readonly model: AnyStateMachine;
   /** For each operation, a client of `sim` and `test` draws one of these. A function may return null to be skipped. */
-  readonly operations: readonly (AnyEventObject | ((context: OperationContext) => AnyEventObject | null))[];
+  readonly operations: readonly (Body | ((context: OperationContext) => (Body & { type: Type }) | null))[];
 };
 
 /**
- * The bodies in `requests`: the operations of the client chart, or else the events of the nodes.
+ * The bodies in `requests` and `operations`: the operations of the client chart, or else the events of the nodes.
  * @inline
  */
 type ScriptedBody<Node extends AnyStateMachine, Client extends AnyStateMachine> = [Client] extends [never]
@@ -132,7 +135,7 @@ export type ProtocolOptions<
    */
   readonly client?: Client;
   /** The workload whose clients and checker `test` and `sim` use. Without it, only `properties` judge a run. */
-  readonly workload?: keyof Requests | WorkloadOptions;
+  readonly workload?: keyof Requests | WorkloadOptions<ScriptedBody<MachineOf<Charts>, Client>, Type>;
   /**
    * What clients send in `check`. Each item is one client: a request, or a list of requests that it sends in sequence.
    * Clients run concurrently. A client stops after an error other than 20 and 22. `sim` and `test` send those requests

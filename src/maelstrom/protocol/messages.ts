@@ -30,7 +30,12 @@ export type Sender = { src: string; msg_id?: number };
 /** A failure, with one of Maelstrom's codes. After 0 and 13, the operation may still take effect. */
 export type ErrorReply = { type: 'error'; code: number; text?: string };
 
-/** A request with these fields, whose reply has the type `TYPE_ok` and the fields of `Reply`. */
+/**
+ * A request with these fields, whose reply has the type `TYPE_ok` and the fields of `Reply`.
+ *
+ * @example
+ * type QueueRequest = RequestEvent<'push', { value: Json }> | RequestEvent<'pop', object, { value: Json }>;
+ */
 export type RequestEvent<Type extends string, Fields = object, Reply = object> = Fields & {
   type: Type;
   src: string;
@@ -39,16 +44,33 @@ export type RequestEvent<Type extends string, Fields = object, Reply = object> =
   '~reply'?: ({ type: `${Type}_ok` } & Reply) | ErrorReply;
 };
 
+/**
+ * Like `Omit` for each member of a union, but TypeScript's errors show the remaining fields.
+ * @inline
+ */
+type Without<Event, Omitted> = Event extends unknown
+  ? { [Field in keyof Event as Exclude<Field, Omitted>]: Event[Field] }
+  : never;
+
 /** An event without the fields that a client adds. */
-export type RequestBody<Event> = Event extends unknown ? Omit<Event, 'src' | 'msg_id' | '~reply'> : never;
+export type RequestBody<Event> = Without<Event, 'src' | 'msg_id' | '~reply'>;
 
 /** The event with which a client chart gets its next operation. */
-export type OperationEvent<Request = AnyEventObject> = {
+export type OperationEvent<Request = AnyEventObject, Reply = AnyEventObject> = {
   readonly type: 'operation';
   readonly request: Request;
   /** The node that `requests` names, or that the workload has drawn. The client may use any other. */
   readonly node: string;
+  /** Exists only as a type, for `complete`. */
+  readonly '~completion'?: Reply;
 };
+
+/** The replies with which a chart that has these events may complete an operation. Without `clientTypes`, any body fits. */
+export type CompletionOf<Event> = [Extract<Event, { type: 'operation' }>] extends [never]
+  ? AnyEventObject
+  : Extract<Event, { type: 'operation' }> extends { '~completion'?: infer Reply }
+    ? Reply
+    : AnyEventObject;
 
 /** The replies that fit a request. If the request's type declares none, any body fits. */
 export type ReplyTo<Event> = Event extends unknown
@@ -128,12 +150,7 @@ export type RequestsOf<Workload> = Workload extends keyof Requests
   : Workload & EventObject;
 
 /** The operations of a client chart. In `ryw-kv`, the chart adds the index of its last write itself. */
-export type OperationOf<Workload> =
-  RequestBody<RequestsOf<Workload>> extends infer Body
-    ? Body extends unknown
-      ? Omit<Body, 'last_write_index'>
-      : never
-    : never;
+export type OperationOf<Workload> = Without<RequestBody<RequestsOf<Workload>>, 'last_write_index'>;
 
 /**
  * Returns the `types` for XState's `setup`.
@@ -176,7 +193,7 @@ export function clientTypes<
   return {} as {
     context: Context;
     input: Omit<ProtocolInput, 'stored'>;
-    events: OperationEvent<OperationOf<Workload>> | (Message & Sender);
+    events: OperationEvent<OperationOf<Workload>, ReplyTo<RequestsOf<Workload>>> | (Message & Sender);
     emitted: SendEvent<Message>;
   };
 }
