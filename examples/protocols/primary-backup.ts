@@ -427,7 +427,7 @@ export default protocol({
         );
       }),
     ),
-    sometimes('two servers both take themselves for the primary', (_, { roles }) => {
+    sometimes('two servers both act as the primary', (_, { roles }) => {
       return (
         Object.values(roles.server).filter((snapshot) => snapshot.matches({ role: 'primary' })).length > 1
       );
