@@ -8,6 +8,7 @@ import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { deepFreeze } from '../../../maelstrom/protocol/values.ts';
 import { withoutIds } from '../../workloads/requests.ts';
 import { HistoryNeeded, workloadOf } from '../../workloads/user-protocol.ts';
+import { hasFinalReads } from '../../workloads/workload.ts';
 import { type Cluster, indexOfClient, indexOfProcess, type Message, nameOfProcess } from './processes.ts';
 import type { Reaction, Reactions } from './reactions.ts';
 import { type Interned, memoize } from './tables.ts';
@@ -28,6 +29,8 @@ export class Histories {
   readonly empty: History;
   /** Whether it has the order among the calls of different clients. */
   readonly #isOrdered: boolean;
+  /** Whether a call gets the node that has served a client chart. A node that stays down excuses the loss of its writes. */
+  readonly #notesServers: boolean;
   readonly #known = new Map<string, History>();
 
   constructor(protocol: ProtocolDefinition, isShown: boolean) {
@@ -35,6 +38,7 @@ export class Histories {
     this.isShown = isShown;
     // Nodes that serve without a majority cannot respect real time, so such a workload does not require that.
     this.#isOrdered = isShown || workloadOf(protocol).needs === 'majority';
+    this.#notesServers = protocol.client !== null && hasFinalReads(workloadOf(protocol));
     this.empty = this.#intern([]);
   }
 
@@ -43,7 +47,9 @@ export class Histories {
     let extended = history;
     for (const message of messages) {
       const { calls, next } = extended;
-      extended = memoize(next, message, () => this.#intern(recordMessage(calls, message, this.#isOrdered)));
+      extended = memoize(next, message, () =>
+        this.#intern(recordMessage(calls, message, this.#isOrdered, this.#notesServers)),
+      );
     }
     return extended;
   }
@@ -71,6 +77,7 @@ function recordMessage(
   calls: readonly ClientCall[],
   { src, dest, body }: Message,
   isOrdered: boolean,
+  notesServer: boolean,
 ): readonly ClientCall[] {
   const client = isClient(src) ? src : dest;
   const own = calls.filter((call) => call.client === client);
@@ -91,7 +98,8 @@ function recordMessage(
   }
   const open = own.at(-1);
   if (open?.reply !== null || body.in_reply_to !== own.length) return calls;
-  return calls.with(calls.indexOf(open), { ...open, reply: withoutIds(body), end: 2 * replies + 2 });
+  const node = notesServer ? src : open.node;
+  return calls.with(calls.indexOf(open), { ...open, node, reply: withoutIds(body), end: 2 * replies + 2 });
 }
 
 /**
@@ -111,11 +119,13 @@ function listChartCalls(reactions: Reactions, { before, input, after }: Reaction
   const client = nameOfProcess(reactions.cluster, before.process)!;
   const id = before.session.replies.length + 1;
   const reply = after.session?.replies[id - 1];
+  const server =
+    input.type === 'message' && reactions.cluster.nodes.includes(input.src) ? input.src : call.node;
   return [
     ...(call === input
       ? [reactions.message(client, call.node, { ...call.request, msg_id: id } as JsonEvent)]
       : []),
-    ...(reply ? [reactions.message(call.node, client, { ...reply, in_reply_to: id } as JsonEvent)] : []),
+    ...(reply ? [reactions.message(server, client, { ...reply, in_reply_to: id } as JsonEvent)] : []),
   ];
 }
 

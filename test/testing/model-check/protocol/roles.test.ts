@@ -287,3 +287,32 @@ describe('a workload with a model', () => {
     });
   });
 });
+
+it('excuses a lost element by the node that has acknowledged it, not by the one that the request names', () => {
+  const merge = (set: number[], more: number[]) => [...new Set([...set, ...more])].sort();
+  const gossip = send(['n1', 'n2'], ({ context }: Args) => ({ type: 'gossip', set: context.set }));
+  const node = machine({
+    context: { set: [] },
+    initial: 'running',
+    states: { running: { after: { 300: { target: 'running', reenter: true, actions: gossip } } } },
+    on: {
+      gossip: { actions: assign({ set: ({ context, event }: Args) => merge(context.set, event.set) }) },
+      read: { actions: reply(({ context }: Args) => ({ type: 'read_ok', value: context.set })) },
+      add: {
+        actions: [
+          assign({ set: ({ context, event }: Args) => merge(context.set, [event.element]) }),
+          reply({ type: 'add_ok' }),
+        ],
+      },
+    },
+  });
+  const failOver = assign({ node: ({ context }: Args) => (context.node === 'n1' ? 'n2' : 'n1') });
+  const definition = define({
+    node,
+    client: createClient({ after: { 100: { target: 'busy', reenter: true, actions: failOver } } }),
+    workload: 'g-set',
+    failures: 'crash-stop',
+    requests: [['n1', { type: 'add', element: 1 }]],
+  });
+  expect(check(definition, { nodes: 2, crashes: 1, timeouts: 1 })).toMatchObject({ verdict: 'holds' });
+});
