@@ -32,8 +32,12 @@ export function killOne(
   const assumed = failures?.of(node.name) ?? 'crash-recovery';
   if (node.isDown || assumed === 'none') return null;
   if (assumed === 'crash-recovery') return killed(cluster, [node], outcome);
-  if (!failures?.mayStop(node.name)) return null;
-  failures.stopped.add(node.name);
+  return failures?.mayStop(node.name) ? killForGood(cluster, node, outcome) : null;
+}
+
+/** Crashes a node of a protocol with crash-stop failures. */
+export function killForGood(cluster: FaultyCluster, node: FaultyNode, outcome: WriteOutcome): InjectedFault {
+  cluster.failures!.stopped.add(node.name);
   cluster.crash(node, outcome);
   return { nodes: [node.name], text: 'stays down' };
 }

@@ -8,8 +8,11 @@ import type { Verdict } from './search.ts';
 
 /** Checks linearizability against any sequential specification. Registers have a faster search in search.ts. */
 
-/** A reply body. An operation's `value` in the history has one on `ok`, and the fields of the request on `invoke`. */
-export type Result = { readonly [field: string]: Json };
+/**
+ * A reply body. An operation's `value` in the history has one on `ok`, and the fields of the request on `invoke`. A field
+ * that is undefined in the model's result must be absent from the operation's.
+ */
+export type Result = { readonly [field: string]: Json | undefined };
 
 /** A deterministic object. Equal states must be the same value, because the search remembers them. */
 export type SequentialModel<State> = {
@@ -205,9 +208,8 @@ function resultOf({ completion }: Operation): Result {
 }
 
 function matches(expected: Result, actual: Result): boolean {
-  return Object.entries(expected).every(
-    ([field, value]) => field in actual && canonicalJson(value) === canonicalJson(actual[field]!),
-  );
+  const toText = (value: Json | undefined) => (value === undefined ? '' : canonicalJson(value));
+  return Object.entries(expected).every(([field, value]) => toText(value) === toText(actual[field]));
 }
 
 /** Describes the end of the longest partial linearization, and why no operation can follow it. */
@@ -264,5 +266,6 @@ function describeRequest({ f, invocation }: Operation): string {
 }
 
 function describeBody({ type, ...fields }: Result): string {
-  return Object.keys(fields).length === 0 ? String(type) : `${type} ${show(fields)}`;
+  const text = show(fields);
+  return text === '{}' ? String(type) : `${type} ${text}`;
 }

@@ -298,13 +298,15 @@ export class Run {
     const fromMs = this.sinceStartMs();
     this.#startFaults();
     const working = workload.script ? runner.runScript(workload.script) : runner.run(concurrency, pace);
-    const extra = this.#sendExtraRequests(runner, fromMs);
+    const clientsDone = Promise.all([working, this.#sendExtraRequests(runner, fromMs)]);
+    // A user's function that creates requests may throw. Its error is thrown again below, after the faults have ended.
+    clientsDone.catch(() => this.#abandon.abort());
     await sleepActive(timeMs, this.#abandoned);
     const toMs = this.sinceStartMs();
     pace.end();
     await this.#heal();
     if (this.#abandoned.aborted) runner.giveUp();
-    await Promise.all([working, extra]);
+    await clientsDone;
     this.load = { fromMs, toMs };
   }
 

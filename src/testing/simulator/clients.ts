@@ -60,6 +60,8 @@ export class Clients {
   readonly #requests = new Map<string, { readonly msgId: number; sent: number; lost: number }>();
   readonly #addresses = new Map<string, string>();
   readonly #charts = new Map<string, ChartClient>();
+  /** The process of each client that uses `call`. */
+  readonly #callers = new Map<string, number>();
   #probes = 0;
   #processes = 0;
   #retries = true;
@@ -160,9 +162,14 @@ export class Clients {
     this.#exchange(name, { node, request, operation: { f: request.type } }, onReply);
   }
 
-  /** Makes one call of the workload as a new process. */
+  /** Makes one call of the workload. A client remains the same process until an outcome is unknown. */
   call(label: string, call: Call, onReply: (reply: Reply) => void): void {
-    this.#perform(label, -1, this.#processes++, call, (_outcome, reply) => onReply(reply));
+    const process = this.#callers.get(label) ?? this.#processes++;
+    this.#callers.set(label, process);
+    this.#perform(label, -1, process, call, ({ type }, reply) => {
+      if (type === 'info') this.#callers.delete(label);
+      onReply(reply);
+    });
   }
 
   /** The client charts that have not completed their latest operation, each with its name and that request. */

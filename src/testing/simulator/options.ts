@@ -320,7 +320,11 @@ const PROTOCOL_FAULTS = [
 export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): SimulationOptions {
   const drawn = drawOptions(seed, protocol.workload === 'model' ? 'echo' : (protocol.workload ?? 'echo'));
   const prng = new Prng(seed ^ 0xfa17);
-  const faults = PROTOCOL_FAULTS.filter(() => prng.chance(0.5)).map((strengths) => prng.pick(strengths));
+  // If a role is named "sender", `kill:sender` means that role, which may be one that never crashes.
+  const hasSenderRole = protocol.roles.some(({ name }) => name === 'sender');
+  const faults = PROTOCOL_FAULTS.filter(() => prng.chance(0.5))
+    .map((strengths) => prng.pick(strengths))
+    .map((fault) => (hasSenderRole ? fault.replace(':sender', '') : fault));
   const options: SimulationOptions = {
     ...drawn,
     protocol,

@@ -1,13 +1,14 @@
 import type { AnyEventObject } from 'xstate';
 import type {
+  ClientCall,
   NodeSnapshots,
   ProtocolDefinition,
   RoleSnapshots,
 } from '../../maelstrom/protocol/definition.ts';
-import { listMembers, type RoleMembers } from '../../maelstrom/protocol/roles.ts';
+import { listMembers, type RoleMembers, roleOf } from '../../maelstrom/protocol/roles.ts';
 import { inWords, UsageError, withHint } from '../../util/usage.ts';
 import type { Link } from '../faults/fault.ts';
-import { kill, killOne } from '../faults/kill.ts';
+import { kill, killed, killForGood } from '../faults/kill.ts';
 import { partition } from '../faults/partition.ts';
 import { nextRequest, toScriptedReply } from '../workloads/requests.ts';
 import { countNodes, groupByRole } from '../workloads/user-protocol.ts';
@@ -66,13 +67,13 @@ const CALL_TIMEOUT_MS = 5000;
  * cluster.partition('n1');
  * expect(cluster.call('c2', 'n2', { type: 'read', key: 'x' })).toEqual({ type: 'read_ok', value: 1 });
  * expect(cluster.finish()).toMatchObject({ valid: true });
- * @throws Error if a role would have no node
+ * @throws Error if the first argument is not a protocol, or a role would have no node
  */
 export function startTestCluster(
   protocol: ProtocolDefinition,
   options: TestClusterOptions = {},
 ): TestCluster {
-  const run = explainErrors(() => new ScriptedRun(protocol, options));
+  const run = explainErrors(() => new ScriptedRun(protocol, readOptions(protocol, options)));
   run.pass(0);
   return {
     get nodes() {
@@ -90,6 +91,18 @@ export function startTestCluster(
   };
 }
 
+function readOptions(
+  protocol: ProtocolDefinition,
+  options: TestClusterOptions,
+): Required<TestClusterOptions> {
+  if (Object(protocol).kind !== 'protocol')
+    throw new UsageError('startTestCluster() got no protocol', 'it takes the result of protocol()');
+  const { nodes = countNodes(protocol), seed = 1 } = options;
+  if (!Number.isInteger(nodes) || nodes < 1)
+    throw new UsageError(`"nodes" of startTestCluster() is ${nodes}`, 'it takes a whole number from 1');
+  return { nodes, seed };
+}
+
 function explainErrors<T>(action: () => T): T {
   try {
     return action();
@@ -103,8 +116,12 @@ class ScriptedRun extends ProtocolRun {
   #isFinishing = false;
   /** The clients whose latest call has not ended. */
   readonly #busy = new Set<string>();
+  /** All calls so far. What a request means can depend on earlier replies, as with a token or a version vector. */
+  readonly #calls: ClientCall[] = [];
+  /** The logical time of those calls. */
+  #clock = 0;
 
-  constructor(protocol: ProtocolDefinition, { nodes = countNodes(protocol), seed = 1 }: TestClusterOptions) {
+  constructor(protocol: ProtocolDefinition, { nodes, seed }: Required<TestClusterOptions>) {
     // The test makes all calls, so the protocol's own are left out.
     const definition = { ...protocol, requests: [] };
     const drawn = drawProtocolOptions(seed, summarizeProtocol(protocol));
@@ -150,15 +167,29 @@ class ScriptedRun extends ProtocolRun {
         `${client} has not completed its last operation`,
         'use another client, or call heal() and advance()',
       );
+    if (typeof body?.type !== 'string')
+      throw new UsageError(
+        `call() got the request ${JSON.stringify(body)}`,
+        'it takes an object with a "type"',
+      );
     const { node, request } = nextRequest([[this.#resolve('call', receiver)[0]!, body]], [])!;
-    const asCall = { client, node, request, reply: null, start: 1, end: Number.POSITIVE_INFINITY };
+    const asCall = {
+      client,
+      node,
+      request,
+      reply: null,
+      start: ++this.#clock,
+      end: Number.POSITIVE_INFINITY,
+    };
     const { script, toOperations } = this.workload as ProtocolWorkload;
-    const [operation, ...others] = script ? [{ f: request.type }] : toOperations(asCall, [asCall]);
+    const calls = [...this.#calls, asCall];
+    const [operation, ...others] = script ? [{ f: request.type }] : toOperations(asCall, calls);
     if (others.length > 0)
       throw new UsageError(`"${request.type}" has several operations`, 'make one call for each of them');
-    let reply: Reply = 'no reply';
-    const onReply = (received: Reply) => {
-      reply = received;
+    const index = this.#calls.push(asCall) - 1;
+    const onReply = (reply: Reply) => {
+      if (typeof reply !== 'string')
+        this.#calls[index] = { ...asCall, reply: toScriptedReply(reply), end: ++this.#clock };
       this.#busy.delete(client);
     };
     this.#busy.add(client);
@@ -168,7 +199,7 @@ class ScriptedRun extends ProtocolRun {
       else this.clients.call(client, { node, request, operation }, onReply);
     });
     this.pass(CALL_TIMEOUT_MS, () => !this.#busy.has(client));
-    return typeof reply === 'string' ? null : toScriptedReply(reply);
+    return this.#calls[index]!.reply;
   }
 
   partition(names: readonly string[]): void {
@@ -186,12 +217,17 @@ class ScriptedRun extends ProtocolRun {
   kill(name: string): void {
     for (const node of this.#resolve('kill', name)) {
       const host = this.cluster.hosts.find((one) => one.name === node)!;
-      this.cluster.faults.impose(kill, (cluster) => killOne(cluster, host, 'lost'));
-      if (!host.isDown)
+      const { failures } = roleOf(this.monitor.protocol.roles, this.cluster.names, node);
+      if (failures === 'none')
         throw new UsageError(
-          `the protocol assumes that ${node} does not crash now`,
-          "its role has failures: 'none', or as many of its nodes are down for good as may be",
+          `the protocol assumes that ${node} does not crash`,
+          "it has failures: 'none', so cut it off with partition()",
         );
+      if (host.isDown) continue;
+      // Random faults stop only a minority, but a test may stop all nodes of a role except one, or even that.
+      this.cluster.faults.impose(kill, (cluster) =>
+        failures === 'crash-stop' ? killForGood(cluster, host, 'lost') : killed(cluster, [host], 'lost'),
+      );
     }
   }
 

@@ -1,14 +1,14 @@
+import { group } from 'd3-array';
 import type { AnyEventObject } from 'xstate';
 import { ERROR, type JsonEvent } from '../../../machines/operations.ts';
 import { withoutConsole, withReadings } from '../../host/virtual-globals.ts';
 import type { ProtocolDefinition, WorkloadOptions } from '../../maelstrom/protocol/definition.ts';
-import { NodeActor } from '../../maelstrom/protocol/node-actor.ts';
+import { NodeActor, ROOT } from '../../maelstrom/protocol/node-actor.ts';
 import { ChartError, deepFreeze, toJsonText } from '../../maelstrom/protocol/values.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, messageOf, shortened } from '../../util/format.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { HistoryEvent, Json } from '../histories/history.ts';
-import { canonicalJson } from '../histories/json.ts';
 import { checkSequential, type Result, type SequentialModel } from '../histories/sequential.ts';
 import { errorOutcome, nodeOf } from './maelstrom.ts';
 import { hasTransitionFor, isResult, toScriptedReply } from './requests.ts';
@@ -40,8 +40,10 @@ type Invocation = Pick<HistoryEvent, 'f' | 'value' | 'client'>;
 
 /** The name of the model's only node, which errors in its chart begin with. */
 const MODEL = 'the model';
-/** The number of states in which `mayBlock` tries a request. */
+/** The number of states near the initial one in which `mayBlock` tries a request. */
 const MAX_TRIED_STATES = 200;
+/** The number of operations of one type that `mayBlock` applies in a row. */
+const MAX_REPEATS = 1000;
 const LONGEST_STATE = 160;
 
 export function createModelWorkload(
@@ -173,16 +175,11 @@ function mayBlock(
   history: readonly HistoryEvent[],
 ): boolean {
   const invocation = { ...toOperation(request), client: 'c0' };
-  const others = [invocation, ...history.filter(({ type }) => type === 'invoke').slice(-MAX_TRIED_STATES)];
+  const invocations = history.filter(({ type }) => type === 'invoke');
   try {
     const model = new ChartModel(protocol, options);
-    const states = new Set([model.initial]);
-    // The loop also reaches the states that it adds.
-    for (const state of states) {
+    for (const state of listStates(model, [...invocations, invocation]))
       if (model.apply(state, invocation) === null) return true;
-      for (const other of others)
-        if (states.size < MAX_TRIED_STATES) states.add(model.apply(state, other)?.state ?? state);
-    }
     return false;
   } catch (error) {
     // The check of the history reports a faulty model.
@@ -191,11 +188,35 @@ function mayBlock(
   }
 }
 
+/**
+ * Some of the states that these operations can lead to: the nearest ones, and those after many operations of one type. A
+ * bounded queue blocks only after such a series.
+ */
+function* listStates(model: ChartModel, invocations: readonly Invocation[]): Generator<ModelState> {
+  const latest = invocations.slice(-MAX_TRIED_STATES).reverse();
+  const nearest = new Set([model.initial]);
+  // The loop also reaches the states that it adds.
+  for (const state of nearest) {
+    yield state;
+    for (const invocation of latest)
+      if (nearest.size < MAX_TRIED_STATES) nearest.add(model.apply(state, invocation)?.state ?? state);
+  }
+  for (const series of group(invocations, ({ f }) => f).values()) {
+    let state = model.initial;
+    for (const invocation of series.slice(0, MAX_REPEATS)) {
+      state = model.apply(state, invocation)?.state ?? state;
+      yield state;
+    }
+  }
+}
+
 /** Runs the model as a cluster of one node. */
 class ChartModel implements SequentialModel<ModelState> {
   readonly initial: ModelState;
   readonly #actor: NodeActor;
   readonly #states = new Map<string, ModelState>();
+  /** The body of the latest message as the chart has created it. Its JSON lacks the fields that are undefined. */
+  #latestBody: Result = {};
 
   /** @throws ChartError if the chart fails at its start */
   constructor(protocol: ProtocolDefinition, { model }: WorkloadOptions) {
@@ -206,6 +227,9 @@ class ChartModel implements SequentialModel<ModelState> {
       refuseReading,
     );
     this.initial = this.#internState();
+    this.#actor.actors.get(ROOT)!.on('send', ({ body }) => {
+      this.#latestBody = body;
+    });
   }
 
   /** @throws ChartError if the chart fails, or is not sequential */
@@ -228,7 +252,8 @@ class ChartModel implements SequentialModel<ModelState> {
     if (reply === undefined) return null;
     if (sent.length > 1 || reply.dest !== client)
       throw new ChartError(`${MODEL} sends more than a reply on "${f}"; to let a request wait, ignore it`);
-    const { in_reply_to: _request, ...result } = reply.body;
+    const absent = Object.entries(this.#latestBody).filter(([, field]) => field === undefined);
+    const { in_reply_to: _request, ...result } = { ...Object.fromEntries(absent), ...reply.body };
     if (!isResult(result))
       throw new ChartError(
         `${MODEL} replies to "${f}" with error code ${result.code}; only ${ERROR.keyDoesNotExist} and ${ERROR.preconditionFailed} count as results`,
@@ -248,7 +273,8 @@ class ChartModel implements SequentialModel<ModelState> {
     const remembered = Object.entries(historyValue as Record<string, { id: string }[]>).map(
       ([id, states]) => [id, states.map((node) => node.id)],
     );
-    const key = canonicalJson([value, fields, remembered]);
+    // A chart can observe the order of an object's keys, as a cache does that evicts its first entry.
+    const key = JSON.stringify([value, fields, remembered]);
     const words = [
       stateText(value),
       ...Object.entries(fields).map(([name, field]) => `${name}=${JSON.stringify(field)}`),

@@ -9,6 +9,9 @@ import type { Reply } from './workload.ts';
 
 /** The requests that a protocol lists for its clients. */
 
+/** A computed body that ends its client's requests. Users' functions cannot return it. */
+export const NO_REQUEST: AnyEventObject = Object.freeze({ type: 'actorum.none' });
+
 /**
  * The request that a client sends after these replies, and its receiver; null if the client is done.
  * @throws UsageError if the user's function throws, or returns no body
@@ -22,6 +25,7 @@ export function nextRequest(
   const [node, body] = next;
   try {
     const request = typeof body === 'function' ? body(...replies) : body;
+    if (request === NO_REQUEST) return null;
     if (typeof request?.type !== 'string') throw new Error(`it is ${JSON.stringify(request)}`);
     return { node, request: JSON.parse(toJsonText(request, 'it')) };
   } catch (error) {

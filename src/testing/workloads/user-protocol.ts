@@ -27,7 +27,7 @@ import type { HistoryEvent } from '../histories/history.ts';
 import { WORKLOADS } from './index.ts';
 import { outcomeBy } from './maelstrom.ts';
 import { createModelWorkload } from './model-workload.ts';
-import { hasTransitionFor, nextRequest, toScriptedReply } from './requests.ts';
+import { hasTransitionFor, NO_REQUEST, nextRequest, toScriptedReply } from './requests.ts';
 import { type Charts, listMachines, listStates } from './transition-coverage.ts';
 import {
   type Call,
@@ -198,12 +198,21 @@ export function listExtraRequests(
   if (workload === null) return [];
   const isExtra = (type: string) =>
     !hasRequestType(workload, type) && !hasRequestType(protocol.workload, type);
+  // The history would lack a computed request of the workload, so its client stops there.
+  const unlessOfWorkload = ([node, body]: ScriptedRequest): ScriptedRequest => {
+    if (typeof body !== 'function') return [node, body];
+    const compute = (...replies: AnyEventObject[]) => {
+      const request = body(...replies);
+      return typeof request?.type !== 'string' || isExtra(request.type) ? request : NO_REQUEST;
+    };
+    return [node, compute];
+  };
   return listClients(protocol)
     .map((own) => {
       const written = own.filter(([, body]) => typeof body !== 'function');
       const extra = written.filter(([, body]) => isExtra((body as AnyEventObject).type));
       // A computed body needs all earlier replies of its client.
-      return extra.length > 0 && extra.length === written.length ? [...own] : extra;
+      return extra.length > 0 && extra.length === written.length ? own.map(unlessOfWorkload) : extra;
     })
     .filter((own) => own.length > 0);
 }

@@ -55,7 +55,7 @@ export function masterAndProxies(masterFailures) {
 }
 
 /** The first node owns the only shard, until `move` hands it to the second. */
-export function movingShard({ takesData, receiver = 'source' }) {
+export function movingShard({ takesData, receiver = 'source', requests }) {
   const node = createMachine({
     context: ({ input: { id, roles, stored } }) => ({
       owns: id === roles.source[0],
@@ -91,7 +91,7 @@ export function movingShard({ takesData, receiver = 'source' }) {
     roles: { source: role, target: role },
     workload: 'lin-kv',
     // The workload's own write must be left out, because its value is not unique.
-    requests: [
+    requests: requests ?? [
       [
         ['source', { type: 'write', key: 0, value: 1 }],
         [receiver, { type: 'move' }],
@@ -188,5 +188,72 @@ export function blockingLock({ bug, model: changes = {}, operations } = {}) {
         );
       }),
     ],
+  };
+}
+
+/**
+ * One server that never crashes, and its model. Each of the two functions takes a state and a request, and returns the
+ * next state and the reply, or null if the request must wait.
+ */
+function singleServer({ initial, specified, actual = specified, operations }) {
+  const toChart = (apply) => {
+    const actions = enqueueActions(({ context, event, enqueue }) => {
+      const [state, body] = apply(context.state, event) ?? [];
+      if (body === undefined) return;
+      enqueue.assign({ state });
+      enqueue(reply(body));
+    });
+    return createMachine({ context: { state: initial }, on: { put: { actions }, get: { actions } } });
+  };
+  return {
+    roles: { server: { node: toChart(actual), failures: 'none' } },
+    workload: { model: toChart(specified), operations },
+  };
+}
+
+const put = ({ serial }) => ({ type: 'put', value: serial });
+
+/** A queue whose `put` waits while it is full. */
+export function boundedQueue() {
+  const specified = (items, { type, value }) => {
+    if (type === 'get') return [items.slice(1), { type: 'get_ok', value: items[0] ?? null }];
+    return items.length < 8 ? [[...items, value], { type: 'put_ok' }] : null;
+  };
+  return singleServer({ initial: [], specified, operations: [put] });
+}
+
+/** The model's value is undefined if the queue is empty. The server then returns `whenEmpty`. */
+export function queueWithoutNull(whenEmpty) {
+  const create = (fallback) => (items, request) =>
+    request.type === 'put'
+      ? [[...items, request.value], { type: 'put_ok' }]
+      : [items.slice(1), { type: 'get_ok', value: items[0] ?? fallback }];
+  const operations = [put, { type: 'get' }, { type: 'get' }];
+  return singleServer({ initial: [], specified: create(undefined), actual: create(whenEmpty), operations });
+}
+
+/** A cache of two entries. The order of its keys says which one was used last. */
+export function leastRecentlyUsed() {
+  const specified = ({ ...entries }, { key }) => {
+    const isHit = key in entries;
+    delete entries[key];
+    return [
+      Object.fromEntries([...Object.entries(entries).slice(-1), [key, true]]),
+      { type: 'get_ok', isHit },
+    ];
+  };
+  return singleServer({
+    initial: {},
+    specified,
+    operations: [...'abc'].map((key) => ({ type: 'get', key })),
+  });
+}
+
+/** The name of the first role is also a parameter of `kill`. */
+export function senderAndReceiver() {
+  const node = createMachine({});
+  return {
+    roles: { sender: { node, failures: 'none' }, receiver: { node } },
+    properties: [always('the sender runs', (_, { down }) => !down.includes('n1'))],
   };
 }

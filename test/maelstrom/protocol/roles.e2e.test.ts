@@ -70,6 +70,8 @@ const SIMULATED: { readonly [subject: string]: readonly Case[] } = {
       2,
       'needs at least 2 nodes, and with n1 the role "proxy" has none',
     ],
+    // This seed draws `kill:sender` for other protocols.
+    ['senderAndReceiver()', '--seed 4', 0, 'no property was violated'],
   ],
   'named faults': [
     ["masterAndProxies('crash-recovery')", `${FEW} --nemesis kill:proxy@5`, 0, 'OK'],
@@ -103,6 +105,12 @@ const SIMULATED: { readonly [subject: string]: readonly Case[] } = {
       /sends {"type":"move"} to n1.*NOT LINEARIZABLE/s,
     ],
     ["movingShard({ takesData: true, receiver: 'n2' })", `${CALM} --node-count 2`, 2, 'names the node "n2"'],
+    [
+      "movingShard({ takesData: true, requests: [[['n1', { type: 'move' }], ['n2', () => ({ type: 'write', key: 0, value: -1 })]]] })",
+      `${FEW} --nemesis none`,
+      0,
+      'OK',
+    ],
   ],
   'client charts': [
     ['blockingLock()', FEW, 0, 'OK'],
@@ -117,6 +125,15 @@ const SIMULATED: { readonly [subject: string]: readonly Case[] } = {
     ["blockingLock({ bug: 'completes-twice' })", '--nemesis duplicate:1', 1, 'but none is open'],
   ],
   models: [
+    [
+      'boundedQueue()',
+      '--nemesis none --time-limit 100 --concurrency 20 --rate 20',
+      0,
+      'LINEARIZABLE: 8 operations',
+    ],
+    ['queueWithoutNull()', FEW, 0, 'OK'],
+    ['queueWithoutNull(42)', FEW, 1, /returned get_ok {"value":42}, but .* the model replies get_ok\./],
+    ['leastRecentlyUsed()', '--nemesis none --time-limit 5 --rate 50', 0, 'LINEARIZABLE'],
     [
       "blockingLock({ bug: 'forgets-holder' })",
       `${UNTIL_FOUND} --nemesis kill@2`,
@@ -174,6 +191,12 @@ describe('test with real processes', () => {
       `${LOAD} --node-count 1 --recovery-timeout 1`,
       1,
       'did not complete its "release"',
+    ],
+    [
+      'blockingLock({ operations: [() => null] })',
+      `${LOAD} --node-count 1`,
+      2,
+      'every item of "workload.operations" returns null',
     ],
     [
       "masterAndProxies('none')",

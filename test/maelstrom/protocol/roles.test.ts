@@ -1,6 +1,8 @@
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { assign, createMachine, setup } from 'xstate';
+import primaryBackup from '../../../examples/protocols/primary-backup.ts';
 import queue from '../../../examples/protocols/queue.ts';
+import versionVectors from '../../../examples/protocols/version-vectors.ts';
 import { always, complete, nodeTypes, protocol, reply } from '../../../src/maelstrom/protocol/index.ts';
 import { startTestCluster } from '../../../src/testing/simulator/test-cluster.ts';
 
@@ -116,7 +118,27 @@ describe('a test cluster', () => {
     });
   });
 
+  it('lets a test crash more than a minority for good', () => {
+    const cluster = startTestCluster(primaryBackup, { nodes: 4 });
+    cluster.call('c1', 'server', { type: 'write', key: 'x', value: 1 });
+    for (let crashes = 0; crashes < 2; crashes += 1) {
+      cluster.advance(2000);
+      cluster.kill(cluster.nodes.n1!.context.view.primary);
+    }
+    expect(cluster.call('c1', 'server', { type: 'read', key: 'x' })).toEqual({ type: 'read_ok', value: 1 });
+    expect(cluster.finish().valid).toBe(true);
+  });
+
+  it('knows which earlier values the context of a write replaces', () => {
+    const cluster = startTestCluster(versionVectors);
+    const first = cluster.call('c1', 'n1', { type: 'vv_write', key: 'x', value: 'old', context: {} });
+    cluster.call('c1', 'n1', { type: 'vv_write', key: 'x', value: 'new', context: first?.vc });
+    expect(cluster.finish()).toMatchObject({ valid: true, text: expect.stringContaining('NOTHING LOST') });
+  });
+
   it('refuses what the protocol does not have or allow', () => {
+    expect(() => startTestCluster({ default: counters } as never)).toThrow('got no protocol');
+    expect(() => startTestCluster(counters, { nodes: 0 })).toThrow('"nodes" of startTestCluster() is 0');
     const cluster = startTestCluster(counters);
     expect(() => cluster.kill('observer')).toThrow('assumes that n1 does not crash');
     expect(() => cluster.partition('n9')).toThrow(
