@@ -64,7 +64,8 @@ function generate(seed: number, shape: Shape): HistoryEvent[] {
       open.delete(client);
     } else {
       const isWrong = f !== 'push' && prng.chance(shape.wrongShare);
-      add({ process, type: 'ok', f, value: isWrong ? { type: 'pop_ok', item: prng.below(3) } : call.result });
+      const value = isWrong ? { type: 'pop_ok', item: prng.below(3) } : (call.result as Json);
+      add({ process, type: 'ok', f, value });
       open.delete(client);
     }
   }
