@@ -24,6 +24,7 @@ import { KeyRegisters, nameOfKey } from '../../../../replica/raft/registers/key-
 import { KeyTable, stringKeyOf } from '../../../../replica/raft/registers/key-table.ts';
 import { LONG_PAGE } from '../../../../replica/raft/registers/pages.ts';
 import type { ItemReader, StateItems } from '../../../../replica/raft/state-items.ts';
+import type { Footprint } from '../../../../replica/raft/state-machine.ts';
 import type { ActorStep } from '../../../../runtime/chart-actor.ts';
 import { costOf, runToEnd, type Sliced, Slicer } from '../../../../util/sliced.ts';
 import { bytesToText } from '../../../../wire/key-bytes.ts';
@@ -122,6 +123,11 @@ export class KeyStore {
   /** The size of the pages and blocks that the next checkpoint will write again. */
   get changedBytes(): number {
     return this.table.changedBytes + this.#leaseTable.pages.changedBytes;
+  }
+
+  /** The sizes of both tables. Each record of the lease table counts as a key. */
+  get footprint(): Footprint {
+    return { keyCount: this.count + this.#leaseTable.pages.keyCount, changedBytes: this.changedBytes };
   }
 
   /** About the space that a `purge` would free. */

@@ -85,7 +85,6 @@ export class ServedState implements KeyValueStateMachine {
   readonly items: StateItems;
   readonly keys: KeyStore;
   readonly keyTable: KeyTable;
-  readonly footprint: Footprint;
   readonly hashedPrefixes = HASHED_PREFIXES;
   readonly actorTables: ActorTables;
   idempotency: IdempotencyRecords;
@@ -108,12 +107,15 @@ export class ServedState implements KeyValueStateMachine {
     this.keys = new KeyStore(this.items, historyBytes, steps);
     this.keys.deletedBytes.heapBytes = heapBytes;
     this.keyTable = this.keys.table;
-    this.footprint = this.keys.table;
     this.#findDeletionLimit = options.findDeletionLimit;
   }
 
   get revision(): number {
     return this.#appliedIndex + this.#restoreStatus.offset;
+  }
+
+  get footprint(): Footprint {
+    return this.keys.footprint;
   }
 
   get restoreStatus(): RestoreStatus {
