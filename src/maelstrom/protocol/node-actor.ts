@@ -79,6 +79,9 @@ type ActorRecord = {
   callKey: string | null;
 };
 
+/** A list of ended actors. A chart may still refer to them, and an earlier checkpoint lets them run again. */
+type Ending = { readonly restore: () => void; readonly previous: Ending | null };
+
 /** The path of the root. A child's path is that of its parent, a slash, and its id. */
 export const ROOT = 'node';
 /** A step that exceeds one of these limits counts as an endless loop. Microsteps are transitions without an event. */
@@ -97,7 +100,7 @@ export class NodeActor {
   /** The root and its running descendants, by their paths. */
   readonly actors = new Map<string, AnyActorRef>();
   /** The running timers, by their names. */
-  timers = new Map<string, Timer>();
+  readonly timers = new Map<string, Timer>();
   /** The `rpc` actors that wait for a reply, by destination and `msg_id`. */
   readonly pendingCalls = new Map<string, AnyActorRef>();
   lastCallId = 0;
@@ -121,6 +124,8 @@ export class NodeActor {
   #root: AnyActor | null = null;
   #currentStep: Step | null = null;
   #endedActors: AnyActorRef[] = [];
+  /** The actors that have ended since the first checkpoint; null without one. */
+  #endings: Ending | null = null;
   #failure: { readonly error: unknown } | null = null;
   /** The root's state before the latest step, and the event of that step. */
   #errorLocation: { readonly state: unknown; readonly event: string } = { state: {}, event: '' };
@@ -192,24 +197,41 @@ export class NodeActor {
   }
 
   /**
-   * Returns a function that restores the current state of this node and reports whether it succeeded. Returns null if
-   * the node has children, because only a node without them is just an immutable snapshot and a few fields.
+   * Returns a function that restores the current state of this node, also from a state that does not follow it. That
+   * function returns false after any step has failed.
    */
-  checkpoint(): (() => boolean) | null {
-    const isRestorable = () =>
-      this.actors.size === 1 && this.snapshot.status === 'active' && this.#failure === null;
-    if (!isRestorable()) return null;
-    const { snapshot, lastCallId, anonymousChildren, isBusy } = this;
-    const root = this.#root!;
+  checkpoint(): () => boolean {
+    const { lastCallId, anonymousChildren, isBusy } = this;
     const timers = [...this.timers];
+    const calls = [...this.pendingCalls];
+    const actors = Array.from(this.actors, ([path, actor]) => ({
+      path,
+      actor,
+      record: this.#records.get(actor),
+      restore: saveActor(actor as AnyActor),
+    }));
+    this.#endings ??= { restore: () => {}, previous: null };
+    const endings = this.#endings;
     return () => {
-      if (!isRestorable()) return false;
-      Reflect.set(root, '_snapshot', snapshot);
+      if (this.#failure !== null) return false;
+      for (const actor of this.actors.values()) Object(actor.system)._unregister(actor);
+      for (let ending: Ending | null = endings; ending !== null; ending = ending.previous) ending.restore();
+      for (const table of [this.actors, this.#records, this.timers, this.pendingCalls]) table.clear();
+      for (const { path, actor, record, restore } of actors) {
+        restore();
+        this.actors.set(path, actor);
+        if (record !== undefined)
+          this.#records.set(actor, { ...record, timerNames: new Set(), snapshot: actor.getSnapshot() });
+      }
+      for (const [name, timer] of timers) {
+        this.timers.set(name, timer);
+        this.#records.get(timer.source)!.timerNames.add(name);
+      }
+      for (const [key, caller] of calls) this.pendingCalls.set(key, caller);
+      this.#endings = endings;
       this.lastCallId = lastCallId;
       this.anonymousChildren = anonymousChildren;
       this.isBusy = isBusy;
-      this.timers = new Map(timers);
-      this.#records.get(root)!.timerNames = new Set(this.timers.keys());
       return true;
     };
   }
@@ -406,6 +428,7 @@ export class NodeActor {
   /** Removes ended children from their parents. XState removes invoked children, but keeps spawned ones forever. */
   #removeEndedActors(): void {
     for (const child of this.#endedActors.splice(0)) {
+      this.#endings &&= { restore: saveActor(child as AnyActor), previous: this.#endings };
       const { children, _nodes: states }: AnyMachineSnapshot = child._parent?.getSnapshot() ?? {};
       // `spawnChild` without an id uses the key "undefined".
       const key = [child.id, 'undefined'].find((id) => children?.[id] === child);
@@ -536,6 +559,30 @@ export class NodeActor {
     const location = `${this.#input.id}, in state "${stateText(state) || this.#role.node.id}" on event "${event}"`;
     return new ChartError(`${location}: the chart ${describeError(error)}`, { cause: error });
   }
+}
+
+/** Returns a function that takes an actor back to its present state, even after it has stopped. It must be between two events. */
+function saveActor(actor: AnyActor): () => void {
+  const { _snapshot, _processingStatus, mailbox, observers, eventListeners } = Object(actor);
+  const subscribers = [...observers];
+  const listeners = Array.from(
+    eventListeners as Map<string, Set<unknown>>,
+    ([type, own]) => [type, [...own]] as const,
+  );
+  // `#removeEndedActors` changes this object in place.
+  const children = Object.keys(_snapshot.children ?? {}).length > 0 ? { ..._snapshot.children } : null;
+  return () => {
+    Object.assign(actor, {
+      _snapshot: children === null ? _snapshot : { ..._snapshot, children: { ...children } },
+      _processingStatus,
+      _deferred: [],
+      mailbox,
+      observers: new Set(subscribers),
+      eventListeners: new Map(listeners.map(([type, own]) => [type, new Set(own)])),
+    });
+    if (actor.systemId !== undefined && _snapshot.status === 'active')
+      Object(actor.system)._set(actor.systemId, actor);
+  };
 }
 
 /**

@@ -263,11 +263,10 @@ class ChartModel implements SequentialModel<ModelState> {
   }
 
   #internState(): ModelState {
-    const restore =
-      this.#actor.actors.size === 1 && this.#actor.timers.size === 0 && this.#actor.checkpoint();
-    if (!restore)
+    const { actors, timers, snapshot } = this.#actor;
+    if (actors.size > 1 || timers.size > 0 || snapshot.status !== 'active')
       throw new ChartError(`${MODEL} has a timer, a child or a final state; it must only reply to requests`);
-    const { value, context = {}, historyValue } = this.#actor.snapshot;
+    const { value, context = {}, historyValue } = snapshot;
     deepFreeze(context);
     const fields: Result = JSON.parse(toModelJson(context));
     const remembered = Object.entries(historyValue as Record<string, { id: string }[]>).map(
@@ -280,7 +279,7 @@ class ChartModel implements SequentialModel<ModelState> {
       ...Object.entries(fields).map(([name, field]) => `${name}=${JSON.stringify(field)}`),
     ];
     const text = `the state ${shortened(words.join(' ').trim(), LONGEST_STATE)}`;
-    const state = this.#states.get(key) ?? { text, restore, steps: new Map() };
+    const state = this.#states.get(key) ?? { text, restore: this.#actor.checkpoint(), steps: new Map() };
     this.#states.set(key, state);
     return state;
   }

@@ -75,8 +75,8 @@ export type Process = {
   /** `isIdle` says that the state is certainly unchanged. */
   step(input: Input, choose: Choose): Omit<Step, 'readings'> & { readonly isIdle: boolean };
   observe(): Observation;
-  /** Returns a function that tries to take this process back to its present state. */
-  checkpoint?(): Rewind | null;
+  /** Returns a function that takes this process back to its present state, unless a step has failed since. */
+  checkpoint?(): Rewind;
 };
 
 export type Rewind = () => Process | null;
@@ -191,12 +191,13 @@ class ChartProcess implements Process {
         isIdle: false,
       };
     }
-    const { snapshot, actors } = this.#actor;
-    const isAlone = actors.size === 1;
+    const before = this.#listSnapshots();
     const cause =
       input.type === 'operation' ? { type: input.type, node: input.node, request: input.request } : input;
     const { sent, timers, transitions, taken, completion, readings } = this.#actor.step(cause, read);
-    const isIdle = isAlone && this.#actor.snapshot === snapshot && timers.size + readings.length === 0;
+    const after = this.#listSnapshots();
+    const isUnchanged = after.length === before.length && after.every((one, index) => one === before[index]);
+    const isIdle = isUnchanged && timers.size + readings.length === 0;
     return { sent, timers, transitions, taken, completion, isIdle };
   }
 
@@ -218,9 +219,8 @@ class ChartProcess implements Process {
     };
   }
 
-  checkpoint(): Rewind | null {
+  checkpoint(): Rewind {
     const rewind = this.#actor.checkpoint();
-    if (rewind === null) return null;
     const draws = this.#draws;
     const uptimeMs = this.#uptimeMs;
     return () => {
@@ -229,6 +229,10 @@ class ChartProcess implements Process {
       this.#uptimeMs = uptimeMs;
       return this;
     };
+  }
+
+  #listSnapshots(): unknown[] {
+    return Array.from(this.#actor.actors.values(), (actor) => actor.getSnapshot());
   }
 
   /** The readings of one step, during which the clocks stand still. */
@@ -288,9 +292,8 @@ class ClientProcess implements Process {
     return { ...observation, key: fingerprint([observation.key, replies, open]), session };
   }
 
-  checkpoint(): Rewind | null {
+  checkpoint(): Rewind {
     const rewind = this.#chart.checkpoint();
-    if (rewind === null) return null;
     const replies = this.#replies;
     const open = this.#open;
     return () => {

@@ -24,10 +24,10 @@ import {
 import { fingerprint, type Interned, memoize } from './tables.ts';
 
 /**
- * What each input does to each state of a process, computed once. A running actor cannot be copied, so a state is
- * reached again by replaying the inputs of that process on a new one (Godefroid, "Model Checking for Programming
- * Languages using VeriSoft", 1997). That is cheap, because most states of a cluster combine known states of its nodes.
- * A node without children is rewound instead, which saves the replay.
+ * What each input does to each state of a process, computed once. That is cheap, because most states of a cluster
+ * combine known states of its nodes. A chart is rewound to a checkpoint before each new step. The services, and a chart
+ * that has failed, reach a state again by replaying its inputs on a new process (Godefroid, "Model Checking for
+ * Programming Languages using VeriSoft", 1997).
  */
 
 export type ProcessState = Interned &
@@ -225,7 +225,7 @@ export class Reactions {
 
   /** Keeps a process for further steps from the state that it is in. */
   #keep(process: Process, state: ProcessState): void {
-    state.rewind = process.checkpoint?.() ?? null;
+    state.rewind ??= process.checkpoint?.() ?? null;
     if (state.rewind !== null) return;
     if (this.#live.size >= MAX_LIVE) this.#live.clear();
     this.#live.set(state, process);
