@@ -929,7 +929,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'reduction: a field that is read late is ignored',
     file: 'src/testing/model-check/protocol/safety.ts',
-    search: 'this.#classifiedFields === this.view.fieldCount',
+    search: 'this.#classifiedReads === this.view.readCount',
     replace: 'true',
     test: 'test/testing/model-check/protocol/reductions.test.ts',
     title: '',

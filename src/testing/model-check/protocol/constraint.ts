@@ -24,10 +24,10 @@ export class Constraint {
   readonly #verdicts = new Map<string, boolean>();
   #classify: (local: Observable) => string;
 
-  constructor({ protocol, nodes }: Cluster) {
-    this.#protocol = protocol;
-    this.#nodes = nodes;
-    this.#view = new View(nodes);
+  constructor(cluster: Cluster) {
+    this.#protocol = cluster.protocol;
+    this.#nodes = cluster.nodes;
+    this.#view = new View(cluster);
     this.#classify = this.#view.createClassifier();
   }
 
@@ -59,13 +59,13 @@ export class Constraint {
   holdsInClasses(locals: readonly Observable[]): boolean {
     return memoize(this.#verdicts, locals.map((local) => this.classOf(local)).join(), () => {
       const view = this.#view;
-      const { fieldCount, readsDown } = view;
+      const { readCount, readsDown } = view;
       const holds = isWithin(this.#protocol, view.showSnapshots(locals), {
         get down() {
           return view.showDown(locals);
         },
       });
-      if (view.fieldCount === fieldCount && view.readsDown === readsDown) return holds;
+      if (view.readCount === readCount && view.readsDown === readsDown) return holds;
       this.#classify = view.createClassifier();
       for (const table of [this.#classOf, this.#classes, this.#verdicts]) table.clear();
       throw new ConstraintRefined();

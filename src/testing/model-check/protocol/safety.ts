@@ -18,7 +18,7 @@ export class SafetyChecker {
   readonly #invariants: readonly ProtocolProperty[];
   readonly #onEvaluation: () => void;
   #combinations: Combinations;
-  #classifiedFields = 0;
+  #classifiedReads = 0;
   readonly #histories: Histories;
   #current: { readonly locals: readonly Local[]; readonly history: History };
   readonly #status = Object.defineProperties(
@@ -29,10 +29,11 @@ export class SafetyChecker {
     },
   );
 
-  constructor({ protocol: { properties }, nodes }: Cluster, histories: Histories, onEvaluation: () => void) {
+  constructor(cluster: Cluster, histories: Histories, onEvaluation: () => void) {
+    const { properties } = cluster.protocol;
     this.#histories = histories;
     this.#current = { locals: [], history: histories.empty };
-    this.view = new View(nodes);
+    this.view = new View(cluster);
     this.#combinations = new Combinations(this.view.createClassifier());
     this.#invariants = properties.filter(({ kind }) => kind === 'always');
     this.unmet = new Set(properties.filter(({ kind }) => kind === 'sometimes'));
@@ -48,9 +49,9 @@ export class SafetyChecker {
       this.#onEvaluation();
       return this.findBroken(locals, history) !== undefined;
     });
-    if (found !== null || this.#classifiedFields === this.view.fieldCount) return found;
-    // A property has read another field, in which the members of a class may differ.
-    this.#classifiedFields = this.view.fieldCount;
+    if (found !== null || this.#classifiedReads === this.view.readCount) return found;
+    // A property has read something new, in which the members of a class may differ.
+    this.#classifiedReads = this.view.readCount;
     this.#combinations = new Combinations(this.view.createClassifier());
     return this.findViolation(sets, history);
   }
@@ -59,8 +60,8 @@ export class SafetyChecker {
   findViolationIn(reachable: ReachableStates): Filter | null {
     if (this.#invariants.length + this.unmet.size === 0) return null;
     const unmet = [...this.unmet];
-    const { fieldCount } = this.view;
-    const hasReadMore = () => this.view.fieldCount > fieldCount;
+    const { readCount } = this.view;
+    const hasReadMore = () => this.view.readCount > readCount;
     const classify = {
       local: this.view.createClassifier(),
       shared: ({ history }: Shared) => (this.#histories.isShown ? history.id : 0),
@@ -74,7 +75,7 @@ export class SafetyChecker {
     } catch (error) {
       if (!(error instanceof UsageError && hasReadMore())) throw error;
     }
-    // A property has read another field. Its values in the samples need not occur together, so no result counts.
+    // A property has read something new. Its values in the samples need not occur together, so no result counts.
     for (const goal of unmet) this.unmet.add(goal);
     return this.findViolationIn(reachable);
   }
