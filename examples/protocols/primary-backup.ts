@@ -404,8 +404,11 @@ export default protocol({
   client,
   workload: 'lin-kv',
   requests: [
-    ['server', { type: 'write', key: 'x', value: 1 }],
-    ['server', { type: 'read', key: 'x' }],
+    [
+      ['server', { type: 'write', key: 'x', value: 1 }],
+      ['server', { type: 'read', key: 'x' }],
+    ],
+    ['server', { type: 'write', key: 'x', value: 2 }],
   ],
   // The service stops for good if a member of an unacknowledged view crashes, or a primary without a backup.
   within: (_, { down, roles }) =>

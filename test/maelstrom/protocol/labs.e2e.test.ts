@@ -3,6 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writ
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
+import { checkCommand } from '../../../src/cli/check.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { runCommand } from '../../support/command.ts';
 import { SOAK } from '../../support/more.ts';
@@ -41,11 +42,16 @@ cpSync('examples/protocols/lib', join(folder, 'lib'), { recursive: true });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** A process loads each file only once, so the bug is switched on in a copy. */
-function simulate(lab: string, bug: string, options: string) {
+function saveWithBug(lab: string, bug: string): string {
   const file = `${lab}-${bug}.ts`;
   const source = readFileSync(`examples/protocols/${lab}.ts`, 'utf8');
   writeFileSync(join(folder, file), source.replace('process.env.BUG', JSON.stringify(bug)));
-  return runCommand(simCommand, `--protocol ${file} --jobs 1 ${options}`.split(' '), folder);
+  return file;
+}
+
+function simulate(lab: string, bug: string, options: string) {
+  const args = `--protocol ${saveWithBug(lab, bug)} --jobs 1 ${options}`;
+  return runCommand(simCommand, args.split(' '), folder);
 }
 
 describe.each(Object.entries(LABS))('the lab %s', (lab, seeds) => {
@@ -59,6 +65,13 @@ describe.each(Object.entries(LABS))('the lab %s', (lab, seeds) => {
       status: 1,
       stdout: expect.stringMatching(/NOT LINEARIZABLE|does not hold/),
     });
+  });
+
+  // The first bug is the one that the page shows with `check`.
+  it.each(Object.keys(seeds).slice(0, SOAK ? undefined : 1))('fails check with the bug %s', async (bug) => {
+    const args = [`./${saveWithBug(lab, bug)}`, '--max-states', '100000', '--quiet'];
+    const { status, stdout } = await runCommand(checkCommand, args, folder);
+    expect({ status, stdout }).toEqual({ status: 1, stdout: expect.stringContaining('does not hold') });
   });
 
   it('passes without a bug', async () => {
