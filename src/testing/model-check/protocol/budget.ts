@@ -2,14 +2,16 @@ import { monotonicMs } from '../../../host/clock.ts';
 import { isMemoryNearlyFull } from '../../../host/memory.ts';
 import { CutOff } from './reactions.ts';
 
-/** Work in units that do not depend on the machine. The limits are checked after each `poll` of them. */
+/** The cost of each kind of work, in machine-independent units. `poll` is the work between two checks of the limits. */
 export const COSTS = { knownStep: 1, move: 4, calmRun: 16, newStep: 32, poll: 4096 };
 export const BATCH = 1000;
-/** This gives the symbolic search most of the time. */
+/** The number of edges that the symbolic search may build per explicit move, which gives it most of the time. */
 const EDGES_PER_MOVE = 2000;
-/** A step of a real actor may take long, so the limits are also checked after so much time. */
+/**
+ * The time between two checks of the limits. Counting work is not enough, because a step of a real actor may be slow.
+ */
 const POLL_INTERVAL_MS = 10;
-/** Measuring the memory takes as long as a few new steps, so at least so much work lies between two measurements. */
+/** The minimum work between two measurements of memory, each of which takes as long as a few new steps. */
 const MEMORY_INTERVAL = 32 * COSTS.newStep;
 
 type BudgetOptions = { readonly maxStates: number; readonly batch: number; readonly edgesPerMove: number };
@@ -21,16 +23,16 @@ export class Budget {
   spent = 0;
   /** False while a counterexample is shortened and explained. */
   isEnforced = false;
-  readonly #isOver: () => boolean;
+  readonly #shouldStop: () => boolean;
   #polledAt = 0;
   #measuredAt = 0;
   #polledMs = monotonicMs();
 
-  /** @param isOver called now and then */
-  constructor(options: Partial<BudgetOptions>, isOver: () => boolean) {
+  /** @param shouldStop called periodically */
+  constructor(options: Partial<BudgetOptions>, shouldStop: () => boolean) {
     const { maxStates = Number.POSITIVE_INFINITY, batch = BATCH, edgesPerMove = EDGES_PER_MOVE } = options;
     this.options = { maxStates, batch, edgesPerMove };
-    this.#isOver = isOver;
+    this.#shouldStop = shouldStop;
   }
 
   /** @throws CutOff */
@@ -45,6 +47,6 @@ export class Budget {
       this.#measuredAt = this.spent;
       if (isMemoryNearlyFull()) throw new CutOff('memory is nearly full');
     }
-    if (this.#isOver()) throw new CutOff('it has reached the time limit');
+    if (this.#shouldStop()) throw new CutOff('it has reached the time limit');
   }
 }

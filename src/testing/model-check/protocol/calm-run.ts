@@ -41,15 +41,18 @@ export type Miss = {
 
 /** A randomized protocol needs many attempts, however long its timers are. */
 const MIN_STEPS_PER_PROCESS = 500;
-/** Delays that double would postpone the deadline for ever. */
+/** The maximum duration of a run. Without it, exponential backoff would postpone the deadline for ever. */
 const MAX_ELAPSED_MS = 365 * 86_400_000;
-/** Time passes after so many deliveries, even if the nodes keep replying to each other. */
+/** The number of deliveries after which time advances, even if the nodes keep replying to each other. */
 const MAX_DELIVERIES = 200;
 const BUSY_ROUND_MS = 200;
 const MAX_IN_FLIGHT = 10_000;
-/** Random numbers have so many values, which lets runs share their steps. */
+/** The number of distinct random values. It is small, so that runs can reuse cached steps. */
 const RANDOM_VALUES = 32;
-/** A final read meets the worst of a service. Later choices are random, so that a chart that retries can finish. */
+/**
+ * The number of times per call that a service returns its stalest value. Later choices are random, so that a chart that
+ * retries can finish.
+ */
 const STALE_READS_PER_CALL = 8;
 
 export class CalmRun {
@@ -63,13 +66,13 @@ export class CalmRun {
   readonly #goal: ProtocolProperty;
   readonly #states: ProcessState[];
   readonly #verdicts: GoalVerdicts;
-  /** Whether the history still grows, and tells situations apart. */
+  /** Whether calls are still added to the history, which is part of the key of a situation. */
   #keepsHistory: boolean;
   /** For each process, when its timers are due. */
   readonly #timers: Map<string, number>[];
   readonly #messages: (Message | Operation)[] = [];
   readonly #steps: Reaction[] = [];
-  /** Most runs make no choice, and need none. */
+  /** Created on first use, because most runs make no random choice. */
   #prng: Prng | null = null;
   #nowMs = 0;
   #longestDelayMs = 0;
@@ -81,7 +84,7 @@ export class CalmRun {
   #lastChoice = -1;
   #lastClockReading = -1;
   #isSettling = false;
-  /** So many further choices of services take the first option, which is the stalest read. */
+  /** The number of remaining choices in which a service takes the first option, which is the stalest read. */
   #staleReadsLeft = 0;
   /** The number of calls that this run has added. */
   #callCount = 0;
@@ -134,7 +137,7 @@ export class CalmRun {
 
   /** The steps so far. */
   summarize(): Miss {
-    return { ...this.#miss(null), steps: [...this.#steps] };
+    return { ...this.#createMiss(null), steps: [...this.#steps] };
   }
 
   /** The client that has made the latest call. */
@@ -238,13 +241,13 @@ export class CalmRun {
    */
   play(passed = new Set<string>()): Miss | null {
     const visited = new Map<string, number>();
-    while (!this.#isSatisfied()) {
+    while (!this.#isGoalSatisfied()) {
       this.#deliverMessages();
       if (this.hasLeft) break;
-      if (this.#steps.at(-1)?.error) return this.#miss(null);
+      if (this.#steps.at(-1)?.error) return this.#createMiss(null);
       const situation = this.#describeSituation();
       this.hasJoinedPassed = passed.has(situation);
-      if (this.hasJoinedPassed || this.#isSatisfied()) break;
+      if (this.hasJoinedPassed || this.#isGoalSatisfied()) break;
       // A situation that returns starts a loop, unless a choice can lead elsewhere the next time.
       const loopStart = visited.get(situation) ?? -1;
       if (
@@ -252,8 +255,8 @@ export class CalmRun {
         loopStart >= (this.#holdsSince?.step ?? Number.POSITIVE_INFINITY)
       )
         break;
-      if (loopStart > this.#lastChoice) return this.#miss(loopStart);
-      if (this.#isOverdue()) return this.#miss(null);
+      if (loopStart > this.#lastChoice) return this.#createMiss(loopStart);
+      if (this.#isOverdue()) return this.#createMiss(null);
       visited.set(situation, this.#steps.length);
       this.#fireTimers();
     }
@@ -273,7 +276,7 @@ export class CalmRun {
     return this.#goal.kind === 'eventually' && this.lastHeld >= 0;
   }
 
-  #isSatisfied(): boolean {
+  #isGoalSatisfied(): boolean {
     if (this.#goal.kind === 'eventually') return this.#hasMetGoal;
     const heldMs = this.#nowMs - (this.#holdsSince?.ms ?? this.#nowMs);
     const { stableMs, deadlineMs } = livenessHorizon(this.#longestDelayMs);
@@ -289,7 +292,7 @@ export class CalmRun {
     return lastFalse.ms >= Math.min(livenessHorizon(this.#longestDelayMs).deadlineMs, MAX_ELAPSED_MS);
   }
 
-  #miss(loopStart: number | null): Miss {
+  #createMiss(loopStart: number | null): Miss {
     return { steps: this.#steps, loopStart, elapsedMs: this.#nowMs };
   }
 
@@ -406,7 +409,7 @@ export function findTransientGoals(
   try {
     return withoutConsole(() => protocol.properties.filter((goal) => isTransient(reactions, goal)));
   } catch (error) {
-    // The caller's own run reports that.
+    // The caller's own run will report this error.
     if (error instanceof Nondeterminism || error instanceof CutOff) return [];
     throw error;
   }

@@ -15,17 +15,17 @@ export function capture({ actors, timers, pendingCalls: calls }: NodeActor): Cap
   const paths = new Map(sortByName(actors).map(([path, actor]) => [actor, path]));
   const snapshots = new Map<string, AnyMachineSnapshot>();
   const fixedRefs = new Map<AnyActorRef, object>();
-  const fixRef = (actor: AnyActorRef) =>
+  const toFixedRef = (actor: AnyActorRef) =>
     memoize(fixedRefs, actor, () => {
       const path = memoize(paths, actor, () => `${actor.id} (ended, ${paths.size})`);
       return new FixedRef(actor.id, path, snapshots);
     });
-  const pending = replaceRefs([sortByName(timers), sortByName(calls)], fixRef);
-  // This loop also visits the paths that `fixRef` adds.
+  const pending = replaceRefs([sortByName(timers), sortByName(calls)], toFixedRef);
+  // This loop also visits the paths that `toFixedRef` adds.
   for (const [actor, path] of paths) {
     const snapshot = actor.getSnapshot();
     const { context, output, children } = snapshot;
-    const fixed = replaceRefs({ context, output, children: { ...children } }, fixRef);
+    const fixed = replaceRefs({ context, output, children: { ...children } }, toFixedRef);
     snapshots.set(path, Object.freeze({ ...snapshot, ...fixed }));
   }
   return { snapshots, pending };

@@ -42,12 +42,12 @@ export type ProtocolBounds = {
 export type ProtocolCheckOptions = ProtocolBounds &
   Pick<SearchOptions, 'maxStates' | 'onProgress'> & {
     /**
-     * So many moves are taken before liveness is checked in the new states.
+     * The number of moves to take before liveness is checked in the new states.
      * @internal
      */
     readonly batch?: number;
     /**
-     * The symbolic search may build so many edges for each move of the explicit one.
+     * The number of edges that the symbolic search may build for each move of the explicit one.
      * @internal
      */
     readonly edgesPerMove?: number;
@@ -65,8 +65,10 @@ export type Conclusion =
 
 /** The bound on equal messages in a queue starts low, and doubles while a run reaches it. */
 const COPIES = { first: 3, most: 48 };
-/** The work for a search that only decides on a hint, and its share of the work that has found the counterexample. */
-const SECOND_OPINION = { leastWork: 10_000, share: 0.05 };
+/**
+ * The budget for the search without duplicates, which only selects a hint: a minimum, and a share of the work so far.
+ */
+const HINT_SEARCH_BUDGET = { leastWork: 10_000, share: 0.05 };
 
 /** One check of a protocol. It begins with a small model, and starts again whenever a verdict needs a larger one. */
 export class ProtocolCheck {
@@ -135,7 +137,7 @@ export class ProtocolCheck {
     const { protocol } = this.reactions.cluster;
     const { timeouts: _, ...options } = this.options;
     const network = { ...protocol.network, duplicating: false };
-    const maxWork = Math.max(SECOND_OPINION.leastWork, SECOND_OPINION.share * this.#budget.spent);
+    const maxWork = Math.max(HINT_SEARCH_BUDGET.leastWork, HINT_SEARCH_BUDGET.share * this.#budget.spent);
     const onProgress = () => other.#budget.spent > maxWork;
     const other: ProtocolCheck = new ProtocolCheck({ ...protocol, network }, { ...options, onProgress });
     try {
@@ -151,7 +153,7 @@ export class ProtocolCheck {
     return this.#exploration.progress;
   }
 
-  /** The chart's log lines are dropped, because each step runs many times and out of order. */
+  /** Runs the check. The chart's log lines are dropped, because each step runs many times and out of order. */
   run(): Conclusion {
     try {
       return withoutConsole(() => this.#conclude());

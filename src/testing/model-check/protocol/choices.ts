@@ -12,11 +12,17 @@ import { type Interned, memoize } from './tables.ts';
  */
 
 export const RANDOM = 'Math.random()';
-/** A choice among so many items is covered. */
+/** The maximum number of items for which the search covers a random choice completely. */
 export const MAX_ITEMS = 16;
-/** Further random numbers of one step are fixed. Otherwise a loop that draws until it succeeds would never end. */
+/**
+ * The maximum number of random numbers that the search varies in one step. Later ones are fixed, because a loop that
+ * draws until it succeeds would otherwise never end.
+ */
 export const MAX_DRAWS = 6;
-/** So many numbers of one step get `MAX_ITEMS` samples. Each multiplies the number of real steps by that much. */
+/**
+ * The maximum number of draws in one step that get `MAX_ITEMS` samples. Each multiplies the number of real steps by
+ * that much.
+ */
 const MAX_FINE_DRAWS = 2;
 const [LOWEST, , HIGHEST] = READINGS[RANDOM];
 /** Together with the lowest value, these select the first item of any small choice. */
@@ -77,22 +83,23 @@ export class Choices<Reaction extends Outcome> {
     }
     const takeWith = (value: number) => take([...prefix, value]);
     const near = takeWith(NEAR_LOWEST[0]);
-    const isFlat = haveSameOutcome(reaction, near);
+    const isLocallyConstant = haveSameOutcome(reaction, near);
     const { items } = next;
-    if (isFlat && items !== null) {
+    if (isLocallyConstant && items !== null) {
       const reactions = branch(spreadOver(items));
-      const selectsOnlyItem = (one: Reaction) => {
+      const dependsOnlyOnItem = (one: Reaction) => {
         const values = one.choices.map(({ value }) => value);
-        const ends = findEnds(values[prefix.length]!, items);
+        const ends = findIntervalBounds(values[prefix.length]!, items);
         return (
           one.choices[prefix.length]?.items === items &&
           ends.every((end) => haveSameOutcome(one, take(values.with(prefix.length, end))))
         );
       };
-      if (reactions.every(selectsOnlyItem)) return reactions;
+      if (reactions.every(dependsOnlyOnItem)) return reactions;
     }
     this.sampled.add(RANDOM);
-    const isContinuous = items === null && !isFlat && !haveSameOutcome(near, takeWith(NEAR_LOWEST[1]));
+    const isContinuous =
+      items === null && !isLocallyConstant && !haveSameOutcome(near, takeWith(NEAR_LOWEST[1]));
     if (isContinuous || fineDraws === MAX_FINE_DRAWS) return branch(READINGS[RANDOM]);
     return branch(spreadOver(MAX_ITEMS), fineDraws + 1);
   }
@@ -104,14 +111,14 @@ export function countItems({ source, value }: Choice, floored: number): number |
   return source === RANDOM && items >= 1 && items <= MAX_ITEMS && value * items === floored ? items : null;
 }
 
-/** One value in each of so many equal intervals, with both extremes. */
+/** Returns one value in each of `intervals` equal intervals, including both extremes. */
 function spreadOver(intervals: number): number[] {
   const inner = Array.from({ length: intervals - 2 }, (_, index) => (index + 1.5) / intervals);
   return [LOWEST, ...inner, HIGHEST];
 }
 
 /** The least and the greatest value that select the same item as this one. */
-function findEnds(value: number, items: number): number[] {
+function findIntervalBounds(value: number, items: number): number[] {
   const item = Math.floor(value * items);
   return [
     item === 0 ? LOWEST : item / items + LOWEST,

@@ -22,15 +22,15 @@ export type History = Interned & {
 
 /** The histories of one search. Each detail multiplies its states, so they have only what a verdict can depend on. */
 export class Histories {
-  /** Whether there is any use for a history. */
+  /** Whether the search records histories, which it does only if a workload or a property reads them. */
   readonly isKept: boolean;
   /** Whether properties may read it. */
   readonly isShown: boolean;
   readonly empty: History;
-  /** Whether it has the order among the calls of different clients. */
+  /** Whether a history records the order among the calls of different clients. */
   readonly #isOrdered: boolean;
   /** Whether a call gets the node that has served a client chart. A node that stays down excuses the loss of its writes. */
-  readonly #notesServers: boolean;
+  readonly #recordsServers: boolean;
   readonly #known = new Map<string, History>();
 
   constructor(protocol: ProtocolDefinition, isShown: boolean) {
@@ -38,7 +38,7 @@ export class Histories {
     this.isShown = isShown;
     // Nodes that serve without a majority cannot respect real time, so such a workload does not require that.
     this.#isOrdered = isShown || workloadOf(protocol).needs === 'majority';
-    this.#notesServers = protocol.client !== null && hasFinalReads(workloadOf(protocol));
+    this.#recordsServers = protocol.client !== null && hasFinalReads(workloadOf(protocol));
     this.empty = this.#intern([]);
   }
 
@@ -48,7 +48,7 @@ export class Histories {
     for (const message of messages) {
       const { calls, next } = extended;
       extended = memoize(next, message, () =>
-        this.#intern(recordMessage(calls, message, this.#isOrdered, this.#notesServers)),
+        this.#intern(recordMessage(calls, message, this.#isOrdered, this.#recordsServers)),
       );
     }
     return extended;
@@ -77,7 +77,7 @@ function recordMessage(
   calls: readonly ClientCall[],
   { src, dest, body }: Message,
   isOrdered: boolean,
-  notesServer: boolean,
+  recordsServer: boolean,
 ): readonly ClientCall[] {
   const client = isClient(src) ? src : dest;
   const own = calls.filter((call) => call.client === client);
@@ -98,7 +98,7 @@ function recordMessage(
   }
   const open = own.at(-1);
   if (open?.reply !== null || body.in_reply_to !== own.length) return calls;
-  const node = notesServer ? src : open.node;
+  const node = recordsServer ? src : open.node;
   return calls.with(calls.indexOf(open), { ...open, node, reply: withoutIds(body), end: 2 * replies + 2 });
 }
 

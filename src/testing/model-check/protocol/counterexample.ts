@@ -33,7 +33,7 @@ export type Happening = Pick<Transition, 'cause' | 'reaction' | 'choices'> & {
   readonly before: ProcessState;
 };
 
-/** A run that neither ends nor repeats is shown up to here. */
+/** The number of steps to show of a run that neither ends nor repeats. */
 const SHOWN_CALM_STEPS = 24;
 
 function happeningOf({ cause, reaction, choices, from }: Transition): Happening {
@@ -225,7 +225,10 @@ class Recorder {
   readonly #tracer: Tracer;
   readonly #processes: Process[] = [];
   readonly #down = new Set<string>();
-  /** By their ids in the trace. Equal messages are one object, so a message may have several. */
+  /**
+   * The messages in flight, by their ids in the trace. Equal messages are one object, so a message may have several
+   * ids.
+   */
   readonly #inFlight = new Map<number, Message>();
   readonly #delivered = new Map<Message, number>();
 

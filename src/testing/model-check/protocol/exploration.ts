@@ -44,12 +44,15 @@ type Goal = {
   readonly passed: Set<string>;
 };
 
-/** Each state of a node costs a replay of its history. */
-const MAX_HISTORY = 2000;
+/** The maximum length of a run. It is limited because restoring a node's state may need a replay of all its steps. */
+const MAX_RUN_LENGTH = 2000;
 /** Timers without a bound probably reach every bound on copies, so such a search is repeated only while it is small. */
 const MAX_REPEATED_STATES = 10_000;
-/** The explicit search goes on after the symbolic one if the cluster has at most so many states, and for so much work. */
-const FOR_RECOVERY = { states: 50_000, work: 200_000 };
+/**
+ * The limits for continuing the explicit search after the symbolic one: the size of the cluster's state space, and the
+ * additional work.
+ */
+const RECOVERY_SEARCH_LIMITS = { states: 50_000, work: 200_000 };
 
 /**
  * Checks all properties in one model. Its tables hold the ids that this model gives to local states and histories, so
@@ -132,7 +135,7 @@ export class Exploration {
     return null;
   }
 
-  /** A property that reads `down` needs nodes that do not restart at once. */
+  /** Restarts the search if a property reads `down`, because nodes that restart at once are never seen as down. */
   #requireDownNodes(): void {
     const { crashes, restarts } = this.model.limits;
     const recovers =
@@ -187,8 +190,8 @@ export class Exploration {
    * @returns the search from whose states recovery should start
    */
   #finishForRecovery(search: ProtocolSearch): ProtocolSearch {
-    const isSmall = this.#reachableCount! <= FOR_RECOVERY.states;
-    const end = search.work + (this.recoveryChecker !== null && isSmall ? FOR_RECOVERY.work : 0);
+    const isSmall = this.#reachableCount! <= RECOVERY_SEARCH_LIMITS.states;
+    const end = search.work + (this.recoveryChecker !== null && isSmall ? RECOVERY_SEARCH_LIMITS.work : 0);
     while (!search.isComplete && search.work < end) {
       this.#budget.spend(COSTS.move);
       search.advance();
@@ -215,12 +218,12 @@ export class Exploration {
   }
 
   /** Whether this search has room for more copies than an earlier one, and will probably fill that, too. */
-  get #isRepeatedInVain(): boolean {
+  get #isLikelyToOverflowAgain(): boolean {
     return this.#overflow !== null && this.model.hasUnboundedTimeouts;
   }
 
   get #maxStates(): number {
-    return this.#isRepeatedInVain ? MAX_REPEATED_STATES : this.#budget.options.maxStates;
+    return this.#isLikelyToOverflowAgain ? MAX_REPEATED_STATES : this.#budget.options.maxStates;
   }
 
   /** Safety comes first, because a liveness failure often only follows from an unsafe state. */
@@ -269,8 +272,8 @@ export class Exploration {
     const known = search.states.length;
     if (known > 0 || this.#search === null) this.#search = search;
     if (known > this.#budget.options.maxStates) throw new CutOff('it has reached the limit on states');
-    if (this.#isRepeatedInVain && known > MAX_REPEATED_STATES) throw this.#overflow;
-    if (search.depth > MAX_HISTORY) throw new CutOff(`a run has more than ${MAX_HISTORY} steps`);
+    if (this.#isLikelyToOverflowAgain && known > MAX_REPEATED_STATES) throw this.#overflow;
+    if (search.depth > MAX_RUN_LENGTH) throw new CutOff(`a run has more than ${MAX_RUN_LENGTH} steps`);
     this.#budget.spend(COSTS.move);
     search.advance();
     return search.states.slice(known);

@@ -10,12 +10,12 @@ import { fingerprint, memoize } from './tables.ts';
 
 /** Explains why a search has no end, and which bound would give it one. */
 
-/** Memory may be short, so only the latest states and messages are counted. */
+/** The number of recent states and messages to examine. It is limited because memory may be nearly full. */
 const GROWTH_SAMPLE = 2000;
-/** A value that has grown so often for one reason, and has never shrunk, probably has no bound. */
-const EVIDENT_INCREASES = 4;
+/** The number of increases with one cause, and no decrease, after which a value is assumed to be unbounded. */
+const MIN_INCREASES = 4;
 /** A long run is not the shortest way to its states, so it needs more increases as evidence. */
-const LONG_RUN = { increases: 10, steps: 400, stepsBack: 40, stepsTried: 10_000, stepsInVain: 500 };
+const LONG_RUN = { increases: 10, steps: 400, stepsBack: 40, stepsTried: 10_000, stepsWithoutProgress: 500 };
 
 /** Names the field and the message with the most different values. */
 export function findGrowth({ states, messages }: Reactions): string[] {
@@ -35,7 +35,7 @@ export function findGrowth({ states, messages }: Reactions): string[] {
 }
 
 /** Says what keeps growing in the longest history of a node, and what would bound it. Null if that is not evident. */
-export function suggestBound(model: ProtocolModel, increases = EVIDENT_INCREASES): string | null {
+export function suggestBound(model: ProtocolModel, increases = MIN_INCREASES): string | null {
   const { nodes, protocol } = model.reactions.cluster;
   if (model.overflow !== null && model.hasUnboundedTimeouts)
     return `copies of the message "${model.overflow.body.type}" pile up while timers fire; add --timeouts 2`;
@@ -93,7 +93,7 @@ function playLongRun(model: ProtocolModel, shouldStop: () => boolean): void {
   let grewAt = 0;
   for (let tried = 0; tried < LONG_RUN.stepsTried && run.length < LONG_RUN.steps; tried += 1) {
     if (run.length > longest.length) grewAt = tried;
-    if (shouldStop() || tried > grewAt + LONG_RUN.stepsInVain) return;
+    if (shouldStop() || tried > grewAt + LONG_RUN.stepsWithoutProgress) return;
     const next = takeRandomStep(model, run.at(-1)!, prng)?.world ?? null;
     if (next !== null) {
       run.push(next);
@@ -150,7 +150,7 @@ function listValues({ snapshots, survivor, timerEvents }: ProcessState): [name: 
   ];
 }
 
-/** Returns an item whose key occurs at least so often. */
+/** Returns an item whose key occurs at least `times` times. */
 function findFrequent<T>(items: readonly T[], keyOf: (item: T) => unknown, times: number): T | undefined {
   const counts = new Map<unknown, number>();
   return items.find((item) => {

@@ -49,7 +49,7 @@ type LocalFields = {
   readonly clock: Clock;
   readonly timeoutsLeft: number;
   readonly isDown: boolean;
-  /** At the start, it has the first request of each default client. */
+  /** The messages that await delivery. At the start, these are the first requests of the default clients. */
   readonly queue: readonly Message[];
   /** The part of the queue whose senders have crashed since. */
   readonly orphans: readonly Message[];
@@ -87,7 +87,7 @@ export type Transition = {
   readonly cause: Input | Crash | Restart | Loss | Elapse;
   /** Null for a loss, for the passing of time, and for a crash without a restart. */
   readonly reaction: Reaction | null;
-  /** Those of the reaction, unless they make no difference. */
+  /** The choices of the reaction; empty if they do not affect the outcome. */
   choices: Reaction['choices'];
   readonly to: Local;
   readonly duplicable: readonly Message[];
@@ -113,7 +113,7 @@ export type Limits = {
   readonly hasExtraTimeouts: boolean;
   /** The number of messages that may be lost; null if the protocol's assumption applies. */
   readonly losses: number | null;
-  /** A queue takes no further copy of a message that it has so often. Otherwise each retry would make a new state. */
+  /** The maximum number of copies of one message in a queue. Without a limit, each retry would make a new state. */
   readonly copies: number;
   /**
    * When a node that can recover does so. A late restart usually equals an immediate one followed by a pause. A property

@@ -49,7 +49,7 @@ export type Observation = {
   readonly snapshots: Capture['snapshots'];
   /** The type of the event of each running timer, by its name. */
   readonly timerEvents: ReadonlyMap<string, string>;
-  /** What a crash leaves of a node. */
+  /** The part of a node's state that survives a crash. */
   readonly survivor: Survivor;
   /** Null unless the process is a client chart. */
   readonly session: Session | null;
@@ -90,7 +90,7 @@ export const READINGS = {
   'performance.now()': UPTIMES_MS,
 } as const;
 
-/** Far above the ids that a chart counts by hand. */
+/** The first id of an rpc call. It is large, so that it does not collide with the ids that a chart assigns itself. */
 const FIRST_CALL_ID = 1_000_000;
 
 /** The position of the client c1, c2 or so on in the requests of a protocol. */

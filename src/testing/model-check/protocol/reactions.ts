@@ -74,14 +74,17 @@ export class CutOff extends Error {
 
 export const START: Input = { type: 'start' };
 const NO_EFFECTS = { sent: [], timers: new Map<string, null>(), taken: [] } as const;
-/** So many processes that cannot be rewound stay alive in their latest states, where they save a replay. */
-const MAX_LIVE = 500;
-/** For each type of input, so many steps are repeated at the end. */
-const SAMPLES = 20;
-/** A value that doubles would fill the heap between two looks at it. */
+/** The maximum number of processes without checkpoints that are kept in their latest states, to avoid a replay. */
+const MAX_LIVE_PROCESSES = 500;
+/** The number of steps per type of input that are repeated at the end, to detect nondeterminism. */
+const SAMPLES_PER_INPUT = 20;
+/**
+ * The maximum size of a step's data. A value that doubles in each step could fill the heap between two checks of
+ * memory.
+ */
 const MAX_VALUES = 100_000;
 
-/** The names of machines outlive a check. */
+/** Keeps the names of machines unique across checks, because the table of names is global. */
 let checkCount = 0;
 
 export class Reactions {
@@ -114,7 +117,7 @@ export class Reactions {
   operation(client: string, { node, request }: Invocation): Operation {
     return memoize(this.#operations, JSON.stringify([client, node, request]), () => ({
       type: 'operation',
-      // Messages have the other ids.
+      // The id is negative, so that it differs from that of any message.
       id: ~this.#operations.size,
       dest: client,
       node,
@@ -172,8 +175,8 @@ export class Reactions {
       input,
       (source, options) => made.shift() ?? choose(source, options),
     );
-    if (reaction.error === null) this.#keep(process, reaction.after);
-    this.#remember(reaction);
+    if (reaction.error === null) this.#retainProcess(process, reaction.after);
+    this.#cacheReaction(reaction);
     return reaction;
   }
 
@@ -184,7 +187,7 @@ export class Reactions {
   verify(reactions: readonly Reaction[]): void {
     // A real random number changes a step only by chance, so a type of input with few steps repeats them more often.
     const samples = [...this.#samples.values()].flatMap((own) =>
-      Array.from({ length: SAMPLES }, (_, index) => own[index % own.length]!),
+      Array.from({ length: SAMPLES_PER_INPUT }, (_, index) => own[index % own.length]!),
     );
     for (const expected of [...samples, ...reactions]) {
       const { after, sent, error } = this.#run(
@@ -195,7 +198,7 @@ export class Reactions {
       );
       const idsOf = (messages: readonly Message[]) => messages.map(({ id }) => id).join();
       if (after !== expected.after || error !== expected.error || idsOf(sent) !== idsOf(expected.sent))
-        throw this.#blame(expected);
+        throw this.#createNondeterminismError(expected);
     }
   }
 
@@ -224,10 +227,10 @@ export class Reactions {
   }
 
   /** Keeps a process for further steps from the state that it is in. */
-  #keep(process: Process, state: ProcessState): void {
+  #retainProcess(process: Process, state: ProcessState): void {
     state.rewind ??= process.checkpoint?.() ?? null;
     if (state.rewind !== null) return;
-    if (this.#live.size >= MAX_LIVE) this.#live.clear();
+    if (this.#live.size >= MAX_LIVE_PROCESSES) this.#live.clear();
     this.#live.set(state, process);
   }
 
@@ -247,7 +250,7 @@ export class Reactions {
     } catch (error) {
       if (!(error instanceof ChartError)) throw error;
     }
-    throw this.#blame(state.origin);
+    throw this.#createNondeterminismError(state.origin);
   }
 
   #intern(process: number, observation: Observation): ProcessState {
@@ -262,7 +265,7 @@ export class Reactions {
     }));
   }
 
-  #remember(reaction: Reaction): void {
+  #cacheReaction(reaction: Reaction): void {
     const { before, input, choices, after } = reaction;
     if (after !== before && (after.origin === null || after.depth > before.depth + 1)) {
       after.origin = reaction;
@@ -272,16 +275,16 @@ export class Reactions {
     let key: unknown = input;
     for (const { source, options, value } of choices) {
       const decision = memoize(table, key, () => ({ source, options, branches: new Map() }));
-      if (!('branches' in decision)) throw this.#blame(reaction);
+      if (!('branches' in decision)) throw this.#createNondeterminismError(reaction);
       table = decision.branches;
       key = value;
     }
     table.set(key, reaction);
     const samples = memoize(this.#samples, nameOf(input), () => []);
-    if (samples.length < SAMPLES) samples.push(reaction);
+    if (samples.length < SAMPLES_PER_INPUT) samples.push(reaction);
   }
 
-  #blame({ before, input }: Reaction): Nondeterminism {
+  #createNondeterminismError({ before, input }: Reaction): Nondeterminism {
     return new Nondeterminism(
       `${nameOfProcess(this.cluster, before.process)}, on ${nameOf(input)}: the chart is not deterministic, because the same events gave two results; keep all that changes in the context, and call Math.random() and Date.now() through their globals`,
     );

@@ -32,8 +32,11 @@ import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
 
 /** The share of all work, and the further work when the search has ended. */
 const ALLOWANCE = { share: 0.05, atEnd: 18_000 };
-/** A sample misses a cluster that hangs only with certain data, so a search that has stored every state gets at least this. */
-const FOR_ALL_STATES = { share: 0.4, most: 100_000 };
+/**
+ * The minimum allowance after a complete search. It is larger, because sampling can miss a hang that depends on
+ * specific data.
+ */
+const COMPLETE_SEARCH_ALLOWANCE = { share: 0.4, most: 100_000 };
 const RANDOM_RUNS = { count: 100, steps: 200 };
 const CLIENT_TIMEOUT_MS = 1000;
 /** A run without faults needs a goal, but only the replies to the probes count. */
@@ -87,13 +90,19 @@ export class RecoveryChecker {
     const { spent } = this.#budget;
     const allowance = Math.max(
       ALLOWANCE.share * spent + (isLast ? ALLOWANCE.atEnd : 0),
-      isLast && search.isComplete ? Math.min(FOR_ALL_STATES.share * spent, FOR_ALL_STATES.most) : 0,
+      isLast && search.isComplete
+        ? Math.min(COMPLETE_SEARCH_ALLOWANCE.share * spent, COMPLETE_SEARCH_ALLOWANCE.most)
+        : 0,
     );
     const limit = spent + allowance - this.#spent;
-    let path = isLast && !search.isComplete ? this.#walk((spent + limit) / 2) : null;
-    path ??= this.#scan(search, this.#shapes, limit);
+    let path = isLast && !search.isComplete ? this.#sampleRandomRuns((spent + limit) / 2) : null;
+    path ??= this.#scanStates(search, this.#shapes, limit);
     if (path === null && isLast) {
-      path = this.#scan(search, new Combinations((local) => classifyForCalmRun(this.#model, local)), limit);
+      path = this.#scanStates(
+        search,
+        new Combinations((local) => classifyForCalmRun(this.#model, local)),
+        limit,
+      );
       this.isComplete = search.isComplete && this.#budget.spent <= limit;
     }
     this.#spent += this.#budget.spent - spent;
@@ -143,7 +152,7 @@ export class RecoveryChecker {
     return this.#model.isLossy && !run.hasTimers && running.length > 1 && running.every(isWaiting);
   }
 
-  #scan(search: ProtocolSearch, combinations: Combinations, limit: number): Path | null {
+  #scanStates(search: ProtocolSearch, combinations: Combinations, limit: number): Path | null {
     for (let index = search.states.length - 1; index >= 0 && this.#budget.spent <= limit; index -= 1) {
       const state = search.states[index]!;
       if (state.isOutside) continue;
@@ -154,7 +163,7 @@ export class RecoveryChecker {
     return null;
   }
 
-  #walk(limit: number): Path | null {
+  #sampleRandomRuns(limit: number): Path | null {
     const prng = new Prng(1);
     const beginnings = [...this.#model.listBeginnings()];
     const singletons = new IdSets<Local>();

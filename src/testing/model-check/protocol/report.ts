@@ -221,7 +221,7 @@ function describeUnchecked({ reactions, workloadChecker }: ProtocolCheck): strin
   return `the workload ${workloadChecker.workload.name} was not checked, because ${cause}`;
 }
 
-/** More timers would hide the rest of the verdict. */
+/** The maximum number of timers that a verdict names, so that it stays readable. */
 const MAX_NAMED_TIMERS = 3;
 
 /** For each bound that has kept timers from ever firing, a phrase that names them. */

@@ -35,7 +35,7 @@ export type Leaf = {
   /** The duplicable messages for it, and those from it. */
   readonly inbox: IdSet<Message>;
   readonly outbox: IdSet<Message>;
-  /** Computed at the first use. */
+  /** The moves that this leaf allows; null until they are first needed. */
   moves: readonly Move[] | null;
   eagerMove: Move | null;
 };
@@ -56,7 +56,7 @@ type Move = {
   readonly leaf: Leaf;
   readonly label: Label;
   readonly transitions: Transition[];
-  /** Null if a bound forbids it. Computed at the first use. */
+  /** The leaf after the move; null if a bound forbids the move. Computed on first use. */
   result: Leaf | null | undefined;
   /** Whether some state has allowed it. */
   isCovered: boolean;
@@ -83,11 +83,17 @@ export type Path = { readonly beginning: Beginning; readonly transitions: readon
 export class ClosureTooLarge extends Error {}
 
 const MAX_CLOSURE = { states: 20_000, steps: 100 };
-/** Preferred states may have no end, so the oldest open state gets every so many turns. */
-const OLDEST_EVERY = 4;
-/** Replies may lead to further replies without end. */
+/**
+ * The number of turns between two expansions of the oldest open state, which endless preferred states would otherwise
+ * starve.
+ */
+const OLDEST_STATE_INTERVAL = 4;
+/** The maximum number of eager moves in a row, because replies may cause further replies without end. */
 const MAX_EAGER_MOVES = 200;
-/** Without duplicates, a new state is compared with at most so many others that have sent the same messages. */
+/**
+ * The maximum number of states with the same sent messages that a new state is compared with, if the network does not
+ * duplicate.
+ */
 const MAX_GROUP = 64;
 
 export class ProtocolSearch {
@@ -135,12 +141,12 @@ export class ProtocolSearch {
   advance(): void {
     if (this.states.length === 0) return this.#begin();
     this.#turns += 1;
-    const preferred = this.#turns % OLDEST_EVERY === 0 ? undefined : this.#preferred.pop();
+    const preferred = this.#turns % OLDEST_STATE_INTERVAL === 0 ? undefined : this.#preferred.pop();
     const state = preferred ?? this.states[this.expanded++]!;
     if (!state.isOpen) return;
     state.isOpen = false;
     for (const leaf of state.leaves)
-      for (const move of this.#movesOf(leaf)) this.#visit(this.#take(state, move, state.depth + 1));
+      for (const move of this.#movesOf(leaf)) this.#visit(this.#takeMove(state, move, state.depth + 1));
   }
 
   /**
@@ -159,7 +165,7 @@ export class ProtocolSearch {
     const undoSilent = ({ process, inbox, outbox }: Leaf, seeds: readonly (Local | null)[]) => {
       let local = wanted[process]!;
       if (seeds.includes(local)) return seeds.indexOf(local);
-      const origins = this.#close(seeds, inbox, outbox);
+      const origins = this.#computeClosure(seeds, inbox, outbox);
       for (let step = origins.get(local); step; step = origins.get(local)) {
         reversed.push(step);
         local = step.from;
@@ -194,7 +200,7 @@ export class ProtocolSearch {
         const seeds = [locals[process]!];
         return this.#leafOf(
           process,
-          isOutside ? seeds : this.#close(seeds, inbox, outbox).keys(),
+          isOutside ? seeds : this.#computeClosure(seeds, inbox, outbox).keys(),
           inbox,
           outbox,
         )!;
@@ -220,7 +226,7 @@ export class ProtocolSearch {
     for (let count = 0; count < MAX_EAGER_MOVES && !state.isOutside; count += 1) {
       const move = this.#findEagerMove(state);
       if (move === null) break;
-      state = this.#take(state, move, state.depth)!;
+      state = this.#takeMove(state, move, state.depth)!;
     }
     for (const antichains of this.#antichains) if (!antichains.add(state)) return;
     this.states.push(state);
@@ -236,7 +242,7 @@ export class ProtocolSearch {
   }
 
   /** Null if a bound forbids the move. */
-  #take(parent: SearchState, move: Move, depth: number): SearchState | null {
+  #takeMove(parent: SearchState, move: Move, depth: number): SearchState | null {
     this.work += 1;
     const shared = this.#model.record(parent.shared, move.label.effect);
     if (shared === null) return null;
@@ -255,13 +261,13 @@ export class ProtocolSearch {
 
   #leadsOutside({ leaves }: SearchState, { leaf: mover, transitions }: Move): boolean {
     const first = transitions[0]!;
-    if (this.#constraint === null || this.#looksAlike(first.from, first.to)) return false;
+    if (this.#constraint === null || this.#isSameClass(first.from, first.to)) return false;
     const samples = leaves.map((leaf) => (leaf === mover ? first.to : leaf.locals.items[0]!));
     return !this.#constraint.holdsInClasses(samples);
   }
 
   /** Whether `within` cannot tell two local states apart. */
-  #looksAlike(one: Local, other: Local): boolean {
+  #isSameClass(one: Local, other: Local): boolean {
     return this.#constraint === null || this.#constraint.classOf(one) === this.#constraint.classOf(other);
   }
 
@@ -282,7 +288,9 @@ export class ProtocolSearch {
     const seeds = locals.map((local) => this.#model.receive(local, label.effect));
     const inbox = this.#messageSets.union(leaf.inbox, label.parts[leaf.process]!);
     const outbox = leaf === mover ? this.#messageSets.union(leaf.outbox, label.sent) : leaf.outbox;
-    const members = closes ? this.#close(seeds, inbox, outbox).keys() : seeds.filter((seed) => seed !== null);
+    const members = closes
+      ? this.#computeClosure(seeds, inbox, outbox).keys()
+      : seeds.filter((seed) => seed !== null);
     return this.#leafOf(leaf.process, members, inbox, outbox);
   }
 
@@ -299,7 +307,7 @@ export class ProtocolSearch {
   }
 
   /** The local states that silent transitions reach from the seeds, each with the transition that led to it. */
-  #close(seeds: readonly (Local | null)[], inbox: IdSet<Message>, outbox: IdSet<Message>) {
+  #computeClosure(seeds: readonly (Local | null)[], inbox: IdSet<Message>, outbox: IdSet<Message>) {
     const origins = new Map<Local, Transition | null>();
     for (const seed of seeds) if (seed !== null) origins.set(seed, null);
     if (!this.#isDecoupled) return origins;
@@ -329,7 +337,7 @@ export class ProtocolSearch {
           transition.effect,
         );
         const isEqual = (move: Move) =>
-          move.label === label && this.#looksAlike(move.transitions[0]?.to as Local, transition.to);
+          move.label === label && this.#isSameClass(move.transitions[0]?.to as Local, transition.to);
         const equal = this.#isDecoupled ? moves.find(isEqual) : undefined;
         if (equal === undefined)
           moves.push({ leaf, label, transitions: [transition], result: undefined, isCovered: false });
@@ -337,7 +345,7 @@ export class ProtocolSearch {
       }
     }
     leaf.moves = moves;
-    leaf.eagerMove = moves.find((move) => this.#losesNothing(move)) ?? null;
+    leaf.eagerMove = moves.find((move) => this.#subsumesSource(move)) ?? null;
     return moves;
   }
 
@@ -345,11 +353,11 @@ export class ProtocolSearch {
     return (
       effect === null &&
       duplicable.every((message) => outbox.items.includes(message)) &&
-      this.#looksAlike(from, to)
+      this.#isSameClass(from, to)
     );
   }
 
-  #losesNothing(move: Move): boolean {
+  #subsumesSource(move: Move): boolean {
     const { leaf, label, transitions } = move;
     if (label.effect !== null || !leaf.locals.items.includes(transitions[0]?.to as Local)) return false;
     return isSubset(leaf.locals, this.#follow(leaf, move)!.locals);

@@ -27,7 +27,7 @@ export class View {
   /** The number of different reads of snapshots. When it grows, earlier classes may be too coarse. */
   readCount = 0;
   readonly #nodes: readonly string[];
-  /** By node. The nodes of one role share theirs. */
+  /** The recorded reads of each node. The nodes of one role share a set. */
   readonly #reads: readonly Reads[];
   readonly #watched = new Map<ProcessState, AnyMachineSnapshot>();
 

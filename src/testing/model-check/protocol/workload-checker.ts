@@ -39,7 +39,7 @@ export type Violation = {
 /** A violation in a run without faults. */
 export type MissedGoal = Violation & { readonly miss: Miss };
 
-/** As in `sim`, a node gets so long to serve a final read, and a client pauses before it asks again. */
+/** The time that a node has to serve a final read, and the client's timeout and pause between attempts, as in `sim`. */
 const FINAL_READS = { deadlineMs: RECOVERY_MS, timeoutMs: 1000, pauseMs: 100 };
 
 /** Applies the checker that `sim` and `test` use to the histories of a search. */
@@ -60,7 +60,7 @@ export class WorkloadChecker {
   /** The first calls of the protocol's clients, and the later ones that need no earlier reply. */
   readonly scriptedCalls: readonly ClientCall[];
   readonly #cluster: Cluster;
-  readonly #blocking = new Map<string, boolean>();
+  readonly #mayBlockCache = new Map<string, boolean>();
   readonly #finalVerdicts = new Map<string, Violation | null>();
 
   constructor(cluster: Cluster) {
@@ -81,7 +81,7 @@ export class WorkloadChecker {
     const nameCall = (call: ClientCall) => JSON.stringify([call.client, call.request]);
     const calls = new Map([...this.scriptedCalls, ...further].map((call) => [nameCall(call), call]));
     const key = JSON.stringify([request, [...calls.keys()].sort()]);
-    return memoize(this.#blocking, key, () => {
+    return memoize(this.#mayBlockCache, key, () => {
       const [operation] = this.listOperations({ node: this.servers[0]!, request });
       const open = [...calls.values()].map((call) => toOpenCall(call.client, call));
       const { events } = this.#record(open, this.createClients());
@@ -256,7 +256,7 @@ function toOpenCall(client: string, { node, request }: Invocation): ClientCall {
   return { client, node, request, reply: null, start: 1, end: Number.POSITIVE_INFINITY };
 }
 
-/** Writes alone are always linearizable. */
+/** Whether a history could have failed the check. For lin-kv, writes alone are always linearizable. */
 function hasEvidence(workload: string, events: readonly HistoryEvent[]): boolean {
   return workload !== 'lin-kv' || events.some(({ f, type }) => f !== 'write' && type === 'ok');
 }

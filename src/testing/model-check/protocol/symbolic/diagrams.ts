@@ -67,11 +67,11 @@ export class Diagrams {
   }
 
   /** Adds an edge to the innermost unfinished node, or extends the one with this value. Ascending values are fastest. */
-  addEdge(begun: number, value: number, child: number): void {
+  addEdge(stackStart: number, value: number, child: number): void {
     if (child === EMPTY) return;
     let at = this.#height;
-    while (at > begun && this.#stack[at - EDGE]! > value) at -= EDGE;
-    if (at > begun && this.#stack[at - EDGE] === value) {
+    while (at > stackStart && this.#stack[at - EDGE]! > value) at -= EDGE;
+    if (at > stackStart && this.#stack[at - EDGE] === value) {
       // The union may replace the stack, so it comes before the assignment.
       const united = this.unite(this.#stack[at - 1]!, child);
       this.#stack[at - 1] = united;
@@ -85,17 +85,17 @@ export class Diagrams {
     this.#height += EDGE;
   }
 
-  finishNode(begun: number): number {
-    const length = this.#height - begun;
-    this.#height = begun;
+  finishNode(stackStart: number): number {
+    const length = this.#height - stackStart;
+    this.#height = stackStart;
     if (length === 0) return EMPTY;
     this.work += length >> 1;
     const table = this.#table;
     const mask = table.length - 1;
-    let slot = hashWords(this.#stack, begun, length) & mask;
+    let slot = hashWords(this.#stack, stackStart, length) & mask;
     for (; table[slot] !== EMPTY; slot = (slot + 1) & mask)
-      if (this.#hasEdges(table[slot]!, begun, length)) return table[slot]!;
-    const node = this.#store(begun, length);
+      if (this.#hasEdges(table[slot]!, stackStart, length)) return table[slot]!;
+    const node = this.#store(stackStart, length);
     table[slot] = node;
     if (2 * this.nodeCount > mask) this.#rehash();
     return node;
@@ -103,9 +103,9 @@ export class Diagrams {
 
   /** The vectors of a set, each with a value before it. */
   prepend(value: number, node: number): number {
-    const begun = this.beginNode();
-    this.addEdge(begun, value, node);
-    return this.finishNode(begun);
+    const stackStart = this.beginNode();
+    this.addEdge(stackStart, value, node);
+    return this.finishNode(stackStart);
   }
 
   unite(one: number, other: number): number {
@@ -114,7 +114,7 @@ export class Diagrams {
     if (one > other) return this.unite(other, one);
     const known = this.#unions.get(one, other);
     if (known >= 0) return known;
-    const begun = this.beginNode();
+    const stackStart = this.beginNode();
     const leftEnd = this.endOf(one);
     const rightEnd = this.endOf(other);
     let left = this.firstEdge(one);
@@ -126,9 +126,9 @@ export class Diagrams {
       const rightChild = rightValue <= leftValue ? this.childAt(right) : EMPTY;
       if (leftChild !== EMPTY) left += EDGE;
       if (rightChild !== EMPTY) right += EDGE;
-      this.addEdge(begun, Math.min(leftValue, rightValue), this.unite(leftChild, rightChild));
+      this.addEdge(stackStart, Math.min(leftValue, rightValue), this.unite(leftChild, rightChild));
     }
-    const united = this.finishNode(begun);
+    const united = this.finishNode(stackStart);
     this.#unions.add(one, other, united);
     return united;
   }
@@ -143,22 +143,23 @@ export class Diagrams {
     return count;
   }
 
-  #hasEdges(node: number, begun: number, length: number): boolean {
+  #hasEdges(node: number, stackStart: number, length: number): boolean {
     const words = this.#words;
     const stack = this.#stack;
     if (words[node] !== node + 1 + length) return false;
     for (let index = 0; index < length; index += 1)
-      if (words[node + 1 + index] !== stack[begun + index]) return false;
+      if (words[node + 1 + index] !== stack[stackStart + index]) return false;
     return true;
   }
 
-  #store(begun: number, length: number): number {
+  #store(stackStart: number, length: number): number {
     const node = this.#usedWords;
     this.#usedWords += 1 + length;
     if (this.#usedWords > this.#words.length) this.#words = enlarge(this.#words, this.#usedWords);
     const words = this.#words;
     words[node] = this.#usedWords;
-    for (let index = 0; index < length; index += 1) words[node + 1 + index] = this.#stack[begun + index]!;
+    for (let index = 0; index < length; index += 1)
+      words[node + 1 + index] = this.#stack[stackStart + index]!;
     this.nodeCount += 1;
     return node;
   }

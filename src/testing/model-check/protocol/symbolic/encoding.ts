@@ -52,7 +52,7 @@ const NONE: readonly never[] = [];
 export class Encoding {
   readonly model: ProtocolModel;
   readonly levels: readonly Level[];
-  /** By their ids. */
+  /** The local states, indexed by their ids. */
   readonly locals: Local[] = [];
   readonly shared = new Map<number, Shared>();
   readonly messageSets = new IdSets<Message>();

@@ -163,24 +163,24 @@ export class ReachableStates {
     return this.#encoding.levels.findIndex((level) => level.type === 'process' && level.process === process);
   }
 
-  /** @param barren the nodes in which no vector passes the filter */
+  /** @param deadEnds the nodes in which no vector passes the filter */
   *#listVectors(
     filter: Filter,
     depth = 0,
     node = this.#root,
-    barren = new Set<number>(),
+    deadEnds = new Set<number>(),
   ): Generator<number[]> {
     if (node === UNIT) return yield [];
-    if (barren.has(node)) return;
-    let isBarren = true;
+    if (deadEnds.has(node)) return;
+    let isDeadEnd = true;
     for (const [value, child] of this.#diagrams.listEdges(node)) {
       if (!filter(depth, value)) continue;
-      for (const rest of this.#listVectors(filter, depth + 1, child, barren)) {
-        isBarren = false;
+      for (const rest of this.#listVectors(filter, depth + 1, child, deadEnds)) {
+        isDeadEnd = false;
         yield [value, ...rest];
       }
     }
-    if (isBarren) barren.add(node);
+    if (isDeadEnd) deadEnds.add(node);
   }
 
   /** Takes the steps of a trail in the model, where each message that a crash loses is a step of its own. */
@@ -195,7 +195,7 @@ export class ReachableStates {
     };
     const takeStep = ({ transition }: Step) =>
       take(transition.to.state.process, (one) => isSameStep(one, transition));
-    /** Loses orphans until a link has so many messages. */
+    /** Drops orphans until a link has as many messages as the encoded `value`. */
     const truncate = (level: Level, value: number) => {
       if (level.type !== 'link') return;
       const isOnLink = (message: Message) =>

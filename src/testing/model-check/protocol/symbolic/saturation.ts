@@ -11,11 +11,11 @@ import type { Encoding, Label, Step } from './encoding.ts';
  * all processes at its level and below. Only reachable states are ever built, so a chart gets no input that cannot occur.
  */
 
-/** A process has so long a history that it probably counts without a bound. */
+/** Thrown when a process exceeds `MAX_DEPTH` steps, which suggests an unbounded counter. */
 export class TooDeep extends Error {}
 
 const MAX_DEPTH = 100;
-/** Computing the steps of a local state takes about as long as building so many edges. */
+/** The cost of computing the steps of a local state, as the number of edges that take as long to build. */
 const EDGES_PER_STEP = 1000;
 /** The key of a node's saturation among its images. */
 const SATURATED = -1;

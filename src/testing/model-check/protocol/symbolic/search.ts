@@ -14,9 +14,9 @@ import { Saturation, TooDeep } from './saturation.ts';
 /** The budget of a turn is used up. */
 class Paused extends Error {}
 
-/** The caller's limits are checked after so many edges. */
+/** The number of edges between two checks of the caller's limits. */
 const POLL_INTERVAL = 100_000;
-/** With their tables, these take about 1 GB. */
+/** The maximum number of diagram nodes. With their tables, they take about 1 GB. */
 const MAX_NODES = 5_000_000;
 
 export class SymbolicSearch {
@@ -46,7 +46,7 @@ export class SymbolicSearch {
     );
   }
 
-  /** @param poll called now and then. It may throw, to end the search */
+  /** @param poll called periodically. It may throw, to end the search */
   constructor(model: ProtocolModel, maxNodes: number, poll: () => void) {
     this.#model = model;
     this.#maxNodes = Math.min(maxNodes, MAX_NODES);
@@ -55,7 +55,7 @@ export class SymbolicSearch {
   }
 
   /**
-   * Goes on until it has built about so many more edges.
+   * Continues the search until it has built about `budget` more edges.
    * @returns null if it has not reached its end
    */
   advance(budget: number): ReachableStates | null {
