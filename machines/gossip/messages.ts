@@ -80,10 +80,10 @@ export function isNothing({ ranges, lists, items, wants }: Findings): boolean {
 }
 
 /**
- * What a node states about a tombstone. `ripe`: it agrees to the removal. `condemned`: it knows that all nodes agree.
+ * What a node states about a tombstone. `expired`: it agrees to the removal. `stable`: it knows that all nodes agree.
  * See tombstone.machine.ts.
  */
-export type Stage = 'ripe' | 'condemned';
+export type Stage = 'expired' | 'stable';
 export type Statement = readonly [id: string, hash: string, stage: Stage];
 
 export type GossipMessage = LinkFields &

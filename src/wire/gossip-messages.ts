@@ -147,7 +147,7 @@ function isRangeList(value: unknown): boolean {
 function isStatement(value: unknown): boolean {
   if (!isTuple(value, 3)) return false;
   const [id, hash, stage] = value;
-  return isId(id) && isHash(hash) && (stage === 'ripe' || stage === 'condemned');
+  return isId(id) && isHash(hash) && (stage === 'expired' || stage === 'stable');
 }
 
 function isRange(value: unknown): value is string {

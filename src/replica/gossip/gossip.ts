@@ -489,7 +489,7 @@ export class Gossip {
       const before = this.items.text(id);
       this.#host.merge(item, from);
       if (this.items.text(id) !== before) changedItemCount += 1;
-      else if (this.items.isSetAside(id) && serializeItem(item) !== before)
+      else if (this.items.isSyncStopped(id) && serializeItem(item) !== before)
         this.#tombstones.restartCollection(id);
     }
     this.#isMerging = false;

@@ -67,16 +67,16 @@ export function readVersions(text: string): Versions {
 
 /**
  * All items stored on a node. Most are in `shared`, the Merkle trie used for anti-entropy. A tombstone that is about to
- * be garbage-collected is set aside: it is no longer replicated, but it still rejects late copies of the deleted
+ * be garbage-collected is no longer replicated, but it still rejects late copies of the deleted
  * writes.
  */
 export class Items {
   /** The items that take part in anti-entropy with other nodes. */
   readonly shared = new DigestTrie();
-  readonly #setAsideItems = new Map<string, string>();
+  readonly #unsyncedItems = new Map<string, string>();
 
   get size(): number {
-    return this.shared.size + this.#setAsideItems.size;
+    return this.shared.size + this.#unsyncedItems.size;
   }
 
   entry(name: string): LwwEntry | null {
@@ -91,7 +91,7 @@ export class Items {
 
   /** Returns an item's serialized text, or null if this node does not have the item. */
   text(id: string): string | null {
-    return this.shared.get(id) ?? this.#setAsideItems.get(id) ?? null;
+    return this.shared.get(id) ?? this.#unsyncedItems.get(id) ?? null;
   }
 
   /** Returns an item's hash as 16 hexadecimal digits, or null if this node does not have the item. */
@@ -101,28 +101,28 @@ export class Items {
   }
 
   set(id: string, text: string): void {
-    this.#setAsideItems.delete(id);
+    this.#unsyncedItems.delete(id);
     this.shared.set(id, text);
   }
 
-  isSetAside(id: string): boolean {
-    return this.#setAsideItems.has(id);
+  isSyncStopped(id: string): boolean {
+    return this.#unsyncedItems.has(id);
   }
 
-  setAside(id: string): void {
+  stopSync(id: string): void {
     const text = this.shared.get(id);
     if (text === null) return;
     this.shared.delete(id);
-    this.#setAsideItems.set(id, text);
+    this.#unsyncedItems.set(id, text);
   }
 
-  putBack(id: string): void {
-    const text = this.#setAsideItems.get(id);
+  resumeSync(id: string): void {
+    const text = this.#unsyncedItems.get(id);
     if (text !== undefined) this.set(id, text);
   }
 
   delete(id: string): void {
-    this.#setAsideItems.delete(id);
+    this.#unsyncedItems.delete(id);
     this.shared.delete(id);
   }
 
@@ -136,7 +136,7 @@ export class Items {
   /** Yields all items in no particular order, including tombstones that are about to be removed. */
   *[Symbol.iterator](): Iterator<Item> {
     for (const [id, text] of this.shared.entries()) yield readItem(id, text);
-    for (const [id, text] of this.#setAsideItems) yield readItem(id, text);
+    for (const [id, text] of this.#unsyncedItems) yield readItem(id, text);
   }
 }
 

@@ -92,7 +92,7 @@ type TombstonesHost = {
   onStep(step: ActorStep): void;
 };
 
-type TombstoneState = 'held' | 'ripe' | 'condemned';
+type TombstoneState = 'held' | 'expired' | 'stable';
 /** The saved state of one tombstone's statechart. It is first saved when the statechart receives an event. */
 type SavedTombstone = { readonly value: TombstoneState; readonly context: TombstoneContext };
 
@@ -100,8 +100,8 @@ const snapshotOf = (value: TombstoneState) =>
   stepper.machine.resolveState({ value, context: stepper.start({ peers: [] }).snapshot.context });
 const SNAPSHOTS_BY_STATE = {
   held: snapshotOf('held'),
-  ripe: snapshotOf('ripe'),
-  condemned: snapshotOf('condemned'),
+  expired: snapshotOf('expired'),
+  stable: snapshotOf('stable'),
 };
 
 /**
@@ -163,7 +163,7 @@ export class Tombstones {
       this.#graceStartMsById.delete(id);
       const text = items.text(id);
       if (text === null) continue;
-      if (mayDrop(readItem(id, text))) this.#step(id, { type: 'ripened' });
+      if (mayDrop(readItem(id, text))) this.#step(id, { type: 'grace.ended' });
       else this.#graceStartMsById.set(id, nowMs);
     }
   }
@@ -179,7 +179,7 @@ export class Tombstones {
       const ownHash = items.hash(id);
       if (ownHash === hash) {
         this.#step(id, { type: 'stated', from, stage });
-      } else if (ownHash !== null || stage === 'ripe') {
+      } else if (ownHash !== null || stage === 'expired') {
         refused.push(id);
       }
       // Otherwise the peer is ready to remove a tombstone that this node has already removed, so there is nothing to
@@ -193,7 +193,7 @@ export class Tombstones {
    * shows that the peer does not have the tombstone.
    */
   restartCollection(id: string): void {
-    this.#step(id, { type: 'doubted' });
+    this.#step(id, { type: 'reset' });
     this.#graceStartMsById.set(id, this.#host.nowMs());
   }
 
@@ -201,8 +201,8 @@ export class Tombstones {
   restartAll(): void {
     for (const queue of this.#queuesByPeer.values()) queue.clear();
     for (const [id, { value }] of this.#savedStates) {
-      // A condemned tombstone must take part in the next comparison. While a node is away, all others stay ripe.
-      if (value === 'condemned') this.#restart(id);
+      // A stable tombstone must take part in the next comparison. While a node is away, all others stay expired.
+      if (value === 'stable') this.#restart(id);
       else this.#idsToRestart.add(id);
     }
     this.#restartNextBatch();
@@ -218,10 +218,10 @@ export class Tombstones {
   }
 
   #restart(id: string): void {
-    const wasRipe = this.#savedStates.get(id)?.value !== 'held';
+    const wasExpired = this.#savedStates.get(id)?.value !== 'held';
     this.#idsToRestart.delete(id);
-    this.#step(id, { type: 'doubted' });
-    if (wasRipe) this.#step(id, { type: 'ripened' });
+    this.#step(id, { type: 'reset' });
+    if (wasExpired) this.#step(id, { type: 'grace.ended' });
   }
 
   #step(id: string, event: EventFromLogic<typeof tombstoneMachine>): void {
@@ -257,11 +257,11 @@ export class Tombstones {
     switch (effect.type) {
       case 'state':
         return this.#announce(id, effect.stage);
-      case 'set.aside':
-        return items.setAside(id);
-      case 'put.back':
+      case 'sync.stopped':
+        return items.stopSync(id);
+      case 'sync.resumed':
         for (const queue of this.#queuesByPeer.values()) queue.delete(id);
-        return items.putBack(id);
+        return items.resumeSync(id);
       case 'drop': {
         const text = items.text(id);
         items.delete(id);

@@ -420,10 +420,10 @@ function commitsWhatAMajorityHolds({ before, event, after, from }: Seen): void {
     ...(ownLog.durableIndex >= index ? [settings.id] : []),
     ...Object.keys(progress).filter((peer) => (progress[peer]?.match ?? 0) >= index),
   ];
-  const ripe = entriesOf(after.context)
+  const committable = entriesOf(after.context)
     .map((entry, i) => ({ index: log.base.index + i + 1, isOwn: entry.term === term }))
     .filter(({ index, isOwn }) => isOwn && decides(after.context, holders(index)));
-  assert.equal(commitIndex, Math.max(committed, ripe.at(-1)?.index ?? 0));
+  assert.equal(commitIndex, Math.max(committed, committable.at(-1)?.index ?? 0));
   if (isSettled && progress[event.from] !== undefined) {
     assert.equal(progress[event.from]?.active, true);
     for (const [peer, known] of Object.entries(progress)) {

@@ -11,10 +11,10 @@ type Machine = typeof tombstoneMachine;
 
 function eventsOf(peers: readonly string[]): readonly TombstoneEvent[] {
   return [
-    { type: 'ripened' },
-    { type: 'doubted' },
+    { type: 'grace.ended' },
+    { type: 'reset' },
     ...peers.flatMap((from) =>
-      (['ripe', 'condemned'] as const).map((stage) => ({ type: 'stated', from, stage }) as const),
+      (['expired', 'stable'] as const).map((stage) => ({ type: 'stated', from, stage }) as const),
     ),
   ];
 }
@@ -25,8 +25,8 @@ function model(clusters: readonly (readonly string[])[]): Model<Machine> {
     inputs: clusters.map((peers) => ({ peers })),
     events: ({ status, context }) => (status === 'active' ? eventsOf(context.peers) : []),
     // The order in which peers sent their stages does not matter.
-    serialize: ({ value, context: { peers, ripe, condemned } }) =>
-      JSON.stringify([value, peers, [...ripe].sort(), [...condemned].sort()]),
+    serialize: ({ value, context: { peers, expired, stable } }) =>
+      JSON.stringify([value, peers, [...expired].sort(), [...stable].sort()]),
   };
 }
 
@@ -35,46 +35,46 @@ function model(clusters: readonly (readonly string[])[]): Model<Machine> {
  * current one.
  */
 const reference: Reference<Machine> = ({ peers }) => {
-  const ripe = new Set<string>();
-  const condemned = new Set<string>();
-  let place: 'held' | 'ripe' | 'condemned' | 'dropped' = 'held';
+  const expired = new Set<string>();
+  const stable = new Set<string>();
+  let place: 'held' | 'expired' | 'stable' | 'dropped' = 'held';
   return ({ event, after, effects }) => {
     const said: TombstoneEffect[] = [];
-    if (event.type === 'doubted') {
-      ripe.clear();
-      condemned.clear();
+    if (event.type === 'reset') {
+      expired.clear();
+      stable.clear();
       place = 'held';
-      said.push({ type: 'put.back' });
+      said.push({ type: 'sync.resumed' });
     }
     if (event.type === 'stated') {
-      ripe.add(event.from);
-      if (event.stage === 'condemned') condemned.add(event.from);
+      expired.add(event.from);
+      if (event.stage === 'stable') stable.add(event.from);
     }
-    if (event.type === 'ripened' && place === 'held') {
-      place = 'ripe';
-      said.push({ type: 'state', stage: 'ripe' });
+    if (event.type === 'grace.ended' && place === 'held') {
+      place = 'expired';
+      said.push({ type: 'state', stage: 'expired' });
     }
-    if (place === 'ripe' && peers.every((peer) => ripe.has(peer))) {
-      place = 'condemned';
-      said.push({ type: 'set.aside' }, { type: 'state', stage: 'condemned' });
+    if (place === 'expired' && peers.every((peer) => expired.has(peer))) {
+      place = 'stable';
+      said.push({ type: 'sync.stopped' }, { type: 'state', stage: 'stable' });
     }
-    if (place === 'condemned' && peers.every((peer) => condemned.has(peer))) {
+    if (place === 'stable' && peers.every((peer) => stable.has(peer))) {
       place = 'dropped';
       said.push({ type: 'drop' });
     }
     assert.deepEqual(effects, said);
     assert.equal(after.value, place);
     assert.equal(after.status, place === 'dropped' ? 'done' : 'active');
-    assert.deepEqual(new Set(after.context.ripe), ripe);
-    assert.deepEqual(new Set(after.context.condemned), condemned);
-    assert.equal(after.context.ripe.length, ripe.size);
+    assert.deepEqual(new Set(after.context.expired), expired);
+    assert.deepEqual(new Set(after.context.stable), stable);
+    assert.equal(after.context.expired.length, expired.size);
   };
 };
 
 export const tombstoneTests = chartTests<Machine>({
   machine: tombstoneMachine,
   // Without peers: held and dropped. With two peers, each has announced no stage, one or two. This gives nine
-  // held states, five ripe, three condemned, and one dropped.
+  // held states, five expired, three stable, and one dropped.
   worlds: [{ model: model([[], ['n2', 'n3']]), states: 2 + 9 + 5 + 3 + 1 }],
   walks: [{ model: model([['n2'], ['n2', 'n3', 'n4']]), seed: 1, count: 40, steps: 30 }],
   reference,

@@ -158,7 +158,7 @@ describe('a comparison of two stores', () => {
 
   it('neither sends nor requests excluded items, whatever the peer does', () => {
     const [ours, theirs] = [store(50), store(50)];
-    ours.setAside('l"k7"');
+    ours.stopSync('l"k7"');
     for (const [first, second] of [
       [ours, theirs],
       [theirs, ours],

@@ -196,12 +196,12 @@ describe('an announcement that a tombstone can be deleted', () => {
   });
 
   it('is refused when the receiver has no entry, unless it must have deleted the tombstone already', () => {
-    const said = (stage: 'ripe' | 'condemned') =>
+    const said = (stage: 'expired' | 'stable') =>
       tell(({ statements }) => ({
         statements: statements.map(([, hash]) => ['l"y"', hash, stage] as const),
       })).map(({ refused }) => refused);
-    expect(said('ripe')).toEqual([['l"y"']]);
-    expect(said('condemned')).toEqual([[]]);
+    expect(said('expired')).toEqual([['l"y"']]);
+    expect(said('stable')).toEqual([[]]);
   });
 
   it('is ignored if it names incarnations that the receiver does not know', () => {
@@ -213,7 +213,7 @@ it('stale confirmations are ignored while many tombstones are reset over several
   const ids = Array.from({ length: 5000 }, (_, i) => `id${i}`);
   const last = ids.at(-1)!;
   const steps: ActorStep[] = [];
-  const countRestarts = () => steps.filter(({ event }) => event.type === 'doubted').length;
+  const countRestarts = () => steps.filter(({ event }) => event.type === 'reset').length;
   const tombstones = new Tombstones({
     items: Object.assign(new Items(), { hash: () => 'same' }),
     graceMs: 0,
@@ -225,12 +225,12 @@ it('stale confirmations are ignored while many tombstones are reset over several
   tombstones.setPeers(['n2', 'n3']);
   tombstones.handleStatements(
     'n2',
-    ids.map((id) => [id, 'same', 'ripe']),
+    ids.map((id) => [id, 'same', 'expired']),
   );
   tombstones.restartAll();
   expect(countRestarts()).toBeLessThan(ids.length);
-  tombstones.handleStatements('n3', [[last, 'same', 'ripe']]);
-  expect(steps.at(-1)?.snapshot).toMatchObject({ context: { ripe: ['n3'] } });
+  tombstones.handleStatements('n3', [[last, 'same', 'expired']]);
+  expect(steps.at(-1)?.snapshot).toMatchObject({ context: { expired: ['n3'] } });
   while (tombstones.needsSweep) tombstones.sweep();
   expect(countRestarts()).toBe(ids.length);
 });
