@@ -1024,4 +1024,30 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/testing/model-check/protocol/reductions.test.ts',
     title: '',
   },
+  // A history is linearizable with respect to a model exactly if some order of its operations fits.
+  {
+    name: 'model: an unknown operation takes effect before its invocation',
+    file: 'src/testing/histories/sequential.ts',
+    search: 'age < 0 || (from',
+    replace: '(from',
+    test: 'test/testing/histories/sequential.test.ts',
+    title: 'agrees with a search',
+  },
+  {
+    name: 'model: an unknown operation takes effect twice',
+    file: 'src/testing/histories/sequential.ts',
+    search: ' || (from.unknown >> BigInt(index)) & 1n',
+    replace: '',
+    test: 'test/testing/histories/sequential.test.ts',
+    title: 'agrees with a search',
+  },
+  // A role with failures: 'none' never crashes.
+  {
+    name: 'roles: a node that never fails is killed',
+    file: 'src/testing/faults/assumptions.ts',
+    search: 'return roleOf(this.#roles, this.#nodes, node).failures;',
+    replace: 'return this.#roles.at(-1)!.failures;',
+    test: 'test/maelstrom/protocol/roles.e2e.test.ts',
+    title: 'kill@5,kill:sender@5',
+  },
 ];

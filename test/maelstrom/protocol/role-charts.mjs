@@ -43,6 +43,10 @@ export function masterAndProxies(masterFailures) {
     network: { duplicating: false },
     workload: 'lin-kv',
     properties: [
+      always(
+        'a master that never fails is not down',
+        (_, { down, roles }) => masterFailures !== 'none' || !down.some((name) => name in roles.master),
+      ),
       always('each role has its own chart', (nodes, { roles }) => {
         const [[name, snapshot]] = Object.entries(roles.master);
         return (
