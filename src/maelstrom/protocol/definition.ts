@@ -91,11 +91,10 @@ export type WorkloadOptions<Body = AnyEventObject, Type extends string = string>
   readonly operations: readonly (Body | ((context: OperationContext) => (Body & { type: Type }) | null))[];
 };
 
-/**
- * The bodies in `requests` and `operations`: the operations of the client chart, or else the events of the nodes.
- * @inline
- */
-type ScriptedBody<Node extends AnyStateMachine, Client extends AnyStateMachine> = [Client] extends [never]
+/** The bodies in `requests` and `operations`: the operations of the client chart, or else the events of the nodes. */
+export type ScriptedBody<Node extends AnyStateMachine, Client extends AnyStateMachine> = [Client] extends [
+  never,
+]
   ? RequestBody<EventFromLogic<Node>>
   : EventFromLogic<Client> extends infer Event
     ? Event extends { type: 'operation'; request: infer Body }
@@ -105,11 +104,8 @@ type ScriptedBody<Node extends AnyStateMachine, Client extends AnyStateMachine> 
         : never
     : never;
 
-/**
- * The machines of all nodes.
- * @inline
- */
-type MachineOf<Charts> = Extract<
+/** The machines of all nodes. */
+export type NodeChart<Charts> = Extract<
   Charts extends AnyStateMachine ? Charts : Charts[keyof Charts],
   AnyStateMachine
 >;
@@ -135,15 +131,15 @@ export type ProtocolOptions<
    */
   readonly client?: Client;
   /** The workload whose clients and checker `test` and `sim` use. Without it, only `properties` judge a run. */
-  readonly workload?: keyof Requests | WorkloadOptions<ScriptedBody<MachineOf<Charts>, Client>, Type>;
+  readonly workload?: keyof Requests | WorkloadOptions<ScriptedBody<NodeChart<Charts>, Client>, Type>;
   /**
    * What clients send in `check`. Each item is one client: a request, or a list of requests that it sends in sequence.
    * Clients run concurrently. A client stops after an error other than 20 and 22. `sim` and `test` send those requests
    * whose types the workload does not have.
    */
   readonly requests?: readonly (
-    | ScriptedRequest<ScriptedBody<MachineOf<Charts>, Client>, Type>
-    | readonly ScriptedRequest<ScriptedBody<MachineOf<Charts>, Client>, Type>[]
+    | ScriptedRequest<ScriptedBody<NodeChart<Charts>, Client>, Type>
+    | readonly ScriptedRequest<ScriptedBody<NodeChart<Charts>, Client>, Type>[]
   )[];
   readonly network?: Partial<NetworkAssumptions>;
   /** Whether a crashed node restarts, which is the default, or stays down. With `none`, no node crashes. */
@@ -153,11 +149,11 @@ export type ProtocolOptions<
    * state of a run for which it is false, and nothing is checked after that state.
    */
   readonly within?: (
-    nodes: NodeSnapshots<SnapshotFrom<MachineOf<Charts>>>,
+    nodes: NodeSnapshots<SnapshotFrom<NodeChart<Charts>>>,
     status: Pick<ClusterStatus, 'down'> & RoleSnapshots<Charts>,
   ) => boolean;
   readonly properties?: readonly Claim<
-    NodeSnapshots<SnapshotFrom<MachineOf<Charts>>>,
+    NodeSnapshots<SnapshotFrom<NodeChart<Charts>>>,
     ClusterStatus & RoleSnapshots<Charts>
   >[];
 };

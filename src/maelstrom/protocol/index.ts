@@ -25,6 +25,7 @@ export {
   type ClientCall,
   type ClusterStatus,
   type NetworkAssumptions,
+  type NodeChart,
   type NodeSnapshots,
   type OperationContext,
   type ProtocolDefinition,
@@ -32,6 +33,7 @@ export {
   protocol,
   type RoleCharts,
   type RoleSnapshots,
+  type ScriptedBody,
   type ScriptedRequest,
   type WorkloadOptions,
 } from './definition.ts';

@@ -44,16 +44,13 @@ export type RequestEvent<Type extends string, Fields = object, Reply = object> =
   '~reply'?: ({ type: `${Type}_ok` } & Reply) | ErrorReply;
 };
 
-/**
- * Like `Omit` for each member of a union, but TypeScript's errors show the remaining fields.
- * @inline
- */
-type Without<Event, Omitted> = Event extends unknown
+/** Like `Omit` for each member of a union, but TypeScript's errors show the remaining fields. */
+export type WithoutFields<Event, Omitted> = Event extends unknown
   ? { [Field in keyof Event as Exclude<Field, Omitted>]: Event[Field] }
   : never;
 
 /** An event without the fields that a client adds. */
-export type RequestBody<Event> = Without<Event, 'src' | 'msg_id' | '~reply'>;
+export type RequestBody<Event> = WithoutFields<Event, 'src' | 'msg_id' | '~reply'>;
 
 /** The event with which a client chart gets its next operation. */
 export type OperationEvent<Request = AnyEventObject, Reply = AnyEventObject> = {
@@ -150,7 +147,7 @@ export type RequestsOf<Workload> = Workload extends keyof Requests
   : Workload & EventObject;
 
 /** The operations of a client chart. In `ryw-kv`, the chart adds the index of its last write itself. */
-export type OperationOf<Workload> = Without<RequestBody<RequestsOf<Workload>>, 'last_write_index'>;
+export type OperationOf<Workload> = WithoutFields<RequestBody<RequestsOf<Workload>>, 'last_write_index'>;
 
 /**
  * Returns the `types` for XState's `setup`.
