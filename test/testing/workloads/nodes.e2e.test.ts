@@ -55,7 +55,7 @@ const CASES: { readonly [workload: string]: readonly Case[] } = {
   'unique-ids': [
     ['ids.mjs name-and-count', 'valid', `${PARTITION} --nodes n1,n2 --availability total`],
     ['ids.py 64-bits', 'valid'],
-    ['ids.mjs omits-zero', 'valid'],
+    ...inSoak(['ids.mjs omits-zero', 'protocol']),
     ['ids.mjs omits-zero', 'availability', '--availability total'],
     ['ids.mjs snowflake', 'valid'],
     ['ids.mjs snowflake', 'duplicate-id', '--nemesis clock-skew@50'],

@@ -12,7 +12,7 @@ const variants = {
     return { id: [node.id, second, count++] };
   },
   count: () => ({ id: count++ }),
-  // As with Go's omitempty. Maelstrom counts such a reply as none.
+  // As with Go's omitempty. A reply that lacks a field of its schema violates the protocol.
   'omits-zero': () => (count++ === 0 ? {} : { id: [node.id, count] }),
   'too-deep': () => ({ id: JSON.parse(`${'['.repeat(1000)}${']'.repeat(1000)}`) }),
   refuses: () => ({ type: 'error', code: 11 }),
