@@ -226,10 +226,11 @@ class ChartModel implements SequentialModel<ModelState> {
       { type: 'start', input: { id: MODEL, nodes: [MODEL], stored: {} }, lastCallId: 0 },
       refuseReading,
     );
-    this.initial = this.#internState();
+    // This must precede the first checkpoint, which also restores the actor's listeners.
     this.#actor.actors.get(ROOT)!.on('send', ({ body }) => {
       this.#latestBody = body;
     });
+    this.initial = this.#internState();
   }
 
   /** @throws ChartError if the chart fails, or is not sequential */

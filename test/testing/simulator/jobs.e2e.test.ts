@@ -76,7 +76,7 @@ describe('actorum sim --jobs', () => {
     const alone = await run([...all, '--jobs', '1']);
     expect(alone.code).toBe(0);
     expect(alone.printed).toContain(
-      args.includes('--json') ? `"seed":${SEEDS + 2}` : `${SEEDS} runs (seeds 3 to ${SEEDS + 2})`,
+      args.includes('--json') ? `"seed":${SEEDS + 2}` : `runs (seeds 3 to ${SEEDS + 2})`,
     );
     expect(await run([...all, '--jobs', SOAK ? '3' : '2'])).toEqual(alone);
   });

@@ -269,7 +269,7 @@ describe('a cluster with --inspect-url', () => {
     const { url, connections } = await listen(0);
     const store = mkdtempSync(join(tmpdir(), 'actorum-stately-'));
     onTestFinished(() => rmSync(store, { recursive: true }));
-    const run = '-w lww-kv --mode vv --nodes 2 --time-limit 1 --rate 20 --json'.split(' ');
+    const run = '-w lww-kv --mode vv --node-count 2 --time-limit 1 --rate 20 --json'.split(' ');
     const args = [...run, '--store', store, '--inspect-url', url];
     expect((await runCommand(testCommand, args)).status).toBe(0);
     const actors = Object.keys(replay(connections.flat()));
