@@ -94,7 +94,7 @@ describe('actorum check', () => {
   it.runIf(SOAK).each(PROTOCOLS.filter(({ name }) => name !== 'raft'))(
     'exercises every property of $name without options',
     async ({ name }) => {
-      expect((await run(name)).text.match(/all properties hold/g)).toHaveLength(1);
+      expect((await run(name)).text.trimEnd().split('\n').at(-1)).toBe(`OK: ${name}: all properties hold`);
     },
   );
 

@@ -44,7 +44,7 @@ it.each([
 it('the peer range allows exactly the minor versions that the differential test runs', () => {
   const { peerDependencies, devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'));
   const minors = Object.entries<string>(devDependencies)
-    .flatMap(([name, range]) => (name.startsWith('xstate') && /~5\.(\d+)/.exec(range)?.[1]) || [])
+    .flatMap(([name, range]) => (name.startsWith('xstate') && /[~@]5\.(\d+)/.exec(range)?.[1]) || [])
     .map(Number);
   const oldest = Math.min(...minors);
   expect(Math.max(...minors)).toBe(oldest + minors.length - 1);
