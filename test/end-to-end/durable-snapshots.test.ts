@@ -47,6 +47,12 @@ async function readFrom(node: string, key: number, index: number): Promise<Body>
   }
 }
 
+/** Waits by the leader's own clock, which stands still while its process is stalled. */
+async function awaitHeartbeats(count: number): Promise<void> {
+  const countSent = () => cluster.sent.get('append.request') ?? 0;
+  await expect.poll(countSent).toBeGreaterThan(countSent() + count);
+}
+
 /** The index before the first entry in the log of a stopped node. */
 async function baseOf(node: string): Promise<number> {
   const inspection = new NodeProcess(['inspect-data', cluster.directory(node), '--json']);
@@ -60,8 +66,12 @@ it.runIf(SOAK)(
   async () => {
     await start();
     const text = (key: number) => `${key} ${'x'.repeat(8000)}`;
-    await writeAll(0, 30, text);
+    await readFrom('n3', 0, await writeAll(0, 30, text));
+    // The leader keeps its log for seconds if a follower falls silent while it is behind. So no write follows until
+    // a few checks of the quorum have seen n3 up to date, and then silent.
+    await awaitHeartbeats(20);
     await cluster.kill('n3');
+    await awaitHeartbeats(40);
     const index = await writeAll(0, 160, text);
     // The snapshot has more than a megabyte in chunks of 256 KB, so the kills interrupt it.
     await cluster.start('n3');
