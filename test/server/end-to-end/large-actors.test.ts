@@ -94,7 +94,8 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (store)
       await client.actor('ship', `b${at}`).create(await client.actor('ship', `a${at}`).export());
       expect((await read(`/actors/ship/b${at}/export`)) === original, cargo).toBe(true);
     }
-    expect(await readTerm()).toBe(term);
+    const logs = ['n1', 'n2', 'n3'].map((id) => nodes.output(id));
+    expect(await readTerm(), logs.join('')).toBe(term);
   });
 });
 
