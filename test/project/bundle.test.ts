@@ -1,8 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 
-/** The server's folders, and the charts that only the server runs. */
-const SERVER_CODE = /^(src\/(server|client)\/|machines\/(durable|keys)\/.*\.machine\.ts$)/;
+/** The server's folders, and those of the charts that only the server runs. */
+const SERVER_CODE = /^(src\/(server|client)|machines\/(durable|keys))\//;
+/** The core needs the types of the requests that it forwards, and the state of a key (decision 0108). */
+const SHARED = ['machines/durable/requests.ts', 'machines/keys/values.ts'];
 
 it('the executable contains the Maelstrom node, and no code of the server', () => {
   // A source map lists each file from which the bundle has any code.
@@ -10,5 +12,5 @@ it('the executable contains the Maelstrom node, and no code of the server', () =
   const files = (JSON.parse(map) as { sources: string[] }).sources.map((path) => path.replace('../', ''));
   expect(files).toContain('src/replica/raft/registers/register-store.ts');
   expect(files).toContain('machines/register/linear.machine.ts');
-  expect(files.filter((file) => SERVER_CODE.test(file))).toEqual([]);
+  expect(files.filter((file) => SERVER_CODE.test(file)).sort()).toEqual(SHARED);
 });
