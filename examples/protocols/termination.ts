@@ -23,7 +23,7 @@ type Context = {
 };
 
 function chooseAny(names: readonly string[]): string {
-  return names[Math.floor(Math.random() * names.length)] as string;
+  return names[Math.floor(Math.random() * names.length)]!;
 }
 
 const node = setup({

@@ -27,13 +27,11 @@ export async function startCluster(workspace: Workspace, isControl = workspace.s
   return {
     addresses: members.map(({ http }) => http),
     /** Returns the HTTP API of a running node. */
-    findUrl: () => running[0]?.url as string,
+    findUrl: () => running[0]!.url,
     readTerms: async () => (await readStatuses()).map(({ raftTerm }) => Number(raftTerm)),
     /** Returns a key as the gateway shows it. */
     read: (key: string) =>
-      eventually(
-        async () => (await post(running[0]?.http as string, 'kv/range', { key: btoa(key) })).kvs?.[0],
-      ),
+      eventually(async () => (await post(running[0]!.http, 'kv/range', { key: btoa(key) })).kvs?.[0]),
     killLeader: () =>
       eventually(async () => {
         const statuses = await readStatuses();

@@ -11,7 +11,7 @@ import { partOfPackage } from './package.ts';
 export type Exports = Readonly<Record<string, unknown>>;
 
 /** The file types that `loadModule` can load. */
-const ENDINGS = ['.ts', '.mts', '.cts', '.tsx', '.js', '.mjs', '.cjs', '.jsx'];
+const MODULE_EXTENSIONS = ['.ts', '.mts', '.cts', '.tsx', '.js', '.mjs', '.cjs', '.jsx'];
 /** The codes with which Node.js refuses imports that a bundler accepts. */
 const NEEDS_BUNDLER =
   /MODULE_NOT_FOUND|UNKNOWN_FILE_EXTENSION|UNSUPPORTED_(DIR_IMPORT|TYPESCRIPT)|IMPORT_(ASSERTION|ATTRIBUTE)/;
@@ -33,8 +33,11 @@ export function isPath(argument: string): boolean {
 export async function loadModule(path: string): Promise<Exports> {
   const file = resolve(path);
   if (!existsSync(file)) throw new UsageError(`there is no file "${path}"`, `looked for ${file}`);
-  if (!statSync(file).isFile() || !ENDINGS.includes(extname(file))) {
-    throw new UsageError(`"${path}" is not a module`, `name a file that ends with ${ENDINGS.join(', ')}`);
+  if (!statSync(file).isFile() || !MODULE_EXTENSIONS.includes(extname(file))) {
+    throw new UsageError(
+      `"${path}" is not a module`,
+      `name a file that ends with ${MODULE_EXTENSIONS.join(', ')}`,
+    );
   }
   // A module may also start actors or timers, which fail later without a browser. Its exports are complete by then.
   const ignore = (error: unknown) =>

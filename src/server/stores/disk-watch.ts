@@ -10,7 +10,7 @@ const AMPLE = { bytes: 4 * 1024 ** 3, ticks: 30 } as const;
 
 /** Tracks how full a node's disk is, and logs when the disk becomes full or has free space again. */
 export class DiskWatch {
-  #use: DiskUse;
+  #diskUse: DiskUse;
   readonly #id: string;
   readonly #space: DirectorySpace;
   readonly #notify: (notice: Notice) => void;
@@ -22,12 +22,12 @@ export class DiskWatch {
     this.#id = id;
     this.#space = space;
     this.#notify = notify;
-    this.#use = space.measure();
+    this.#diskUse = space.measure();
     this.#keepBallast();
   }
 
   get use(): DiskUse {
-    return this.#use;
+    return this.#diskUse;
   }
 
   /** Measures the disk and refills the ballast file. Call it about once a second, as other programs use space too. */
@@ -46,15 +46,15 @@ export class DiskWatch {
   measure(): void {
     this.#unmeasuredBytes = 0;
     try {
-      this.#use = this.#space.measure();
+      this.#diskUse = this.#space.measure();
     } catch {
       // The directory is gone, or its device has failed. Ignore that here: the next write reports the error.
       return;
     }
-    const { isFull, headroomBytes } = this.#use;
+    const { isFull, headroomBytes } = this.#diskUse;
     if (isFull === this.#isLoggedAsFull) return;
     this.#isLoggedAsFull = isFull;
-    if (isFull) this.#notify({ kind: 'disk full', text: describeFullDisk(this.#id, this.#use) });
+    if (isFull) this.#notify({ kind: 'disk full', text: describeFullDisk(this.#id, this.#diskUse) });
     else
       this.#notify({
         kind: 'disk free',
@@ -63,7 +63,7 @@ export class DiskWatch {
   }
 
   #keepBallast(): void {
-    if (this.#use.freeBytes < AMPLE.bytes || this.#ticks >= AMPLE.ticks) this.#space.fillBallast();
+    if (this.#diskUse.freeBytes < AMPLE.bytes || this.#ticks >= AMPLE.ticks) this.#space.fillBallast();
   }
 }
 

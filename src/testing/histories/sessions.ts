@@ -115,8 +115,8 @@ class SessionsChecker {
   readonly #sessions = new Map<string, Session>();
   readonly #predecessors = new Map<Operation, Predecessors>();
   readonly #violations: SessionViolation[] = [];
-  readonly #checked = each(() => 0);
-  readonly #broken = each(() => 0);
+  readonly #checkedCounts = each(() => 0);
+  readonly #violationCounts = each(() => 0);
 
   constructor(
     observedVersions: ObservedVersions,
@@ -164,7 +164,7 @@ class SessionsChecker {
 
   result(): SessionsResult {
     const resultOf = (guarantee: Guarantee): GuaranteeResult => {
-      const [checked, violations] = [this.#checked[guarantee], this.#broken[guarantee]];
+      const [checked, violations] = [this.#checkedCounts[guarantee], this.#violationCounts[guarantee]];
       return { verdict: violations > 0 ? 'illegal' : checked > 0 ? 'ok' : 'unknown', checked, violations };
     };
     const guarantees = each(resultOf);
@@ -187,7 +187,7 @@ class SessionsChecker {
     const claim = claimOf(read);
     const checkedByClaim = shown !== undefined && claim !== undefined;
     const checkedByValue = held !== undefined && observed !== undefined;
-    if (checkedByClaim || checkedByValue) this.#checked[guarantee] += 1;
+    if (checkedByClaim || checkedByValue) this.#checkedCounts[guarantee] += 1;
     if (checkedByClaim && claim < shown.index) {
       const problem = `The read returned the state at index ${claim}, but the session had already seen index ${shown.index}.`;
       this.#report(guarantee, shown.operation, read, problem);
@@ -209,7 +209,7 @@ class SessionsChecker {
   ): void {
     if (!this.#guarantees.includes(guarantee)) return;
     const known = predecessors.filter((predecessor) => predecessor !== undefined);
-    if (known.length > 0) this.#checked[guarantee] += 1;
+    if (known.length > 0) this.#checkedCounts[guarantee] += 1;
     const broken = known.find((predecessor) => index <= predecessor.index);
     if (broken === undefined) return;
     const problem = `The write took effect at index ${index}, but the session had already seen index ${broken.index}.`;
@@ -217,7 +217,7 @@ class SessionsChecker {
   }
 
   #report(guarantee: Guarantee, first: Operation, second: Operation, problem: string): void {
-    this.#broken[guarantee] += 1;
+    this.#violationCounts[guarantee] += 1;
     if (this.#violations.length >= this.#maxViolations) return;
     const session = second.invocation.session!;
     const text = [

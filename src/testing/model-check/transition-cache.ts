@@ -210,7 +210,7 @@ export class TransitionCache<L, E, S> {
     this.#timeouts[local] ??= this.#model
       .timeouts(to, this.locals.values[local]!)
       .map((event) => this.#eventId({ to, event }));
-    return this.#timeouts[local] as readonly number[];
+    return this.#timeouts[local]!;
   }
 
   externalEventsOf(shared: number): readonly ExternalStep[] {

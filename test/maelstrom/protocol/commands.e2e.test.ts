@@ -91,7 +91,7 @@ it.runIf(SOAK)(
   },
 );
 
-/** runs.test.ts has these. The chart cannot serve the first two, and read committed allows its bug, a lost write. */
+/** runs.e2e.test.ts has these. The chart cannot serve the first two, and read committed allows its bug, a lost write. */
 const TESTED_ELSEWHERE = ['ryw-kv', 'lww-kv', 'txn-read-committed'];
 
 describe.each(

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { always, eventually, eventuallyAlways, reply, rpc, send } from 'actorum/protocol';
 import { assign, createMachine, enqueueActions, raise } from 'xstate';
 
-/** The protocols of runs.test.ts. Each function returns options for `protocol`. */
+/** The protocols of runs.e2e.test.ts. Each function returns options for `protocol`. */
 
 const chart = (fields, config) =>
   createMachine({

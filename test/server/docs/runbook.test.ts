@@ -109,14 +109,14 @@ it.runIf(SOAK)(
     await next('send', 'order o-1 is done in shipped');
     await next('replace', 'order o-17 is paid');
     await next('delete', 'deleted order o-2');
-    await next('draft/', /```text\n(order, version.*?)```/s.exec(PAGE)?.[1] as string, 1);
+    await next('draft/', /```text\n(order, version.*?)```/s.exec(PAGE)![1]!, 1);
     await next('next/', 'is compatible with all stored actors: 5 checked');
     await restart(await code('next'));
     await next('/ready', '{');
     await client.actor('order', 'o-3').send({ type: 'SHIP' });
     await next('previous/', /version 2, 1 actor: .*\n {2}o-3\n/, 1);
     await next('--version 2', /^ID .*\no-3 .*\n$/);
-    await next('migrate', /```text\n(migrated .*?)```/s.exec(PAGE)?.[1] as string);
+    await next('migrate', /```text\n(migrated .*?)```/s.exec(PAGE)![1]!);
     await next('backup', '5 actors');
     await next('restore', '5 actors');
     await next('count', '\n5 actors');

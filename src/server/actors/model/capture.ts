@@ -132,7 +132,7 @@ function readFields(object: object): CapturedContents {
       for (const [position, field] of fields.entries())
         Object.defineProperty(
           copy,
-          names[position] as string,
+          names[position]!,
           'value' in field ? { ...field, value: values[position] } : field,
         );
     },

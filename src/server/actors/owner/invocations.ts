@@ -113,14 +113,14 @@ export class Invocations {
   #unrecovered: string[] = [];
   /**
    * The number of actors currently being loaded for recovery. It is subtracted from the next tick's quota
-   * (`RESUMING.actors`), so that recovery does not starve client requests.
+   * (`RECOVERY_RATE.actors`), so that recovery does not starve client requests.
    */
   #recoveringCount = 0;
   /** The number of invocations that recovery may still restart in the current tick. */
   #restartBudget: number = RECOVERY_RATE.starts;
   /**
    * Invocations that recovery is restarting, but whose new attempt is not yet committed. They count against the next
-   * tick's quota (`RESUMING.starts`), so recovery slows down when the store is slow.
+   * tick's quota (`RECOVERY_RATE.starts`), so recovery slows down when the store is slow.
    */
   readonly #resuming = new Set<OpenInvocation>();
   #probationWeight = 0;

@@ -554,7 +554,7 @@ export class PostgresStore implements ActorStore {
         keyed.map(({ idempotencyKey }) => encodeClientId(idempotencyKey.clientId).key),
         keyed.map(({ idempotencyKey }) => idempotencyKey.number),
       ]);
-      for (const row of rows) results.set(keyed.shift() as Load, decodeStoredResult(row));
+      for (const row of rows) results.set(keyed.shift()!, decodeStoredResult(row));
     }
     return results;
   }

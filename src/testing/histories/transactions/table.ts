@@ -167,12 +167,12 @@ export class Table {
       this.#by.push(id);
       this.#value.push(this.#values.encode(f === 'r' ? null : value));
       this.#nextUse.push(NONE);
-      this.#key.push(this.#use(key, step));
+      this.#key.push(this.#addKeyUse(key, step));
     }
   }
 
   /** Adds a step to the uses of a key. @returns the number of the key */
-  #use(name: Json, step: number): number {
+  #addKeyUse(name: Json, step: number): number {
     const key = this.#keyIds.get(identity(name));
     if (key === undefined) {
       this.#keyIds.set(identity(name), this.keyCount);

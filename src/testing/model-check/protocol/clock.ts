@@ -108,5 +108,5 @@ function tighten(bounds: Clock['lagsMs']): number[][] | null {
 }
 
 function lagOf(lagsMs: Clock['lagsMs'], later: number, earlier: number): number {
-  return lagsMs[later]?.[earlier] as number;
+  return lagsMs[later]![earlier]!;
 }
