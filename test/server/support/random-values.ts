@@ -21,6 +21,12 @@ class Tag {
     return '~D';
   }
 }
+/** It shows nothing, so JSON omits a field that holds it. */
+class Secret {
+  toJSON(): undefined {
+    return undefined;
+  }
+}
 /** It has private state, and shows a copy of it. */
 class Money {
   readonly #parts: readonly [string, Date];
@@ -40,6 +46,7 @@ export const CLASSES: { readonly [name: string]: StoredClass } = {
   Point,
   Account,
   Tag,
+  Secret,
   Declined,
   Money: { class: Money, encode: (money: Money) => money.toJSON(), decode: (parts) => new Money(parts) },
   Registry: { class: Registry, encode: (map: Registry) => [...map], decode: (all) => new Registry(all) },
@@ -123,6 +130,7 @@ const CONTAINERS: { readonly [kind: string]: () => object } = {
   point: () => new Point(),
   account: () => new Account(),
   tag: () => new Tag(),
+  secret: () => new Secret(),
   hidden: () => Object.defineProperty(new Point(), 'id', { value: 1n, writable: true, configurable: true }),
   error: () => createError(TypeError),
   declined: () => createError(Declined),

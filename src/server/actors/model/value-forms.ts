@@ -82,7 +82,8 @@ function objectFormOf(value: object, owner: FieldsForm['owner']): Form {
 
 function arrayFormOf(array: readonly unknown[]): Form {
   if (isDense(array)) return { type: 'list', kind: undefined, items: array };
-  const extraField = Object.keys(array).find((name) => !/^\d+$/.test(name) || Number(name) >= array.length);
+  const isIndex = (name: string) => /^(0|[1-9]\d*)$/.test(name) && Number(name) < array.length;
+  const extraField = Object.keys(array).find((name) => !isIndex(name));
   return (
     refuseField('Array', extraField) ?? {
       type: 'wrapper',
@@ -135,6 +136,15 @@ export function displayOf(value: unknown): Display {
   const toJSON = isBinary(value) || typeof value === 'function' ? undefined : (value as Fields)?.toJSON;
   const converted = typeof toJSON === 'function' ? toJSON.call(value, '') : value;
   return { kind: kindOf(value, true), json: shallowJsonOf(converted), source: value, converted };
+}
+
+/** Keeps a field out of a view if the `toJSON` of its value returns nothing, as `JSON.stringify` does. */
+export function hideIfOmitted(member: Member): Member {
+  const { name, role, value, display } = member;
+  const hasToJson = !isBinary(value) && typeof (value as Fields)?.toJSON === 'function';
+  const isOmitted =
+    role === 'both' && display === undefined && hasToJson && displayOf(value).json === undefined;
+  return isOmitted ? { name, role: 'stored', value } : member;
 }
 
 function shallowJsonOf(value: unknown): unknown {

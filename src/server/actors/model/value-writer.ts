@@ -19,6 +19,7 @@ import {
   type Fields,
   type FieldsForm,
   type Form,
+  hideIfOmitted,
   isJsonPrimitive,
   type Member,
   mergeMembers,
@@ -263,7 +264,8 @@ export class ValueWriter {
     this.#text += ']';
   }
 
-  #writeMembers(form: FieldsForm, members: readonly Member[]): void {
+  #writeMembers(form: FieldsForm, allMembers: readonly Member[]): void {
+    const members = this.#isShown && this.#isDecoded ? allMembers.map(hideIfOmitted) : allMembers;
     const hasHeader = form.owner !== PLAIN || form.hidden !== undefined || members.some(needsTag);
     if (hasHeader) this.#writeHeader(form, members.length > 0);
     else this.#text += '{';

@@ -269,6 +269,7 @@ it.each([
   ],
   [{ a: new (class Cache extends Map {})() }, 'context.a cannot be stored: it is an instance of Cache'],
   [{ a: /b/.exec('b') }, 'context.a cannot be stored: this Array has the field "index"'],
+  [{ a: Object.assign([1, 2], { '01': 3 }) }, 'context.a cannot be stored: this Array has the field "01"'],
   [{ a: { [Symbol('s')]: 1 } }, 'context.a cannot be stored: it has a symbol as a key'],
   [
     { a: Object.assign(new Point(), { [Symbol('s')]: 1 }) },
