@@ -11,6 +11,7 @@ import { acquire, type Lock, type LockOptions } from './lock.ts';
 import {
   CALL_OPTIONS,
   CHANGE_OPTIONS,
+  checkName,
   checkOptionNames,
   PAGE_OPTIONS,
   READ_OPTIONS,
@@ -99,6 +100,10 @@ export class Cluster<A extends Machines = Machines> {
     const headers = buildHeaders(condition, options.context);
     const { lease } = options;
     const isAlone = lease !== undefined;
+    if (isAlone && typeof lease !== 'string')
+      throw new TypeError(
+        'option "lease" is not a string: pass the id of a lease, as in { lease: lease.id }',
+      );
     const path = isAlone ? pathOf(key) + textOf({ lease }) : pathOf(key);
     const request = { type: 'put', key, method: 'PUT', path, headers, body, isAlone } as const;
     return { key, value, ...readStamp(await perform(this.#connection, request, options)) };
@@ -174,6 +179,7 @@ export class Cluster<A extends Machines = Machines> {
    * @throws RequestFailed if `signal` cancels the wait, or the cluster is unreachable
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    checkName('name of the lock', name);
     checkOptionNames('lock', options, ['ttlMs', 'signal']);
     return await acquire(this.#connection, name, options);
   }

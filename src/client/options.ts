@@ -68,6 +68,18 @@ export function checkOptionNames(operation: string, options: object, known: read
     throw new TypeError(`there is no option "${unknown}": ${operation} takes ${known.join(', ')}`);
 }
 
+/**
+ * Refuses a key or an id that would silently become a text such as "undefined", which all such calls would share. A number
+ * has an unambiguous text, so it passes.
+ * @param what what the error calls the name
+ * @throws TypeError
+ */
+export function checkName(what: string, name: unknown): void {
+  if (typeof name === 'string' || typeof name === 'bigint' || Number.isFinite(name)) return;
+  const given = name === Object(name) ? 'an object' : String(name);
+  throw new TypeError(`the ${what} is ${given}: it must be a string`);
+}
+
 /** @throws TypeError or RangeError that names the option, its value and what is allowed */
 export function settingsOf(options: ConnectOptions): Settings {
   checkOptionNames('connect', options, CONNECT_OPTIONS);

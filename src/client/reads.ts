@@ -1,5 +1,5 @@
 import type { Connection } from './connection.ts';
-import type { Consistency } from './options.ts';
+import { type Consistency, checkName } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import type { Request } from './request.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
@@ -145,6 +145,7 @@ export function pathOf(key: string): string {
 
 /** A name as a part of a path. @param what what the error calls the name */
 export function partOf(what: string, name: string): string {
+  checkName(what, name);
   // Browsers and Node remove these two from any path, also when they are encoded.
   if (name === '' || name === '.' || name === '..' || /\p{Surrogate}/u.test(name)) {
     throw new RangeError(`the ${what} ${inBrief(name)} cannot be part of a URL: choose another one`);

@@ -148,9 +148,9 @@ class ExclusiveCalls {
 }
 
 function buildTypes(actors: Machines) {
-  if (typeof actors !== 'object' || actors === null || [actors].flat().some(isModulePath))
+  if (typeof actors !== 'object' || actors === null || Array.isArray(actors) || isModulePath(actors))
     throw new TypeError(
-      `actors is ${String(actors)}; a test node takes machines by the names of their types, such as { order }`,
+      `actors is ${Array.isArray(actors) ? 'a list' : String(actors)}; a test node takes machines by the names of their types, such as { order }`,
     );
   return explainUsageErrors(() => buildActorTypes(actors));
 }

@@ -176,6 +176,7 @@ describe('a test node', () => {
     const actors = { diary };
     await expect(startTestNode({ actors, dataDir: 'x' } as never)).rejects.toThrow(/no option "?dataDir/);
     await expect(startTestNode({ actors: 'diary.ts' } as never)).rejects.toThrow('takes machines');
+    await expect(startTestNode({ actors: [diary] } as never)).rejects.toThrow('actors is a list');
     await expect(startTestNode({ actors, now: 'soon' })).rejects.toThrow('now is soon');
     const node = await start({ actors });
     await expect(node.get('dairy' as never, 'a')).rejects.toMatchObject({ status: 404 });
