@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { ERROR, type RestoreOperation } from '../../../../machines/operations.ts';
-import { backupPages } from '../../../../src/server/stores/raft/state/backup.ts';
+import { backupPages, MAX_ITEMS_PER_ABORT } from '../../../../src/server/stores/raft/state/backup.ts';
 import type { BackupRecord } from '../../../../src/server/wire/backup.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 import { servedStateOf } from '../../support/served-state.ts';
@@ -25,12 +25,13 @@ const contents = ({ hosts }: RaftCluster) =>
     return [...backupPages(items.freeze())].flat().map((line) => JSON.parse(line) as BackupRecord);
   });
 
-/** An actor with a timer, and more keys than one abort removes. */
+/** An actor with a timer, and more keys than one abort removes. Strings share pages, but each number is an item. */
 async function backup(): Promise<BackupRecord[]> {
   const source = await started();
   await source.send('x', 'GO');
-  const keys = Array.from({ length: 2500 }, (_, i) => ({ key: `k${1e4 + i}`, value: i, index: 1 }));
-  return [...keys, ...contents(source)[0]!];
+  const numbers = Array.from({ length: 1.5 * MAX_ITEMS_PER_ABORT }, (_, i) => 1e4 + i);
+  const keys = [...numbers.map((number) => `k${number}`), ...numbers];
+  return [...keys.map((key, value) => ({ key, value, index: 1 })), ...contents(source)[0]!];
 }
 
 async function ask(cluster: RaftCluster, op: Partial<RestoreOperation>) {
