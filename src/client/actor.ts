@@ -195,7 +195,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     const request = { type: 'export', key: this.#target.key, path: `${this.#target.path}/export` };
     const { status, body } = await read(this.#connection, request, options);
     if (status === 404) return undefined;
-    const exported: ExportedActor = revive(body as never);
+    const exported: ExportedActor = revive(body as never, { isExport: true });
     // By default, JSON would empty maps and sets and turn bytes into objects, and an import would take that for an edit.
     const toJSON = () => JSON.parse(plainText({ ...exported }));
     return Object.defineProperty(exported, 'toJSON', { value: toJSON });

@@ -231,11 +231,18 @@ function isCostly(kind: unknown, plain: unknown): boolean {
   return kind === 'RegExp';
 }
 
-/**
- * Brings back the values that `$types` of a parsed object names, in place, and removes that field.
- * @param onFault for the body of a request: called for each entry that does not fit or is costly; its value stays plain
- */
-export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
+type ReviveOptions = {
+  /** For the body of a request: called for each entry that does not fit or is costly. Its value stays plain. */
+  readonly onFault?: (entry: unknown) => void;
+  /**
+   * Different keys of a map or a set can have the same JSON, such as two instances with `toJSON`. In an export, such a
+   * container stays a list. It would otherwise lose items, which an import would take for an edit.
+   */
+  readonly isExport?: boolean;
+};
+
+/** Brings back the values that `$types` of a parsed object names, in place, and removes that field. */
+export function revive<T>(parsed: T, { onFault, isExport = false }: ReviveOptions = {}): T {
   if (!isPlain(parsed) || !Array.isArray(parsed.$types)) return parsed;
   const types: unknown[] = parsed.$types;
   delete (parsed as Fields).$types;
@@ -260,7 +267,10 @@ export function revive<T>(parsed: T, onFault?: (entry: unknown) => void): T {
       const value = readOwn(holder, name);
       if (onFault !== undefined && isCostly(kind, value))
         throw new Error('the value is too expensive to parse');
-      (holder as Fields)[name] = restored(kind, value);
+      const revived = restored(kind, value);
+      const isCollection = revived instanceof Map || revived instanceof Set;
+      if (isExport && isCollection && revived.size < (value as unknown[]).length) continue;
+      (holder as Fields)[name] = revived;
     } catch {
       onFault?.(entry);
     }

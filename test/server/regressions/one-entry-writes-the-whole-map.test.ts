@@ -86,6 +86,20 @@ it('an instance keeps the ref of an actor', async () => {
     expect((await client.actor('owner', id).send({ type: 'PING' })).context.pongs).toBe(1);
 });
 
+it('a copy through the client keeps the items of a set that have the same JSON', async () => {
+  const Tag = CLASSES.Tag as new () => object;
+  const countTags = ({ context }: Any) => [...context.tags].filter((tag) => tag instanceof Tag).length;
+  const machine = createMachine({
+    meta: { classes: { Tag } },
+    context: () => ({ tags: new Set([new Tag(), new Tag()]), count: 0 }),
+    on: { COUNT: { actions: assign({ count: countTags }) } },
+  }) as AnyStateMachine;
+  const { client } = await ownNodes({ t: machine });
+  await client.actor('t', 'a').create();
+  await client.actor('t', 'copy').create(await client.actor('t', 'a').export());
+  expect((await client.actor('t', 'copy').send({ type: 'COUNT' })).context.count).toBe(2);
+});
+
 it('random contexts stay as in XState across restarts, exports and imports', async () => {
   const keeper = createMachine({
     meta: { classes: CLASSES },

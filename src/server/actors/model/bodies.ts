@@ -49,7 +49,7 @@ export function reviveBody(body: unknown, mayBeExport: boolean): unknown {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   try {
-    return revive(body, onFault);
+    return revive(body, { onFault, isExport });
   } finally {
     Error.stackTraceLimit = stackTraceLimit;
   }

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { canonical } from '../../../../machines/json.ts';
+import { canonical, type Json } from '../../../../machines/json.ts';
 import {
   binaryKindOf,
   decodeBytes,
@@ -33,7 +33,10 @@ export const EXACT_VALUES_SCHEMA = v.object({
       }),
     ),
   ),
-  /** The fields whose value is `undefined`, each with its position among the keys of its object. */
+  /**
+   * The fields that JSON omits, each with its position among the keys of its object. They are `undefined`, unless
+   * `places` lists them too.
+   */
   unset: v.array(v.tuple([v.number(), v.array(v.string())])),
   /** The list of the values at those places. An export has no format number, so another encoding needs another name. */
   tagged: v.string(),
@@ -47,24 +50,32 @@ export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactVa
   const repeated = codec.findRepeated(root, refs);
   const found = { places: [], bytes: [], unset: [] } as Required<Omit<ExactValues, 'tagged'>>;
   const values: unknown[] = [];
-  const visit = (value: unknown, path: string[]): void => {
-    if (isJsonPrimitive(value) || (isObject(value) && refs.addressOf(value) !== undefined)) return;
+  /** @param position that among the keys of its object; null for an item of an array */
+  const visit = (value: unknown, path: string[], position: number | null): void => {
+    if (isObject(value) && refs.addressOf(value) !== undefined) return;
     const isUnique = isObject(value) && !repeated.has(value);
     if (isUnique && isBuiltInBinary(value))
       found.bytes?.push({ path, kind: binaryKindOf(value), checksum: crc32(encodeBytes(value)) });
     else if (isUnique && isJsonContainer(value)) {
-      for (const [position, [name, field]] of Object.entries(value).entries()) {
-        if (field === undefined) found.unset.push([position, [...path, name]]);
-        else if (!isJsonPrimitive(field)) visit(field, [...path, name]);
-      }
+      for (const [at, [name, field]] of Object.entries(value).entries())
+        if (!isJsonPrimitive(field)) visit(field, [...path, name], Array.isArray(value) ? null : at);
     } else {
-      found.places.push({ path, hash: hashJson(value) });
+      const json = toFieldJson(path.at(-1)!, value);
+      const isOmitted = json === undefined && position !== null;
+      if (isOmitted) found.unset.push([position, path]);
+      if (value === undefined) return;
+      found.places.push({ path, hash: hashJson(isOmitted ? undefined : (json ?? null)) });
       values.push(value);
     }
   };
-  visit(root, []);
+  visit(root, [], null);
   if (Object.values(found).every((list) => list?.length === 0)) return undefined;
   return { ...found, tagged: codec.encode(values, String, refs, Number.POSITIVE_INFINITY) };
+}
+
+/** Returns what the export shows for a field, or undefined if it omits the field. A `toJSON` can depend on the name. */
+function toFieldJson(name: string, value: unknown): unknown {
+  return value === undefined ? value : readPath(JSON.parse(plainText({ [name]: value })), [name]);
 }
 
 /**
@@ -109,7 +120,7 @@ export function applyExactValues(
   // Find all holders before restoring any value. Otherwise a later path could lead through a restored ref, and write
   // into an actor.
   const holders = places.map(({ path, hash }) =>
-    hashJson(readPath(root, path)) === hash ? readPath(root, path.slice(0, -1)) : undefined,
+    hashJson(toFieldJson('', readPath(root, path))) === hash ? readPath(root, path.slice(0, -1)) : undefined,
   );
   for (const [index, { path }] of places.entries()) {
     const holder = holders[index];
@@ -143,6 +154,6 @@ function readPath(root: unknown, path: Path): unknown {
   );
 }
 
-function hashJson(value: unknown): number {
-  return value === undefined ? 0 : hash(0, canonical(JSON.parse(plainText(value))));
+function hashJson(json: unknown): number {
+  return json === undefined ? 0 : hash(0, canonical(json as Json));
 }

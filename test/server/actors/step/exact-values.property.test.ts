@@ -1,0 +1,53 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { bodyOf, plainText, revive, richText } from '../../../../src/client/wire/rich-json.ts';
+import { Codec, type Refs } from '../../../../src/server/actors/model/values.ts';
+import { applyExactValues, listExactValues } from '../../../../src/server/actors/step/exact-values.ts';
+import { MORE } from '../../../support/more.ts';
+import { buildGraph, CLASSES, describeGraph, recipes } from '../../support/random-values.ts';
+
+/** It shows the name of the field that holds it, and nothing in a field named `secret`. */
+class Labelled {
+  toJSON(name: string): string | undefined {
+    return name === 'secret' ? undefined : name;
+  }
+}
+
+const codec = new Codec();
+for (const [name, entry] of Object.entries({ ...CLASSES, Labelled })) codec.register(name, entry);
+const NO_REFS: Refs = { addressOf: () => undefined, refOf: () => undefined };
+
+/** How an export reaches an import: as plain JSON, or through the client and the server, which both revive it. */
+const TRANSPORTS = {
+  plain: (root: object) => JSON.parse(plainText(root)),
+  revived: (root: object) => {
+    const exported = revive(JSON.parse(richText(root)), { isExport: true });
+    return revive(JSON.parse(bodyOf(exported, '').body), { isExport: true, onFault: () => {} });
+  },
+};
+
+function copy(context: object, transport: (root: object) => { context: object }): object {
+  const values = listExactValues(codec, { context }, NO_REFS);
+  const root = transport({ context });
+  if (values !== undefined) applyExactValues(codec, root, JSON.parse(JSON.stringify(values)), NO_REFS);
+  return root.context;
+}
+
+it.each(Object.entries(TRANSPORTS))('an export keeps any graph of values as %s JSON', (_, transport) => {
+  fc.assert(
+    fc.property(recipes, (recipe) => {
+      const context = buildGraph(recipe);
+      expect(describeGraph(copy(context, transport))).toBe(describeGraph(context));
+    }),
+    { numRuns: 1000 * MORE },
+  );
+});
+
+it('an export keeps an instance whose `toJSON` omits it, or depends on its field', () => {
+  const context = { first: new Labelled(), secret: new Labelled(), unset: undefined, all: [new Labelled()] };
+  expect(describeGraph(copy(context, TRANSPORTS.plain))).toBe(describeGraph(context));
+});
+
+it('an import respects a value that was written into an omitted field', () => {
+  expect(copy({ secret: new Labelled() }, () => ({ context: { secret: 1 } }))).toEqual({ secret: 1 });
+});
