@@ -78,13 +78,20 @@ it.runIf(hasPostgres)('reads nothing from an old primary once the promoted stand
 
 it.runIf(hasPostgres)('reads nothing after a pause that is longer than its lease', async () => {
   const { store, storeSchema } = await newSchema();
+  const leaseMs = 2400;
+  let pauseMs = 0;
   // The process pauses within the request. So the read comes before the timer that notices the end of the lease.
-  const authorize = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1250) === 'timed-out';
-  const node = await worker({ store, storeSchema, leaseMs: 1200, authorize });
+  const authorize = () =>
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pauseMs) === 'timed-out';
+  const node = await worker({ store, storeSchema, leaseMs, authorize });
+  const read = async () => (await fetch(`${node.url}/actors/register/a`)).status;
   // The lock stands for a missing standby: no renewal ends, and reads still do.
   const blocker = new pg.Client(store);
   await blocker.connect();
   onTestFinished(() => blocker.end());
+  // On a busy machine, the lease may have ended during the start. The last read would then fail without any pause.
+  await expect.poll(read, PATIENT).toBe(404);
   await blocker.query(`begin; lock ${storeSchema}.sessions in share mode`);
-  expect((await fetch(`${node.url}/actors/register/a`)).status).toBe(503);
+  pauseMs = leaseMs + 50;
+  expect(await read()).toBe(503);
 });
