@@ -30,13 +30,10 @@ const FIRST = [
   ),
   /\/guarantees\/(server|maelstrom)\.test\.ts$|\.pipes\.test\.ts$/,
   /\/(conformance|store|trouble|repairs|models|actor-run|disk-space\.model)\.test\.ts$/,
-  /\/(key-layout|reductions)\.test\.ts$/,
   // These keep the cores busy while the others wait.
   /\/(installed-package|client-package|nodes|actors|durable|large-actors|sandbox|charts|test|page|imports)(\.e2e)?\.test\.ts$/,
   /\/(readme|first-node-starts-a-second-cluster|conflict-store|hostile-actors|ready-before-catching-up)(\.e2e)?\.test\.ts$/,
   /\/(commands|indexes|full-disk|backup|mistakes|tcp|faults|deploys?|pages|draw|large)(\.e2e)?\.test\.ts$/,
-  // These only compute. They run beside the largest of the remaining files, which mostly wait.
-  /\/(labs|roles)\.e2e\.test\.ts$/,
 ];
 
 class LongestFirst extends BaseSequencer {
