@@ -73,8 +73,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'read without confirmation',
     file: 'machines/raft/reads.ts',
-    search: 'return oldestRound !== undefined && oldestRound.round <= confirmedRound(context);',
-    replace: 'return oldestRound !== undefined && oldestRound.round <= confirmedRound(context) + 1;',
+    search: 'countsForQuorum(commitIndex, follower) ? follower.ackedRound : 0;',
+    replace: 'countsForQuorum(commitIndex, follower) ? follower.ackedRound + 1 : 0;',
     test: 'test/machines/models/models.test.ts',
     title: 'follows its reference on every path and on long random walks, which cover the whole chart',
   },
