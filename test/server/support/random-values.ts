@@ -27,6 +27,12 @@ class Secret {
     return undefined;
   }
 }
+/** It shows the name of the field that holds it, and nothing in a field named `omitted`. */
+export class Labelled {
+  toJSON(name: string): string | undefined {
+    return name === 'omitted' ? undefined : name;
+  }
+}
 /** It has private state, and shows a copy of it. */
 class Money {
   readonly #parts: readonly [string, Date];
@@ -47,6 +53,7 @@ export const CLASSES: { readonly [name: string]: StoredClass } = {
   Account,
   Tag,
   Secret,
+  Labelled,
   Declined,
   Money: { class: Money, encode: (money: Money) => money.toJSON(), decode: (parts) => new Money(parts) },
   Registry: { class: Registry, encode: (map: Registry) => [...map], decode: (all) => new Registry(all) },
@@ -84,6 +91,7 @@ const NAMES = [
   '$types',
   'output',
   'context',
+  'omitted',
 ];
 const PRIMITIVES = [
   ...TEXTS,
@@ -131,6 +139,7 @@ const CONTAINERS: { readonly [kind: string]: () => object } = {
   account: () => new Account(),
   tag: () => new Tag(),
   secret: () => new Secret(),
+  labelled: () => new Labelled(),
   hidden: () => Object.defineProperty(new Point(), 'id', { value: 1n, writable: true, configurable: true }),
   error: () => createError(TypeError),
   declined: () => createError(Declined),

@@ -132,9 +132,10 @@ export type Display = {
   readonly converted: unknown;
 };
 
-export function displayOf(value: unknown): Display {
+/** @param name the field name or array index under which JSON has the value. `toJSON` gets it as its argument. */
+export function displayOf(value: unknown, name: string | number): Display {
   const toJSON = isBinary(value) || typeof value === 'function' ? undefined : (value as Fields)?.toJSON;
-  const converted = typeof toJSON === 'function' ? toJSON.call(value, '') : value;
+  const converted = typeof toJSON === 'function' ? toJSON.call(value, String(name)) : value;
   return { kind: kindOf(value, true), json: shallowJsonOf(converted), source: value, converted };
 }
 
@@ -143,7 +144,7 @@ export function hideIfOmitted(member: Member): Member {
   const { name, role, value, display } = member;
   const hasToJson = !isBinary(value) && typeof (value as Fields)?.toJSON === 'function';
   const isOmitted =
-    role === 'both' && display === undefined && hasToJson && displayOf(value).json === undefined;
+    role === 'both' && display === undefined && hasToJson && displayOf(value, name).json === undefined;
   return isOmitted ? { name, role: 'stored', value } : member;
 }
 
@@ -178,7 +179,7 @@ export function mergeMembers(stored: FieldsForm, shown: Fields): readonly Member
   const addShown = (end: number) => {
     for (; next < end; next += 1) {
       const name = names[next]!;
-      const display = displayOf(shown[name]);
+      const display = displayOf(shown[name], name);
       if (display.json !== undefined || display.kind === 'undefined')
         members.push({ name, role: 'shown', value: undefined, display });
     }
@@ -186,7 +187,8 @@ export function mergeMembers(stored: FieldsForm, shown: Fields): readonly Member
   for (const name of stored.names) {
     const value = (stored.fields as Fields)[name];
     const position = positions.get(name) ?? -1;
-    const display = position < next || Object.is(value, shown[name]) ? undefined : displayOf(shown[name]);
+    const display =
+      position < next || Object.is(value, shown[name]) ? undefined : displayOf(shown[name], name);
     if (position < next || (display !== undefined && (display.json === undefined || value === undefined))) {
       members.push({ name, role: 'stored', value });
       continue;

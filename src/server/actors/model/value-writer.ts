@@ -35,8 +35,8 @@ export type WriterOptions = {
   readonly isDecoded: boolean;
 };
 
-/** A field name, a position in a list, or the key of a map. */
-type PathSegment = string | number | { readonly key: unknown };
+/** A field name, a position in a list, the value that a map has for a `key`, or the key of its nth `entry`. */
+type PathSegment = string | number | { readonly key: unknown } | { readonly entry: number };
 
 /**
  * The approximate limit for the length of a view's `$types`. That field can be far longer than the view, because it
@@ -93,6 +93,11 @@ export class ValueWriter {
     return this.#isView && !this.#isInMark;
   }
 
+  /** Returns what a view shows for the value at the current path. */
+  #displayOf(value: unknown): Display {
+    return displayOf(value, jsonNameOf(this.#path.at(-1) ?? ''));
+  }
+
   #writeAt(step: PathSegment, value: unknown, display?: Display): void {
     this.#path.push(step);
     this.#write(value, display);
@@ -115,7 +120,7 @@ export class ValueWriter {
     else if (value === undefined || typeof value === 'number') this.#writeConstant(String(value));
     else if (typeof value !== 'bigint') this.#refuse(`it is a ${typeof value}; store plain data instead`);
     // Applications often give `BigInt` a `toJSON`.
-    else if (this.#isShown && 'toJSON' in BigInt.prototype) this.#writePair(displayOf(value), value);
+    else if (this.#isShown && 'toJSON' in BigInt.prototype) this.#writePair(this.#displayOf(value), value);
     else this.#writeText('BigInt', String(value));
   }
 
@@ -138,7 +143,7 @@ export class ValueWriter {
       this.#ancestors.push(value);
       this.#writeForm(form);
       this.#ancestors.pop();
-    } else if (this.#isDecoded) this.#writeDisplayed(form, display ?? displayOf(value));
+    } else if (this.#isDecoded) this.#writeDisplayed(form, display ?? this.#displayOf(value));
     else {
       this.needsCopy = true;
       this.#isView = false;
@@ -153,7 +158,7 @@ export class ValueWriter {
       return;
     }
     this.#repeats.add(this.#text.length - this.#countedLength, false);
-    this.#wrap(head, () => this.#show(display ?? displayOf(value), head[0] === TAG.repeat));
+    this.#wrap(head, () => this.#show(display ?? this.#displayOf(value), head[0] === TAG.repeat));
     this.#countedLength = this.#text.length;
   }
 
@@ -222,7 +227,7 @@ export class ValueWriter {
         this.#writeAt(
           position,
           items[position],
-          Object.is(items[position], json[position]) ? undefined : displayOf(json[position]),
+          Object.is(items[position], json[position]) ? undefined : displayOf(json[position], position),
         ),
       );
   }
@@ -244,7 +249,7 @@ export class ValueWriter {
     this.#writeList('Map', map.size, (position) => {
       const [key, value] = entries.next().value!;
       this.#text += '[';
-      this.#writeAt(position, key);
+      this.#writeAt({ entry: position }, key);
       this.#text += ',';
       this.#writeAt({ key }, value);
       this.#text += ']';
@@ -344,7 +349,7 @@ export class ValueWriter {
     this.#withKind(kind, listKind, () => {
       if (Array.isArray(json))
         this.#writeList(listKind, json.length, (position) =>
-          this.#showAt(position, displayOf(json[position]), isCopy),
+          this.#showAt(position, displayOf(json[position], position), isCopy),
         );
       else this.#writeShownFields(json as Fields, isCopy);
     });
@@ -355,7 +360,7 @@ export class ValueWriter {
     this.#text += '{';
     let [hasAny, hasPlain] = [false, false];
     for (const name of Object.keys(fields)) {
-      const display = displayOf(fields[name]);
+      const display = displayOf(fields[name], name);
       const tag = isTagged(name) ? TAG.escape : '';
       if (display.kind === 'undefined') this.#writeMarkedField(hasAny, tag + name, undefined, true);
       else if (display.json === undefined) continue;
@@ -436,7 +441,7 @@ export class ValueWriter {
 
   /** Returns the current path as it appears in the plain JSON. It is only approximate within a map. */
   #listNames(): readonly string[] {
-    return this.#path.map((step) => (typeof step === 'object' ? '1' : String(step)));
+    return this.#path.map(jsonNameOf);
   }
 
   #refuse(reason: string): never {
@@ -485,8 +490,15 @@ function textTagOf(kind: string): string | undefined {
   return isBinaryKind(kind) ? `${TAG.bytes}${kind}:` : undefined;
 }
 
+/** Returns the name that a step has in the plain JSON, where each entry of a map is a pair. */
+function jsonNameOf(step: PathSegment): string {
+  if (typeof step !== 'object') return String(step);
+  return 'entry' in step ? '0' : '1';
+}
+
 /** Formats a step of a path as JavaScript would, such as `.items`, `[2]` or `.get("key")`. */
 function formatStep(step: PathSegment): string {
+  if (typeof step === 'object' && 'entry' in step) return `[${step.entry}]`;
   if (typeof step === 'object')
     return `.get(${isJsonPrimitive(step.key) ? JSON.stringify(step.key) : '...'})`;
   if (typeof step === 'number' || /^\d+$/.test(step)) return `[${step}]`;

@@ -50,7 +50,7 @@ export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactVa
   const repeated = codec.findRepeated(root, refs);
   const found = { places: [], bytes: [], unset: [] } as Required<Omit<ExactValues, 'tagged'>>;
   const values: unknown[] = [];
-  /** @param position that among the keys of its object; null for an item of an array */
+  /** @param position the index of this field among the keys of its parent, or null if the parent is an array */
   const visit = (value: unknown, path: string[], position: number | null): void => {
     if (isObject(value) && refs.addressOf(value) !== undefined) return;
     const isUnique = isObject(value) && !repeated.has(value);

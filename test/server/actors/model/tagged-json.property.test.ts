@@ -59,7 +59,8 @@ it('clients get the JSON and the `$types` of the context, also while the actor i
     fc.property(recipes, (recipe) => {
       const context = buildGraph(recipe);
       const types: Types = [];
-      const plain = plainText(context, types, ['context']);
+      // A `toJSON` gets the name of its field. If it returns nothing, the view has null.
+      const plain = plainText({ context }, types).slice('{"context":'.length, -1) || 'null';
       const row = buildRow({ view: viewOf(context), value: '"~D"', status: 'active' }, {});
       for (const [{ view }, status, output] of [
         [row, 'active', 'null'],

@@ -4,17 +4,10 @@ import { bodyOf, plainText, revive, richText } from '../../../../src/client/wire
 import { Codec, type Refs } from '../../../../src/server/actors/model/values.ts';
 import { applyExactValues, listExactValues } from '../../../../src/server/actors/step/exact-values.ts';
 import { MORE } from '../../../support/more.ts';
-import { buildGraph, CLASSES, describeGraph, recipes } from '../../support/random-values.ts';
-
-/** It shows the name of the field that holds it, and nothing in a field named `secret`. */
-class Labelled {
-  toJSON(name: string): string | undefined {
-    return name === 'secret' ? undefined : name;
-  }
-}
+import { buildGraph, CLASSES, describeGraph, Labelled, recipes } from '../../support/random-values.ts';
 
 const codec = new Codec();
-for (const [name, entry] of Object.entries({ ...CLASSES, Labelled })) codec.register(name, entry);
+for (const [name, entry] of Object.entries(CLASSES)) codec.register(name, entry);
 const NO_REFS: Refs = { addressOf: () => undefined, refOf: () => undefined };
 
 /** How an export reaches an import: as plain JSON, or through the client and the server, which both revive it. */
@@ -44,10 +37,10 @@ it.each(Object.entries(TRANSPORTS))('an export keeps any graph of values as %s J
 });
 
 it('an export keeps an instance whose `toJSON` omits it, or depends on its field', () => {
-  const context = { first: new Labelled(), secret: new Labelled(), unset: undefined, all: [new Labelled()] };
+  const context = { first: new Labelled(), omitted: new Labelled(), unset: undefined, all: [new Labelled()] };
   expect(describeGraph(copy(context, TRANSPORTS.plain))).toBe(describeGraph(context));
 });
 
 it('an import respects a value that was written into an omitted field', () => {
-  expect(copy({ secret: new Labelled() }, () => ({ context: { secret: 1 } }))).toEqual({ secret: 1 });
+  expect(copy({ omitted: new Labelled() }, () => ({ context: { omitted: 1 } }))).toEqual({ omitted: 1 });
 });
