@@ -4,7 +4,7 @@ import { aborts } from '../util/abort.ts';
 import { ClusterActor } from './actor.ts';
 import { ActorList, type ActorListOptions } from './actor-list.ts';
 import type { Connection } from './connection.ts';
-import { KeyWatch, type KeyWatchOptions, type Synced, type WatchEntry } from './key-watch.ts';
+import { KeyWatch, type KeyWatchOptions, parseTarget, type Synced, type WatchEntry } from './key-watch.ts';
 import { Lease, type LeaseOptions } from './lease.ts';
 import { List } from './list.ts';
 import { acquire, type Lock, type LockOptions } from './lock.ts';
@@ -20,7 +20,7 @@ import {
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import type { Entry, ListOptions, ReadOptions, Target, WatchOptions } from './reads.ts';
 import { entriesOf, getEntry, pathOf, textOf, toEntry } from './reads.ts';
-import { inBrief, RequestFailed } from './request-failed.ts';
+import { RequestFailed } from './request-failed.ts';
 import type { Reply } from './responses.ts';
 import { listSiblings, readSiblings, type Siblings } from './siblings.ts';
 import { encodeValue, type Transaction, type TransactionResult, transact } from './transaction.ts';
@@ -289,7 +289,7 @@ export class Cluster<A extends Machines = Machines> {
    * @example
    * cluster.watch<number>('visits').subscribe(({ value }) => console.log(value));
    * for await (const { key, value } of cluster.watch({ prefix: 'users/' })) …
-   * @throws TypeError if the target is neither a string nor an object with a `prefix`
+   * @throws TypeError if the target is neither a string nor `{ prefix }`
    */
   watch<T = unknown>(
     target: Target,
@@ -300,17 +300,13 @@ export class Cluster<A extends Machines = Machines> {
     target: Target,
     options: KeyWatchOptions & { readonly markSynced?: true } = {},
   ): Watch<WatchEntry<T> | Synced> {
-    // Anything else, such as `{ key }` or an undefined prefix, would select all keys.
-    if (typeof target !== 'string' && typeof target?.prefix !== 'string')
-      throw new TypeError(
-        `the target of watch is ${inBrief(target)}: pass a key as a string, or a prefix as in { prefix: 'users/' }`,
-      );
+    const keys = parseTarget(target);
     checkOptionNames('watch', options, [...WATCH_OPTIONS, 'markSynced']);
     const connection = this.#connection;
     const { since, markSynced = false } = options;
     return new Watch((demand) =>
       defer(() => {
-        const watch = new KeyWatch<T>(connection, target, demand);
+        const watch = new KeyWatch<T>(connection, keys, demand);
         return since === undefined ? watch.mirror() : watch.resume(since);
       }).pipe(
         filter((event) => markSynced || 'key' in event),

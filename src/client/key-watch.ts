@@ -40,6 +40,19 @@ export type KeyWatchOptions = {
 const CURSOR = /^(\d+)(?::(.+)|\+(\d+))?$/s;
 const RELIST_PAUSE_MS = 200;
 
+/**
+ * Validates the target of a watch, and copies it, because the caller may reuse its object before it subscribes.
+ * @throws TypeError for a target such as `{ key }` or `{ prefix: undefined }`, which would select all keys
+ */
+export function parseTarget(target: Target): Target {
+  if (typeof target === 'string') return target;
+  const prefix = target?.prefix;
+  if (typeof prefix === 'string' && Object.keys(target).every((name) => name === 'prefix')) return { prefix };
+  throw new TypeError(
+    `the target of watch is ${inBrief(target)}: pass a key as a string, or only a prefix, as in { prefix: 'users/' }`,
+  );
+}
+
 /** One subscription to a key or a prefix. */
 export class KeyWatch<T> {
   readonly #connection: Connection;

@@ -103,6 +103,7 @@ describe('the operations', () => {
     [() => client().actor('cart', { id: 1 } as never), 'the id is an object: it must be a string'],
     [() => client().watch({ key: 'x' } as never), 'the target of watch is {"key":"x"}'],
     [() => client().watch({ prefix: undefined as never }), 'the target of watch is {}'],
+    [() => client().watch({ prefix: 'a', since: 1 } as never), 'or only a prefix'],
     [() => client().watch(17 as never), 'the target of watch is 17'],
     [() => client().watch(undefined as never), 'the target of watch is undefined'],
     [() => client().lock(null as never), 'the name of the lock is null: it must be a string'],

@@ -44,6 +44,17 @@ test('a watch shows the present state of a key, and then its changes', async () 
   ]);
 });
 
+test('a watch keeps its prefix if the caller reuses the object', async () => {
+  nodes.write('a/1', 1);
+  nodes.write('b/1', 2);
+  const target = { prefix: 'a/' };
+  const watch = client().watch(target);
+  target.prefix = 'b/';
+  const watched = record(watch);
+  await vi.advanceTimersByTimeAsync(100);
+  expect(watched.entries.map(({ key }) => key)).toEqual(['a/1']);
+});
+
 test('a watch is an observable and an async iterable', async () => {
   nodes.write('x', 1);
   const watch = client().watch<number>('x');
