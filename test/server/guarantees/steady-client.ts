@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, vi } from 'vitest';
 import { EtcdClient, type Message } from '../etcd/etcd-client.ts';
@@ -145,8 +144,11 @@ function openGrpc({ etcd }: Urls): Endpoint {
     if ('code' in response) throw new Error(`${response.code} ${response.message}`);
     return response;
   };
-  const callStream = async (path: string, request: object): Promise<Message> =>
-    (await once(client.stream(path).end(request), 'data'))[0];
+  // The error listener outlives the response, because a node can exit before it has sent the call's status.
+  const callStream = (path: string, request: object) =>
+    new Promise<Message>((resolve, reject) => {
+      client.stream(path).once('data', resolve).on('error', reject).end(request);
+    });
   return {
     put: (key, value) => call('kv/put', { key: btoa(key), value: btoa(value) }),
     has: async (key) => (await call('kv/range', { key: btoa(key), count_only: true })).count === '1',
