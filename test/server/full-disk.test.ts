@@ -614,3 +614,21 @@ it('a commit of LMDB that finds no space fails through its callback only', async
   await engine.close();
   expect(failure).toMatchObject({ kind: 'full' });
 });
+
+it('a partial write of LMDB counts as a lack of space, even if the ballast has shrunk since', async ({
+  skip,
+}) => {
+  const cluster = await EmbeddedCluster.plan([]);
+  const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+  const engine = await LmdbEngine.open(root);
+  const ballast = join(root, 'ballast');
+  writeFileSync(ballast, Buffer.alloc(6 * MIB));
+  writeFileSync(join(root, 'other'), Buffer.alloc(availableBytes(root) - 100_000));
+  // lmdb-js logs the error before the engine sees it.
+  const log = vi.spyOn(console, 'error').mockImplementationOnce(() => rmSync(ballast));
+  onTestFinished(() => log.mockRestore());
+  const failure = await new Promise((done) => engine.commit([['a', Buffer.alloc(MIB)]], done));
+  await engine.close();
+  expect(readdirSync(root)).not.toContain('ballast');
+  expect(failure).toMatchObject({ kind: 'full', text: expect.stringContaining('partial write') });
+});

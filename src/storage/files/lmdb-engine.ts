@@ -8,6 +8,7 @@ import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine, Key, Put } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';
 import { StorageError } from '../storage-error.ts';
+import { reserveBytesOf } from './disk-space.ts';
 import { ADVICE_BY_KIND, syncDirectory } from './journal-file.ts';
 import { checkLmdbFile } from './lmdb-file.ts';
 import { fragmentKey, splitValue } from './lmdb-fragments.ts';
@@ -119,7 +120,7 @@ export class LmdbEngine implements Engine<Bytes> {
         // lmdb-js passes the reason in a second promise, which is always rejected.
         (error.commitError ?? Promise.reject(error)).catch((reason: NativeError) => {
           const { kind, text } = toDiskFailure(
-            isShortWrite(reason, this.#path, this.#neededBytes) ? NO_SPACE_ERROR : reason,
+            isShortWrite(reason, this.#path, this.#neededBytes) ? SHORT_WRITE_ERROR : reason,
           );
           done({ kind, text: `a commit to ${this.#path} failed: ${text}` });
         });
@@ -293,17 +294,24 @@ const NO_SPACE_CODES: ReadonlySet<number | undefined> = new Set([28, 122, 27, -3
 
 const MDB_BAD_TXN = -30782;
 
-const NO_SPACE_ERROR: NativeError = Object.assign(new Error('No space left on device'), { code: 28 });
+/** It names the original error too, because a device that is almost full can also fail. */
+const SHORT_WRITE_ERROR: NativeError = Object.assign(
+  new Error(
+    'No space left on device (LMDB reported an input/output error, as it does after a partial write)',
+  ),
+  { code: 28 },
+);
 
 /**
  * Whether a write failed because the device was full. LMDB reports an input/output error if only a part of the data
- * was written. The journal may have released a little space since.
+ * was written. Concurrent writes may have freed space since, by shrinking the ballast or a journal. Both are part of the
+ * reserve, so the device counts as full if only the reserve would be left.
  */
 function isShortWrite({ code }: NativeError, file: string, neededBytes: number): boolean {
   if (code !== 5) return false;
   try {
-    const { bavail, bsize } = statfsSync(file);
-    return bavail * bsize < neededBytes;
+    const { blocks, bavail, bsize } = statfsSync(file);
+    return bavail * bsize < neededBytes + reserveBytesOf(blocks * bsize);
   } catch {
     return false;
   }
