@@ -66,6 +66,16 @@ const SHOWN_LENGTH = 60;
 
 /** A value in a text for people. Long values are cut. */
 export function inBrief(value: unknown): string {
-  const text = JSON.stringify(value) ?? String(value);
+  const text = describe(value);
   return text.length <= SHOWN_LENGTH ? text : `${text.slice(0, SHOWN_LENGTH - 1)}…`;
+}
+
+/** Never throws, so that an error about an invalid argument is not replaced by one from `JSON.stringify`. */
+function describe(value: unknown): string {
+  if (typeof value === 'bigint') return `${value}n`;
+  try {
+    return JSON.stringify(value) ?? String(value);
+  } catch {
+    return 'an object that JSON cannot represent';
+  }
 }
