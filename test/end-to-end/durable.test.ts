@@ -217,7 +217,9 @@ it('a node with a full disk stops acknowledging, reports why, and has lost nothi
   await cluster.start('n1', ['sh', '-c', 'ulimit -f 1000; exec "$0" "$@"']);
   const value = 'x'.repeat(4000);
   // LMDB reports its own error when only part of a page was written.
-  const why = expect.stringMatching(/a commit to .* failed: (?:File too large|Input\/output error)/);
+  const why = expect.stringMatching(
+    /a commit to .* failed: (?:File too large.*free some space|Input\/output error.*file size limit)/,
+  );
   let acknowledged = 0;
   let failed: Body | null = null;
   while (failed === null && acknowledged < 1000) {
