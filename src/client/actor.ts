@@ -8,6 +8,7 @@ import { List } from './list.ts';
 import {
   CALL_OPTIONS,
   CHANGE_OPTIONS,
+  checkCondition,
   checkOptionNames,
   LONGEST_DEADLINE_MS,
   PAGE_OPTIONS,
@@ -301,6 +302,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   ): Promise<ActorSnapshot<M>> {
     checkOptionNames(type, options, SEND_OPTIONS);
     const { ifUnchanged } = options;
+    checkCondition(ifUnchanged, 'snapshot');
     const { key, path } = this.#target;
     const condition = ifUnchanged && {
       headers: { ...content.headers, 'if-match': `"${ifUnchanged.index}"` },

@@ -11,6 +11,7 @@ import { acquire, type Lock, type LockOptions } from './lock.ts';
 import {
   CALL_OPTIONS,
   CHANGE_OPTIONS,
+  checkCondition,
   checkName,
   checkOptionNames,
   PAGE_OPTIONS,
@@ -92,10 +93,15 @@ export class Cluster<A extends Machines = Machines> {
    * @returns the new entry
    * @throws RequestFailed with status 412 if the condition does not hold
    * @throws TypeError if the value is undefined, or contains a map, a set or a number that is not finite
+   * @throws TypeError if `ifUnchanged` is not an entry, or is combined with `ifAbsent`
    */
   async put<T>(key: string, value: T, options: PutOptions = {}): Promise<Entry<T>> {
     checkOptionNames('put', options, PUT_OPTIONS);
     const body = encodeValue(key, value);
+    if (options.ifAbsent && options.ifUnchanged !== undefined)
+      throw new TypeError(
+        'options "ifAbsent" and "ifUnchanged" are both given: a put has only one condition',
+      );
     const condition = options.ifAbsent ? { value: undefined, index: 0 } : options.ifUnchanged;
     const headers = buildHeaders(condition, options.context);
     const { lease } = options;
@@ -372,6 +378,7 @@ function buildHeaders(
   entry: WriteOptions['ifUnchanged'],
   context: string | undefined,
 ): Record<string, string> {
+  checkCondition(entry, 'entry');
   const headers: Record<string, string> = {};
   if (context !== undefined) headers['actorum-context'] = context;
   if (entry === undefined) return headers;

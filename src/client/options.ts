@@ -90,11 +90,6 @@ export function settingsOf(options: ConnectOptions): Settings {
     );
   }
   const { token, consistency = 'linearizable', deadlineMs = 5000, timeoutMs = 1000, index = 0 } = options;
-  if (consistency !== 'linearizable' && consistency !== 'session') {
-    throw new RangeError(
-      `option "consistency" is ${inBrief(consistency)}: it must be "linearizable" or "session"`,
-    );
-  }
   if (!Number.isSafeInteger(index)) {
     const given = typeof index === 'string' ? `the text ${inBrief(index)}` : index;
     throw new RangeError(`option "index" is ${given}: it must be a whole number`);
@@ -104,13 +99,37 @@ export function settingsOf(options: ConnectOptions): Settings {
     credentials: options.credentials,
     headers,
     batch: options.batch ?? true,
-    consistency,
+    consistency: checkConsistency(consistency),
     deadlineMs: checkDeadline(deadlineMs),
     timeoutMs: inRange('timeoutMs', timeoutMs, 1, LONGEST_DEADLINE_MS),
     index: inRange('index', index, 0, Number.MAX_SAFE_INTEGER),
     // Browsers accept `fetch` only as a function of the window.
     fetch: options.fetch ?? ((...request) => fetch(...request)),
   };
+}
+
+/** @throws RangeError */
+export function checkConsistency(consistency: Consistency): Consistency {
+  if (consistency === 'linearizable' || consistency === 'session') return consistency;
+  throw new RangeError(
+    `option "consistency" is ${inBrief(consistency)}: it must be "linearizable" or "session"`,
+  );
+}
+
+/**
+ * Refuses an `ifUnchanged` that is no entry or snapshot, such as a bare index or a promise. The write would otherwise
+ * have another condition, or none.
+ * @throws TypeError
+ */
+export function checkCondition(ifUnchanged: unknown, expected: 'entry' | 'snapshot'): void {
+  if (ifUnchanged === undefined) return;
+  const fields = Object(ifUnchanged);
+  // An entry whose value is undefined means that the key must not exist, so an entry cannot omit that field.
+  if (Number.isSafeInteger(fields.index) && (expected === 'snapshot' || 'value' in fields)) return;
+  const given = ifUnchanged instanceof Promise ? 'a promise' : inBrief(ifUnchanged);
+  throw new TypeError(
+    `option "ifUnchanged" is ${given}: pass the whole ${expected} that a read has returned`,
+  );
 }
 
 /** The cluster recognises repeated writes for an hour. */

@@ -1,5 +1,5 @@
 import type { Connection } from './connection.ts';
-import { type Consistency, checkName } from './options.ts';
+import { type Consistency, checkConsistency, checkName } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import type { Request } from './request.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
@@ -51,9 +51,14 @@ export function read(
   request: Pick<Request, 'type' | 'key' | 'path' | 'isAlone'>,
   options: ReadOptions,
 ): Promise<Reply> {
-  const { consistency = connection.options.consistency } = options;
-  const headers = consistency === 'session' ? { [INDEX]: String(connection.index) } : {};
+  const headers = consistencyHeaders(connection, options);
   return perform(connection, { ...request, method: 'GET', headers }, options);
+}
+
+/** A session read carries the session token; a linearizable read has no header. */
+export function consistencyHeaders(connection: Connection, options: ReadOptions): Record<string, string> {
+  const { consistency = connection.options.consistency } = options;
+  return checkConsistency(consistency) === 'session' ? { [INDEX]: String(connection.index) } : {};
 }
 
 /** A key, and the index at which it was read. */

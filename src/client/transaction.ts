@@ -1,8 +1,7 @@
 import type { Connection } from './connection.ts';
 import { type ChangeOptions, perform } from './perform.ts';
-import type { Entry, ReadOptions } from './reads.ts';
+import { consistencyHeaders, type Entry, type ReadOptions } from './reads.ts';
 import { inBrief } from './request-failed.ts';
-import { INDEX } from './responses.ts';
 
 export type Keys = { readonly key: string } | { readonly prefix: string };
 
@@ -66,13 +65,12 @@ export async function transact<T>(
   const { compare = [], success = [], failure = [] } = transaction;
   const parts = [...compare, ...success, ...failure];
   for (const part of parts) if ('value' in part) encodeValue(nameOf(part), part.value);
-  const { consistency = connection.options.consistency } = options;
   const request = {
     type: 'transaction',
     key: nameOf(parts[0] ?? { key: '' }),
     method: 'POST',
     path: '/txn',
-    headers: consistency === 'session' ? { [INDEX]: String(connection.index) } : {},
+    headers: consistencyHeaders(connection, options),
     body: JSON.stringify(transaction),
     isAlone: true,
   } as const;

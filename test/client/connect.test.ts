@@ -110,6 +110,29 @@ describe('the operations', () => {
     [() => client().watch(undefined as never), 'the target of watch is undefined'],
     [() => client().lock(null as never), 'the name of the lock is null: it must be a string'],
     [() => client().put('x', 1, { lease: { id: '1' } as never }), 'as in { lease: lease.id }'],
+    [() => client().put('x', 1, { ifUnchanged: 3 as never }), '"ifUnchanged" is 3: pass the whole entry'],
+    [() => client().put('x', 1, { ifUnchanged: { index: 3 } as never }), '"ifUnchanged" is {"index":3}'],
+    [() => client().delete('x', { ifUnchanged: Promise.resolve() as never }), '"ifUnchanged" is a promise'],
+    [
+      () => client().put('x', 1, { ifAbsent: true, ifUnchanged: { value: 0, index: 3 } }),
+      'only one condition',
+    ],
+    [
+      () =>
+        client()
+          .actor('cart', 'a')
+          .delete({ ifUnchanged: null as never }),
+      'is null: pass the whole snapshot',
+    ],
+    [
+      () =>
+        client()
+          .actor('cart', 'a')
+          .send({ type: 'ADD' }, { ifUnchanged: 0 as never }),
+      '"ifUnchanged" is 0',
+    ],
+    [() => client().get('x', { consistency: 'sesion' as never }), 'option "consistency" is "sesion"'],
+    [() => client().transaction({}, { consistency: 'sesion' as never }), 'option "consistency" is "sesion"'],
     [() => client().get('x', { deadlineMs: 3_600_000 }), 'option "deadlineMs" is 3600000'],
   ])('wrong use is explained: %s', async (use, text) => {
     await expect(async () => use()).rejects.toThrow(text);
