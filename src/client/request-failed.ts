@@ -73,6 +73,7 @@ export function inBrief(value: unknown): string {
 /** Never throws, so that an error about an invalid argument is not replaced by one from `JSON.stringify`. */
 function describe(value: unknown): string {
   if (typeof value === 'bigint') return `${value}n`;
+  if (typeof value === 'number') return String(value);
   try {
     return JSON.stringify(value) ?? String(value);
   } catch {

@@ -106,6 +106,7 @@ describe('the operations', () => {
     [() => client().watch({ prefix: 'a', since: 1 } as never), 'or only a prefix'],
     [() => client().watch(17 as never), 'the target of watch is 17'],
     [() => client().watch(17n as never), 'the target of watch is 17n'],
+    [() => client().watch(Number.NaN as never), 'the target of watch is NaN'],
     [() => client().watch({ prefix: 1n } as never), 'is an object that JSON cannot represent: pass a key'],
     [() => client().watch(undefined as never), 'the target of watch is undefined'],
     [() => client().lock(null as never), 'the name of the lock is null: it must be a string'],
