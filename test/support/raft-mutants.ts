@@ -47,12 +47,11 @@ function rewriteChart(replace: (site: Site) => unknown): RaftMachine {
     holder[field] = listOf(holder[field]).map((name) => rewrite('actions', place, String(name)));
   }
   for (const { name, node, event, index } of transitionsOf(raftMachine.root)) {
-    const state = stateConfig(config, node);
-    const list = transitionList(state, event);
+    const list = transitionList(config, node, event);
     const transition = { ...list[index] };
     if (transition.guard !== undefined) transition.guard = rewrite('guards', name, String(transition.guard));
     rewriteActions(transition, 'actions', name);
-    setTransitions(state, event, list.with(index, transition));
+    setTransitions(config, node, event, list.with(index, transition));
   }
   for (const node of statesOf(raftMachine.root)) {
     for (const when of ['entry', 'exit'])

@@ -22,7 +22,7 @@ function copy(value: unknown): unknown {
 }
 
 /** Whether an object was written as `{ … }`, and is no actor logic. */
-export function isPlain(value: object): boolean {
+function isPlain(value: object): boolean {
   const isLiteral = [Object.prototype, null].includes(Object.getPrototypeOf(value));
   return isLiteral && !('getInitialSnapshot' in value);
 }
@@ -36,33 +36,42 @@ export function stateConfig(config: StateConfig, node: AnyStateNode): StateConfi
  * The transitions for an event as a list, whichever way the config writes them.
  * @param event null for eventless transitions
  */
-export function transitionList(state: StateConfig, event: string | null): TransitionConfig[] {
-  const [holder, field] = placeOf(state, event);
-  return listOf(holder[field]).map(
-    (one) => (typeof one === 'string' ? { target: one } : one) as TransitionConfig,
-  );
+export function transitionList(
+  config: StateConfig,
+  node: AnyStateNode,
+  event: string | null,
+): TransitionConfig[] {
+  const state = stateConfig(config, node);
+  const [holder, field] = placeOf(state, node.id, event);
+  // In `on`, an undefined transition is one that ignores the event.
+  const list = holder === state.on && field in holder ? [holder[field]].flat() : listOf(holder[field]);
+  return list.map((one) => (typeof one === 'object' ? one : { target: one }) as TransitionConfig);
 }
 
 type Fields = { [field: string]: unknown };
 
 /** The object and the field of a config in which the transitions for an event are written. */
-function placeOf(state: StateConfig, event: string | null): readonly [holder: Fields, field: string] {
+function placeOf(
+  state: StateConfig,
+  id: string,
+  event: string | null,
+): readonly [holder: Fields, field: string] {
   if (event === null) return [state, 'always'];
   const [, kind = '', owner = ''] =
     /^xstate\.(after|done\.state|done\.actor|error\.actor|snapshot)\.(.*)$/s.exec(event) ?? [];
-  if (kind === 'done.state') return [state, 'onDone'];
+  if (kind === 'done.state' && owner === id && state.onDone !== undefined) return [state, 'onDone'];
   if (kind === 'after') {
     const after = state.after as Fields | undefined;
-    const delays = Object.keys(after ?? {}).filter((delay) => owner.startsWith(`${delay}.`));
-    const delay = delays.sort((a, b) => b.length - a.length)[0];
+    const delay = Object.keys(after ?? {}).find(
+      (key) => owner === `${Number.isNaN(+key) ? key : +key}.${id}`,
+    );
     if (after !== undefined && delay !== undefined) return [after, delay];
   }
   const invoked = listOf(state.invoke).find((one, index) => {
-    const { id } = one as Fields;
-    return id === undefined ? owner.startsWith(`${index}.`) : id === owner;
+    return ((one as Fields).id ?? `${index}.${id}`) === owner;
   });
   const field = { 'done.actor': 'onDone', 'error.actor': 'onError', snapshot: 'onSnapshot' }[kind];
-  if (invoked !== undefined && field !== undefined) return [invoked as Fields, field];
+  if (field !== undefined && Object(invoked)[field] !== undefined) return [invoked as Fields, field];
   state.on = { ...state.on };
   return [state.on, event];
 }
@@ -74,26 +83,18 @@ export function listOf(written: unknown): readonly unknown[] {
 
 /** Replaces the transitions for an event. An empty list removes them. */
 export function setTransitions(
-  state: StateConfig,
+  config: StateConfig,
+  node: AnyStateNode,
   event: string | null,
   list: readonly TransitionConfig[],
 ): void {
-  const [holder, field] = placeOf(state, event);
+  const [holder, field] = placeOf(stateConfig(config, node), node.id, event);
   if (list.length === 0) delete holder[field];
   else holder[field] = list;
 }
 
-/**
- * Creates a machine from a config, with the implementations of another machine.
- *
- * @param guards replaces the guards of the other machine
- */
-export function build<M extends AnyStateMachine>(
-  config: StateConfig,
-  machine: M,
-  guards: unknown = machine.implementations.guards,
-): M {
-  const implementations = { ...machine.implementations, guards };
+/** Creates a machine from a config, with the implementations of another machine. */
+export function build<M extends AnyStateMachine>(config: StateConfig, { implementations }: M): M {
   return createMachine(config as never, implementations as never) as unknown as M;
 }
 

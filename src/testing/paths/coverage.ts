@@ -1,15 +1,24 @@
 import {
   type AnyMachineSnapshot,
   type AnyStateMachine,
-  createActor,
-  type EmittedFrom,
+  type AnyStateNode,
+  and,
   type InputFrom,
+  or,
 } from 'xstate';
+import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import type { Step } from '../../runtime/step.ts';
-import { build, configOf, setTransitions, stateConfig, transitionList } from './config.ts';
-import { type ChartRun, type Driver, driverOf } from './model.ts';
-import { isIdle, stateName, statesOf, transitionsOf, typeName } from './names.ts';
-import { withoutEffects } from './without-effects.ts';
+import { build, configOf, setTransitions, transitionList } from './config.ts';
+import type { ChartRun, Driver } from './model.ts';
+import {
+  initialStatesOf,
+  isIdle,
+  type NamedTransition,
+  stateName,
+  statesOf,
+  transitionsOf,
+} from './names.ts';
+import { createXStateStepper, isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
 
 /** The coverage of a chart. A run is one sequence of events from the chart's start. */
 export type Report = {
@@ -28,63 +37,66 @@ export type Report = {
   readonly oneSided: readonly string[];
 };
 
-/** A clock on which no delay ends. The events of delays are part of the paths. */
-const STOPPED = { setTimeout: () => 0, clearTimeout: () => {} };
-
-/** An implementation of a named guard, as XState calls it. */
-type GuardFunction = (args: unknown, params: unknown) => boolean;
-
 /**
- * Runs a chart twice with the same events: through the stepper, as in a node, and as a plain XState actor, whose
- * inspector reports the transitions. Both must agree after every event. So the coverage of the actor is also that of
- * the stepper.
+ * Runs a copy of a chart that records its states, transitions and guards. A chart of this project also takes each step
+ * through its stepper, as in a node. Both must agree, so the coverage of the copy is also that of the stepper.
  */
 export class Coverage<M extends AnyStateMachine> implements Driver<M> {
-  readonly #behindStepper: Driver<M>;
-  /** The chart with guards that record their results, separately for each transition. */
-  readonly #observed: AnyStateMachine;
-  readonly #entered = new Set<unknown>();
+  readonly #transitions: readonly NamedTransition[];
+  readonly #copy: M;
+  readonly #copyStepper: PureStepper<M>;
+  readonly #ownStepper: PureStepper<M> | null;
+  readonly #entered = new Set<AnyStateNode>();
   readonly #taken = new Set<unknown>();
   readonly #guardResults = new Map<string, Set<boolean>>();
+  /** A reference may call `snapshot.can()`, which evaluates guards, too. */
+  #isStepping = false;
   #runs = 0;
   #steps = 0;
 
   constructor(machine: M) {
-    this.#behindStepper = driverOf(machine);
-    this.#observed = this.#observe(withoutEffects(machine));
+    checkXStateVersion(machine, machine.id);
+    this.#ownStepper = isOwnChart(machine) ? stepperOf(machine) : null;
+    this.#transitions = transitionsOf(machine.root);
+    this.#copy = this.#withRecordingGuards(machine);
+    this.#copyStepper = createXStateStepper(this.#copy, ({ _transitions: transitions, snapshot }) => {
+      for (const transition of transitions) this.#taken.add(transition);
+      this.#enter((snapshot as AnyMachineSnapshot)._nodes);
+    });
   }
 
-  /** @throws Error when the stepper and plain XState disagree on the initial state */
   start(input: InputFrom<M>): ChartRun<M> {
     this.#runs += 1;
-    const { first, step } = this.#behindStepper.start(input);
-    const stock = this.#stock(input);
-    stock.agree('the start', first);
+    let own = this.#ownStepper?.start(input);
+    let recorded = this.#record('the start', own, () => this.#copyStepper.start(input));
+    this.#enter([...initialStatesOf(this.#copy.root), ...(recorded.snapshot as AnyMachineSnapshot)._nodes]);
     return {
-      first,
+      first: own ?? recorded,
       step: (event) => {
         this.#steps += 1;
-        const observed = step(event);
-        stock.send(event);
-        stock.agree(event.type, { snapshot: observed.after, effects: observed.effects });
-        return observed;
+        const before = (own ?? recorded).snapshot;
+        own = this.#ownStepper?.step(before, event);
+        recorded = this.#record(event.type, own, () => this.#copyStepper.step(recorded.snapshot, event));
+        const { snapshot: after, effects } = own ?? recorded;
+        return { before, event, after, effects };
       },
     };
   }
 
   report(): Report {
-    const states = statesOf(this.#observed.root).filter(({ type }) => type !== 'history');
-    const transitions = transitionsOf(this.#observed.root).filter(({ transition }) => !isIdle(transition));
+    const states = statesOf(this.#copy.root).filter(({ type }) => type !== 'history');
+    const copies = transitionsOf(this.#copy.root);
+    const transitions = this.#transitions
+      .map(({ name }, index) => ({ name, transition: copies[index]!.transition }))
+      .filter(({ transition }) => !isIdle(transition));
     return {
-      chart: this.#observed.id,
+      chart: this.#copy.id,
       runs: this.#runs,
       steps: this.#steps,
       states: states.length,
       unentered: states.filter((node) => !this.#entered.has(node)).map(stateName),
       transitions: transitions.length,
-      untaken: transitions
-        .filter(({ transition }) => !this.#taken.has(transition))
-        .map(({ name }) => plain(name)),
+      untaken: transitions.filter(({ transition }) => !this.#taken.has(transition)).map(({ name }) => name),
       guards: this.#guardResults.size,
       oneSided: [...this.#guardResults].flatMap(([name, results]) =>
         [true, false].filter((result) => !results.has(result)).map((result) => `${name} is never ${result}`),
@@ -92,99 +104,44 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
     };
   }
 
-  /** A copy of the chart in which each use of a guard has its own name. */
-  #observe(machine: M): AnyStateMachine {
+  /** XState itself evaluates each guard, inside `and` and `or`, so it may be of any kind. */
+  #withRecordingGuards(machine: M): M {
     const config = configOf(machine);
-    const known = machine.implementations.guards as { readonly [name: string]: GuardFunction };
-    const guards: { [name: string]: GuardFunction } = { ...known };
-    for (const { name, node, event, index } of transitionsOf(machine.root)) {
-      const state = stateConfig(config, node);
-      const list = transitionList(state, event);
-      const transition = list[index];
-      if (transition === undefined) continue;
-      const written = transition.guard;
-      // A function in the config itself, but none of XState's own, such as `and`.
-      const isInline = typeof written === 'function' && !('check' in written);
-      const guard = isInline ? 'inline guard' : typeName(written);
-      if (guard === null) continue;
-      const params = typeof written === 'object' ? written : {};
-      list[index] = { ...transition, guard: { ...params, type: `${guard}${AT}${name}` } };
-      guards[`${guard}${AT}${name}`] = this.#listen(
-        name,
-        isInline ? (written as GuardFunction) : known[guard],
-      );
-      setTransitions(state, event, list);
+    // By the names of their transitions, which XState then shows if a guard throws.
+    const guards: { [name: string]: unknown } = {};
+    for (const { name, node, event, index, transition } of this.#transitions) {
+      if (transition.guard === undefined) continue;
+      const results = new Set<boolean>();
+      this.#guardResults.set(name, results);
+      const record = (result: boolean) => () => {
+        if (this.#isStepping) results.add(result);
+        return result;
+      };
+      guards[name] = or([and([transition.guard as () => boolean, record(true)]), record(false)]);
+      const list = transitionList(config, node, event);
+      setTransitions(config, node, event, list.with(index, { ...list[index], guard: name }));
     }
-    return build(config, machine, guards);
+    return build(config, machine).provide({ guards } as never) as M;
   }
 
-  #listen(location: string, guard: GuardFunction | undefined): GuardFunction {
-    const results = new Set<boolean>();
-    this.#guardResults.set(location, results);
-    return (args, params) => {
-      if (guard === undefined) throw new Error(`the guard of ${location} has no implementation`);
-      const result = guard(args, params);
-      results.add(result);
-      return result;
-    };
+  /** @param own the result of the same step in the stepper of this project */
+  #record(after: string, own: Step<M> | undefined, step: () => Step<M>): Step<M> {
+    this.#isStepping = true;
+    try {
+      const recorded = step();
+      if (own === undefined || isSame(observed(own), observed(recorded))) return recorded;
+      throw new Error(`Actorum's stepper and XState disagree after ${after}`);
+    } finally {
+      this.#isStepping = false;
+    }
   }
 
-  #see(snapshot: unknown): void {
-    for (const node of (snapshot as AnyMachineSnapshot)._nodes) this.#entered.add(node);
-  }
-
-  /** Starts the plain XState actor, which checks each step of the stepper. */
-  #stock(input: InputFrom<M>): StockActor<M> {
-    let effects: unknown[] = [];
-    let failure: unknown = null;
-    const actor = createActor(this.#observed, {
-      input,
-      clock: STOPPED,
-      inspect: (inspected) => {
-        if (inspected.type !== '@xstate.microstep') return;
-        for (const transition of inspected._transitions) this.#taken.add(transition);
-        this.#see(inspected.snapshot);
-      },
-    });
-    actor.on('*', (effect) => effects.push(effect));
-    actor.subscribe({
-      error: (error) => {
-        failure = error;
-      },
-    });
-    actor.start();
-    return {
-      send: (event) => actor.send(event),
-      agree: (after, ours) => {
-        if (failure !== null) throw failure;
-        const theirs = actor.getSnapshot();
-        this.#see(theirs);
-        if (!isSame(observed(ours.snapshot, ours.effects), observed(theirs, effects))) {
-          throw new Error(
-            `the same steps gave two results after ${after}: does the chart use random numbers or the time?`,
-          );
-        }
-        effects = [];
-      },
-    };
+  #enter(states: readonly AnyStateNode[]): void {
+    for (const state of states) this.#entered.add(state);
   }
 }
 
-type StockActor<M extends AnyStateMachine> = {
-  send(event: { readonly type: string }): void;
-  /** @throws Error when the actor and the stepper disagree about this step, or the actor has failed */
-  agree(after: string, ours: Step<M>): void;
-};
-
-/** Separates a guard's name from its transition. */
-const AT = ' at ';
-
-/** Removes the name of the transition from the guard in a transition's name. */
-function plain(name: string): string {
-  return name.replace(/ \[(.*?) at .*\]$/, ' [$1]');
-}
-
-function observed(snapshot: unknown, effects: readonly EmittedFrom<AnyStateMachine>[]) {
+function observed<M extends AnyStateMachine>({ snapshot, effects }: Step<M>) {
   const { value, context, status } = snapshot as AnyMachineSnapshot;
   return { value, context, status, effects };
 }

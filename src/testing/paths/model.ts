@@ -1,16 +1,6 @@
-import {
-  type AnyMachineSnapshot,
-  type AnyStateMachine,
-  type EmittedFrom,
-  type EventFromLogic,
-  type InputFrom,
-  initialTransition,
-  type SnapshotFrom,
-  transition,
-} from 'xstate';
-import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
-import { createStepper, type Step, type Stepper } from '../../runtime/step.ts';
-import { isPure } from './without-effects.ts';
+import type { AnyStateMachine, EmittedFrom, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
+import type { Step } from '../../runtime/step.ts';
+import { stepperOf } from './stepper.ts';
 
 /** The events and states of a chart, from which tests are generated. */
 export type Model<M extends AnyStateMachine> = {
@@ -30,11 +20,13 @@ export type Model<M extends AnyStateMachine> = {
    * enough.
    */
   readonly serialize: (snapshot: SnapshotFrom<M>) => string;
+  /** The number of states for each input after which the search is cut off. Large contexts count more. Default: 20,000. */
+  readonly maxStates?: number;
 };
 
 /**
- * A model with defaults: no input, all events that a state handles, and for each combination of active and history
- * states the first ten contexts.
+ * A model with defaults: no input, all events that a state handles, and states that differ in their active states, their
+ * history or their context.
  */
 export type PartialModel<M extends AnyStateMachine> = Pick<Model<M>, 'machine'> &
   Partial<Omit<Model<M>, 'events'>> & {
@@ -96,36 +88,5 @@ export function driverOf<M extends AnyStateMachine>(machine: M): Driver<M> {
         },
       };
     },
-  };
-}
-
-/** Steps a chart as described at `driverOf`. */
-export function stepperOf<M extends AnyStateMachine>(machine: M): Pick<Stepper<M>, 'start' | 'step'> {
-  checkXStateVersion(machine, machine.id);
-  const stepper = isPure(machine) ? createStepper(machine) : pureSteps(machine);
-  return {
-    start(input) {
-      const first = stepper.start(input);
-      // XState does not throw errors on entering the first state, but stores them in the snapshot.
-      const { status, error } = first.snapshot as AnyMachineSnapshot;
-      if (status === 'error') throw error;
-      return first;
-    },
-    step: (snapshot, event) => stepper.step(snapshot, event),
-  };
-}
-
-type Action = { readonly type: string; readonly params: unknown };
-
-function pureSteps<M extends AnyStateMachine>(machine: M): Pick<Stepper<M>, 'start' | 'step'> {
-  const stepOf = ([snapshot, actions]: readonly [unknown, readonly Action[]]): Step<M> => ({
-    snapshot: snapshot as SnapshotFrom<M>,
-    effects: actions
-      .filter(({ type }) => type === 'xstate.emit')
-      .map(({ params }) => (params as { readonly event: EmittedFrom<M> }).event),
-  });
-  return {
-    start: (input) => stepOf(initialTransition(machine as AnyStateMachine, input)),
-    step: (snapshot, event) => stepOf(transition(machine as AnyStateMachine, snapshot as never, event)),
   };
 }

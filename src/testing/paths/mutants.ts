@@ -54,19 +54,21 @@ function ofTransition<M extends AnyStateMachine>(
   ): Mutant<M> => ({
     kind,
     name: `${name}: ${fault}`,
-    machine: changed(machine, node, (state) => {
-      const list = transitionList(state, event).flatMap((one, i) => (i === index ? change(one) : [one]));
-      setTransitions(state, event, list);
+    machine: changed(machine, (config) => {
+      const list = transitionList(config, node, event).flatMap((one, i) =>
+        i === index ? change(one) : [one],
+      );
+      setTransitions(config, node, event, list);
     }),
   });
   const removed = mutant('removed', 'removed', () => []);
-  const written = transitionList(stateConfig(configOf(machine), node), event)[index]!;
+  const written = transitionList(configOf(machine), node, event)[index]!;
   return [
     ...(hidesNothing(machine, named, removed.machine) ? [] : [removed]),
     ...leaves
       .filter((leaf) => leaf !== destination(named))
       .map((leaf) =>
-        mutant('misdirected', `leads to ${stateName(leaf)}`, (one) => [{ ...one, target: `#${leaf.id}` }]),
+        mutant('misdirected', `leads to ${stateName(leaf)}`, (one) => [{ ...one, target: toTarget(leaf) }]),
       ),
     ...eachActionLeftOut(written.actions).map(({ action, rest }) =>
       mutant('without an action', `without ${action}`, (one) => [{ ...one, actions: rest }]),
@@ -89,8 +91,8 @@ function ofEntryAndExit<M extends AnyStateMachine>(machine: M, node: AnyStateNod
     eachActionLeftOut(written[when]).map(({ action, rest }) => ({
       kind: 'without an action',
       name: `${stateName(node)} ${when}: without ${action}`,
-      machine: changed(machine, node, (state) => {
-        state[when] = rest;
+      machine: changed(machine, (config) => {
+        stateConfig(config, node)[when] = rest;
       }),
     })),
   );
@@ -107,14 +109,15 @@ function eachActionLeftOut(
   }));
 }
 
-function changed<M extends AnyStateMachine>(
-  machine: M,
-  node: AnyStateNode,
-  change: (state: StateConfig) => void,
-): M {
+function changed<M extends AnyStateMachine>(machine: M, change: (config: StateConfig) => void): M {
   const config = configOf(machine);
-  change(stateConfig(config, node));
+  change(config);
   return buildBounded(config, machine);
+}
+
+/** In a target, an unescaped dot would end the id. */
+function toTarget({ id }: AnyStateNode): string {
+  return `#${id.replace(/[\\.]/g, '\\$&')}`;
 }
 
 /** The innermost state to which a transition leads. Without a target, the state in which it stays. */

@@ -25,6 +25,12 @@ export function statesOf(node: AnyStateNode): AnyStateNode[] {
   return [node, ...Object.values(node.states).flatMap(statesOf)];
 }
 
+/** The states that a chart enters first, before any eventless transition. */
+export function initialStatesOf(node: AnyStateNode): AnyStateNode[] {
+  const inner = node.type === 'compound' ? node.initial.target : Object.values(node.states);
+  return [node, ...inner.flatMap(initialStatesOf)];
+}
+
 /** All transitions of a chart, in the order of the config. */
 export function transitionsOf(root: AnyStateNode): NamedTransition[] {
   return statesOf(root).flatMap((node) => [

@@ -1,3 +1,4 @@
+import { greatest } from 'd3-array';
 import type {
   AnyMachineSnapshot,
   AnyStateMachine,
@@ -6,10 +7,12 @@ import type {
   InputFrom,
   SnapshotFrom,
 } from 'xstate';
-import { eventText } from '../../runtime/introspection/labels.ts';
-import { messageOf } from '../../util/format.ts';
-import { type Driver, type PartialModel, type Reference, stepperOf } from './model.ts';
-import { statesOf } from './names.ts';
+import { counted, formatNumber, messageOf } from '../../util/format.ts';
+import { eventNames, eventsIn } from './events.ts';
+import type { Driver, PartialModel, Reference } from './model.ts';
+import { initialStatesOf, stateName, statesOf, type Transition } from './names.ts';
+import { serializeExactly, serializeSnapshot } from './serialize.ts';
+import { type PureStepper, stepperOf } from './stepper.ts';
 
 /** The input and the events of one run. */
 export type Path<M extends AnyStateMachine> = {
@@ -21,7 +24,7 @@ export type Path<M extends AnyStateMachine> = {
 export type FoundPath<M extends AnyStateMachine> = Path<M> & {
   /**
    * A description for test names, such as `pay, after 10 s`. Samples of the same event include their payload: `rate
-   * {"stars":5}`.
+   * {"stars":5}`. Of more than 40 events, the middle ones are only counted.
    */
   readonly name: string;
   /** The state at its end. */
@@ -33,63 +36,159 @@ export type Paths<M extends AnyStateMachine> = {
   /** The number of different states, over all inputs. */
   readonly states: number;
   readonly paths: readonly FoundPath<M>[];
+  /** Why the search has stopped before its end, with the context field that grows; null if it has found every state. */
+  readonly cutOff: string | null;
   /**
    * The states of the chart in which no path ends, such as `cart.paying`. Often a guard needs an event with data. States
-   * that can be left without an event are not listed.
+   * in which the machine cannot wait are not listed. If the search was cut off, the last item is `cutOff`, so an empty
+   * list always means that the search was complete.
    */
   readonly unreached: readonly string[];
+};
+
+const DEFAULT_MAX_STATES = 20_000;
+/** The memory for each of `maxStates`, in characters. It ends the search of a list that grows with each step. */
+const CHARACTERS_PER_STATE = 2000;
+const MAX_NAMED_EVENTS = 40;
+
+/** A state of the search, and the last step of the shortest path to it. */
+type Visit<M extends AnyStateMachine> = {
+  readonly state: SnapshotFrom<M>;
+  readonly via: { readonly from: Visit<M>; readonly event: EventFromLogic<M>; readonly name: string } | null;
 };
 
 /**
  * All paths of a machine or model. For each reachable state, and each event that is possible there, this is the shortest
  * path to the state, followed by the event. Delays and the ends of invoked actors are events, too. Nothing is executed:
  * no actor is started, and no time passes.
+ *
+ * @throws Error with the path to a step that throws
+ * @example
+ * const { paths, unreached } = pathsOf(checkout);
+ * expect(unreached).toEqual([]);
  */
 export function pathsOf<M extends AnyStateMachine>(subject: M | PartialModel<M>): Paths<M> {
   const model: PartialModel<M> = 'root' in subject ? { machine: subject } : subject;
-  const { machine, inputs = [undefined as InputFrom<M>], serialize } = model;
-  const paths: FoundPath<M>[] = [];
-  const reached = new Set<string>();
-  let states = 0;
-  for (const input of inputs) {
-    const isNew = serialize === undefined ? tenOfEach() : oneOfEach(serialize);
-    const stepper = stepperOf(machine);
-    const start = startOrExplain(stepper, input);
-    isNew(start);
-    const open: Omit<FoundPath<M>, 'input'>[] = [{ events: [], name: '', state: start }];
-    for (const { events, name, state } of open) {
-      states += 1;
-      for (const { id } of (state as AnyMachineSnapshot)._nodes) reached.add(id);
-      const possible = eventsIn(model, state);
-      const texts = eventNames(model, state, possible);
-      for (const [index, event] of possible.entries()) {
-        const text = texts[index]!;
-        const here = name === '' ? text : `${name}, ${text}`;
-        const next = {
-          events: [...events, event],
-          name: here,
-          state: stepOrExplain(stepper, state, event, here),
-        };
-        paths.push({ input, ...next });
-        if (isNew(next.state)) open.push(next);
-      }
-    }
-  }
+  const { machine, inputs = [undefined as InputFrom<M>], maxStates = DEFAULT_MAX_STATES } = model;
+  if (!(maxStates >= 1)) throw new TypeError(`maxStates is ${maxStates}; it takes a number from 1`);
+  const rested = new Set<AnyStateNode>();
+  const entered = new Set<AnyStateNode>();
+  const stepper = stepperOf(machine, ({ snapshot }) => {
+    for (const node of (snapshot as AnyMachineSnapshot)._nodes) entered.add(node);
+  });
+  for (const node of initialStatesOf(machine.root)) entered.add(node);
+  const searches = inputs.map((input) => search(model, stepper, input, maxStates));
+  const visits = searches.flatMap((one) => one.visits);
+  for (const { state } of visits) for (const node of (state as AnyMachineSnapshot)._nodes) rested.add(node);
+  const cutOff = searches.find((one) => one.cutOff !== null)?.cutOff ?? null;
   const unreached = statesOf(machine.root)
-    .filter((node) => !reached.has(node.id) && canRest(node))
-    .map(({ path }) => path.join('.'));
-  return { states, paths, unreached };
+    .filter((node) => !rested.has(node) && canRest(node) && !(entered.has(node) && isChoice(node)))
+    .map(stateName);
+  return {
+    states: visits.length,
+    paths: searches.flatMap(({ paths }) => paths),
+    cutOff,
+    unreached: cutOff === null ? unreached : [...unreached, cutOff],
+  };
 }
 
-/** Whether a machine can wait in this state for the next event. */
-function canRest({ type, always = [], parent }: AnyStateNode): boolean {
-  const isLeftAtItsEnd = type === 'final' && parent?.transitions.has(`xstate.done.state.${parent.id}`);
-  return type !== 'history' && always.length === 0 && !isLeftAtItsEnd;
+/** A breadth-first search from one input. */
+function search<M extends AnyStateMachine>(
+  model: PartialModel<M>,
+  stepper: PureStepper<M>,
+  input: InputFrom<M>,
+  maxStates: number,
+) {
+  const { serialize = serializeSnapshot as (snapshot: SnapshotFrom<M>) => string } = model;
+  const start = startOrExplain(stepper, input);
+  const visits: Visit<M>[] = [{ state: start, via: null }];
+  const known = new Set([serialize(start)]);
+  const paths: FoundPath<M>[] = [];
+  let characters = 0;
+  let isCutOff = false;
+  for (const from of visits) {
+    const possible = eventsIn(model, from.state);
+    const names = eventNames(model, from.state, possible);
+    for (const [index, event] of possible.entries()) {
+      const via = { from, event, name: names[index]! };
+      const state = stepOrExplain(stepper, from.state, event, () => nameOf(via));
+      paths.push(toPath(input, via, state));
+      if (isCutOff) continue;
+      const text = serialize(state);
+      if (known.has(text)) continue;
+      characters += text.length;
+      isCutOff = known.size >= maxStates || characters > maxStates * CHARACTERS_PER_STATE;
+      if (isCutOff) continue;
+      known.add(text);
+      visits.push({ state, via });
+    }
+  }
+  return { visits, paths, cutOff: isCutOff ? describeCutOff(visits, maxStates) : null };
+}
+
+type Via<M extends AnyStateMachine> = NonNullable<Visit<M>['via']>;
+
+/** Paths share their beginnings. With a list of events for each, a long chain of states would take quadratic memory. */
+function toPath<M extends AnyStateMachine>(
+  input: InputFrom<M>,
+  via: Via<M>,
+  state: SnapshotFrom<M>,
+): FoundPath<M> {
+  return {
+    input,
+    get events() {
+      return listSteps(via).map(({ event }) => event);
+    },
+    get name() {
+      return nameOf(via);
+    },
+    state,
+  };
+}
+
+function listSteps<M extends AnyStateMachine>(last: Via<M>): Via<M>[] {
+  const steps: Via<M>[] = [];
+  for (let via: Via<M> | null = last; via !== null; via = via.from.via) steps.push(via);
+  return steps.reverse();
+}
+
+function nameOf<M extends AnyStateMachine>(last: Via<M>): string {
+  const names = listSteps(last).map(({ name }) => name);
+  const omitted = names.length - MAX_NAMED_EVENTS;
+  if (omitted > 0) names.splice(MAX_NAMED_EVENTS / 2, omitted, `… ${formatNumber(omitted)} more …`);
+  return names.join(', ');
+}
+
+function describeCutOff<M extends AnyStateMachine>(visits: readonly Visit<M>[], maxStates: number): string {
+  const values = new Map<string, Set<string>>();
+  for (const { state } of visits)
+    for (const [field, value] of Object.entries((state as AnyMachineSnapshot).context ?? {}))
+      values.set(field, (values.get(field) ?? new Set<string>()).add(serializeExactly(value)));
+  const [field, { size } = new Set()] = greatest(values, ([, own]) => own.size) ?? [];
+  const growth = size > 1 ? `: the context field "${field}" has the most values, ${formatNumber(size)}` : '';
+  return `the search was cut off after ${counted(visits.length, 'state')}${growth}. Bound the machine with a guard or with \`events\`, merge states with \`serialize\`, or raise \`maxStates\` from ${formatNumber(maxStates)}`;
+}
+
+/** Whether a machine may wait in this state for the next event. A guard can hold it back in any state. */
+function canRest(node: AnyStateNode): boolean {
+  const { type, always = [], parent } = node;
+  const whenDone = type === 'final' ? (parent?.transitions.get(`xstate.done.state.${parent.id}`) ?? []) : [];
+  const leaves = ({ guard, target }: Transition) => guard === undefined && target !== undefined;
+  return (
+    type !== 'history' && ![...always, ...whenDone].some(leaves) && (parent === undefined || canRest(parent))
+  );
+}
+
+/** Whether a state has only eventless transitions. Their guards may cover all cases, so it is enough to pass through it. */
+function isChoice({ always = [], transitions, parent, type }: AnyStateNode): boolean {
+  const isLeftWhenDone =
+    type === 'final' && parent?.transitions.has(`xstate.done.state.${parent.id}`) === true;
+  return isLeftWhenDone || (always.length > 0 && transitions.size === 0);
 }
 
 /** @throws Error with a hint if the machine cannot start without input */
 function startOrExplain<M extends AnyStateMachine>(
-  stepper: ReturnType<typeof stepperOf<M>>,
+  stepper: PureStepper<M>,
   input: InputFrom<M>,
 ): SnapshotFrom<M> {
   try {
@@ -103,10 +202,10 @@ function startOrExplain<M extends AnyStateMachine>(
 
 /** @throws Error with the path to a step that fails */
 function stepOrExplain<M extends AnyStateMachine>(
-  stepper: ReturnType<typeof stepperOf<M>>,
+  stepper: PureStepper<M>,
   state: SnapshotFrom<M>,
   event: EventFromLogic<M>,
-  path: string,
+  describePath: () => string,
 ): SnapshotFrom<M> {
   try {
     return stepper.step(state, event).snapshot;
@@ -118,47 +217,8 @@ function stepOrExplain<M extends AnyStateMachine>(
       ? 'this actor returns something, give it in `outputs`'
       : 'this event has data, give it in `events`';
     const hint = isBare ? `\nIf ${remedy}.` : '';
-    throw new Error(`${said}\nafter: ${path}${hint}`, { cause });
+    throw new Error(`${said}\nafter: ${describePath()}${hint}`, { cause });
   }
-}
-
-/** Accepts the first state with each text. */
-function oneOfEach<S>(serialize: (snapshot: S) => string): (snapshot: S) => boolean {
-  const known = new Set<string>();
-  return (snapshot) => known.size < known.add(serialize(snapshot)).size;
-}
-
-/** The number of contexts that are explored for each combination of active states. */
-const CONTEXTS = 10;
-
-/** Accepts the first ten contexts of each combination of active and history states, so that a counter does not go on for ever. */
-function tenOfEach(): (snapshot: AnyMachineSnapshot) => boolean {
-  const known = new Map<string, Set<string>>();
-  return ({ value, historyValue, context }) => {
-    const history = Object.entries(historyValue).map(([id, nodes]) => [id, nodes.map((node) => node.id)]);
-    const states = JSON.stringify([value, history.sort()]);
-    const contexts = known.get(states) ?? new Set();
-    known.set(states, contexts);
-    const { size } = contexts;
-    return size < CONTEXTS && size < contexts.add(serializeExactly(context)).size;
-  };
-}
-
-/** Keeps the differences that JSON loses, and that the model checker sees: classes, sets, maps, errors and `undefined`. */
-function serializeExactly(value: unknown, parents: readonly unknown[] = []): string {
-  if (typeof value !== 'object' || value === null) return typeof value + JSON.stringify(String(value));
-  if (parents.includes(value)) return `parent ${parents.indexOf(value)}`;
-  const path = [...parents, value];
-  const parts = listParts(value).map((part) => serializeExactly(part, path));
-  return `${Object.getPrototypeOf(value)?.constructor?.name}(${parts.join()})`;
-}
-
-function listParts(value: object): readonly unknown[] {
-  if (Array.isArray(value) || value instanceof Set || value instanceof Map) return [...value];
-  // The fields of an actor's reference lead to its whole system.
-  if ('toJSON' in value && typeof value.toJSON === 'function') return [value.toJSON()];
-  const fields = Object.entries(value).flat();
-  return value instanceof Error || value instanceof RegExp ? [String(value), ...fields] : fields;
 }
 
 /**
@@ -225,64 +285,5 @@ function withPathInErrors(input: unknown, happened: readonly unknown[], run: () 
     const said = messageOf(cause);
     const story = [`input ${JSON.stringify(input)}`, ...happened.map((event) => JSON.stringify(event))];
     throw new Error(`${said}\nafter:\n  ${story.join('\n  ')}`, { cause });
-  }
-}
-
-type Event = { readonly type: string; readonly [field: string]: unknown };
-
-/** The events that can happen in a state, those of the model first. */
-function eventsIn<M extends AnyStateMachine>(
-  { events = [], outputs = {} }: PartialModel<M>,
-  snapshot: SnapshotFrom<M>,
-): EventFromLogic<M>[] {
-  const { _nodes: nodes, status } = snapshot as AnyMachineSnapshot;
-  if (status !== 'active') return typeof events === 'function' ? [...events(snapshot)] : [];
-  const handled = new Set(nodes.flatMap((node) => node.ownEvents));
-  const sent = [...handled].filter((type) => !type.startsWith('xstate.') && !type.includes('*'));
-  const samplesOf = (type: string): readonly Event[] => {
-    const samples = typeof events === 'function' ? [] : events.filter((event) => event.type === type);
-    return samples.length === 0 ? [{ type }] : samples;
-  };
-  const own: readonly Event[] =
-    typeof events === 'function' ? [...events(snapshot)] : sent.flatMap(samplesOf);
-  const ends = nodes.flatMap((node) => [
-    ...node.invoke.flatMap(({ id, src }) => {
-      const returned = outputs[id] ?? outputs[String(src)] ?? [undefined];
-      return [
-        ...returned.map((output) => ({ type: `xstate.done.actor.${id}`, output, actorId: id })),
-        { type: `xstate.error.actor.${id}`, error: new Error(`${id} failed`), actorId: id },
-      ];
-    }),
-    ...new Set(node.after.map(({ eventType }) => eventType)),
-  ]);
-  const made = ends.map((end): Event => (typeof end === 'string' ? { type: end } : end));
-  const known = new Set(own.map(({ type }) => type));
-  return [...own, ...made.filter(({ type }) => handled.has(type) && !known.has(type))] as EventFromLogic<M>[];
-}
-
-/** The events of a state in words, as a drawing has them: their types, `done` or `after 2 s`. */
-function eventNames<M extends AnyStateMachine>(
-  { events }: PartialModel<M>,
-  snapshot: SnapshotFrom<M>,
-  possible: readonly Event[],
-): string[] {
-  const nodes: readonly AnyStateNode[] = (snapshot as AnyMachineSnapshot)._nodes;
-  const names = possible.map(({ type }) => {
-    const node = nodes.find(({ transitions }) => transitions.has(type));
-    return node === undefined ? type : eventText(node, type);
-  });
-  // A function may yield thousands of events with much data.
-  if (typeof events === 'function') return names;
-  return possible.map((event, index) => {
-    const name = names[index]!;
-    return names.indexOf(name) === names.lastIndexOf(name) ? name : `${name} ${dataText(event)}`;
-  });
-}
-
-function dataText({ type, ...data }: Event): string {
-  try {
-    return JSON.stringify(type.startsWith('xstate.') ? data.output : data) ?? 'undefined';
-  } catch {
-    return '…'; // for example an element of a page
   }
 }

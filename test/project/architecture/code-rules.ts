@@ -45,10 +45,9 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/client/connection.ts':
         'stock XState runs the session chart, so that pages need not load the stepper',
       'src/runtime/accelerate/': 'the stepper uses it to step charts',
-      'src/testing/paths/coverage.ts': 'it compares the stepper with a normal XState actor',
       'src/maelstrom/protocol/': 'it runs the protocols of users as real actors',
       'src/server/actors/model/xstate-internals.ts': 'it runs the machines of users as real actors',
-      'src/testing/paths/model.ts':
+      'src/testing/paths/stepper.ts':
         'it also steps machines that wait for actors and delays, which the stepper would start',
     },
   },
@@ -73,7 +72,6 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/client/platform.ts': 'it has the clock of a library for other programs',
       'src/server/console/clock.ts': 'it has the clock of a page',
       'src/testing/processes/': 'it runs real processes in real time',
-      'src/testing/paths/coverage.ts': 'it has a clock that stands still',
     },
   },
   {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { assign, createMachine } from 'xstate';
+import { and, assign, createMachine, enqueueActions, not, or, sendParent, setup, stateIn } from 'xstate';
 import {
   Coverage,
   coverageFaults,
@@ -61,14 +61,72 @@ describe('coverage', () => {
     expect(table).toContain('lamp: never taken: on.bright dim #2 (nobody dims it)');
   });
 
-  it('throws an error if a chart behaves differently in the stepper and in XState', () => {
-    let calls = 0;
-    const forgetful = createMachine({
-      id: 'forgetful',
-      context: { calls: 0 },
-      on: { call: { actions: assign({ calls: () => (calls += 1) }) } },
+  it('records both results of the guards that XState provides, with or without a name', () => {
+    const door = setup({
+      types: { context: {} as { isLocked: boolean } },
+      guards: {
+        isLocked: ({ context }) => context.isLocked,
+        isFree: not('isLocked'),
+        isOpen: stateIn('open'),
+        mayTurn: or([and(['isFree', not('isOpen')]), 'isLocked']),
+      },
+    }).createMachine({
+      context: { isLocked: false },
+      initial: 'closed',
+      on: {
+        turn: { guard: 'mayTurn', actions: assign({ isLocked: ({ context }) => !context.isLocked }) },
+        pull: { guard: 'isOpen', target: '.closed' },
+      },
+      states: {
+        closed: {
+          on: {
+            push: { guard: 'isFree', target: 'open' },
+            kick: { guard: not(not('isFree')), target: 'open' },
+          },
+        },
+        open: {},
+      },
     });
-    const { step } = new Coverage(forgetful).start(undefined);
-    expect(() => step({ type: 'call' })).toThrow('the same steps gave two results after call');
+    const coverage = new Coverage(door);
+    takePath({ input: undefined, events: [{ type: 'push' }] }, coverage, anything);
+    expect(coverage.report().oneSided).toContain('closed push [isFree] is never false');
+    for (const path of pathsOf(door).paths) takePath(path, coverage, anything);
+    expect(coverage.report()).toMatchObject({ guards: 4, oneSided: [], untaken: [] });
+  });
+
+  it('accepts actions that involve other actors, and executes no side effect', () => {
+    const calls: string[] = [];
+    const machine = createMachine({
+      context: { child: null as unknown },
+      on: {
+        spawn: { actions: assign({ child: ({ spawn }) => spawn(createMachine({})) }) },
+        report: { actions: sendParent({ type: 'hello' }) },
+        call: { actions: enqueueActions(({ enqueue }) => enqueue(() => calls.push('called'))) },
+      },
+    });
+    const { paths, states } = pathsOf(machine);
+    const coverage = new Coverage(machine);
+    for (const path of paths) takePath(path, coverage, anything);
+    expect([states, coverageFaults(coverage.report()), calls]).toEqual([2, [], []]);
+  });
+
+  it('accepts a chart that reads random numbers and the time', () => {
+    const machine = createMachine({
+      context: () => ({ id: Math.random(), startedMs: performance.now() }),
+      on: { draw: { actions: assign({ id: () => Math.random() }) } },
+    });
+    const coverage = new Coverage(machine);
+    takePath({ input: undefined, events: [{ type: 'draw' }] }, coverage, anything);
+    expect(coverageFaults(coverage.report())).toEqual([]);
+  });
+
+  it('throws an error if a chart of this project behaves differently in the stepper and in XState', () => {
+    const count = Object.assign(assign({ calls: 1 }), { pureUpdate: () => ({ calls: 2 }) });
+    const machine = createMachine(
+      { context: { calls: 0 }, on: { call: { actions: 'count' } } },
+      { actions: { count } },
+    );
+    const { step } = new Coverage(machine).start(undefined);
+    expect(() => step({ type: 'call' })).toThrow("Actorum's stepper and XState disagree after call");
   });
 });

@@ -84,13 +84,64 @@ describe('the paths of a machine with actors and delays', () => {
   });
 
   // The traversal of `xstate/graph` does not end for such a machine (statelyai/xstate#812).
-  it('end, although a counter of the machine does not', () => {
+  it('say so, and name the field, if a counter of the machine has no end', () => {
     const machine = createMachine({
-      context: { count: 0 },
+      context: { name: 'constant', count: 0 },
       on: { ADD: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
     });
-    const { states, paths } = pathsOf(machine);
-    expect([states, paths.length]).toEqual([10, 10]);
+    const { states, paths, cutOff, unreached } = pathsOf(machine);
+    expect([states, paths.length]).toEqual([20_000, 20_000]);
+    expect(cutOff).toContain('cut off after 20,000 states: the context field "count" has the most values');
+    expect(unreached).toEqual([cutOff]);
+    expect(paths.at(-1)!.name).toMatch(/^(ADD, ){20}… 19,960 more …(, ADD){20}$/);
+  });
+
+  it('are complete if the machine has exactly `maxStates` states, and end early if a list grows', () => {
+    const machine = createMachine({
+      context: { items: [] as string[] },
+      on: { ADD: { actions: assign({ items: ({ context }) => [...context.items, 'x'.repeat(100)] }) } },
+    });
+    const events = ({ context }: { context: { items: string[] } }) =>
+      context.items.length < 4 ? [{ type: 'ADD' }] : [];
+    expect(pathsOf({ machine, events, maxStates: 5 })).toMatchObject({
+      states: 5,
+      cutOff: null,
+      unreached: [],
+    });
+    expect(pathsOf({ machine, events, maxStates: 4 }).cutOff).toContain('"items"');
+    expect(pathsOf({ machine, maxStates: 1000 }).states).toBeLessThan(200);
+  });
+
+  it('contain the events that only a wildcard takes, and the results of spawned actors', () => {
+    const machine = createMachine({
+      initial: 'a',
+      states: {
+        a: { on: { 'mouse.*': 'b' } },
+        b: { on: { '*': { guard: ({ event }) => event.key === 'x', target: 'c' } } },
+        c: { on: { 'xstate.done.actor.child': 'd' } },
+        d: {},
+      },
+    });
+    expect(pathsOf(machine).unreached).toEqual(['c', 'd']);
+    expect(pathsOf({ machine, events: [{ type: 'press', key: 'x' }] }).unreached).toEqual([]);
+  });
+
+  it('report a state with a guarded eventless transition, unless it is a choice that they pass through', () => {
+    const machine = createMachine({
+      context: { votes: 0 },
+      initial: 'follower',
+      states: {
+        follower: { on: { timeout: { guard: () => false, target: 'candidate' }, ask: 'choice' } },
+        candidate: { always: { guard: ({ context }) => context.votes > 1, target: 'follower' } },
+        choice: {
+          always: [
+            { guard: ({ context }) => context.votes > 0, target: 'candidate' },
+            { guard: ({ context }) => context.votes <= 0, target: 'follower' },
+          ],
+        },
+      },
+    });
+    expect(pathsOf(machine).unreached).toEqual(['candidate']);
   });
 
   it('contain what actors return, and name the path on which an output is missing', () => {

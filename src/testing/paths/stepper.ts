@@ -1,0 +1,108 @@
+import {
+  type AnyActorScope,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  createActor,
+  type EmittedFrom,
+  fromTransition,
+  type InspectedMicrostepEvent,
+  type InspectionEvent,
+  type SnapshotFrom,
+} from 'xstate';
+import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
+import { createStepper, type Step, type Stepper } from '../../runtime/step.ts';
+import { statesOf, typeName } from './names.ts';
+
+export type PureStepper<M extends AnyStateMachine> = Pick<Stepper<M>, 'start' | 'step'>;
+type OnMicrostep = (microstep: InspectedMicrostepEvent) => void;
+
+/**
+ * Steps a chart of this project through its stepper, as in a node, and any other with `createXStateStepper`.
+ * @param onMicrostep only XState reports microsteps
+ */
+export function stepperOf<M extends AnyStateMachine>(machine: M, onMicrostep?: OnMicrostep): PureStepper<M> {
+  checkXStateVersion(machine, machine.id);
+  return isOwnChart(machine)
+    ? throwingAtStart(createStepper(machine))
+    : createXStateStepper(machine, onMicrostep);
+}
+
+/** Whether a machine waits for nothing, and all its actions are pure functions made by `machines/chart.ts`. */
+export function isOwnChart({ root, implementations }: AnyStateMachine): boolean {
+  const made = Object.entries(implementations.actions as { readonly [name: string]: object });
+  const pure = new Set(
+    made
+      .filter(([, action]) => 'pureUpdate' in Object(action) || 'pureEffects' in Object(action))
+      .map(([name]) => name),
+  );
+  // A user's machine may have no actions at all, and use history states, which our stepper lacks.
+  if (pure.size === 0) return false;
+  return statesOf(root).every(({ invoke, after, entry, exit, transitions, always = [] }) => {
+    const actions = [...transitions.values(), always].flat().flatMap((transition) => transition.actions);
+    const names = [...entry, ...exit, ...actions].map(typeName);
+    return invoke.length + after.length === 0 && names.every((name) => name !== null && pure.has(name));
+  });
+}
+
+/** The logic of `self` and its parent, which are never started. */
+const IDLE = fromTransition(() => null, null);
+
+/**
+ * Steps a machine as XState's `transition()` does: no actor is started, no time passes, and no action with side effects
+ * is executed. Unlike that function, it reports microsteps, does not run the context factory again for each step, and
+ * leaves a finished machine unchanged, as an actor does.
+ */
+export function createXStateStepper<M extends AnyStateMachine>(
+  machine: M,
+  onMicrostep?: OnMicrostep,
+): PureStepper<M> {
+  const inspect = (inspection: InspectionEvent) => {
+    if (inspection.type === '@xstate.microstep') onMicrostep?.(inspection);
+  };
+
+  // The parent lets a child machine use `sendParent`.
+  const createSelf = () => createActor(IDLE, { id: machine.id, parent: createActor(IDLE, { inspect }) });
+  let self = createSelf();
+
+  function run(before: unknown, compute: (scope: AnyActorScope) => unknown): Step<M> {
+    // A system refuses a `systemId` that another path has registered.
+    if (Object.keys(self.system.getAll()).length > 0) self = createSelf();
+    self.getSnapshot = () => before as never;
+    const effects: EmittedFrom<M>[] = [];
+    const snapshot = compute({
+      self,
+      id: self.id,
+      sessionId: self.sessionId,
+      system: self.system,
+      logger() {},
+      defer() {},
+      emit() {},
+      stopChild() {},
+      actionExecutor({ type, params }) {
+        if (type === 'xstate.emit') effects.push(Object(params).event);
+      },
+    });
+    return { snapshot: snapshot as SnapshotFrom<M>, effects };
+  }
+
+  return throwingAtStart({
+    start: (input) => run(undefined, (scope) => machine.getInitialSnapshot(scope, input)),
+    step: (snapshot, event) =>
+      (snapshot as AnyMachineSnapshot).status === 'active'
+        ? run(snapshot, (scope) => machine.transition(snapshot, event, scope))
+        : { snapshot, effects: [] },
+  });
+}
+
+/** XState does not throw an error of the first step, but stores it in the snapshot. */
+function throwingAtStart<M extends AnyStateMachine>(stepper: PureStepper<M>): PureStepper<M> {
+  return {
+    start(input) {
+      const first = stepper.start(input);
+      const { status, error } = first.snapshot as AnyMachineSnapshot;
+      if (status === 'error') throw error;
+      return first;
+    },
+    step: (snapshot, event) => stepper.step(snapshot, event),
+  };
+}
