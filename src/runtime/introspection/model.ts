@@ -49,6 +49,8 @@ export type ChartModel = Required<Omit<Subject, 'machine' | 'overview'>> & {
   /** The names in the chart's `setup`, in its order, and then the texts of those that it does not name. */
   readonly guards: readonly string[];
   readonly actions: readonly ActionModel[];
+  /** The milliseconds of each named delay that is a constant. */
+  readonly delaysMs: ReadonlyMap<string, number>;
   /** The config of the chart, without functions. */
   readonly definition: unknown;
 };
@@ -120,6 +122,11 @@ export function modelOf({ machine, ...about }: Subject): ChartModel {
     states: root.children.flatMap(withInner),
     events: machine.events.filter((event) => event !== '*' && !event.startsWith('xstate.')),
     ...implementationsOf(machine),
+    delaysMs: new Map(
+      Object.entries(machine.implementations.delays).filter(
+        (entry): entry is [string, number] => typeof entry[1] === 'number',
+      ),
+    ),
     definition: definitionOf(machine),
   };
 }
@@ -258,6 +265,7 @@ function plain(value: unknown, field: string): unknown {
     if (field === 'guard') return guardText(value);
     return ['actions', 'entry', 'exit'].includes(field) ? actionText(value) : undefined;
   }
+  if (typeof value === 'bigint' || typeof value === 'symbol') return String(value);
   if (Array.isArray(value)) return value.map((one) => plain(one, field));
   if (typeof value !== 'object' || value === null) return value;
   if ('getInitialSnapshot' in value) return invokedText({ src: value });

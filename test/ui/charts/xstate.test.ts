@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, type AnyStateNode, createActor, createMachine, type StateValue } from 'xstate';
 import { catalogue } from '../../../machines/index.ts';
@@ -5,21 +6,16 @@ import { guardText } from '../../../src/runtime/introspection/labels.ts';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
 import { activeIds } from '../../../src/trace/world.ts';
 import { sourceOf } from '../../../src/ui/charts/formats/xstate.ts';
+import { randomMachine } from '../../runtime/accelerate/random-machine.ts';
+import { Tape } from '../../runtime/accelerate/tape.ts';
+import { Calls } from '../../runtime/accelerate/user-functions.ts';
+import { MORE } from '../../support/more.ts';
+import { expectRunnableExport, load } from './exports.ts';
 import { player } from './player.ts';
-
-/** Runs a source as if a reader had pasted it into a file. It may import only XState. */
-function load(source: string): AnyStateMachine {
-  const [before, after] = source.split("import { createMachine } from 'xstate';\n") as [string, string];
-  expect(before.split('\n').filter((line) => line !== '' && !line.startsWith('//'))).toEqual([]);
-  expect(after).not.toMatch(/\b(?:import|require|export (?!const machine = createMachine\())/);
-  expect(after.match(/createMachine\(/g)).toHaveLength(1);
-  const body = after.replace('export const machine =', 'return');
-  return new Function('createMachine', body)(createMachine) as AnyStateMachine;
-}
 
 /** `event [guard]`, whether the guard is a field of the transition or a part of its event. */
 function labelOf(eventType: string, guard: unknown): string {
-  const event = eventType.replace(' [else]', '') || 'always';
+  const event = eventType.replace(/(?<=\]|^always) \d+$/, '').replace(' [else]', '') || 'always';
   return guard === undefined ? event : `${event} [${guardText(guard)}]`;
 }
 
@@ -69,7 +65,9 @@ describe.each(catalogue.map((entry) => [entry.name, entry] as const))('the sourc
 
   it('has the same structure in XState as the chart', () => {
     expect(structureOf(loaded.root)).toEqual(structureOf(machine.root));
-    expect(Object.keys(loaded.implementations.actions)).toEqual(Object.keys(machine.implementations.actions));
+    expect(Object.keys(loaded.implementations.actions).sort()).toEqual(
+      Object.keys(machine.implementations.actions).sort(),
+    );
   });
 
   it('has a stable configuration for every state when stock XState simulates it', () => {
@@ -77,14 +75,15 @@ describe.each(catalogue.map((entry) => [entry.name, entry] as const))('the sourc
     expect(modelOf(entry).states.filter(({ id }) => !resting.has(id))).toEqual([]);
   });
 
-  it('runs, and accepts every event in its initial state', () => {
-    for (const type of machine.events.filter((event) => event !== '*')) {
-      const actor = createActor(loaded).start();
-      actor.send({ type });
-      expect([type, actor.getSnapshot().status]).toEqual([type, expect.stringMatching(/active|done/)]);
-      expect(actor.getSnapshot().error).toBeUndefined();
-    }
-  });
+  it('runs, and takes every event in every state', () => expectRunnableExport(machine));
+});
+
+it('the source of a random machine runs, and has its structure', () => {
+  const tapes = fc.uint8Array({ maxLength: 400, size: 'max' });
+  const property = fc.property(tapes, (bytes) =>
+    expectRunnableExport(randomMachine(new Tape(bytes), new Calls(), true)),
+  );
+  fc.assert(property, { numRuns: 100 * MORE });
 });
 
 describe('a source', () => {
@@ -128,6 +127,23 @@ describe('a source', () => {
     });
     const resting = findRestingStates(load(sourceOf(modelOf({ machine }))));
     expect(modelOf({ machine }).states.filter(({ id }) => !resting.has(id))).toEqual([]);
+  });
+
+  it('implements a guard under its whole text, and each named delay', () => {
+    const isLeader = (context: object) => 'leader' in context;
+    const machine = createMachine(
+      {
+        description: 'The first line.\nThe second line.',
+        initial: 'idle',
+        states: {
+          idle: { on: { write: { guard: ({ context }) => isLeader(context), target: 'writing' } } },
+          writing: { after: { fixed: 'idle', random: { target: 'writing', reenter: true } } },
+        },
+      },
+      { delays: { fixed: 250, random: () => Math.random() } },
+    );
+    expectRunnableExport(machine);
+    expect(load(sourceOf(modelOf({ machine }))).implementations.delays).toEqual({ fixed: 250, random: 1000 });
   });
 
   it('may contain any text and any params', () => {

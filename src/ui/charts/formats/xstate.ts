@@ -1,4 +1,4 @@
-import { baseName, guardText } from '../../../runtime/introspection/labels.ts';
+import { guardText } from '../../../runtime/introspection/labels.ts';
 import type { ChartModel } from '../../../runtime/introspection/model.ts';
 import { isFields } from '../../../wire/values.ts';
 import { fileForEach } from './format.ts';
@@ -16,32 +16,44 @@ export const xstate = fileForEach(
   { showsOverviews: false },
 );
 
-export function sourceOf({ title, purpose, definition, actions }: ChartModel): string {
-  const config = withChoicesAsEvents(definition as StateConfig);
-  const bodies = (names: readonly string[], body: string) =>
-    `{${names.map((name) => `\n      ${keyOf(name)}: ${body},`).join('')}${names.length === 0 ? '' : '\n    '}}`;
-  return `// ${purpose === '' ? title : `${title}: ${purpose}`}
+/** Stands in for a delay that the chart computes. */
+const PLACEHOLDER_DELAY_MS = 1000;
+
+export function sourceOf(chart: ChartModel): string {
+  const { title, purpose, definition, delaysMs } = chart;
+  const config = withChoicesAsEvents(definition as StateConfig, mayCompleteInLoop(chart));
+  const { guards, actions, actors, delays } = listNames(config);
+  const sections = [
+    section('guards', guards, () => '() => true'),
+    section('actions', actions, () => '() => {}'),
+    section('actors', actors, () => 'fromCallback(() => {})'),
+    section('delays', delays, (name) => String(delaysMs.get(name) ?? PLACEHOLDER_DELAY_MS)),
+  ];
+  return `// ${(purpose === '' ? title : `${title}: ${purpose}`).replace(/\s+/g, ' ')}
 // Made from the chart. Paste this into https://stately.ai/editor, or open it with the XState extension. Guards and
 // actions are only names here, so you decide: an event takes its first transition. Each of its other transitions, and
 // each eventless one, has an event of its own, such as "EVENT [guard]", "EVENT [else]" or "always [guard]".
-import { createMachine } from 'xstate';
+import { createMachine${actors.length === 0 ? '' : ', fromCallback'} } from 'xstate';
 
 export const machine = createMachine(
   ${literal(config, '  ')},
-  {
-    guards: ${bodies([...new Set(findGuards(config))], '() => true')},
-    actions: ${bodies(
-      actions.map(({ name }) => name),
-      '() => {}',
-    )},
+  {${sections.join('')}
   },
 );
 `;
 }
 
+function section(field: string, names: readonly string[], bodyOf: (name: string) => string): string {
+  const lines = [...new Set(names)].map((name) => `\n      ${keyOf(name)}: ${bodyOf(name)},`);
+  return lines.length === 0 ? '' : `\n    ${field}: {${lines.join('')}\n    },`;
+}
+
 type Handlers = { readonly [event: string]: unknown };
 type InvokeConfig = { readonly src?: unknown; readonly [field: string]: unknown };
 type StateConfig = {
+  readonly initial?: unknown;
+  readonly entry?: unknown;
+  readonly exit?: unknown;
   readonly on?: Handlers;
   readonly after?: Handlers;
   readonly always?: unknown;
@@ -50,73 +62,146 @@ type StateConfig = {
   readonly states?: { readonly [key: string]: StateConfig };
 };
 
+/** The descriptors that match the event with which XState reports that a state is done. */
+const TAKES_COMPLETION = /^(xstate\.(done\.)?)?\*$|^xstate\.done\.state\./;
+
+/**
+ * Whether the completion of one state can lead to that of another within a step. Without the chart's guards and eventless
+ * transitions, such a step might never end.
+ */
+function mayCompleteInLoop({ root, states }: ChartModel): boolean {
+  const all = [root, ...states];
+  const completing = states.filter(
+    (state) => state.type === 'history' || (state.type === 'final' && !root.children.includes(state)),
+  );
+  const automaticTargets = all
+    .flatMap(({ transitions }) => transitions)
+    .flatMap(({ event, targets }) => (TAKES_COMPLETION.test(event ?? '') ? targets : []));
+  const entered = new Set([...all.map(({ initial }) => initial), ...automaticTargets]);
+  return completing.some(({ path, isRegion }) => isRegion || entered.has(path));
+}
+
 /**
  * Gives an event of its own to each transition that a guard would choose: the later ones of an event, a delay or an
  * invocation, and the eventless ones. A simulation can then take each of them, and rest in every state.
+ * @param mayLoop whether the completion of a state must wait for an event, too
  * @param inherited the events that the state's ancestors handle
  */
-function withChoicesAsEvents(config: StateConfig, inherited: readonly string[] = []): StateConfig {
+function withChoicesAsEvents(
+  config: StateConfig,
+  mayLoop: boolean,
+  inherited: readonly string[] = [],
+): StateConfig {
   const { on = {}, always = [], after, onDone, invoke, states, ...rest } = config;
   const handlers = new Map<string, unknown>();
   const addChoice = (event: string, transition: unknown, index: number) => {
     const { guard, ...unguarded } = isFields(transition)
       ? transition
-      : { guard: undefined, target: transition };
-    let name = `${event} [${guard === undefined ? 'else' : guardText(guard)}]`;
-    if (guard === undefined && index === 0) name = event;
-    // Two inline guards can have the same text.
-    if (handlers.has(name) || Object.hasOwn(on, name)) name += ` ${index + 1}`;
+      : { guard: undefined, ...(transition !== undefined && { target: transition }) };
+    const condition = guard === undefined ? 'else' : guardText(guard);
+    const base = guard === undefined && index === 0 ? event : `${event} [${condition}]`;
+    // Two inline guards can have the same text, and an outer state can have the same choice.
+    const isTaken = (name: string) =>
+      handlers.has(name) || Object.hasOwn(on, name) || inherited.includes(name);
+    let name = base;
+    for (let copy = 2; isTaken(name); copy += 1) name = `${base} ${copy}`;
     handlers.set(name, unguarded);
+  };
+  const addChoices = (event: string, transitions: unknown, from = 0) => {
+    for (const [index, transition] of listOf(transitions).entries())
+      if (index >= from) addChoice(event, transition, index);
   };
   /** Returns the first transition, and adds an event for each later one. */
   const keepFirst = (event: string, transitions: unknown) => {
-    const [first, ...later] = [transitions].flat();
-    for (const [index, transition] of later.entries()) addChoice(event, transition, index + 1);
-    return first;
+    addChoices(event, transitions, 1);
+    return listOf(transitions)[0];
   };
 
   for (const [event, transitions] of Object.entries(on)) {
-    const all = [transitions].flat();
+    const all = listOf(transitions);
     // A guard that always holds would hide the ancestor's transition.
-    const hidesAncestor = inherited.includes(event) && all.every((one) => isFields(one) && 'guard' in one);
-    if (hidesAncestor) addChoice(event.replace('*', 'any'), all[0], 0);
-    else handlers.set(event, all[0]);
-    keepFirst(event.replace('*', 'any'), all);
+    const hidesAncestor = inherited.includes(event) && all.every(isGuarded);
+    const needsEvent = hidesAncestor || (mayLoop && TAKES_COMPLETION.test(event));
+    if (!needsEvent && all.length > 0) handlers.set(event, all[0]);
+    addChoices(event.replace('*', 'any'), all, needsEvent ? 0 : 1);
   }
-  for (const [index, transition] of [always].flat().entries()) addChoice('always', transition, index);
+  addChoices('always', always);
 
   const result: { -readonly [Field in keyof StateConfig]: StateConfig[Field] } = rest;
   if (after !== undefined) {
-    const delays = Object.entries(after).map(([delay, all]) => [delay, keepFirst(`after ${delay}`, all)]);
+    const delays = Object.entries(after).map(([delay, all]) => [
+      delay,
+      keepFirst(`after ${delay}`, all) ?? [],
+    ]);
     result.after = Object.fromEntries(delays);
   }
   // A state leaves in the step in which it is done. It must stay, if the reader is to choose.
-  const whenDone = [onDone ?? []].flat();
-  if (whenDone.length === 1) result.onDone = onDone;
-  else for (const [index, transition] of whenDone.entries()) addChoice('done', transition, index);
+  const whenDone = listOf(onDone);
+  if (whenDone.length === 1 && !isGuarded(whenDone[0]) && !mayLoop) result.onDone = onDone;
+  else addChoices('done', whenDone);
   if (invoke !== undefined) {
-    result.invoke = [invoke].flat().map((one) => {
-      const outcomes = ['onDone', 'onError', 'onSnapshot'].filter((field) => one[field] !== undefined);
-      const firsts = outcomes.map((field) => [field, keepFirst(`${one.id ?? one.src} ${field}`, one[field])]);
+    result.invoke = [invoke].flat().map(({ onSnapshot, ...one }) => {
+      const actor = one.id ?? one.src;
+      const outcomes = ['onDone', 'onError'].filter((field) => one[field] !== undefined);
+      const firsts = outcomes.map((field) => [field, keepFirst(`${actor} ${field}`, one[field]) ?? []]);
+      // An actor reports a snapshot as soon as it starts.
+      addChoices(`${actor} onSnapshot`, onSnapshot);
       return { ...one, ...Object.fromEntries(firsts) };
     });
   }
   if (handlers.size > 0) result.on = Object.fromEntries(handlers);
   if (states !== undefined) {
-    const events = [...inherited, ...Object.keys(on)];
-    const inner = Object.entries(states).map(([key, state]) => [key, withChoicesAsEvents(state, events)]);
+    const events = [...inherited, ...Object.keys(on), ...handlers.keys()];
+    const inner = Object.entries(states).map(([key, state]) => [
+      key,
+      withChoicesAsEvents(state, mayLoop, events),
+    ]);
     result.states = Object.fromEntries(inner);
   }
   return result;
 }
 
-/** The names of the guards in a config. */
-function findGuards(config: unknown): string[] {
-  if (typeof config !== 'object' || config === null) return [];
-  return Object.entries(config).flatMap(([field, value]) => {
-    const isGuard = field === 'guard' && (typeof value === 'string' || typeof value?.type === 'string');
-    return isGuard ? [baseName(guardText(value))] : findGuards(value);
-  });
+function isGuarded(transition: unknown): boolean {
+  return isFields(transition) && transition.guard !== undefined;
+}
+
+/** A field of a config, which may be missing, one value or a list. */
+function listOf(written: unknown): readonly unknown[] {
+  return written === undefined ? [] : [written].flat();
+}
+
+/** The names that need an implementation, exactly as a config has them. */
+function listNames(root: StateConfig) {
+  const withInner = (state: StateConfig): StateConfig[] => [
+    state,
+    ...Object.values(state.states ?? {}).flatMap(withInner),
+  ];
+  const states = withInner(root);
+  const invoked = states.flatMap(({ invoke = [] }) => invoke);
+  const transitions = [
+    ...states.flatMap(({ initial, on = {}, after = {}, onDone }) => [
+      initial,
+      ...Object.values(on),
+      ...Object.values(after),
+      onDone,
+    ]),
+    ...invoked.flatMap(({ onDone, onError }) => [onDone, onError]),
+  ]
+    .flat()
+    .filter(isFields);
+  const namesIn = (written: readonly unknown[]) =>
+    written.flatMap(listOf).map((one) => String(isFields(one) ? one.type : one));
+  return {
+    guards: namesIn(transitions.map(({ guard }) => guard)),
+    actions: namesIn([
+      ...states.flatMap(({ entry, exit }) => [entry, exit]),
+      ...transitions.map(({ actions }) => actions),
+    ]),
+    actors: namesIn(invoked.map(({ src }) => src)),
+    delays: states
+      .flatMap(({ after = {} }) => Object.keys(after))
+      .filter((delay) => Number.isNaN(Number(delay))),
+  };
 }
 
 /** Formats a JSON value as JavaScript source. */
@@ -136,6 +221,8 @@ function literal(value: unknown, indent: string): string {
 }
 
 function keyOf(name: string): string {
+  // As a plain key, this name would set the prototype.
+  if (name === '__proto__') return `[${quoted(name)}]`;
   return /^[A-Za-z_$][\w$]*$/.test(name) ? name : quoted(name);
 }
 
