@@ -186,7 +186,12 @@ export type Diagnosis = {
   /** The time at which the property was broken. */
   readonly t: number;
   /** The steps that led there, oldest first. */
-  readonly steps: readonly { readonly t: number; readonly text: string }[];
+  readonly steps: readonly {
+    readonly t: number;
+    readonly text: string;
+    /** For a step of a user's chart: the same without any data, such as `n2 gets vote from n1, enters leader`. */
+    readonly brief?: string | undefined;
+  }[];
   /** The operations of clients that contradict each other, one line each. */
   readonly operations?: readonly string[];
   /** If a user's protocol fails without such operations: the last state and context of each node. */

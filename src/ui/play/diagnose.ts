@@ -13,7 +13,7 @@ import { roundTime } from '../../trace/tracer.ts';
 import { counted } from '../../util/format.ts';
 import { inWords } from '../../util/usage.ts';
 import { historyText, timeText } from './labels.ts';
-import { ProtocolSteps } from './protocol-steps.ts';
+import { type ProtocolStep, ProtocolSteps } from './protocol-steps.ts';
 import { type Note, Session } from './session.ts';
 
 /** The most steps of each kind in a diagnosis. */
@@ -77,8 +77,10 @@ export function diagnose(options: SimulationOptions, failure: string): Diagnosis
   return { ...diagnosis, states: chart.describeStates(down) };
 }
 
-function toSteps(notes: readonly Pick<Note, 'atMs' | 'text'>[]): Diagnosis['steps'] {
-  return notes.toSorted((a, b) => a.atMs - b.atMs).map(({ atMs, text }) => ({ t: roundTime(atMs), text }));
+function toSteps(notes: readonly Pick<ProtocolStep, 'atMs' | 'text' | 'brief'>[]): Diagnosis['steps'] {
+  return notes
+    .toSorted((a, b) => a.atMs - b.atMs)
+    .map(({ atMs, text, brief }) => ({ t: roundTime(atMs), text, ...(brief && { brief }) }));
 }
 
 /** The violated rule, and how it was violated, unless the rule already says that. */

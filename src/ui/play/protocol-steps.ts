@@ -1,3 +1,4 @@
+import { group } from 'd3-array';
 import type { Json } from '../../../machines/json.ts';
 import { isClient } from '../../maelstrom/protocol/node-actor.ts';
 import { stateText } from '../../runtime/plain-data.ts';
@@ -12,6 +13,7 @@ import {
 } from '../../trace/format.ts';
 import { roundTime } from '../../trace/tracer.ts';
 import { shortened } from '../../util/format.ts';
+import { inWords } from '../../util/usage.ts';
 
 /** Describes the steps of a user's protocol as `check` does, and selects those that explain a failure. */
 
@@ -23,6 +25,8 @@ export type ProtocolStep = {
   /** The sender of its event, and the receivers of its messages. */
   readonly partners: readonly string[];
   readonly text: string;
+  /** The same without the fields of messages and contexts. */
+  readonly brief?: string;
   /** The type of its event; absent if it is a loss or a note. */
   readonly eventType?: string;
   /** The keys of the message that it has received, and of those that it has sent. Equal messages have equal keys. */
@@ -155,6 +159,7 @@ export class ProtocolSteps {
       kind: isIgnored ? 'ignored' : changes === '' ? 'routine' : 'change',
       partners: [event.src, ...sends.map(({ dest }) => dest)].filter((name) => typeof name === 'string'),
       text: parts.filter((part) => part !== '').join('  '),
+      brief: `${name} ${summarize(record, before?.state ?? '', isIgnored)}`,
       eventType: event.type,
       received: toMessageKey(node, Object(event.output ?? event.error ?? event)),
       sent: sends.flatMap(
@@ -172,7 +177,8 @@ export class ProtocolSteps {
     const sent = this.#inFlight.get(id);
     if (sent === undefined || isClient(sent.to)) return;
     const text = `${sent.to}  never gets ${describeBody(sent.body, ` from ${sent.from}`)}`;
-    this.#steps.push({ atMs, node: sent.to, kind: 'loss', partners: [sent.from], text });
+    const brief = `${sent.to} never gets ${sent.body.type} from ${sent.from}`;
+    this.#steps.push({ atMs, node: sent.to, kind: 'loss', partners: [sent.from], text, brief });
   }
 }
 
@@ -224,6 +230,48 @@ function selectLatestOfEachType(steps: readonly ProtocolStep[]): ProtocolStep[] 
 /** Undefined for an event that is no message. A node may add `msg_id` after the step, so the key has none. */
 function toMessageKey(dest: string, { src, msg_id: _, ...body }: Body): string | undefined {
   return src === undefined ? undefined : canonicalJson([src, dest, body]);
+}
+
+/** `gets vote from n1, enters leader, changes term, sends append to n1 and n3`. */
+function summarize(record: StepRecord, stateBefore: string, isIgnored: boolean): string {
+  const { event, effects = [], changed = {} } = record;
+  const cause = describeEvent(event)
+    .replace(/ \{.*/s, '')
+    .replace(/^(the child .*) ends$/s, 'the result of $1');
+  if (isIgnored) return `ignores ${cause}`;
+  const active = stateBefore.split(', ');
+  const entered = stateText(record.state)
+    .split(', ')
+    .filter((path) => path !== '' && !active.includes(path));
+  const receivers = group(
+    effects.filter(({ type }) => type === 'send'),
+    ({ body }) => String(Object(body).type),
+  );
+  const sent = Array.from(
+    receivers,
+    ([type, own]) =>
+      `${type} to ${inWords(
+        own.map(({ dest }) => String(dest)),
+        'and',
+      )}`,
+  );
+  const clause = (verb: string, objects: readonly string[]) =>
+    objects.length === 0 ? [] : `${verb} ${inWords(objects, 'and')}`;
+  return [
+    event.type === 'xstate.init'
+      ? 'starts'
+      : event.type.startsWith('xstate.after.')
+        ? `times out ${cause}`
+        : `gets ${cause}`,
+    clause(
+      'enters',
+      entered.map((path) => path.split('.').at(-1)!),
+    ),
+    clause('changes', Object.keys(changed)),
+    clause('sends', sent),
+  ]
+    .flat()
+    .join(', ');
 }
 
 function describeEvent({ src, ...body }: Body): string {
