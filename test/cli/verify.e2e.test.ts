@@ -116,6 +116,28 @@ describe("checks Jepsen's histories of", () => {
   });
 });
 
+it("ends a kill at Jepsen's start and a pause at its resume, also while a partition lasts", async () => {
+  const nemesis = (f: string, ms: number, result = ':ok') =>
+    [':all', result]
+      .map((value) => `{:type :info, :process :nemesis, :f :${f}, :value ${value}, :time ${ms}000000}\n`)
+      .join('');
+  const history = [
+    STALE,
+    nemesis('kill', 10, '{"n1" :killed}'),
+    nemesis('start-partition', 20),
+    nemesis('pause', 30),
+    nemesis('stop-partition', 40),
+    nemesis('start', 50),
+    nemesis('resume', 60),
+    nemesis('start', 70),
+  ];
+  await verify(history.join(''), '-w', 'txn-rw-register', '--out', 'faults.html');
+  const rows = readFileSync(join(folder, 'faults.html'), 'utf8').matchAll(
+    /<tr data-from="(\d+)" data-to="(\d+)"/g,
+  );
+  expect([...rows].map(([, from, to]) => `${from}-${to}`)).toEqual(['10-50', '20-40', '30-60']);
+});
+
 it('takes consistency models, and writes a report with the cycle and the faults', async () => {
   const nemesis = (f: string) => `{:type :info, :process :nemesis, :f :${f}, :value "<n1>"}\n`.repeat(2);
   const history = nemesis('start-partition') + STALE + nemesis('stop-partition');

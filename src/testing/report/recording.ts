@@ -8,6 +8,7 @@ import type { Counts } from './summary.ts';
 /** The pictures of a report show at most this many events, so that a history of any length can be streamed. */
 const MAX_EVENTS = 120_000;
 
+type Band = { -readonly [field in keyof FaultBand]: FaultBand[field] };
 type Tally = { -readonly [name in Exclude<keyof Counts, 'latencyMs'>]: number };
 const noCounts = (): Tally => ({ total: 0, ok: 0, refused: 0, fail: 0, info: 0 });
 
@@ -61,16 +62,51 @@ export class Recording {
 }
 
 /**
- * Jepsen's `start-…` lasts until the next `stop-…`. It is recorded twice, and the second event has the details.
- * Of other faults a history has only the moment.
+ * The event that ends a fault, if the history has one. Our own faults end with `…-end`. In Jepsen, `start-…` lasts until
+ * `stop-…`, `kill` until `start`, and `pause` until `resume`. Older tests have only `start` and `stop`.
  */
+function findEndOf(f: string, names: ReadonlySet<string>): string | undefined {
+  const ends = [`${f}-end`];
+  if (f === 'kill' && !names.has('stop')) ends.push('start');
+  if (f === 'pause') ends.push('resume');
+  if (f.startsWith('start')) ends.push(f.replace('start', 'stop'), 'stop');
+  return ends.find((end) => names.has(end));
+}
+
+/** Of a fault without an end, a history has only the moment. */
 function faultsOf(history: readonly HistoryEvent[]): FaultBand[] {
-  const bands: { -readonly [field in keyof FaultBand]: FaultBand[field] }[] = [];
-  for (const { f, value, timeMs } of history.filter(({ process }) => process === 'nemesis')) {
-    const [fault, text, last] = [f.replace(/^start-/, ''), show(value ?? ''), bands.at(-1)];
-    if (f.startsWith('stop') || f === 'heal') for (const band of bands) band.toMs ??= timeMs;
-    else if (last?.fault === fault && last.toMs === null) last.text = text;
-    else bands.push({ fault, nodes: [], text, fromMs: timeMs, toMs: f.startsWith('start') ? null : timeMs });
+  const events = history.filter(({ process }) => process === 'nemesis');
+  const names = new Set(events.map(({ f }) => f));
+  const ends = new Set([...names].map((name) => findEndOf(name, names)));
+  const bands: Band[] = [];
+  let open: { readonly band: Band; readonly end: string | undefined }[] = [];
+  for (const { f, value, timeMs } of events) {
+    const [fault, text] = [f.replace(/^start-/, ''), show(value ?? '')];
+    if (ends.has(f) || /^(stop|heal$|resume$)/.test(f)) {
+      // Several of our own faults of one kind can overlap, and each names its nodes again at its end.
+      const ended = open.filter(({ end }) => f === 'heal' || end === f);
+      const named = f.endsWith('-end') ? ended.find(({ band }) => band.text === text) : undefined;
+      for (const { band } of named === undefined ? ended : [named]) band.toMs = timeMs;
+      open = open.filter(({ band }) => band.toMs === null);
+      continue;
+    }
+    const end = findEndOf(f, names);
+    const nodes = listNodes(value);
+    // Jepsen records each fault twice, and the second event has the details.
+    const begun = end === `${f}-end` ? undefined : open.find(({ band }) => band.fault === fault);
+    if (begun !== undefined) {
+      Object.assign(begun.band, { nodes, text });
+      continue;
+    }
+    const lasts = end !== undefined || f.startsWith('start');
+    const band = { fault, nodes, text, fromMs: timeMs, toMs: lasts ? null : timeMs };
+    bands.push(band);
+    if (lasts) open.push({ band, end });
   }
   return bands;
+}
+
+/** Jepsen reports a kill or a pause as a map from each node to its result. */
+function listNodes(value: HistoryEvent['value']): string[] {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.keys(value) : [];
 }

@@ -30,10 +30,10 @@ export const echo: ProtocolWorkload = {
   check,
 };
 
-/** Maelstrom requires an echo for every request. Faults that it does not have, such as `kill`, excuse a missing one. */
+/** Maelstrom requires an echo for every request. Here, any fault but a partition excuses a missing one. */
 function check(history: readonly HistoryEvent[]): Verdict {
   const isExcused = history.some(
-    ({ process, f }) => process === 'nemesis' && !/^(partition|heal|request)/.test(f),
+    ({ process, f }) => process === 'nemesis' && !/^((start-|stop-)?partition|heal|request)/.test(f),
   );
   const problems = new Problems();
   let echoes = 0;
