@@ -30,13 +30,23 @@ type Message =
 
 const TIMEOUT = 0;
 const UNAVAILABLE = 11;
+const TOKEN_IS_AHEAD = {
+  type: 'error',
+  code: UNAVAILABLE,
+  text: "the token is ahead of the leader's log",
+} as const;
 
 function isLeader({ id, leader }: Context): boolean {
   return id === leader;
 }
 
-function hasApplied(context: Context, token: number): boolean {
+function hasApplied(context: Context, { last_write_index: token }: Read): boolean {
   return IGNORES_TOKENS || context.log.length >= token;
+}
+
+/** A leader that has lost its log cannot show the write that such a token stands for. */
+function isAhead({ log }: Context, { last_write_index: token }: Read): boolean {
+  return token > log.length;
 }
 
 /** The index of a write in the log, counted from 1; 0 if the log does not have it. */
@@ -49,13 +59,23 @@ function read({ id, log }: Context, { key }: Read) {
   return { type: 'ryw_read_ok', value, served_by: id } as const;
 }
 
-const node = setup({ types: nodeTypes<'ryw-kv', Context, Message>() }).createMachine({
+const node = setup({
+  types: nodeTypes<'ryw-kv', Context, Message>(),
+  guards: {
+    isAheadOfLeader: ({ context, event }) =>
+      event.type === 'ryw_read' && isLeader(context) && isAhead(context, event),
+  },
+}).createMachine({
   id: 'read-your-writes',
   context: ({ input: { id, nodes, stored } }) => ({ id, leader: nodes[0] ?? id, log: [], ...stored }),
   on: {
     ryw_read: [
       {
-        guard: ({ context, event }) => isLeader(context) || hasApplied(context, event.last_write_index),
+        guard: 'isAheadOfLeader',
+        actions: reply(TOKEN_IS_AHEAD),
+      },
+      {
+        guard: ({ context, event }) => isLeader(context) || hasApplied(context, event),
         actions: reply(({ context, event }) => ({
           ...read(context, event),
           follower_applied_index: context.log.length,
@@ -95,10 +115,10 @@ const node = setup({ types: nodeTypes<'ryw-kv', Context, Message>() }).createMac
         redirect: {
           actions: reply(
             ({ event }) => event.request,
-            ({ context, event }) => ({
-              ...read(context, event.request),
-              reason: 'follower_behind_redirected_to_leader' as const,
-            }),
+            ({ context, event: { request } }) =>
+              isAhead(context, request)
+                ? TOKEN_IS_AHEAD
+                : { ...read(context, request), reason: 'follower_behind_redirected_to_leader' as const },
           ),
         },
       },

@@ -54,7 +54,7 @@ it.each<[string, object[], object[]]>([
   ['raft', [WRITE, { type: 'read', key: 'x' }], [{ type: 'write_ok' }, { type: 'read_ok', value: 'hi' }]],
   [
     'read-your-writes',
-    [WRITE, { type: 'ryw_read', key: 'x', last_write_index: 999, prefer_follower: true }],
+    [WRITE, { type: 'ryw_read', key: 'x', last_write_index: 1, prefer_follower: true }],
     [
       { type: 'write_ok', commit_index: 1 },
       { type: 'ryw_read_ok', value: 'hi', served_by: 'n1', follower_applied_index: 1, waited_ms: 0 },
@@ -99,13 +99,16 @@ it.each<[string, object[], object[]]>([
   },
 );
 
-it.each([5, 999])('the leader of three nodes serves a read with the token %i at once', async (token) => {
-  const read = { type: 'ryw_read', key: 'x', last_write_index: token, prefer_follower: true };
-  const args = ['--protocol', 'examples/protocols/read-your-writes.ts'];
-  expect(await converse(args, [read], ['n1', 'n2', 'n3'])).toMatchObject([
-    { type: 'ryw_read_ok', value: null, served_by: 'n1', in_reply_to: 2, msg_id: 1 },
-  ]);
-});
+it.each([5, 999])(
+  'the leader of three nodes refuses a read with the token %i, which its log has not reached',
+  async (token) => {
+    const read = { type: 'ryw_read', key: 'x', last_write_index: token, prefer_follower: true };
+    const args = ['--protocol', 'examples/protocols/read-your-writes.ts'];
+    expect(await converse(args, [read], ['n1', 'n2', 'n3'])).toMatchObject([
+      { type: 'error', code: 11, in_reply_to: 2, msg_id: 1 },
+    ]);
+  },
+);
 
 it('a chart prints the same as our solution, also for a request without msg_id', async () => {
   const requests = [{ type: 'add', delta: 2, msg_id: undefined }, { type: 'read' }];
