@@ -43,6 +43,8 @@ export type MaelstromEvent =
       readonly msgId: number | null;
       readonly nodeId: string;
       readonly nodeIds: readonly string[];
+      /** The `id` beside the body, with which Maelstrom numbers all messages of a test from 0. */
+      readonly envelopeId?: number;
     }
   /** An `init` with wrong names. `text` has the field, its value and what is allowed. */
   | {

@@ -99,10 +99,12 @@ export class Node {
 
   /** Opens the storage of the node. Until it is open, the node sends nothing and defers all events. */
   #openStorage(event: InitReceived): void {
-    const { client, msgId, nodeId, nodeIds } = event;
+    const { client, msgId, nodeId, nodeIds, envelopeId } = event;
     const deferredEvents: MaelstromEvent[] = [];
     this.#deferredEvents = deferredEvents;
-    this.#options.open(nodeId, nodeIds, (result) => {
+    // A restart comes after the first `init` of each node and its reply, so its message has a later id.
+    const isFirstStart = envelopeId !== undefined && envelopeId < 2 * nodeIds.length;
+    const opened: Parameters<NodeOptions['open']>[2] = (result) => {
       this.#deferredEvents = null;
       if ('disk' in result) {
         this.#storage = result;
@@ -119,7 +121,8 @@ export class Node {
       } else this.#fail(result);
       for (const deferredEvent of deferredEvents) this.receive(deferredEvent);
       this.endTurn();
-    });
+    };
+    this.#options.open(nodeId, nodeIds, opened, isFirstStart);
   }
 
   /** Ends the turn: sends everything that the events since the last turn have caused. */

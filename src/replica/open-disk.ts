@@ -15,7 +15,7 @@ import { ClusterFormat } from '../wire/format.ts';
 import type { NodeOptions } from './replica.ts';
 
 /** The kind of data in a directory: that of one of our workloads, or of a user's protocol with its name. */
-type DataKind = Workload | `the protocol ${string}`;
+export type DataKind = Workload | `the protocol ${string}`;
 
 /** With these values, the scrubber takes at most a sixth of a CPU core. */
 const SCRUB_PACING = { records: 25, sliceMs: 4, pauseMs: 20 } as const;

@@ -121,11 +121,14 @@ export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
    * - the opened storage;
    * - a refusal that tells the operator what to do, if the storage belongs to another node;
    * - a disk failure.
+   *
+   * `isFirstStart` is true if that message is known to begin a test, so that any stored data is from an earlier one.
    */
   readonly open: (
     nodeId: string,
     nodeIds: readonly string[],
     opened: (result: OpenedDisk | { readonly refusal: string } | DiskFailure) => void,
+    isFirstStart?: boolean,
   ) => void;
 };
 

@@ -91,7 +91,10 @@ export function decodeMessage(message: unknown, bytes: number, text: string, pro
   if (typeof dest !== 'string') return garbage('"dest" must be a string', text);
   if (!isFields(body)) return garbage('"body" must be an object', text);
   if (typeof body.type !== 'string') return garbage('"body.type" must be a string', text);
-  return decodeBody({ src, dest }, body as Body, bytes, text, protocol);
+  const decoded = decodeBody({ src, dest }, body as Body, bytes, text, protocol);
+  return decoded.type === 'init.received' && isCount(message.id)
+    ? { ...decoded, envelopeId: message.id }
+    : decoded;
 }
 
 /**

@@ -303,12 +303,17 @@ export function keyValueProtocol(workload: Workload): Protocol {
   return { workload, operations, shapes: REGISTER_SHAPES };
 }
 
+/** The types of the requests that the clients of a workload send. */
+export function listWorkloadRequests(workload: Workload): string[] {
+  if (workload.endsWith('-kv')) return [...keyValueProtocol(workload).operations.keys()];
+  return Object.keys(LESSON_REQUESTS[workload] ?? {});
+}
+
 /** The workloads that take a type of request. */
 function workloadsTaking(type: string): Workload[] {
   return WORKLOADS.filter((workload) => {
     if (ADMIN_OPERATIONS.has(type)) return hasLog(workload);
-    if (workload.endsWith('-kv')) return keyValueProtocol(workload).operations.has(type);
-    return Object.hasOwn(LESSON_REQUESTS[workload] ?? {}, type);
+    return listWorkloadRequests(workload).includes(type);
   });
 }
 

@@ -122,9 +122,11 @@ describe('node options that faults require', () => {
     expect(runOf('--nemesis', 'membership')?.spares).toEqual(['n6', 'n7']);
   });
 
-  test('for other nodes, the user must specify how they persist their state', () => {
-    expect(() => read(...theirs, '--nemesis', 'kill')).toThrow('--nemesis kill needs nodes that keep');
-    expect(() => read(...theirs, '--data-dir', '/x')).toThrow('--data-dir /x needs nodes that keep');
+  test('other nodes are killed without further options, and get a directory only on request', () => {
+    expect(runOf(...theirs, '--nemesis', 'kill')?.durableArgs).toBeNull();
+    expect(() => read(...theirs, '--data-dir', '/x')).toThrow(
+      '--data-dir is "/x", but without --durable-args',
+    );
     const durable = runOf(...theirs, '--nemesis', 'kill', '--durable-args', '--db  {dir}/db');
     expect(durable?.durableArgs).toEqual(['--db', '{dir}/db']);
     expect(() => read(...theirs, '--nemesis', 'slow-disk')).toThrow("works only with Actorum's own nodes");

@@ -5,6 +5,7 @@ import type {
   RawMessage,
   RawReply,
 } from '../../../machines/maelstrom/events.ts';
+import type { JsonEvent } from '../../../machines/operations.ts';
 import type { Readings } from '../../host/virtual-globals.ts';
 import type { NodeCore, NodeOptions, Replica } from '../../replica/replica.ts';
 import { emit } from '../../runtime/chart-actor.ts';
@@ -12,6 +13,7 @@ import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import { DueQueue } from '../../util/due-queue.ts';
 import { Prng } from '../../util/prng.ts';
+import { ClientGateway } from './client-gateway.ts';
 import type { ProtocolDefinition } from './definition.ts';
 import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-actor.ts';
 import { roleOf } from './roles.ts';
@@ -26,10 +28,14 @@ const HOST_TIMER_NAME = 'protocol';
 export type ProtocolHost = NodeActorOptions & {
   /** Whether the chart reads the node's clock and a seeded PRNG, in place of the globals of the process. */
   readonly isVirtual: boolean;
+  /** Whether this node runs the client chart for Maelstrom's clients. In `sim` and `test`, each client runs its own. */
+  readonly runsClientCharts?: boolean;
   /** Returns 32 random bits, which differ between nodes and between restarts. */
   drawSeed(): number;
   /** Called after each step, before its messages are sent. */
   onStep?(id: string, cause: Cause, step: Step, actor: NodeActor): void;
+  /** Called if no transition takes a message of a client. */
+  onIgnoredRequest?(id: string, client: string, type: string, actor: NodeActor): void;
   /** Called if the chart fails. It then gets no more events. */
   onError(error: unknown): void;
 };
@@ -47,6 +53,7 @@ export class ProtocolReplica implements Replica, NodeCore {
   readonly isAlone = false;
   readonly #nodeId: string;
   readonly #actor: NodeActor;
+  readonly #gateway: ClientGateway | null = null;
   readonly #host: ProtocolHost;
   readonly #ports: CoreParts[3];
   readonly #steps: CoreParts[5]['steps'];
@@ -94,6 +101,20 @@ export class ProtocolReplica implements Replica, NodeCore {
       // A node without a disk cannot know its earlier ids, so each start takes a random range.
       lastCallId: Math.floor(readSource('crypto') * 1e12) * 1000,
     };
+    if (protocol.client === null || !host.runsClientCharts) return;
+    this.#gateway = new ClientGateway(protocol, {
+      nodeId: id,
+      nodes,
+      timers: ports.timers,
+      read: readSource,
+      nowMs: () => ports.nowMs(),
+      send: (dest, body) => {
+        if (!this.#hasStopped) this.#outbox.push({ type: 'send', dest, body });
+      },
+      endTurn: () => this.endTurn(),
+      onStep: (step) => this.#emitTransitions(step),
+      onError: (error) => this.#fail(error),
+    });
   }
 
   start(): void {
@@ -104,8 +125,7 @@ export class ProtocolReplica implements Replica, NodeCore {
   submit(): void {}
 
   deliver(messages: readonly (NodeMessage | RawMessage)[]): void {
-    for (const message of messages)
-      if (message.type === 'raw') this.#step({ type: 'message', src: message.from, body: message.body });
+    for (const message of messages) if (message.type === 'raw') this.#receive(message.from, message.body);
   }
 
   endTurn(): void {
@@ -130,18 +150,38 @@ export class ProtocolReplica implements Replica, NodeCore {
 
   stop(): void {
     this.#hasStopped = true;
+    this.#gateway?.stop();
     // These messages may depend on fields that are now never stored.
     if (this.#isDurable) this.#outbox = [];
   }
 
-  #step(cause: Cause): void {
+  #receive(from: string, body: JsonEvent): void {
+    if (this.#hasStopped) return;
+    const message = this.#gateway === null ? { src: from, body } : this.#gateway.receive(from, body);
+    if (message === null) return;
+    this.#step({ type: 'message', ...message }, ({ sent, transitions }) => {
+      const isIgnored = sent.length === 0 && transitions.every((transition) => transition.isIgnored);
+      if (isIgnored && this.#actor.isOutsider(from) && !('in_reply_to' in body))
+        this.#host.onIgnoredRequest?.(this.#nodeId, from, body.type, this.#actor);
+    });
+  }
+
+  #step(cause: Cause, onStep?: (step: Step) => void): void {
     this.#runUnlessStopped(() => {
       const step = this.#actor.step(cause, this.#readSource);
-      if (this.#steps.observed) for (const transition of step.transitions) emit(this.#steps, transition);
+      this.#emitTransitions(step);
+      onStep?.(step);
       this.#host.onStep?.(this.#nodeId, cause, step, this.#actor);
       if (step.timers.size > 0) this.#updateTimers(step.timers);
-      for (const message of step.sent) this.#outbox.push(message);
+      for (const message of step.sent) {
+        if (this.#gateway === null) this.#outbox.push(message);
+        else this.#gateway.send(message.dest, message.body);
+      }
     });
+  }
+
+  #emitTransitions({ transitions }: Step): void {
+    if (this.#steps.observed) for (const transition of transitions) emit(this.#steps, transition);
   }
 
   #runUnlessStopped(work: () => void): void {
@@ -149,9 +189,13 @@ export class ProtocolReplica implements Replica, NodeCore {
     try {
       work();
     } catch (error) {
-      this.stop();
-      this.#host.onError(error);
+      this.#fail(error);
     }
+  }
+
+  #fail(error: unknown): void {
+    this.stop();
+    this.#host.onError(error);
   }
 
   #persistDurableFields(): void {

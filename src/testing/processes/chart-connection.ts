@@ -1,11 +1,11 @@
 import type { JsonEvent } from '../../../machines/operations.ts';
 import { wallMs } from '../../host/clock.ts';
+import { ChartClient } from '../../maelstrom/protocol/chart-client.ts';
 import { createReadings } from '../../maelstrom/protocol/replica.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import { messageOf } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { PropertyMonitor } from '../simulator/property-monitor.ts';
-import { ChartClient } from '../workloads/chart-client.ts';
 import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
 import type { Reply, Request } from '../workloads/workload.ts';
 import type { Connection } from './clients.ts';
@@ -49,6 +49,7 @@ export class ChartConnection implements Connection {
     });
     this.#client = new ChartClient(monitor.protocol, id, {
       nodes,
+      isStrict: true,
       read: createReadings({ nowMs, wallMs }, () => prng.seed()),
       after(delayMs, fire) {
         const timer = setTimeout(fire, Math.min(delayMs, MAX_TIMER_MS));

@@ -114,6 +114,9 @@ export function clockText(node: string, offsetMs: number): string {
   return `${node} ${formatMs(Math.abs(offsetMs))} ${offsetMs < 0 ? 'slow' : 'fast'}`;
 }
 
+const MAELSTROM_FAULTS = ['partition', 'kill', 'pause'];
+const STATE_IN_MEMORY =
+  'a killed node starts again with the same arguments, and keeps only what it has written to a disk or a service';
 const NO_LEADER =
   'leader faults hit random nodes because no leader was detected; detection needs messages such as append_entries with a term';
 
@@ -162,7 +165,9 @@ export function checkRun(
   const more = findings.count - findings.kept.length;
   const missed = notExercised(run);
   const aimed = nemesis.some(({ parameter }) => parameter === 'leader');
-  const beyond = nemesis.map(({ fault }) => fault).filter((fault) => fault !== 'partition');
+  const beyond = nemesis.map(({ fault }) => fault).filter((fault) => !MAELSTROM_FAULTS.includes(fault));
+  const isKilledWithoutDirectory =
+    options.durableArgs === null && run.faults.some(({ fault }) => fault.startsWith('kill'));
   const overall: Headline[] =
     kinds.length > 0
       ? [{ kind: 'bad', mark: 'FAILED', text: kinds.join(', ') }]
@@ -219,8 +224,9 @@ export function checkRun(
       ...(more > 0 ? [`${more} more findings like these`] : []),
       ...findings.notes,
       ...(valid !== true && load !== null && !program.isOurs && beyond.length > 0
-        ? [`Maelstrom injects only partitions, but this run also had other faults: ${beyond.join(', ')}`]
+        ? [`this run had faults that Maelstrom does not inject: ${beyond.join(', ')}`]
         : []),
+      ...(valid === false && isKilledWithoutDirectory ? [STATE_IN_MEMORY] : []),
       ...(verdict.notes ?? []),
     ],
   };

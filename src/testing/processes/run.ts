@@ -1,6 +1,7 @@
 import { once, setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { sleepActive } from '../../host/clock.ts';
+import { CLIENT_MUST_COMPLETE } from '../../maelstrom/protocol/chart-client.ts';
 import type { Cause } from '../../maelstrom/protocol/node-actor.ts';
 import { listMembers } from '../../maelstrom/protocol/roles.ts';
 import { RunTrace } from '../../trace/run-trace.ts';
@@ -12,7 +13,6 @@ import { hasCrashes, someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Circumstances } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
-import { CLIENT_MUST_COMPLETE } from '../workloads/chart-client.ts';
 import { clientTimeoutMs, describeNoSuccess, successesIn } from '../workloads/maelstrom.ts';
 import { mustRecover } from '../workloads/recovery.ts';
 import type { ReplyShapes } from '../workloads/replies.ts';

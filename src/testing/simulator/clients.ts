@@ -1,9 +1,9 @@
 import type { AnyEventObject } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
+import type { ChartClient } from '../../maelstrom/protocol/chart-client.ts';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import type { Prng } from '../../util/prng.ts';
 import { isServed } from '../histories/history.ts';
-import type { ChartClient } from '../workloads/chart-client.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { listProbes, type Probe } from '../workloads/recovery.ts';
 import { drawRequestTimes, nextRequest, toScriptedReply } from '../workloads/requests.ts';

@@ -3,6 +3,7 @@ import type { AnyEventObject } from 'xstate';
 import { ERROR, type JsonEvent } from '../../../machines/operations.ts';
 import { withoutConsole, withReadings } from '../../host/virtual-globals.ts';
 import type { ProtocolDefinition, WorkloadOptions } from '../../maelstrom/protocol/definition.ts';
+import { hasTransitionFor } from '../../maelstrom/protocol/definition.ts';
 import { NodeActor, ROOT } from '../../maelstrom/protocol/node-actor.ts';
 import { ChartError, deepFreeze, toJsonText } from '../../maelstrom/protocol/values.ts';
 import { stateText } from '../../runtime/plain-data.ts';
@@ -11,7 +12,7 @@ import { UsageError } from '../../util/usage.ts';
 import type { HistoryEvent, Json } from '../histories/history.ts';
 import { checkSequential, type Result, type SequentialModel } from '../histories/sequential.ts';
 import { errorOutcome, nodeOf } from './maelstrom.ts';
-import { hasTransitionFor, isResult, toScriptedReply } from './requests.ts';
+import { isResult, toScriptedReply } from './requests.ts';
 import {
   type CheckContext,
   type Clients,

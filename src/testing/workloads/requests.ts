@@ -1,4 +1,4 @@
-import type { AnyEventObject, AnyStateMachine } from 'xstate';
+import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import { deepFreeze, toJsonText } from '../../maelstrom/protocol/values.ts';
@@ -50,13 +50,6 @@ export function withoutIds({ msg_id: _own, in_reply_to: _request, ...body }: Any
 /** A reply as a user's function sees it. A missing one is a timeout. */
 export function toScriptedReply(reply: Reply): AnyEventObject {
   return withoutIds(typeof reply === 'string' ? { type: 'error', code: ERROR.timeout } : reply);
-}
-
-export function hasTransitionFor({ events }: AnyStateMachine, type: string): boolean {
-  return events.some(
-    (descriptor) =>
-      descriptor === type || (descriptor.endsWith('*') && type.startsWith(descriptor.slice(0, -1))),
-  );
 }
 
 /** The shares of the load over which the requests of one client are spread. Close requests overlap with their effects. */

@@ -16,7 +16,7 @@ type Case = readonly [program: string, expected: string, options?: string];
 const inSoak = (...cases: Case[]) => soakOnly(...cases);
 
 const PARTITION = '--nemesis partition --nemesis-interval 0.15';
-const KILL = '--nemesis kill --nemesis-interval 0.15 --durable-args=';
+const KILL = '--nemesis kill --nemesis-interval 0.15';
 const RACES = '--latency 3';
 const CROWDED = '--rate max --concurrency 4n --max-writes-per-key 3';
 

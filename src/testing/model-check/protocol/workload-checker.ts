@@ -1,14 +1,14 @@
 import type { AnyEventObject } from 'xstate';
-import { type ClientCall, listClients } from '../../../maelstrom/protocol/definition.ts';
+import { CLIENT_MUST_COMPLETE } from '../../../maelstrom/protocol/chart-client.ts';
+import { type ClientCall, hasTransitionFor, listClients } from '../../../maelstrom/protocol/definition.ts';
 import { eventuallyAlways } from '../../../maelstrom/protocol/properties.ts';
 import { Prng } from '../../../util/prng.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { HistoryError, type HistoryEvent, isServed } from '../../histories/history.ts';
-import { CLIENT_MUST_COMPLETE } from '../../workloads/chart-client.ts';
 import { Recorder } from '../../workloads/recorder.ts';
 import { RECOVERY_MS, RECOVERY_RULE } from '../../workloads/recovery.ts';
 import { replyProblem } from '../../workloads/replies.ts';
-import { hasTransitionFor, nextRequest } from '../../workloads/requests.ts';
+import { nextRequest } from '../../workloads/requests.ts';
 import { withConsistencyModels } from '../../workloads/transactions.ts';
 import {
   excuseStopped,

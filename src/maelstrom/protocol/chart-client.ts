@@ -1,11 +1,12 @@
 import type { JsonEvent } from '../../../machines/operations.ts';
 import type { Readings } from '../../host/virtual-globals.ts';
-import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
-import { type Cause, NodeActor, type Step } from '../../maelstrom/protocol/node-actor.ts';
-import type { Request } from './workload.ts';
+import type { ProtocolDefinition } from './definition.ts';
+import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-actor.ts';
+
+type Request = { readonly type: string; readonly [field: string]: unknown };
 
 /** What a client chart needs of a simulated or a real run. */
-export type ChartClientHost = {
+export type ChartClientHost = Pick<NodeActorOptions, 'isStrict'> & {
   readonly nodes: readonly string[];
   readonly read: Readings;
   /** Starts a timer. @returns a function that cancels it */
@@ -35,7 +36,7 @@ export const CLIENT_MUST_COMPLETE =
 /** Far above the ids that a chart counts by hand. */
 const FIRST_CALL_ID = 1_000_000;
 
-/** Runs the client chart of a protocol in `sim` and `test`. It never crashes, and has no timeout but its own. */
+/** Runs the client chart of a protocol, in `sim`, in `test` or in a node. It never crashes, and has no timeout but its own. */
 export class ChartClient {
   readonly #actor: NodeActor;
   readonly #host: ChartClientHost;
@@ -45,7 +46,7 @@ export class ChartClient {
   #hasStopped = false;
 
   constructor(protocol: ProtocolDefinition, id: string, host: ChartClientHost) {
-    this.#actor = new NodeActor(protocol, { isStrict: true });
+    this.#actor = new NodeActor(protocol, { isStrict: host.isStrict });
     this.#host = host;
     this.#step({ type: 'start', input: { id, nodes: host.nodes, stored: {} }, lastCallId: FIRST_CALL_ID });
   }

@@ -1,0 +1,68 @@
+import { resolve } from 'node:path';
+import type { Logger } from '../host/log.ts';
+import { type DataKind, directoryStorage, type NodeStorage, openStorage } from '../replica/open-disk.ts';
+import type { NodeOptions } from '../replica/replica.ts';
+import { messageOf } from '../util/format.ts';
+import { isUsageError, UsageError } from '../util/usage.ts';
+
+/** In `--data-dir`, this stands for the name that `init` gives the node. */
+const NODE_PLACEHOLDER = '{node}';
+const NEW_DIRECTORY_ADVICE = `give each test a new directory, as in --data-dir "$(mktemp -d)/${NODE_PLACEHOLDER}"`;
+
+/** The storage of a Maelstrom node, whose directory may be known only after `init`. */
+export type MaelstromStorage = Pick<NodeStorage, 'open' | 'close'>;
+
+/**
+ * Prepares the storage for `--data-dir`. A path with `{node}` is opened after `init`, and any other at once.
+ * @returns null if the data is corrupt; the log says what to do
+ * @throws UsageError if a directory without `{node}` cannot be used
+ */
+export async function prepareDataDir(
+  dataDir: string,
+  kind: DataKind,
+  log: Logger,
+): Promise<MaelstromStorage | null> {
+  if (dataDir.includes(NODE_PLACEHOLDER)) return openAfterInit(dataDir, kind, log);
+  try {
+    return await openStorage(dataDir, kind, log);
+  } catch (error) {
+    if (!isUsageError(error) || !error.message.includes('in use by process')) throw error;
+    throw new UsageError(
+      error.message,
+      `${error.hint}. If all nodes have the same arguments, write --data-dir "${dataDir}/${NODE_PLACEHOLDER}"`,
+    );
+  }
+}
+
+function openAfterInit(template: string, kind: DataKind, log: Logger): MaelstromStorage {
+  let storage: NodeStorage | null = null;
+
+  async function open(...[nodeId, nodeIds, opened, isFirstStart]: Parameters<NodeOptions['open']>) {
+    const path = resolve(template.replaceAll(NODE_PLACEHOLDER, () => toFileName(nodeId)));
+    try {
+      // An earlier `init` has opened a directory if it was refused.
+      await storage?.close();
+      storage = null;
+      storage = await directoryStorage(path, kind, log.warn);
+    } catch (error) {
+      return opened({ refusal: `${path}: ${messageOf(error)}` });
+    }
+    if (storage.identity !== null) {
+      if (isFirstStart)
+        return opened({
+          refusal: `${path} has data from an earlier test; delete the directories of all nodes, or ${NEW_DIRECTORY_ADVICE}`,
+        });
+      log.warn(
+        `${nodeId} continues with the earlier data in ${path}; if this is a new test, ${NEW_DIRECTORY_ADVICE}`,
+      );
+    }
+    storage.open(nodeId, nodeIds, opened);
+  }
+
+  return { open: (...parts) => void open(...parts), close: async () => storage?.close() };
+}
+
+/** Escapes a node's name, so that it is one part of a path, and differs from that of every other node. */
+function toFileName(nodeId: string): string {
+  return nodeId.replace(/^\.|[^\w.-]/g, (unit) => `%${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}

@@ -1,0 +1,82 @@
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { SOAK, soakOnly } from '../support/more.ts';
+import { ignoreStalls } from '../support/stalls.ts';
+import { ran } from '../testing/processes/ran.ts';
+import { startPipedNode } from './inner-node.ts';
+
+// Maelstrom starts all nodes, and starts them again, with the same arguments.
+
+ignoreStalls();
+
+let root: string;
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), 'actorum-same-arguments-'));
+});
+afterEach(() => rmSync(root, { recursive: true, force: true }));
+
+/** Sends `init` and one request to a node of its own. @param id that of Maelstrom's envelope */
+async function talk(args: readonly string[], name: string, id: number | undefined, ...requests: object[]) {
+  const node = startPipedNode([...args, '--data-dir', join(root, '{node}')]);
+  const init = { type: 'init', node_id: name, node_ids: [name] };
+  const lines = [init, ...requests].map((body, index) => ({
+    src: 'c1',
+    dest: name,
+    body: { ...body, msg_id: index },
+  }));
+  node.sendLines(...lines.map((line, index) => JSON.stringify(index === 0 ? { id, ...line } : line)));
+  const [initReply, reply] = [await node.reply(0), await node.reply(requests.length)];
+  await node.end();
+  return { init: initReply.body, reply: reply.body, log: node.log };
+}
+
+describe.each([
+  ['lin-kv', [], { type: 'write', key: 1, value: 7 }, { type: 'read', key: 1 }, { value: 7 }],
+  ['g-set', ['--workload', 'g-set'], { type: 'add', element: 7 }, { type: 'read' }, { value: [7] }],
+])('{node} in --data-dir, for %s', (_, args, write, read, written) => {
+  it('keeps the data through a restart, and refuses it at the start of the next test', async () => {
+    expect((await talk(args, 'n1', 0, write)).log).toBe('');
+    const restarted = await talk(args, 'n1', 40, read);
+    expect(restarted.reply).toMatchObject(written);
+    expect(restarted.log).toContain(`continues with the earlier data in ${join(root, 'n1')}`);
+    const next = await talk(args, 'n1', 0);
+    expect(next.init).toMatchObject({
+      code: 12,
+      text: expect.stringContaining('has data from an earlier test'),
+    });
+    expect((await talk(args, 'n1', undefined, read)).reply).toMatchObject(written);
+  });
+});
+
+it('any name of a node becomes one directory under that path', async () => {
+  for (const name of ['..', 'a/b', 'a%002fb']) expect((await talk([], name, 0)).init.type).toBe('init_ok');
+  expect(readdirSync(root).sort()).toEqual(['%002e.', 'a%0025002fb', 'a%002fb']);
+  expect((await talk([], 'n'.repeat(1000), 0)).init).toMatchObject({ code: 12 });
+});
+
+it('a node reports an ignored request once for each type', async () => {
+  const node = startPipedNode(['--protocol', resolve('examples/protocols/echo.ts')]);
+  node.init();
+  const types = ['read', 'write', 'read', 'topology', 'echo'];
+  node.send(...types.map((type, index) => ({ type, echo: 1, msg_id: 2 + index })));
+  await node.reply(1 + types.length);
+  await node.end();
+  expect(node.log.match(/n1 ignores the request "\w+" of "c1"/g)).toEqual([
+    'n1 ignores the request "read" of "c1"',
+    'n1 ignores the request "write" of "c1"',
+  ]);
+});
+
+it.each([
+  ['a lesson with roles', ['--protocol', resolve('examples/protocols/sharded-kv.ts')]],
+  ...soakOnly(['Raft', []] as [string, string[]]),
+])('%s is linearizable under the faults of Maelstrom', async (_, args) => {
+  const load = ['--rate', '50', '--time-limit', SOAK ? '20' : '3', '--nemesis', 'kill,pause,partition'];
+  const forNodes = ['--', ...args, '--data-dir', join(root, '{node}')];
+  const { results } = await ran(['--bin', 'dist/actorum.js', ...load, '--no-report', ...forNodes]);
+  expect(results.anomalies).toEqual([]);
+  expect(results.faults.map(({ fault }) => fault)).toContain('kill');
+  expect(results.operations.all.ok).toBeGreaterThan(0);
+});
