@@ -10,9 +10,24 @@ export type StateConfig = {
   [name: string]: unknown;
 };
 
-/** A deep copy of a chart's config. Functions and objects with a class are shared. */
+/** A deep copy of a chart's config. Functions and objects with a class are shared. Routes become transitions of the root. */
 export function configOf(machine: AnyStateMachine): StateConfig {
-  return copy(machine.config) as StateConfig;
+  const config = copy(machine.config) as StateConfig;
+  const routes = machine.root.transitions.get(ROUTE) ?? [];
+  const transitions = routes.map(({ target = [], guard, actions, reenter }) => {
+    for (const node of target) delete stateConfig(config, node).route;
+    return { target: target.map(toTarget), guard, actions, reenter };
+  });
+  if (transitions.length > 0) config.on = { ...config.on, [ROUTE]: transitions };
+  return config;
+}
+
+/** The event that leads to a state with a `route`. */
+export const ROUTE = 'xstate.route';
+
+/** In a target, an unescaped dot would end the id. */
+export function toTarget({ id }: AnyStateNode): string {
+  return `#${id.replace(/[\\.]/g, '\\$&')}`;
 }
 
 function copy(value: unknown): unknown {
@@ -98,10 +113,11 @@ export function build<M extends AnyStateMachine>(config: StateConfig, { implemen
   return createMachine(config as never, implementations as never) as unknown as M;
 }
 
-const MAX_MICROSTEPS = 100;
+/** As for the node of a protocol. A correct chart may count in eventless transitions. */
+const MAX_MICROSTEPS = 10_000;
 
 /** Like `build`, for a chart that may be faulty. XState throws if its eventless transitions do not end. */
 export function buildBounded<M extends AnyStateMachine>(config: StateConfig, machine: M): M {
-  const options = { ...(config.options as object | undefined), maxIterations: MAX_MICROSTEPS };
+  const options = { maxIterations: MAX_MICROSTEPS, ...(config.options as object | undefined) };
   return build({ ...config, options }, machine);
 }

@@ -85,9 +85,10 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
 
   report(): Report {
     const states = statesOf(this.#copy.root).filter(({ type }) => type !== 'history');
-    const copies = transitionsOf(this.#copy.root);
+    const keyOf = ({ node, event, index }: NamedTransition) => JSON.stringify([node.path, event, index]);
+    const copies = new Map(transitionsOf(this.#copy.root).map((one) => [keyOf(one), one.transition]));
     const transitions = this.#transitions
-      .map(({ name }, index) => ({ name, transition: copies[index]!.transition }))
+      .map((one) => ({ name: one.name, transition: copies.get(keyOf(one))! }))
       .filter(({ transition }) => !isIdle(transition));
     return {
       chart: this.#copy.id,

@@ -1,5 +1,6 @@
 import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode, EventFromLogic, SnapshotFrom } from 'xstate';
 import { eventText } from '../../runtime/introspection/labels.ts';
+import { ROUTE } from './config.ts';
 import type { PartialModel } from './model.ts';
 
 type Event = { readonly type: string; readonly [field: string]: unknown };
@@ -18,7 +19,11 @@ export function eventsIn<M extends AnyStateMachine>(
   const own: readonly Event[] =
     typeof events === 'function' ? [...events(snapshot)] : listSentEvents(machine, descriptors, events);
   const known = new Set(own.map(({ type }) => type));
-  const ends = listEnds(nodes, descriptors, outputs).filter(({ type }) => !known.has(type));
+  const routes = (machine.root.transitions.get(ROUTE) ?? []).map(({ target }) => ({
+    type: ROUTE,
+    to: `#${target?.[0]?.id}`,
+  }));
+  const ends = [...listEnds(nodes, descriptors, outputs), ...routes].filter(({ type }) => !known.has(type));
   return [...own, ...ends] as EventFromLogic<M>[];
 }
 
@@ -96,7 +101,7 @@ export function eventNames<M extends AnyStateMachine>(
 
 function dataText({ type, ...data }: Event): string {
   try {
-    return JSON.stringify(type.startsWith('xstate.') ? data.output : data) ?? 'undefined';
+    return JSON.stringify(type.startsWith('xstate.done.') ? data.output : data) ?? 'undefined';
   } catch {
     return '…'; // for example an element of a page
   }

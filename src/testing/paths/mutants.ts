@@ -8,6 +8,7 @@ import {
   setTransitions,
   stateConfig,
   type TransitionConfig,
+  toTarget,
   transitionList,
 } from './config.ts';
 import { driverOf, type Reference } from './model.ts';
@@ -113,11 +114,6 @@ function changed<M extends AnyStateMachine>(machine: M, change: (config: StateCo
   const config = configOf(machine);
   change(config);
   return buildBounded(config, machine);
-}
-
-/** In a target, an unescaped dot would end the id. */
-function toTarget({ id }: AnyStateNode): string {
-  return `#${id.replace(/[\\.]/g, '\\$&')}`;
 }
 
 /** The innermost state to which a transition leads. Without a target, the state in which it stays. */

@@ -1,4 +1,5 @@
 import {
+  type AnyActor,
   type AnyActorScope,
   type AnyMachineSnapshot,
   type AnyStateMachine,
@@ -67,13 +68,15 @@ export function createXStateStepper<M extends AnyStateMachine>(
   function run(before: unknown, compute: (scope: AnyActorScope) => unknown): Step<M> {
     // A system refuses a `systemId` that another path has registered.
     if (Object.keys(self.system.getAll()).length > 0) self = createSelf();
+    const { system } = self;
+    const getAll = () => ({ ...listRegistered(before), ...system.getAll() });
     self.getSnapshot = () => before as never;
     const effects: EmittedFrom<M>[] = [];
     const snapshot = compute({
       self,
       id: self.id,
       sessionId: self.sessionId,
-      system: self.system,
+      system: Object.assign(Object.create(system), { getAll, get: (id: string) => getAll()[id] }),
       logger() {},
       defer() {},
       emit() {},
@@ -92,6 +95,17 @@ export function createXStateStepper<M extends AnyStateMachine>(
         ? run(snapshot, (scope) => machine.transition(snapshot, event, scope))
         : { snapshot, effects: [] },
   });
+}
+
+/** The descendants of a snapshot that have a `systemId`. */
+function listRegistered(snapshot: unknown): Record<string, AnyActor> {
+  const children: (AnyActor | undefined)[] = Object.values(Object(snapshot).children ?? {});
+  const registered: Record<string, AnyActor> = {};
+  for (const child of children) {
+    if (child?.systemId !== undefined) registered[child.systemId] = child;
+    Object.assign(registered, listRegistered(child?.getSnapshot()));
+  }
+  return registered;
 }
 
 /** XState does not throw an error of the first step, but stores it in the snapshot. */

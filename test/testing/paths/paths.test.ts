@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { assign, createMachine, fromPromise, setup } from 'xstate';
+import { assign, createMachine, fromPromise, sendTo, setup, spawnChild, stopChild } from 'xstate';
+import { modelOf } from '../../../src/runtime/introspection/model.ts';
 import { isSame } from '../../../src/testing/paths/coverage.ts';
 import {
   Coverage,
@@ -12,6 +13,8 @@ import {
   takePath,
   takeWalk,
 } from '../../../src/testing/paths/index.ts';
+import { sourceOf } from '../../../src/ui/charts/formats/xstate.ts';
+import { load } from '../../ui/charts/exports.ts';
 import { player } from '../../ui/charts/player.ts';
 import { lamp, lampModel } from './toys.ts';
 
@@ -110,6 +113,57 @@ describe('the paths of a machine with actors and delays', () => {
     });
     expect(pathsOf({ machine, events, maxStates: 4 }).cutOff).toContain('"items"');
     expect(pathsOf({ machine, maxStates: 1000 }).states).toBeLessThan(200);
+  });
+
+  it('tell apart states that differ only in their children, or in private fields', () => {
+    const worker = createMachine({
+      entry: spawnChild(createMachine({}), { id: 'worker' }),
+      on: { stop: { actions: stopChild('worker') }, ping: { actions: sendTo('worker', { type: 'ping' }) } },
+    });
+    expect(() => pathsOf(worker)).toThrow(/Unable to send event.*\nafter: stop, ping/);
+    class Count {
+      readonly #value: number;
+      constructor(value: number) {
+        this.#value = value;
+      }
+      get value(): number {
+        return this.#value;
+      }
+    }
+    const counter = createMachine({
+      context: { count: new Count(0) },
+      on: {
+        add: {
+          guard: ({ context }) => context.count.value < 4,
+          actions: assign({ count: ({ context }) => new Count(context.count.value + 1) }),
+        },
+      },
+    });
+    expect(pathsOf(counter).states).toBe(5);
+  });
+
+  it('find an actor by its systemId in later steps', () => {
+    const machine = createMachine({
+      context: { logger: '' },
+      invoke: { id: 'log', src: createMachine({}), systemId: 'logger' },
+      on: { look: { actions: assign({ logger: ({ system }) => system.get('logger').id }) } },
+    });
+    expect(pathsOf(machine).paths.map(({ state }) => state.context.logger)).toEqual(['log', 'log']);
+  });
+
+  it('take routes, as do the coverage, the mutants and the export', () => {
+    const machine = createMachine({
+      initial: 'a',
+      after: { 10: '.a' },
+      states: { a: {}, b: { id: 'second', route: { guard: () => true } } },
+    });
+    const { paths, unreached } = pathsOf(machine);
+    const coverage = new Coverage(machine);
+    for (const path of paths) takePath(path, coverage, () => () => {});
+    expect([unreached, coverage.report().untaken]).toEqual([[], []]);
+    const removed = mutantsOf(machine).find(({ name }) => name === '(root) xstate.route: removed')!;
+    expect(pathsOf(removed.machine).unreached).toEqual(['b']);
+    expect(pathsOf(load(sourceOf(modelOf({ machine })))).unreached).toEqual([]);
   });
 
   it('contain the events that only a wildcard takes, and the results of spawned actors', () => {

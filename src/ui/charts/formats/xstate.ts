@@ -52,6 +52,7 @@ type Handlers = { readonly [event: string]: unknown };
 type InvokeConfig = { readonly src?: unknown; readonly [field: string]: unknown };
 type StateConfig = {
   readonly initial?: unknown;
+  readonly route?: unknown;
   readonly entry?: unknown;
   readonly exit?: unknown;
   readonly on?: Handlers;
@@ -179,8 +180,9 @@ function listNames(root: StateConfig) {
   const states = withInner(root);
   const invoked = states.flatMap(({ invoke = [] }) => invoke);
   const transitions = [
-    ...states.flatMap(({ initial, on = {}, after = {}, onDone }) => [
+    ...states.flatMap(({ initial, route, on = {}, after = {}, onDone }) => [
       initial,
+      route,
       ...Object.values(on),
       ...Object.values(after),
       onDone,
