@@ -24,7 +24,10 @@ export async function prepareDataDir(
 ): Promise<MaelstromStorage | null> {
   if (dataDir.includes(NODE_PLACEHOLDER)) return openAfterInit(dataDir, kind, log);
   try {
-    return await openStorage(dataDir, kind, log);
+    const storage = await openStorage(dataDir, kind, log);
+    return (
+      storage && { open: (...parts) => openUnlessStale(storage, dataDir, ...parts), close: storage.close }
+    );
   } catch (error) {
     if (!isUsageError(error) || !error.message.includes('in use by process')) throw error;
     throw new UsageError(
@@ -47,19 +50,25 @@ function openAfterInit(template: string, kind: DataKind, log: Logger): Maelstrom
     } catch (error) {
       return opened({ refusal: `${path}: ${messageOf(error)}` });
     }
-    if (storage.identity !== null) {
-      if (isFirstStart)
-        return opened({
-          refusal: `${path} has data from an earlier test; delete the directories of all nodes, or ${NEW_DIRECTORY_ADVICE}`,
-        });
+    if (storage.identity !== null && !isFirstStart)
       log.warn(
         `${nodeId} continues with the earlier data in ${path}; if this is a new test, ${NEW_DIRECTORY_ADVICE}`,
       );
-    }
-    storage.open(nodeId, nodeIds, opened);
+    openUnlessStale(storage, path, nodeId, nodeIds, opened, isFirstStart);
   }
 
   return { open: (...parts) => void open(...parts), close: async () => storage?.close() };
+}
+
+function openUnlessStale(
+  storage: NodeStorage,
+  path: string,
+  ...[nodeId, nodeIds, opened, isFirstStart]: Parameters<NodeOptions['open']>
+): void {
+  if (storage.identity === null || !isFirstStart) return storage.open(nodeId, nodeIds, opened);
+  opened({
+    refusal: `${path} has data from an earlier test; delete the directories of all nodes, or ${NEW_DIRECTORY_ADVICE}`,
+  });
 }
 
 /** Escapes a node's name, so that it is one part of a path, and differs from that of every other node. */

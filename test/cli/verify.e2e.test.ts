@@ -124,6 +124,7 @@ it("ends a kill at Jepsen's start and a pause at its resume, also while a partit
   const history = [
     STALE,
     nemesis('kill', 10, '{"n1" :killed}'),
+    nemesis('kill', 15, '{"n2" :killed}'),
     nemesis('start-partition', 20),
     nemesis('pause', 30),
     nemesis('stop-partition', 40),
@@ -135,7 +136,7 @@ it("ends a kill at Jepsen's start and a pause at its resume, also while a partit
   const rows = readFileSync(join(folder, 'faults.html'), 'utf8').matchAll(
     /<tr data-from="(\d+)" data-to="(\d+)"/g,
   );
-  expect([...rows].map(([, from, to]) => `${from}-${to}`)).toEqual(['10-50', '20-40', '30-60']);
+  expect([...rows].map(([, from, to]) => `${from}-${to}`)).toEqual(['10-50', '15-50', '20-40', '30-60']);
 });
 
 it('takes consistency models, and writes a report with the cycle and the faults', async () => {

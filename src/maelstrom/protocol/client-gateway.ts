@@ -105,7 +105,8 @@ export class ClientGateway {
   #isOperation(type: string): boolean {
     const { roles, workload } = this.#protocol;
     const { nodes, nodeId } = this.#host;
-    if (type === 'topology' || hasTransitionFor(roleOf(roles, nodes, nodeId).node, type)) return false;
+    // A wildcard does not count, because it usually only refuses unknown messages.
+    if (type === 'topology' || roleOf(roles, nodes, nodeId).node.events.includes(type)) return false;
     if (typeof workload === 'string' && listWorkloadRequests(workload).includes(type)) return true;
     if (typeof workload === 'object' && workload !== null && hasTransitionFor(workload.model, type))
       return true;

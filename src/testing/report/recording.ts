@@ -78,6 +78,10 @@ function faultsOf(history: readonly HistoryEvent[]): FaultBand[] {
   const events = history.filter(({ process }) => process === 'nemesis');
   const names = new Set(events.map(({ f }) => f));
   const ends = new Set([...names].map((name) => findEndOf(name, names)));
+  // At its end, a test also starts and resumes nodes that no fault has hit.
+  if (names.size > 1 && !names.has('stop')) ends.add('start');
+  /** The latest band, if only the first of its two events has been seen. */
+  let begun: Band | undefined;
   const bands: Band[] = [];
   let open: { readonly band: Band; readonly end: string | undefined }[] = [];
   for (const { f, value, timeMs } of events) {
@@ -93,14 +97,15 @@ function faultsOf(history: readonly HistoryEvent[]): FaultBand[] {
     const end = findEndOf(f, names);
     const nodes = listNodes(value);
     // Jepsen records each fault twice, and the second event has the details.
-    const begun = end === `${f}-end` ? undefined : open.find(({ band }) => band.fault === fault);
-    if (begun !== undefined) {
-      Object.assign(begun.band, { nodes, text });
+    if (begun?.fault === fault && begun.toMs === null) {
+      Object.assign(begun, { nodes, text });
+      begun = undefined;
       continue;
     }
     const lasts = end !== undefined || f.startsWith('start');
     const band = { fault, nodes, text, fromMs: timeMs, toMs: lasts ? null : timeMs };
     bands.push(band);
+    begun = end === `${f}-end` ? undefined : band;
     if (lasts) open.push({ band, end });
   }
   return bands;

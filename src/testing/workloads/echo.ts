@@ -33,7 +33,8 @@ export const echo: ProtocolWorkload = {
 /** Maelstrom requires an echo for every request. Here, any fault but a partition excuses a missing one. */
 function check(history: readonly HistoryEvent[]): Verdict {
   const isExcused = history.some(
-    ({ process, f }) => process === 'nemesis' && !/^((start-|stop-)?partition|heal|request)/.test(f),
+    ({ process, f }) =>
+      process === 'nemesis' && !/^((start-)?partition|heal|request|stop|(start|resume)$)/.test(f),
   );
   const problems = new Problems();
   let echoes = 0;

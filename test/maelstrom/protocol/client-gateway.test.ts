@@ -95,7 +95,7 @@ describe("a node that runs the client chart for Maelstrom's clients", () => {
         },
       },
     } as Parameters<typeof createMachine>[0]);
-    const cluster = start(protocol({ node: createMachine({}), client, workload: 'lin-kv' }));
+    const cluster = start(protocol({ node: createMachine({ on: { '*': {} } }), client, workload: 'lin-kv' }));
     cluster.send('c1', 'n0', write(5));
     cluster.send('c2', 'n0', read(1));
     cluster.advance(10);
