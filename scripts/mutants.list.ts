@@ -1050,4 +1050,29 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/maelstrom/protocol/roles.e2e.test.ts',
     title: 'kill@5,kill:sender@5',
   },
+  // A system that stops serving fails.
+  {
+    name: 'progress: waiting clients excuse each other',
+    file: 'src/testing/workloads/progress.ts',
+    search: 'charts.includes(invocation.client!)) return false;',
+    replace: 'charts.includes(invocation.client!)) return true;',
+    test: 'test/testing/workloads/progress.e2e.test.ts',
+    title: 'excuse each other',
+  },
+  {
+    name: 'progress: no node is kept away',
+    file: 'src/testing/faults/outage.ts',
+    search: 'for (const name of away) {',
+    replace: 'for (const name of away.slice(0, 0)) {',
+    test: 'test/testing/workloads/progress.e2e.test.ts',
+    title: 'keeps each tolerated node away',
+  },
+  {
+    name: 'liveness: a component misses the cycles of its children',
+    file: 'src/testing/model-check/liveness.ts',
+    search: 'Math.min(lowLink[parent.id]!, lowLink[id]!)',
+    replace: 'lowLink[parent.id]!',
+    test: 'test/testing/model-check/liveness.test.ts',
+    title: '',
+  },
 ];

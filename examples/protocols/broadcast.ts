@@ -120,6 +120,8 @@ export default protocol({
   node,
   workload: 'broadcast',
   durable: ['messages', 'links'],
+  // A message travels only along the topology, so the others may depend on a node that is away.
+  tolerates: 0,
   requests: [['n2', { type: 'broadcast', message: 7 }]],
   properties: [
     eventuallyAlways('every node has every message', (nodes) => {

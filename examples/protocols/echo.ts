@@ -8,4 +8,9 @@ const node = setup({ types: nodeTypes<'echo'>() }).createMachine({
   },
 });
 
-export default protocol({ node, workload: 'echo', requests: [['n1', { type: 'echo', echo: 'hi' }]] });
+export default protocol({
+  node,
+  workload: 'echo',
+  tolerates: 2,
+  requests: [['n1', { type: 'echo', echo: 'hi' }]],
+});

@@ -59,6 +59,7 @@ export default protocol({
   node,
   workload: 'g-counter',
   durable: ['counts'],
+  tolerates: 2,
   requests: [
     ['n1', { type: 'add', delta: 2 }],
     ['n2', { type: 'add', delta: 3 }],

@@ -51,6 +51,7 @@ export default protocol({
   node,
   workload: 'g-set',
   durable: ['elements'],
+  tolerates: 2,
   requests: [
     ['n1', { type: 'add', element: 1 }],
     ['n2', { type: 'add', element: 2 }],

@@ -158,6 +158,7 @@ const node = setup({
 export default protocol({
   node,
   workload: 'kafka',
+  tolerates: 2,
   requests: [
     ['n1', { type: 'send', key: 'a', msg: 1 }],
     ['n2', { type: 'send', key: 'a', msg: 2 }],

@@ -109,6 +109,7 @@ export default protocol({
   node,
   workload: 'lww-kv',
   durable: ['versions'],
+  tolerates: 2,
   requests: [
     ['n1', { type: 'write', key: 'x', value: 'a' }],
     ['n2', { type: 'write', key: 'x', value: 'b' }],

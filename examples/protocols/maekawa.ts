@@ -113,9 +113,7 @@ const REQUESTERS = ['n1', 'n2', 'n3'];
 export default protocol({
   node,
   network: { lossy: false, ordered: true },
-  failures: 'crash-stop',
-  // The algorithm tolerates no crash.
-  within: (_, { down }) => down.length === 0,
+  failures: 'none',
   requests: REQUESTERS.map((name) => [name, { type: 'enter' }] as const),
   properties: [
     always(

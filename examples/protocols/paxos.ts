@@ -144,6 +144,7 @@ export default protocol({
   node,
   workload: 'lin-kv',
   durable: FORGETS ? ['ballot'] : ['ballot', 'slots'],
+  tolerates: 'minority',
   requests: [
     ['n1', { type: 'write', key: 0, value: 1 }],
     ['n2', { type: 'read', key: 0 }],

@@ -73,6 +73,7 @@ export default protocol({
   node,
   workload: 'pn-counter',
   durable: ['added', 'subtracted'],
+  tolerates: 2,
   requests: [
     ['n1', { type: 'add', delta: 2 }],
     ['n2', { type: 'add', delta: -3 }],

@@ -57,6 +57,7 @@ function isAlive({ alive }: ViewServer, server: string | null): boolean {
 
 /** The server that may replace the primary. Only the backup has the data. */
 function findSuccessor(context: ViewServer): string | null {
+  if (BUG === 'no-failover') return null;
   if (isAlive(context, context.view.backup)) return context.view.backup;
   return BUG === 'promote-idle' ? findIdle(context) : null;
 }
@@ -399,7 +400,7 @@ const client = setup({ types: clientTypes<'lin-kv', Client, Message>() }).create
 export default protocol({
   roles: {
     viewServer: { node: viewServer, failures: 'none' },
-    server: { node: server, count: 2, failures: 'crash-stop' },
+    server: { node: server, count: 2, failures: 'crash-stop', tolerates: 1 },
   },
   client,
   workload: 'lin-kv',
@@ -410,8 +411,8 @@ export default protocol({
     ],
     ['server', { type: 'write', key: 'x', value: 2 }],
   ],
-  // The service stops for good if a member of an unacknowledged view crashes, or a primary without a backup.
-  within: (_, { down, roles }) =>
+  // The service stops for good if a member of an unacknowledged view stays away, or a primary without a backup.
+  assuming: (_, { down, roles }) =>
     Object.values(roles.viewServer).every((snapshot) => {
       if (down.length === 0) return true;
       const { primary, backup } = snapshot.context.view;

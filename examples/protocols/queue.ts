@@ -100,7 +100,7 @@ const client = setup({ types: clientTypes<Operation, Client, Message>() }).creat
 });
 
 export default protocol({
-  roles: { server: { node: server, durable: ['items', 'sessions'] } },
+  roles: { server: { node: server, durable: ['items', 'sessions'], tolerates: 0 } },
   client,
   // More pops than pushes keep the queue short, so that the checker soon learns the order of concurrent pushes.
   workload: {

@@ -12,9 +12,12 @@ import { assertEvent, assign, enqueueActions, raise, setup } from 'xstate';
 
 /**
  * Raft (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014, figure 2). Only the leader
- * serves clients, and reads go through the log. With BUG=1, a node also votes for a candidate whose log is behind.
+ * serves clients, and reads go through the log. With BUG=1, a node also votes for a candidate whose log is behind. With
+ * BUG=fixed-leader, only the first node ever campaigns.
  */
-const IGNORES_LOGS = Boolean(process.env.BUG);
+const BUG = process.env.BUG;
+const HAS_FIXED_LEADER = BUG === 'fixed-leader';
+const IGNORES_LOGS = Boolean(BUG) && !HAS_FIXED_LEADER;
 
 type Entry = { term: number; request: Requests['lin-kv'] };
 type Message = { term: number } & (
@@ -66,6 +69,7 @@ const node = setup({
   guards: {
     hasNewerTerm: ({ context, event }) => 'term' in event && event.term > context.term,
     hasThisTerm: ({ context, event }) => 'term' in event && event.term === context.term,
+    mayCampaign: ({ context: { id, peers } }) => !HAS_FIXED_LEADER || peers.every((peer) => id < peer),
     isAlone: ({ context }) => context.peers.length === 0,
     hasMajority: ({ context }) => context.votes.length >= context.peers.length / 2,
     deservesVote({ context: { term, votedFor, log }, event }) {
@@ -151,7 +155,10 @@ const node = setup({
   },
   initial: 'follower',
   states: {
-    follower: { always: { guard: 'isAlone', target: 'candidate' }, after: { electionTimeout: 'candidate' } },
+    follower: {
+      always: { guard: 'isAlone', target: 'candidate' },
+      after: { electionTimeout: { guard: 'mayCampaign', target: 'candidate' } },
+    },
     candidate: {
       entry: 'campaign',
       exit: assign({ votes: [] }),
@@ -182,6 +189,7 @@ export default protocol({
   node,
   workload: 'lin-kv',
   durable: ['term', 'votedFor', 'log'],
+  tolerates: 'minority',
   requests: [
     ['n1', { type: 'write', key: 0, value: 1 }],
     ['n2', { type: 'read', key: 0 }],

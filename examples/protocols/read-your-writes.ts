@@ -196,6 +196,8 @@ export default protocol({
   client,
   workload: 'ryw-kv',
   durable: ['log'],
+  // The leader is fixed.
+  tolerates: 0,
   requests: [
     [
       ['n1', { type: 'write', key: 'x', value: 'new' }],

@@ -248,6 +248,8 @@ export default protocol({
   },
   client,
   workload: 'lin-kv',
+  // Each shard is stored at a single node.
+  tolerates: 0,
   requests: [
     [
       ['group', { type: 'write', key: 0, value: 1 }],

@@ -105,6 +105,7 @@ export default protocol({
   node,
   network: { duplicating: false },
   durable: ['promised', 'accepted'],
+  safetyOnly: true,
   requests: [
     ['n1', { type: 'propose', value: 'a' }],
     ['n2', { type: 'propose', value: 'b' }],

@@ -102,10 +102,9 @@ function isAnyIn(nodes: Nodes, state: 'active' | 'detected'): boolean {
 export default protocol({
   node,
   network: { lossy: false, duplicating: false },
-  failures: 'crash-stop',
-  // No node may crash. The nodes can send work for ever, so the counters need a bound, as in EWD998.tla.
-  within: (nodes, { down }) =>
-    down.length === 0 &&
+  failures: 'none',
+  // The nodes can send work for ever, so `check` needs a bound on the counters, as in EWD998.tla.
+  within: (nodes) =>
     countWorkInFlight(nodes) <= 1 &&
     Object.values(nodes).every(({ context }) => Math.abs(context.balance) <= 1),
   properties: [

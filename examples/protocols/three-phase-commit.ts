@@ -96,6 +96,7 @@ export default protocol({
   node,
   network: { lossy: false, ordered: true, synchronous: IS_SYNCHRONOUS },
   failures: 'crash-stop',
+  tolerates: 1,
   properties: [
     always('no node commits while another aborts', (nodes) => {
       const states = Object.values(nodes).map(({ value }) => value);

@@ -76,6 +76,8 @@ const node = setup({
 export default protocol({
   node,
   durable: ['phase'],
+  // A participant that has voted waits for the coordinator.
+  tolerates: 0,
   requests: [['n1', { type: 'begin' }]],
   properties: [
     always('no node commits while another aborts', (nodes) => {

@@ -94,6 +94,7 @@ const node = setup({
 export default protocol({
   node,
   workload: 'txn-list-append',
+  tolerates: 2,
   requests: [
     ['n1', { type: 'txn', txn: [['append', 0, 1]] }],
     ['n2', { type: 'txn', txn: [['append', 0, 2]] }],

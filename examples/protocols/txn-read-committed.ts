@@ -84,6 +84,7 @@ export default protocol({
   node,
   workload: 'txn-read-committed',
   durable: ['clock', 'registers'],
+  tolerates: 2,
   requests: [
     ['n1', { type: 'txn', txn: [['w', 0, 1]] }],
     ['n2', { type: 'txn', txn: [['w', 0, 2]] }],

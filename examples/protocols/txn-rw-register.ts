@@ -92,6 +92,7 @@ const node = setup({
 export default protocol({
   node,
   workload: 'txn-rw-register',
+  tolerates: 2,
   requests: [
     [
       'n1',

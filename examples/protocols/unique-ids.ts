@@ -21,6 +21,7 @@ const node = setup({ types: nodeTypes<'unique-ids', Context>() }).createMachine(
 export default protocol({
   node,
   workload: 'unique-ids',
+  tolerates: 2,
   requests: [
     ['n1', { type: 'generate' }],
     ['n1', { type: 'generate' }],

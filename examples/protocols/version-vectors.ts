@@ -84,6 +84,7 @@ export default protocol({
   node,
   workload: 'lww-kv',
   durable: ['store'],
+  tolerates: 2,
   requests: [
     ['n1', { type: 'vv_write', key: 'x', value: 'a', context: {} }],
     [

@@ -23,8 +23,10 @@ import {
   type FinishedSearch,
   findDecisive,
   formatReport,
+  judgeSearches,
 } from '../testing/model-check/report.ts';
 import type { CheckResult, Progress as SearchProgress } from '../testing/model-check/result.ts';
+import { conclude, type Judgement } from '../testing/workloads/verdict.ts';
 import { counted, formatNumber } from '../util/format.ts';
 import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
 import { choices, command, fullHelpList, integer, parse } from './command.ts';
@@ -95,8 +97,6 @@ Examples:
 Exit status: 0 no property is violated, 1 a property is violated, 2 unknown or invalid usage.`,
 );
 
-const EXIT_CODES = { holds: 0, violated: 1, unknown: 2 };
-const MARKS = { holds: 'OK', violated: 'FAILED', unknown: 'UNKNOWN' };
 /** Without another limit. They take about 1.5 GB. */
 const MAX_STATES = 50_000_000;
 
@@ -160,13 +160,15 @@ export async function checkCommand(args: readonly string[], loadServerTools = NO
     ? await subjectsIn(name, loaded, bounds, loadServerTools)
     : [{ name, searches: listSearches(name, known, bounds) }];
   const all: FinishedSearch[] = [];
-  const reports: { readonly verdict: string; readonly text: string }[] = [];
+  const checked: string[] = [];
+  const judgements: Judgement[] = [];
   for (const subject of subjects) {
     const began = monotonicMs();
     const finished = runSearches(subject, given);
     const text = formatReport(subject.name, finished, (monotonicMs() - began) / 1000);
     printDetail(given, all.length > 0 ? `\n${text}` : text);
-    reports.push({ verdict: combineResults(finished).verdict, text });
+    judgements.push(...judgeSearches(finished));
+    checked.push(subject.name);
     all.push(...finished);
     const { result, model, code } = findDecisive(finished);
     if (result.verdict !== 'violated') continue;
@@ -175,24 +177,20 @@ export async function checkCommand(args: readonly string[], loadServerTools = NO
   }
   const [model, total] = splitComposedActor(findDecisive(all).model, combineResults(all));
   if (given.json) process.stdout.write(`${jsonText(toJson(total, model))}\n`);
-  const decisive = reports.filter(({ verdict }) => verdict === total.verdict);
-  printVerdict(
-    given,
-    total.verdict,
-    decisive.map(({ text }) => text),
-  );
-  return EXIT_CODES[total.verdict];
+  const subject = total.verdict === 'violated' ? checked.at(-1)! : checked.join(', ');
+  return printVerdict(given, judgements, subject);
 }
 
 function printDetail({ json, quiet }: RunOptions, text: string): void {
   if (!json && !quiet) process.stdout.write(text);
 }
 
-/** Prints the last line, which repeats the first line of each of these reports. */
-function printVerdict(options: RunOptions, verdict: keyof typeof MARKS, reports: readonly string[]): void {
-  const headlines = reports.map((text) => text.split('\n', 1)[0]);
+/** Prints the last line. @returns the exit code */
+function printVerdict(options: RunOptions, judgements: readonly Judgement[], subject?: string): number {
+  const { line, exitCode } = conclude(judgements, subject === undefined ? {} : { subject });
   printDetail(options, '\n');
-  if (!options.json) process.stdout.write(`${MARKS[verdict]}: ${headlines.join('; ')}\n`);
+  if (!options.json) process.stdout.write(`${line.split('\n', 1)[0]}\n`);
+  return exitCode;
 }
 
 /** Runs the searches until one finds a counterexample. They share the limits on time and states. */
@@ -352,7 +350,7 @@ async function checkProtocol(
     options: settings,
   });
   if (result.verdict === 'violated') offerTest(result, code, options);
-  printVerdict(options, result.verdict, [text]);
+  const exitCode = printVerdict(options, result.judgements);
   if (watched !== null && conclusion.type === 'counterexample') {
     const command = [
       'npx actorum check',
@@ -370,7 +368,7 @@ async function checkProtocol(
     await observers.linger(process);
     await observers.close();
   } else if (watched !== null) warn('there is no counterexample to inspect');
-  return EXIT_CODES[result.verdict];
+  return exitCode;
 }
 
 /** The scenarios of a module, which are models of durable actors. */

@@ -38,7 +38,7 @@ import {
   listExtraRequests,
   requireWorkloadOrProperties,
 } from '../testing/workloads/user-protocol.ts';
-import { exitCodeOf } from '../testing/workloads/workload.ts';
+import { Campaign, conclude, violated } from '../testing/workloads/verdict.ts';
 import type { Diagnosis, TraceSink } from '../trace/format.ts';
 import { diagnose } from '../ui/play/diagnose.ts';
 import { explain } from '../ui/play/explain.ts';
@@ -156,10 +156,11 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
   for (const line of run.outcome.lines) print(line);
   await report(given, run, diagnoser);
   followUp(given, options, run.outcome, diagnoser);
-  if (run.outcome.failure === null && !given.json) print(run.outcome.verdict);
+  const { line, exitCode } = conclude(run.outcome.judgements);
+  if (run.outcome.failure === null && !given.json) print(`${line}.`);
   await observers?.linger(process);
   await observers?.close();
-  return exitCodeOf(run.outcome.failure === null && (run.outcome.isUnknown ? 'unknown' : true));
+  return exitCode;
 }
 
 /**
@@ -175,7 +176,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   const start = (index: number) => pool.run(taskOf(given, optionsOf(index)));
   let last = { index: 0, result: null as Reply | null };
   let virtualSeconds = 0;
-  let unknownRuns = 0;
+  const campaign = new Campaign();
   let unseen: Outcome['unseen'];
   let transitions: Outcome['transitions'];
   let successes: Successes = {};
@@ -191,7 +192,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
       for (const line of outcome.lines) print(line);
       seeds.learn(last.index, outcome.reached);
       virtualSeconds += outcome.virtualSeconds;
-      if (outcome.isUnknown) unknownRuns += 1;
+      campaign.add(outcome.judgements);
       unseen = outcome.unseen?.filter((one) => unseen?.includes(one) ?? true) ?? unseen;
       transitions = mergeCoverage(transitions, outcome.transitions);
       successes = mergeSuccesses(successes, outcome.successes);
@@ -209,22 +210,24 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
     progress.end();
     await pool.close();
   }
-  if (!(await conclude(given, optionsOf(last.index), last.result))) return 1;
+  if (!(await complete(given, optionsOf(last.index), last.result))) return 1;
   const assumptions = last.result?.outcome?.assumptions;
   if (assumptions !== undefined) printDetail(given, `Assumptions: ${assumptions}.`);
   const noSuccess = describeNoSuccess(successes);
-  if (noSuccess !== null) {
+  if (noSuccess !== null && !given.fixed.protocol?.safetyOnly) {
     const failure = `${noSuccess} in ${runs} runs; try fewer faults, or a longer --time-limit`;
-    print(json ? JSON.stringify({ valid: false, failure, assumptions }) : `FAILED: ${failure}.`);
-    return 1;
+    const { valid, line, exitCode } = conclude([violated('each kind of operation succeeds', failure)]);
+    print(json ? JSON.stringify({ valid, failure, assumptions }) : `${line}.`);
+    return exitCode;
   }
-  if (json) return exitCodeOf(unknownRuns < runs || 'unknown');
-  for (const line of formatGaps(describeUntaken(transitions))) printDetail(given, line);
-  const range = `seeds ${seed} to ${seeds.last}`;
-  if (unknownRuns === runs) {
-    printDetail(given, `The last run ended with ${last.result?.outcome?.verdict}`);
-    print(`UNKNOWN: none of the ${runs} runs (${range}) could be judged; try more runs, or fewer faults.`);
-    return exitCodeOf('unknown');
+  const time = `${formatNumber(virtualSeconds)} virtual seconds`;
+  const { valid, line, exitCode } = campaign.conclude(`seeds ${seed} to ${seeds.last}`, time);
+  if (json) return exitCode;
+  for (const gap of formatGaps(describeUntaken(transitions))) printDetail(given, gap);
+  if (valid === 'unknown') {
+    printDetail(given, `The last run ended with ${conclude(last.result!.outcome!.judgements).line}.`);
+    print(`${line}; try more runs, or fewer faults.`);
+    return exitCode;
   }
   if (unseen?.length) {
     const missing = given.fixed.protocol
@@ -239,16 +242,8 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
     const share = `${formatNumber(lost)} of ${counted(acknowledged, 'acknowledged write')}`;
     printDetail(given, `${mode}: ${share} ${lost === 0 ? 'lost' : 'LOST'}.`);
   }
-  const time = `${formatNumber(virtualSeconds)} virtual seconds`;
-  // Of all that was not seen, only properties have just their name in quotes.
-  const unchecked = unseen?.filter((one) => one.startsWith('"')) ?? [];
-  const [claim, caveat] =
-    unchecked.length === 0
-      ? ['every property held', '']
-      : ['no violation', `, but no run has exercised ${unchecked.join(' or ')}`];
-  const unjudged = unknownRuns === 0 ? '' : `; ${counted(unknownRuns, 'more run')} could not be judged`;
-  print(`OK: ${claim} in ${counted(runs - unknownRuns, 'run')} (${range}), ${time}${caveat}${unjudged}.`);
-  return 0;
+  print(`${line}.`);
+  return exitCode;
 }
 
 /**
@@ -256,7 +251,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
  * @returns whether the run succeeded
  * @throws Error if the simulator itself failed
  */
-async function conclude(
+async function complete(
   given: SimArguments,
   options: SimulationOptions,
   result: Reply | null,

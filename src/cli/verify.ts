@@ -13,8 +13,9 @@ import { readHistory } from '../testing/histories/parse.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { Recording } from '../testing/report/recording.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
+import { conclude, judgeHistory, withConclusion } from '../testing/workloads/verdict.ts';
 import type { CheckContext, Verdict } from '../testing/workloads/workload.ts';
-import { exitCodeOf, headlineText } from '../testing/workloads/workload.ts';
+import { headlineText } from '../testing/workloads/workload.ts';
 import { counted, formatNumber, styleOf } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
 import { choices, command, parse, seconds } from './command.ts';
@@ -136,6 +137,8 @@ async function verify(args: readonly string[]): Promise<number> {
   ) {
     verdict = { ...verdict, notes: [...suggestInitialValue(history, args), ...(verdict.notes ?? [])] };
   }
+  const judgements = judgeHistory(verdict);
+  verdict = withConclusion(verdict, judgements);
   const command = commandLine('verify', args);
   const { recording } = history;
   if (out !== undefined) {
@@ -155,7 +158,7 @@ async function verify(args: readonly string[]): Promise<number> {
         out === undefined ? `For an HTML report: ${command} --out report.html` : `report: ${out}`,
       );
   process.stdout.write(`${text}\n`);
-  return exitCodeOf(valid);
+  return conclude(judgements).exitCode;
 }
 
 function readOptions(args: readonly string[]) {

@@ -4,7 +4,6 @@ import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { checkCommand } from '../../src/cli/check.ts';
 import { simCommand } from '../../src/cli/sim.ts';
-import { decisiveLast, type Headline } from '../../src/testing/workloads/workload.ts';
 import { runCommand } from '../support/command.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-output-'));
@@ -47,15 +46,6 @@ it.each([
   expect(last).toMatch(verdict);
   const quiet = await runCommand(command, [...line.split(' '), '--quiet']);
   expect(withoutTime(quiet.stdout)).toBe(`${withoutTime(last)}\n`);
-});
-
-it('a test ends with the headline that decides its verdict', () => {
-  const good: Headline = { kind: 'good', mark: 'LINEARIZABLE', text: '' };
-  const bad: Headline = { kind: 'bad', mark: 'SESSIONS BROKEN', text: '' };
-  const unknown: Headline = { kind: 'fair', mark: 'SESSIONS UNKNOWN', text: '' };
-  expect(decisiveLast(false, [bad, unknown, good]).at(-1)).toBe(bad);
-  expect(decisiveLast('unknown', [unknown, good]).at(-1)).toBe(unknown);
-  expect(decisiveLast(true, [unknown, good]).at(-1)).toBe(good);
 });
 
 describe('a failed simulation', () => {

@@ -152,7 +152,7 @@ describe('actorum sim', () => {
     );
     expect(code).toBe(0);
     expect(printed).toMatch(
-      /^OK: every property held in 1 run \(seeds 100 to 102\), [\d.]+ virtual seconds; 2 more runs could not be judged\.$/m,
+      /^OK: no violation in 3 runs \(seeds 100 to 102\), [\d.]+ virtual seconds, but 2 runs lacked the operations for a verdict\.$/m,
     );
   });
 

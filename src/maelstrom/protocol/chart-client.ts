@@ -51,9 +51,9 @@ export class ChartClient {
     this.#step({ type: 'start', input: { id, nodes: host.nodes, stored: {} }, lastCallId: FIRST_CALL_ID });
   }
 
-  /** The request of the operation that the chart has not completed yet; null if it is idle. */
-  get openRequest(): Request | null {
-    return this.#open?.request ?? null;
+  /** The operation that the chart has not completed yet; null if it is idle. */
+  get open(): Pick<OpenOperation, 'node' | 'request'> | null {
+    return this.#open;
   }
 
   /** Gives an idle client its next operation. */

@@ -35,8 +35,9 @@ export {
   type RoleSnapshots,
   type ScriptedBody,
   type ScriptedRequest,
+  type StateCondition,
   type WorkloadOptions,
 } from './definition.ts';
 export * from './messages.ts';
 export { always, type Claim, eventually, eventuallyAlways, sometimes } from './properties.ts';
-export type { Failures, ProtocolRole, RoleMembers, RoleOptions } from './roles.ts';
+export type { Failures, ProtocolRole, RoleMembers, RoleOptions, Tolerance } from './roles.ts';

@@ -3,6 +3,9 @@ import type { AnyStateMachine, ContextFrom } from 'xstate';
 /** What a crash does to a node: it restarts, it stays down, or the node never crashes. */
 export type Failures = 'crash-recovery' | 'crash-stop' | 'none';
 
+/** How many nodes may stay down or cut off while the service goes on: a number, or fewer than half. */
+export type Tolerance = number | 'minority';
+
 /** One item of `roles` in `protocol`. */
 export type RoleOptions<M> = {
   /** The chart that the nodes of this role run. */
@@ -13,6 +16,8 @@ export type RoleOptions<M> = {
   readonly durable?: readonly (M extends AnyStateMachine ? keyof ContextFrom<M> & string : never)[];
   /** Default: the `failures` of the protocol. */
   readonly failures?: Failures;
+  /** The service goes on while any so many nodes of this role stay down or cut off. Default: 0. */
+  readonly tolerates?: Tolerance;
 };
 
 /** A role with its defaults. A protocol with a single `node` has one role, whose name is null. */
@@ -22,6 +27,7 @@ export type ProtocolRole = {
   readonly count: number;
   readonly durable: readonly string[];
   readonly failures: Failures;
+  readonly tolerates: Tolerance;
 };
 
 /** The names of the nodes of each role. Each role has at least one. */

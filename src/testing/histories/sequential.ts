@@ -82,7 +82,7 @@ export function checkSequential<State>(
   const count = search.required.length;
   if (count === 0)
     return { verdict: 'unknown', operations: 0, reason: 'nothing was checked: no operation completed' };
-  const limit = MAX_TASKS.base + MAX_TASKS.perOperation * count;
+  const { limit } = search;
   for (let explored = 1; explored <= limit; explored += 1) {
     const isExhausted = !search.expandNext();
     if (search.longest.position === count)
@@ -93,6 +93,27 @@ export function checkSequential<State>(
   }
   const reason = `undecided after ${limit} steps; use fewer clients, or a client that retries, so that fewer operations overlap`;
   return { verdict: 'unknown', operations: count, reason };
+}
+
+/**
+ * Whether some linearization of these operations ends in a state that passes a test.
+ * @returns `no linearization` if the history has none at all, and `undecided` if the search has reached its limit
+ */
+export function canEndIn<State>(
+  all: readonly Operation[],
+  model: SequentialModel<State>,
+  isWanted: (state: State) => boolean,
+): boolean | 'no linearization' | 'undecided' {
+  let isFound = false;
+  const search = new Search(all, model, (state) => {
+    isFound ||= isWanted(state);
+  });
+  for (let explored = 0; explored < search.limit; explored += 1) {
+    const isExhausted = !search.expandNext();
+    if (isFound) return true;
+    if (isExhausted) return search.longest.position === search.required.length ? false : 'no linearization';
+  }
+  return 'undecided';
 }
 
 class Search<State> {
@@ -107,9 +128,12 @@ class Search<State> {
   readonly #queue = new TinyQueue<Task<State>>([], (a, b) => b.priority - a.priority || b.serial - a.serial);
   /** For each state and set of required operations, the sets of unknown ones with which the search has reached it. */
   readonly #seen = new Map<State, Map<string, bigint[]>>();
+  readonly #onEnd: ((state: State) => void) | undefined;
   #serial = 0;
 
-  constructor(all: readonly Operation[], model: SequentialModel<State>) {
+  /** @param onEnd called with the last state of each complete linearization */
+  constructor(all: readonly Operation[], model: SequentialModel<State>, onEnd?: (state: State) => void) {
+    this.#onEnd = onEnd;
     this.#model = model;
     this.#unknown = all.filter(({ outcome }) => outcome === 'info');
     this.required = all
@@ -122,6 +146,11 @@ class Search<State> {
     }
     this.longest = { position: 0, ahead: [], unknown: 0n, state: model.initial, last: null, score: 0 };
     this.#schedule(this.longest, null, 0);
+  }
+
+  /** The number of tasks after which a search gives up. */
+  get limit(): number {
+    return MAX_TASKS.base + MAX_TASKS.perOperation * this.required.length;
   }
 
   /** The positions of the required operations that may come next. */
@@ -140,6 +169,7 @@ class Search<State> {
 
   #tryRequired(before: Configuration<State>): void {
     this.#scheduleUnknown(before, this.#unknown.length);
+    if (before.position === this.required.length) return this.#onEnd?.(before.state);
     for (const candidate of this.listCandidates(before).reverse()) {
       const operation = this.required[candidate]!;
       const step = this.#model.apply(before.state, operation.invocation);
@@ -171,7 +201,8 @@ class Search<State> {
 
   /** Schedules the latest unknown operation below this index that may come next. */
   #scheduleUnknown(from: Configuration<State>, belowIndex: number): void {
-    const deadline = completedAt(this.required[from.position]!);
+    const next = this.required[from.position];
+    const deadline = next === undefined ? (this.#unknown.at(-1)?.invocation.index ?? 0) : completedAt(next);
     for (let index = belowIndex - 1; index >= 0; index -= 1) {
       const age = deadline - this.#unknown[index]!.invocation.index;
       if (age < 0 || (from.unknown >> BigInt(index)) & 1n) continue;

@@ -1,4 +1,5 @@
 import { counted } from '../../util/format.ts';
+import { conclude, held, type Judgement, limited, unjudged, violated } from '../workloads/verdict.ts';
 import { formatTrace, splitComposedActor } from './counterexample.ts';
 import type { Model, Property, World } from './model.ts';
 import type { CheckResult } from './result.ts';
@@ -53,24 +54,49 @@ function listProperties(searches: readonly FinishedSearch[]): readonly Property[
   );
 }
 
+/** What the searches of one system have judged. */
+export function judgeSearches(searches: readonly FinishedSearch[]): Judgement[] {
+  const { verdict, property, states, violation, unexercised } = combineResults(searches);
+  if (verdict === 'unknown') {
+    const text = `no violation so far, but the search was cut off: ${counted(states, 'state')}`;
+    return [unjudged('the search', 'bound', text)];
+  }
+  if (verdict === 'violated') {
+    const text =
+      violation === null ? `never happens: ${property}` : describeViolation(findDecisive(searches));
+    return [violated(String(property), text)];
+  }
+  const properties = listProperties(searches);
+  const text = `${counted(unexercised.length, 'property was', 'properties were')} not exercised`;
+  return [
+    held('no actor fails'),
+    ...properties.map(({ name }) =>
+      unexercised.includes(name) ? limited(name, 'no operation', text) : held(name),
+    ),
+    ...(properties.length === 0 ? [limited('the search', 'no operation', 'there are no properties')] : []),
+  ];
+}
+
 /**
  * Formats the combined result for the terminal.
  * @param name the protocol or the scenario
  */
 export function formatReport(name: string, searches: readonly FinishedSearch[], seconds: number): string {
   const decisive = findDecisive(searches);
-  const { verdict, property, states, depth, violation } = combineResults(searches);
+  const { verdict, states, depth, violation } = combineResults(searches);
+  const headline = conclude(judgeSearches(searches), { subject: name }).headlines.at(-1)!.text;
   const time = `(${seconds.toFixed(1)} s)`;
-  const size = `${counted(states, 'state')}, up to ${counted(depth, 'step')} from the start ${time}`;
+  const reach = `up to ${counted(depth, 'step')} from the start ${time}`;
+  const size = `${counted(states, 'state')}, ${reach}`;
   if (verdict === 'holds')
-    return `${name}: ${formatProperties(searches)}\n\n${formatBounds(searches, size)}\n`;
+    return `${[headline, ...listRows(searches)].join('\n')}\n\n${formatBounds(searches, size)}\n`;
   if (verdict === 'unknown') {
     const depths = searches.filter(({ result }) => result.open > 0).map(({ result }) => result.depth);
     const covered =
       depths.length > 0
         ? `Every run of up to ${counted(Math.max(0, Math.min(...depths) - 1), 'step')} is covered.`
         : 'No state violates a property; the search for runs that break "eventually" was not completed.';
-    return `${name}: no violation so far, but the search was cut off: ${size}
+    return `${headline}, ${reach}
 ${covered} See "If the check does not finish" in docs/test-your-actors.md.
 `;
   }
@@ -80,12 +106,12 @@ ${covered} See "If the check does not finish" in docs/test-your-actors.md.
       title === undefined
         ? 'Is the scenario missing an event?'
         : `This property does not hold in the search "${title}" (${bounds}).`;
-    return `${name}: never happens: ${property}\nNo reachable state satisfies it: ${size}\n${hint}\n`;
+    return `${headline}\nNo reachable state satisfies it: ${size}\n${hint}\n`;
   }
-  return `${name}: ${formatViolation(decisive)}\n\nSearched ${counted(states, 'state')} ${time}.\n`;
+  return `${headline}\n\n${formatViolation(decisive)}\n\nSearched ${counted(states, 'state')} ${time}.\n`;
 }
 
-function formatProperties(searches: readonly FinishedSearch[]): string {
+function listRows(searches: readonly FinishedSearch[]): string[] {
   const { unexercised } = combineResults(searches);
   const { builtIn } = findDecisive(searches).model;
   const properties = listProperties(searches);
@@ -95,11 +121,7 @@ function formatProperties(searches: readonly FinishedSearch[]): string {
       ? [row('not exercised', name), row('', `  It needs ${witness?.name}.`)]
       : [row(kind, name)],
   );
-  let headline = 'all properties hold';
-  if (properties.length === 0 && builtIn) headline = 'no failure, but also no properties';
-  if (unexercised.length > 0)
-    headline = `no violation, but ${counted(unexercised.length, 'property was', 'properties were')} not exercised`;
-  return [headline, ...rows, ...(builtIn ?? []).map((claim) => row('always', claim))].join('\n');
+  return [...rows, ...(builtIn ?? []).map((claim) => row('always', claim))];
 }
 
 /** The number of searches that a report lists. A longer list would push the verdict off the screen. */
@@ -119,15 +141,18 @@ function formatBounds(searches: readonly FinishedSearch[], size: string): string
   );
 }
 
+function describeViolation({ model, result: { property, cycle } }: FinishedSearch): string {
+  const what = model.properties.some(({ name }) => name === property) ? 'does not hold' : 'an actor fails';
+  return `${cycle === null ? what : 'may never happen'}: ${String(property).replace(/\s+/g, ' ')}`;
+}
+
 function formatViolation(search: FinishedSearch): string {
   const [model, result] = splitComposedActor(search.model, search.result);
-  const { property, violation, cycle } = result;
+  const { violation, cycle } = result;
   const { prelude = [] } = model;
-  let what = model.properties.some(({ name }) => name === property) ? 'does not hold' : 'an actor fails';
-  if (cycle !== null) what = 'may never happen';
   const listStates = (heading: string, { actors }: World<unknown, unknown, unknown>) =>
     [heading, ...model.actors.map((actor) => `${actor}  ${model.show(actors[actor])}`)].join('\n      ');
-  const parts = [`${what}: ${String(property).replace(/\s+/g, ' ')}`];
+  const parts: string[] = [];
   if (search.title !== undefined) parts.push(`Found by the search "${search.title}" (${search.bounds}).`);
   if (violation !== null && prelude.length > 0) {
     parts.push(

@@ -1,3 +1,4 @@
+import type { Validity } from '../workloads/workload.ts';
 import type { World } from './model.ts';
 
 /** The options of `check`. */
@@ -67,3 +68,8 @@ export type CheckResult<L = unknown, S = unknown, E = unknown> = Progress & {
   /** For `eventually`: the steps that repeat for ever after the trace; empty if the run ends there. */
   readonly cycle: readonly TraceStep<L, S, E>[] | null;
 };
+
+/** The word of `check` for a verdict. */
+export function toCheckVerdict(valid: Validity): CheckResult['verdict'] {
+  return valid === true ? 'holds' : valid === false ? 'violated' : 'unknown';
+}

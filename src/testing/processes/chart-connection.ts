@@ -19,10 +19,6 @@ export type ChartConnectionOptions = {
   readonly prng: Prng;
   readonly nowMs: () => number;
   readonly tracer: Tracer | undefined;
-  /** Resolves when an operation that begins now has taken too long. Under faults, a chart may retry for any time. */
-  awaitDeadline(request: Request, isOver: AbortSignal): Promise<void>;
-  /** Called if the chart has not completed this operation by its deadline. */
-  onStuck(request: Request): void;
   /** Called if the chart fails. */
   onError(problem: string): void;
 };
@@ -68,20 +64,17 @@ export class ChartConnection implements Connection {
     });
   }
 
+  get open(): ChartClient['open'] {
+    return this.isClosed ? null : this.#client.open;
+  }
+
   call(node: string, request: Request): Promise<Reply> {
     if (this.isClosed) return Promise.resolve('no reply');
-    const { network, replies, awaitDeadline, onStuck } = this.#options;
+    const { network, replies } = this.#options;
     this.server = node;
-    const over = new AbortController();
-    void awaitDeadline(request, over.signal).then(() => {
-      if (over.signal.aborted) return;
-      onStuck(request);
-      this.close();
-    });
     return new Promise((resolve) => {
       this.#settle = (reply) => {
         this.#settle = null;
-        over.abort();
         resolve(reply);
       };
       this.#client.perform(node, request, (reply, server) => {

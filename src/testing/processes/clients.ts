@@ -3,6 +3,7 @@ import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import { truncated } from '../../util/format.ts';
 import { isServed } from '../histories/history.ts';
 import type { Sample } from '../report/summary.ts';
+import type { OpenCall } from '../workloads/progress.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
 import { nextRequest, toScriptedReply } from '../workloads/requests.ts';
@@ -37,6 +38,10 @@ export type Connection = {
   readonly isClosed?: boolean;
   /** The node that has served the latest call, if the client chooses its nodes itself. */
   readonly server?: string | undefined;
+  /** The operation that a client chart has not completed. */
+  readonly open?: Omit<OpenCall, 'client'> | null;
+  /** Whether a reply has arrived after its timeout. */
+  readonly hasLateReply?: boolean;
 };
 
 type Waiting = { readonly msgId: number; readonly type: string; readonly resolve: (reply: Reply) => void };
@@ -47,6 +52,7 @@ type Waiting = { readonly msgId: number; readonly type: string; readonly resolve
  */
 export class Client implements Connection {
   readonly id: string;
+  hasLateReply = false;
   readonly #network: ClientNetwork;
   readonly #options: ClientOptions;
   /** One timer for all requests, restarted for each: cheaper than a new timer for each. */
@@ -92,7 +98,10 @@ export class Client implements Connection {
       this.#settle(waiting, problem === undefined ? body : 'malformed reply');
       return;
     }
-    if (body.in_reply_to !== undefined && this.#late.delete(body.in_reply_to)) return;
+    if (body.in_reply_to !== undefined && this.#late.delete(body.in_reply_to)) {
+      this.hasLateReply = true;
+      return;
+    }
     const text = truncated(JSON.stringify({ dest: this.id, body }));
     this.#network.onNote(
       src,
@@ -135,6 +144,11 @@ export type Observer = {
   ended(process: number, call: Call, outcome: Outcome, latencyMs: number): void;
 };
 
+/** Performs an operation. @param observer replaces that of the runner */
+export type Perform = (call: Call, observer?: Observer) => Promise<Outcome>;
+
+type Performer = { readonly perform: Perform; connection: Connection; isBusy: boolean };
+
 export type ClientRunnerOptions = ClientOptions & {
   readonly network: Network;
   readonly observer: Observer;
@@ -153,6 +167,8 @@ export class ClientRunner {
   readonly #options: ClientRunnerOptions;
   readonly #clients: Clients;
   readonly #open = new Set<Connection>();
+  /** The clients by their numbers in the workload. */
+  readonly #performers = new Map<number, Performer>();
   #named: number;
   #processes = 0;
 
@@ -188,22 +204,52 @@ export class ClientRunner {
    * Opens a client that performs one operation after the other.
    * @param client its number in the workload; -1 for a client that only reads at the end
    */
-  performer(client: number): (call: Call) => Promise<Outcome> {
-    const { observer, nowMs } = this.#options;
-    let connection = this.#connect();
+  performer(client: number): Perform {
+    const { nowMs } = this.#options;
+    const connection = this.#connect();
     let process = this.#processes++;
-    return async (call) => {
-      if (connection.isClosed) connection = this.#connect();
-      observer.began(process, call, connection.id);
+    const perform: Perform = async (call, observer = this.#options.observer) => {
+      if (own.connection.isClosed) own.connection = this.#connect();
+      observer.began(process, call, own.connection.id);
       const beganMs = nowMs();
-      const reply = await connection.call(call.node, call.request);
+      own.isBusy = true;
+      const reply = await own.connection.call(call.node, call.request);
+      own.isBusy = false;
       const outcome = this.#clients.ended(client, call, reply);
-      const { server: node = call.node } = connection;
+      const { server: node = call.node } = own.connection;
       if (node !== call.node) observer.redirect?.(process, node);
       observer.ended(process, { ...call, node }, outcome, nowMs() - beganMs);
       if (outcome.type === 'info') process = this.#processes++;
       return outcome;
     };
+    const own: Performer = { perform, connection, isBusy: false };
+    if (client >= 0) this.#performers.set(client, own);
+    return perform;
+  }
+
+  /** Lets a client of the load, or a new one, make one call. */
+  begin(client: number, call: Call, observer: Observer) {
+    if (!this.#performers.has(client)) this.performer(client);
+    const own = this.#performers.get(client)!;
+    let outcome: Outcome | null = null;
+    void own.perform(call, observer).then((ended) => {
+      outcome = ended;
+    });
+    return { name: own.connection.id, outcome: () => outcome };
+  }
+
+  /** The numbers of the clients that wait for no outcome. */
+  listIdle(): number[] {
+    return [...this.#performers].flatMap(([client, { isBusy }]) => (isBusy ? [] : client));
+  }
+
+  /** The operations that client charts have not completed. */
+  listOpen(): OpenCall[] {
+    return [...this.#open].flatMap(({ id, open }) => (open ? { client: id, ...open } : []));
+  }
+
+  hasLateReply(name: string): boolean {
+    return [...this.#open].some(({ id, hasLateReply }) => id === name && hasLateReply);
   }
 
   /**

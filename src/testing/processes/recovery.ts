@@ -1,8 +1,8 @@
-import { sleep } from '../../host/clock.ts';
+import { sleep, sleepActive } from '../../host/clock.ts';
 import { isServed, type Json } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
-import { FINAL_READS_MS, listProbes, probeRecovery } from '../workloads/recovery.ts';
-import type { Call, Clients, Outcome, Request } from '../workloads/workload.ts';
+import type { Wait, Waiting } from '../workloads/progress.ts';
+import type { Call, Clients, Outcome } from '../workloads/workload.ts';
 import type { Client } from './clients.ts';
 
 /** After the last fault the whole cluster must recover: every node replies, and stores hold the same data. */
@@ -24,6 +24,30 @@ export type RecoveryOptions = {
 const RETRY_MS = 50;
 /** The error of an operation whose type the node does not know. */
 const NOT_SUPPORTED = /^code 10\b/;
+
+/** How often `waitFor` tests its condition. */
+const POLL_MS = 5;
+
+/** Lets real time pass for a check of progress. Time in which this process is stalled does not count. */
+export async function waitFor({ ms, isDone }: Wait, abandoned: AbortSignal): Promise<void> {
+  const over = new AbortController();
+  const signal = AbortSignal.any([abandoned, over.signal]);
+  const elapsing = sleepActive(Math.min(ms, Number.MAX_SAFE_INTEGER), signal).then(() => over.abort());
+  if (isDone === undefined) return elapsing;
+  while (!signal.aborted && !isDone()) await sleep(POLL_MS, signal);
+  over.abort();
+}
+
+/** Waits for a promise inside a check of progress. @returns undefined if the run is abandoned first */
+export function* awaiting<T>(promise: Promise<T>): Waiting<T | undefined> {
+  let result: PromiseSettledResult<T> | undefined;
+  void Promise.allSettled([promise]).then(([settled]) => {
+    result = settled;
+  });
+  yield { ms: Number.POSITIVE_INFINITY, isDone: () => result !== undefined };
+  if (result?.status === 'rejected') throw result.reason;
+  return result?.value;
+}
 
 /** Repeats the final calls at all nodes until the replies are the same. @param readers a client for each node */
 export async function awaitAgreement(
@@ -99,14 +123,14 @@ export async function awaitReplies(
  * Makes the final calls at all nodes.
  * @param performer opens a client
  * @param onExcused if given, a node may reply with errors as long as another one serves; called for such a node
- * @returns whether every node has served them
+ * @returns for each node, whether it has served them
  */
 export async function awaitAllReplies(
   options: RecoveryOptions,
   nodes: readonly string[],
   performer: () => (call: Call) => Promise<Outcome>,
   onExcused?: (node: string, problem: string) => void,
-): Promise<boolean> {
+): Promise<boolean[]> {
   const refusals: [node: string, problem: string][] = [];
   const onRefused = (node: string, problem: string) => refusals.push([node, problem]);
   const served = await Promise.all(
@@ -114,31 +138,5 @@ export async function awaitAllReplies(
   );
   const report = (served.includes(true) && onExcused) || options.onLate;
   for (const [node, problem] of refusals) report(node, problem);
-  return !served.includes(false);
-}
-
-/**
- * Applies the rule for a user's protocol. Each node first gets the final reads, so that the checker sees its data.
- * @param performer opens a client
- */
-export async function awaitService(
-  options: RecoveryOptions,
-  nodes: readonly string[],
-  performer: () => (call: Call) => Promise<Outcome>,
-  mayBlock: (request: Request) => boolean,
-): Promise<void> {
-  const { clients, nowMs, limitMs, abandoned, onLate } = options;
-  const reading = { ...options, limitMs: Math.min(limitMs, FINAL_READS_MS), onLate: () => {} };
-  const haveRead = await Promise.all(nodes.map((node) => awaitReplies(reading, node, performer())));
-  const probes = listProbes(clients, nodes[0]!, haveRead.includes(true));
-  const attempts = probeRecovery(probes, nodes, nowMs, limitMs);
-  const perform = performer();
-  let attempt = attempts.next();
-  while (!attempt.done) {
-    await sleep(attempt.value.pauseMs, abandoned);
-    if (abandoned.aborted) return;
-    const { call } = attempt.value;
-    attempt = attempts.next(mayBlock(call.request) || isServed(await perform(call)));
-  }
-  if (attempt.value !== null) onLate(nodes.join(' '), attempt.value);
+  return served;
 }

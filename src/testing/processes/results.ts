@@ -2,7 +2,16 @@ import { counted, formatMs, formatShare } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { isServed } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
-import { decisiveLast, type Headline, headlineText, type Verdict, worstOf } from '../workloads/workload.ts';
+import {
+  held,
+  type Judgement,
+  judgeHistory,
+  limited,
+  unjudged,
+  violated,
+  withConclusion,
+} from '../workloads/verdict.ts';
+import { headlineText, type Verdict, worstOf } from '../workloads/workload.ts';
 import { describeFinding } from './findings.ts';
 import type { Run } from './run.ts';
 import type { Reported } from './terminal-report.ts';
@@ -35,6 +44,7 @@ export function combined(all: readonly Results[]) {
 export function sourceOf(run: Run, verdict: Verdict, command: string): RunSource {
   const { options, recorder, network, leaders, faults, load } = run;
   const { nodes, workload, seed, concurrency, rate, latency, clockOffsetsMs } = options;
+  const underLoad = faults.filter(({ fromMs }) => load === null || fromMs <= load.toMs);
   return {
     ran: 'test',
     workload: workload.name,
@@ -57,7 +67,7 @@ export function sourceOf(run: Run, verdict: Verdict, command: string): RunSource
     leaderships: leaders.seen,
     messageLog: network.log,
     // Clients wait during the settle time, so their first replies say nothing about the recovery.
-    recoveryMs: workload.settles ? null : recoveryMsOf(run),
+    recoveryMs: workload.settles ? null : recoveryMsOf({ members: run.members, recorder, faults: underLoad }),
     ...(workload.settles ? { settleMs: options.settleMs ?? 0 } : {}),
     notExercised: notExercised(run),
     verdict,
@@ -120,16 +130,18 @@ const STATE_IN_MEMORY =
 const NO_LEADER =
   'leader faults hit random nodes because no leader was detected; detection needs messages such as append_entries with a term';
 
+/** The property that is limited if a requested fault did not begin and end under load. */
+export const FAULTS_RULE = 'every fault is exercised';
+
 const MORE_LOAD =
   'to exercise every fault, raise --time-limit, --rate or the rate of the fault; a partition needs two nodes';
 
 /** The verdict with `--rate 0` where there are no final reads. */
-const WITHOUT_LOAD = {
-  valid: true,
-  headlines: [
-    { kind: 'fair', mark: 'VALID', text: 'the nodes started and kept running; --rate 0 sends no operation' },
-  ],
-} as const;
+const WITHOUT_LOAD = held('no node fails', {
+  kind: 'fair',
+  mark: 'VALID',
+  text: 'the nodes started and kept running; --rate 0 sends no operation',
+});
 
 const FAILURES = {
   start: 'a node did not start',
@@ -143,24 +155,23 @@ const FAILURES = {
 
 /**
  * Completes the verdict on a history: adds the failures of nodes, and whether enough operations were served.
+ * @param ofProperties the judgements of a protocol's own properties
  * @param servedShare the share of operations that were served; null if there were none
  * @param availability the least share of operations that must be served; null for none
  */
 export function checkRun(
   run: Run,
-  checked: Verdict,
+  verdict: Verdict,
+  ofProperties: readonly Judgement[],
   servedShare: number | null,
   interrupted: boolean,
   availability: number | null,
-): Verdict {
+): { readonly verdict: Verdict; readonly judgements: readonly Judgement[] } {
   const { findings, load, options } = run;
   const { nemesis, program } = options;
   const share = servedShare ?? 0;
   const isTooLittle = availability !== null && share < availability && options.rate > 0;
-  const verdict =
-    options.rate === 0 && !options.workload.settles && checked.valid !== false
-      ? { ...checked, ...WITHOUT_LOAD }
-      : checked;
+  const isWithoutLoad = options.rate === 0 && !options.workload.settles && verdict.valid !== false;
   const kinds = [...new Set(findings.kept.map(({ kind }) => FAILURES[kind]))];
   const more = findings.count - findings.kept.length;
   const missed = notExercised(run);
@@ -168,39 +179,29 @@ export function checkRun(
   const beyond = nemesis.map(({ fault }) => fault).filter((fault) => !MAELSTROM_FAULTS.includes(fault));
   const isKilledWithoutDirectory =
     options.durableArgs === null && run.faults.some(({ fault }) => fault.startsWith('kill'));
-  const overall: Headline[] =
-    kinds.length > 0
-      ? [{ kind: 'bad', mark: 'FAILED', text: kinds.join(', ') }]
-      : isTooLittle
-        ? [
-            {
-              kind: 'bad',
-              mark: 'FAILED',
-              text: `${formatShare(share)} of the operations were served, less than --availability`,
-            },
-          ]
-        : verdict.valid === false
-          ? []
-          : interrupted
-            ? [{ kind: 'fair', mark: 'UNKNOWN', text: 'interrupted before the end' }]
-            : share > 0 || options.rate === 0 || options.workload.script
-              ? []
-              : [{ kind: 'fair', mark: 'UNKNOWN', text: 'no operation was served under load' }];
-  const valid = worstOf([verdict.valid, ...overall.map(({ kind }) => (kind === 'bad' ? false : 'unknown'))]);
-  // A checker knows only the history, so its VALID must not stand above another verdict.
-  const headlines = decisiveLast(valid, [
-    ...verdict.headlines.filter(({ mark }) => valid === true || mark !== 'VALID'),
-    ...overall,
-  ]);
+  const hasServed = share > 0 || options.rate === 0 || options.workload.script;
+  const judgements = [
+    ...ofProperties,
+    ...(isWithoutLoad ? [WITHOUT_LOAD] : judgeHistory(verdict)),
+    ...run.judgements,
+    ...(hasServed ? [] : [unjudged('availability', 'no operation', 'no operation was served under load')]),
+    ...(missed.length > 0 ? [limited(FAULTS_RULE, 'sample', `NOT EXERCISED: ${missed.join(', ')}`)] : []),
+    ...(isTooLittle
+      ? [
+          violated(
+            'availability',
+            `${formatShare(share)} of the operations were served, less than --availability`,
+          ),
+        ]
+      : []),
+    ...(kinds.length > 0 ? [violated('no node fails', kinds.join(', '))] : []),
+  ].filter(({ status }) => !interrupted || status !== 'unjudged');
+  if (interrupted) judgements.push(unjudged('the run', 'bound', 'interrupted before the end'));
+  const concluded = withConclusion(verdict, judgements);
+  const { valid } = concluded;
   const isPartial = valid === true && missed.length > 0;
-  return {
-    ...verdict,
-    valid,
-    headlines: headlines.map((one) =>
-      isPartial && one === headlines.at(-1)
-        ? { ...one, kind: 'fair', text: `${one.text}; NOT EXERCISED: ${missed.join(', ')}` }
-        : one,
-    ),
+  const completed = {
+    ...concluded,
     anomalies: [
       ...findings.kept.map((finding) => ({
         type: finding.kind,
@@ -230,10 +231,11 @@ export function checkRun(
       ...(verdict.notes ?? []),
     ],
   };
+  return { verdict: completed, judgements };
 }
 
 /** All results of a run. Times are milliseconds since the run began, latencies milliseconds. */
-export function resultsOf({ source, summary }: Reported, interrupted: boolean) {
+export function resultsOf({ source, summary, judgements }: Reported, interrupted: boolean) {
   const { workload, mode, seed, nodes, verdict, leaderships, faults, recoveryMs, load } = source;
   const { valid, anomalies, notes = [], headlines, details } = verdict;
   return {
@@ -248,6 +250,8 @@ export function resultsOf({ source, summary }: Reported, interrupted: boolean) {
     interrupted,
     /** The results of all checks, one line each; the last one is the verdict. */
     headlines: headlines.map((one) => headlineText(one)),
+    /** For each property, whether it was judged, and if not, why. */
+    judgements,
     /** What is wrong: the first few problems of each type. */
     anomalies,
     notes,

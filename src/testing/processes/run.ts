@@ -1,7 +1,6 @@
-import { once, setMaxListeners } from 'node:events';
+import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { sleepActive } from '../../host/clock.ts';
-import { CLIENT_MUST_COMPLETE } from '../../maelstrom/protocol/chart-client.ts';
 import type { Cause } from '../../maelstrom/protocol/node-actor.ts';
 import { listMembers } from '../../maelstrom/protocol/roles.ts';
 import { RunTrace } from '../../trace/run-trace.ts';
@@ -13,12 +12,15 @@ import { hasCrashes, someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Circumstances } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
+import { Recovery } from '../simulator/recovery.ts';
 import { clientTimeoutMs, describeNoSuccess, successesIn } from '../workloads/maelstrom.ts';
-import { mustRecover } from '../workloads/recovery.ts';
+import { describeAway, FINAL_READS_MS, type Waiting } from '../workloads/progress.ts';
+import type { Recorder } from '../workloads/recorder.ts';
 import type { ReplyShapes } from '../workloads/replies.ts';
 import { drawRequestTimes } from '../workloads/requests.ts';
 import { isLiveness } from '../workloads/user-protocol.ts';
-import type { Clients, Reply, Request } from '../workloads/workload.ts';
+import type { Judgement } from '../workloads/verdict.ts';
+import type { Call, Clients, Reply, Request } from '../workloads/workload.ts';
 import { hasFinalReads } from '../workloads/workload.ts';
 import { ChartConnection } from './chart-connection.ts';
 import { Client, ClientRunner, SamplingRecorder } from './clients.ts';
@@ -28,7 +30,7 @@ import { type Finding, Findings } from './findings.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { Network } from './network.ts';
 import { Pace } from './pace.ts';
-import { awaitAgreement, awaitAllReplies, awaitService, type RecoveryOptions } from './recovery.ts';
+import { awaitAgreement, awaitAllReplies, awaiting, type RecoveryOptions, waitFor } from './recovery.ts';
 import { argsOf, type RunHost, type RunOptions } from './run-options.ts';
 import { WallClocks } from './wall-clocks.ts';
 
@@ -76,6 +78,8 @@ export class Run {
   readonly #failures: NodeFailures | undefined;
   #faulty: FaultyProcesses | null = null;
   #faults: FaultScheduler | null = null;
+  /** Null until the faults have ended. */
+  #recovery: Recovery | null = null;
   #clients = FIRST_CLIENT;
 
   constructor(options: RunOptions, host: RunHost) {
@@ -163,6 +167,16 @@ export class Run {
     };
   }
 
+  /** What the run has shown about progress. A failure is a finding. */
+  get judgements(): Judgement[] {
+    return this.#recovery?.judgements ?? [];
+  }
+
+  /** The number of messages that the operations of the history have cost. */
+  get messageCount(): number {
+    return this.#recovery?.messages ?? this.network.sent.total;
+  }
+
   /** Whether mistakes that Maelstrom accepts are only notes. */
   get #isLenient(): boolean {
     return this.options.workload.isMaelstroms === true && !this.options.program.isOurs;
@@ -175,7 +189,7 @@ export class Run {
   /** Starts the nodes, runs load and faults, ends all faults, and makes the final calls at every node. */
   async start(): Promise<void> {
     if (!(await this.#startNodes())) return;
-    const { workload, concurrency, rate, mix, keys, nodes, settings } = this.options;
+    const { workload, concurrency, mix, keys, nodes, settings } = this.options;
     const clients = workload.clients({
       prng: this.#prng.fork(),
       count: concurrency,
@@ -197,10 +211,10 @@ export class Run {
         : undefined,
     });
     try {
-      await this.#loadAndFaults(runner);
-      await this.#settle();
-      // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
-      if (rate > 0 || workload.settles) await this.#awaitRecovery(runner, clients);
+      const { clientsDone } = await this.#loadAndFaults(runner);
+      if (!this.#abandoned.aborted) await this.#recover(runner, clients, clientsDone);
+      runner.giveUp();
+      await clientsDone;
       if (!this.#abandoned.aborted) this.#requireSuccesses();
       this.#blameLineBreak();
     } finally {
@@ -211,9 +225,9 @@ export class Run {
   }
 
   #openChart(id: string, replies: ReplyShapes): ChartConnection {
-    const { nodes, workload, recoveryTimeoutMs } = this.options;
+    const { nodes } = this.options;
     const monitor = this.#host.monitor!;
-    const healed = this.#healed.signal;
+    this.#recovery?.addClient(id);
     return new ChartConnection(id, {
       monitor,
       nodes,
@@ -222,45 +236,14 @@ export class Run {
       prng: this.#prng.fork(),
       nowMs: this.#host.nowMs,
       tracer: this.trace?.tracer,
-      awaitDeadline: async (request, isOver) => {
-        if (!healed.aborted) await once(healed, 'abort', { signal: isOver }).catch(() => {});
-        if (isOver.aborted) return;
-        await this.#faulty?.settled();
-        const isRequired = workload.script !== undefined || this.#mustComplete(request);
-        await sleepActive(isRequired ? recoveryTimeoutMs : this.#timeoutMs, isOver);
-      },
-      onStuck: (request) => {
-        if (this.#abandoned.aborted || !this.#mustComplete(request)) return;
-        const problem = `did not complete its "${request.type}" within ${recoveryTimeoutMs / 1000} s after the last fault`;
-        this.#note(
-          'progress',
-          id,
-          `${problem}. Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}`,
-        );
-      },
       onError: (problem) => this.#lose(id, `failed: ${problem}`),
     });
-  }
-
-  /** Whether a client chart must complete this operation when the faults have ended. */
-  #mustComplete(request: Request): boolean {
-    const { workload } = this.options;
-    if (this.#host.monitor?.hasLeft || this.#mayBlock(request)) return false;
-    return hasFinalReads(workload) ? this.#failures?.stopped.size === 0 : this.#mustRecover();
-  }
-
-  #mayBlock(request: Request): boolean {
-    return this.options.workload.mayBlock?.(request, this.recorder.events) ?? false;
-  }
-
-  #mustRecover(): boolean {
-    const { workload, nodes } = this.options;
-    return mustRecover(workload, this.#host.monitor!.protocol, nodes, [...(this.#failures?.stopped ?? [])]);
   }
 
   #requireSuccesses(): void {
     const { workload } = this.options;
     const { events } = this.recorder;
+    if (this.#host.monitor?.protocol.safetyOnly) return;
     if (workload.eachKindMustSucceed) this.findings.requireEachKind(events);
     // Maelstrom does not ask this of key-value stores, but `sim` asks it of every protocol.
     const text = this.#host.monitor && describeNoSuccess(successesIn(workload, events));
@@ -292,22 +275,22 @@ export class Run {
     return true;
   }
 
-  async #loadAndFaults(runner: ClientRunner): Promise<void> {
+  /** @returns a promise that resolves when the clients of the load have ended their operations */
+  async #loadAndFaults(runner: ClientRunner): Promise<{ readonly clientsDone: Promise<unknown> }> {
     const { rate, concurrency, timeMs, workload } = this.options;
     const pace = new Pace(rate, this.#prng.fork(), this.#host.nowMs);
     const fromMs = this.sinceStartMs();
     this.#startFaults();
     const working = workload.script ? runner.runScript(workload.script) : runner.run(concurrency, pace);
     const clientsDone = Promise.all([working, this.#sendExtraRequests(runner, fromMs)]);
-    // A user's function that creates requests may throw. Its error is thrown again below, after the faults have ended.
+    // A user's function that creates requests may throw. Its error is thrown again when the faults have ended.
     clientsDone.catch(() => this.#abandon.abort());
     await sleepActive(timeMs, this.#abandoned);
     const toMs = this.sinceStartMs();
     pace.end();
     await this.#heal();
-    if (this.#abandoned.aborted) runner.giveUp();
-    await clientsDone;
     this.load = { fromMs, toMs };
+    return { clientsDone };
   }
 
   /** Sends the protocol's requests that are not the workload's, each when its time has come and its node runs. */
@@ -383,70 +366,143 @@ export class Run {
     this.trace?.tracer.fault({ fault: 'recovery', text: 'all faults end, and every node runs' });
   }
 
-  /** Gives the nodes time to converge, and to reach the goals of their protocol. */
-  async #settle(): Promise<void> {
-    const { workload, settleMs = 0 } = this.options;
+  /** Checks that the cluster makes progress when the faults have ended. */
+  async #recover(runner: ClientRunner, clients: Clients, clientsDone: Promise<unknown>): Promise<void> {
+    const { workload, settings, rate, concurrency, recoveryTimeoutMs, servers } = this.options;
     const { monitor } = this.#host;
-    if (this.#abandoned.aborted || !(workload.settles || monitor?.protocol.properties.some(isLiveness)))
-      return;
-    this.#tell(`the nodes get ${settleMs / 1000} s to converge (--settle-time)`);
-    // A fault lasts until the last message that it has delayed arrives.
-    if (monitor)
-      await sleepActive(Math.max(0, this.network.arrivedMs - this.sinceStartMs()), this.#abandoned);
-    const horizonFor = (longestDelayMs: number) => {
-      const timersMs = Math.min(3 * longestDelayMs, MAX_TIMER_WAIT_MS);
-      return { deadlineMs: settleMs + timersMs, stableMs: Math.max(settleMs / 2, timersMs) };
-    };
-    let leftMs = workload.settles ? settleMs : 0;
-    for (const waitMs of monitor?.watchGoals(this.faults.length > 0, horizonFor) ?? []) {
-      await sleepActive(waitMs, this.#abandoned);
+    const nodes = this.#faulty!.memberNames;
+    let reserved = concurrency;
+    this.#recovery = new Recovery({
+      workload,
+      monitor,
+      clients,
+      nodes,
+      servers: servers ?? nodes,
+      stopped: [...(this.#failures?.stopped ?? [])],
+      settings,
+      faults: this.#faults!,
+      prng: this.#prng.fork(),
+      recorder: this.recorder,
+      limitMs: recoveryTimeoutMs,
+      sendsProbes: rate > 0,
+      nowMs: this.#host.nowMs,
+      countMessages: () => this.network.sent.total,
+      // A node that has failed the final reads needs no second finding.
+      isAbandoned: () => this.#abandoned.aborted || this.findings.count > 0,
+      hasLateReply: (client) => runner.hasLateReply(client),
+      listIdle: () => runner.listIdle(),
+      listOpen: () => runner.listOpen(),
+      reserveClient: () => reserved++,
+      begin: (client, call, recorder) => runner.begin(client, call, recorder),
+      drain: () => this.#drain(clientsDone),
+      watchGoals: () => this.#watchGoals(),
+      settle: (sinceMs) => this.#settle(sinceMs),
+      readFinally: (members, recorder) => this.#readFinally(members, runner, clients, recorder),
+      listFinalReads: () => clients.finalCalls(nodes[0]!),
+      onStall: (stall) =>
+        this.#abandoned.aborted || this.#note('progress', stall.nodes.join(' '), stall.problem),
+    });
+    for (const wait of this.#recovery.play()) {
+      await waitFor(wait, this.#abandoned);
       if (this.#abandoned.aborted) return;
-      leftMs -= waitMs;
     }
-    await sleepActive(Math.max(0, leftMs), this.#abandoned);
   }
 
-  /** Checks that every node replies, and that stores hold the same data. */
-  async #awaitRecovery(runner: ClientRunner, clients: Clients): Promise<void> {
-    const { recoveryTimeoutMs: limitMs, workload } = this.options;
-    const members = this.#servers;
+  *#drain(clientsDone: Promise<unknown>): Waiting<void> {
+    const { monitor } = this.#host;
+    yield* awaiting(this.#faulty!.settled());
+    if (!monitor?.protocol.client) yield* awaiting(clientsDone);
+    // A fault lasts until the last message that it has delayed arrives.
+    if (monitor) yield { ms: Math.max(0, this.network.arrivedMs - this.sinceStartMs()) };
+  }
+
+  *#watchGoals(): Waiting<boolean> {
+    const { settleMs = 0 } = this.options;
+    const { monitor } = this.#host;
+    if (!monitor?.protocol.properties.some(isLiveness)) return false;
+    this.#tell(`the nodes get ${settleMs / 1000} s to reach their goals (--settle-time)`);
+    return yield* monitor.watchGoals(this.faults.length > 0, (longestDelayMs) => {
+      const timersMs = Math.min(3 * longestDelayMs, MAX_TIMER_WAIT_MS);
+      return { deadlineMs: settleMs + timersMs, stableMs: Math.max(settleMs / 2, timersMs) };
+    });
+  }
+
+  *#settle(sinceMs: number): Waiting<void> {
+    const { workload, settleMs = 0 } = this.options;
+    if (!workload.settles) return;
+    this.#tell(`the nodes get ${settleMs / 1000} s to converge (--settle-time)`);
+    yield { ms: Math.max(0, sinceMs + settleMs - this.#host.nowMs()) };
+  }
+
+  *#readFinally(
+    members: readonly string[],
+    runner: ClientRunner,
+    clients: Clients,
+    recorder: Recorder,
+  ): Waiting<boolean> {
+    const { rate, workload } = this.options;
+    // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
+    if (rate === 0 && !workload.settles) return true;
+    return (yield* awaiting(this.#makeFinalCalls(members, runner, clients, recorder))) ?? false;
+  }
+
+  /**
+   * Checks that every node replies, and that stores hold the same data.
+   * @returns whether some node has served all final calls
+   */
+  async #makeFinalCalls(
+    members: readonly string[],
+    runner: ClientRunner,
+    clients: Clients,
+    recorder: Recorder,
+  ): Promise<boolean> {
+    const { recoveryTimeoutMs: limitMs, workload, nodes } = this.options;
+    const { monitor } = this.#host;
+    const away = monitor ? (this.options.servers ?? nodes).filter((name) => !members.includes(name)) : [];
     const options: RecoveryOptions = {
       workload: workload.name,
       clients,
       nowMs: this.#host.nowMs,
       limitMs,
       abandoned: this.#abandoned,
-      onLate: (node, problem) => this.#noteLate('progress', node, problem, limitMs),
+      onLate: (node, problem) => this.#noteLate('progress', node, problem, limitMs, away),
       onUnsupported: (node, problem) => this.#note('workload', node, problem),
     };
-    const { monitor } = this.#host;
+    const performer = () => {
+      const perform = runner.performer(-1);
+      return (call: Call) => perform(call, recorder);
+    };
     if (monitor && !hasFinalReads(workload)) {
-      const onLate = (nodes: string, problem: string) => {
-        if (!monitor.hasLeft) options.onLate(nodes, problem);
-      };
-      const mayBlock = (request: Request) => this.#mayBlock(request);
-      if (this.#mustRecover() && !monitor.hasLeft)
-        await awaitService({ ...options, onLate }, members, () => runner.performer(-1), mayBlock);
-      return;
+      // The nodes of a protocol may ignore these reads. A client chart that does not complete one is found later.
+      const reading = { ...options, limitMs: Math.min(limitMs, FINAL_READS_MS), onLate: () => {} };
+      let served: readonly boolean[] | null = null;
+      const over = new AbortController();
+      void awaitAllReplies({ ...reading, abandoned: over.signal }, members, performer).then((all) => {
+        served = all;
+      });
+      await waitFor({ ms: limitMs, isDone: () => served !== null }, this.#abandoned);
+      over.abort();
+      return (served as readonly boolean[] | null)?.includes(true) ?? false;
     }
     if (workload.nodesMustAgree) {
       // These calls are not in the history.
       const about = { timeoutMs: this.#timeoutMs, replies: workload.replies };
       const readers = members.map(() => this.#client(about));
-      const onLate = (nodes: string, problem: string) =>
-        this.#noteLate('not-converged', nodes, problem, limitMs);
+      const onLate = (names: string, problem: string) =>
+        this.#noteLate('not-converged', names, problem, limitMs, away);
       await awaitAgreement({ ...options, onLate }, members, readers);
       for (const reader of readers) reader.close();
     }
-    if (this.#abandoned.aborted) return;
-    const { events } = this.recorder;
-    const before = events.length;
+    if (this.#abandoned.aborted) return false;
+    const before = recorder.events.length;
     // Maelstrom's lin-kv has no final reads. A follower there may reply to every request with "not a leader".
     const excuse = (node: string, problem: string) =>
       this.findings.mention(node, `${ONLY_ERRORS}: it ${problem}`);
     const onExcused = this.#isLenient && !workload.settles ? excuse : undefined;
-    const isServed = await awaitAllReplies(options, members, () => runner.performer(-1), onExcused);
-    if (isServed && events.length > before) this.#tell('every node has replied to the final reads');
+    const served = await awaitAllReplies(options, members, performer, onExcused);
+    if (!served.includes(false) && recorder.events.length > before)
+      this.#tell('every node has replied to the final reads');
+    return served.includes(true);
   }
 
   #client(options: ConstructorParameters<typeof Client>[2]): Client {
@@ -468,9 +524,15 @@ export class Run {
     this.#abandon.abort();
   }
 
-  #noteLate(kind: Finding['kind'], node: string, problem: string, limitMs: number): void {
+  #noteLate(
+    kind: Finding['kind'],
+    node: string,
+    problem: string,
+    limitMs: number,
+    away: readonly string[] = [],
+  ): void {
     if (this.#abandoned.aborted) return;
-    this.#note(kind, node, `${problem} within ${limitMs / 1000} s after the last fault`);
+    this.#note(kind, node, `${problem} within ${limitMs / 1000} s after the last fault${describeAway(away)}`);
   }
 
   #note(kind: Finding['kind'], node: string, text: string): void {

@@ -1,14 +1,19 @@
 import { formatMs, formatNumber, formatPairs, formatTable, type Style } from '../../util/format.ts';
 import type { RunSource } from '../report/source.ts';
 import { type Counts, rowsOf, type Summary } from '../report/summary.ts';
-import { decisiveLast, headlineText, worstOf } from '../workloads/workload.ts';
+import { conclude, type Judgement } from '../workloads/verdict.ts';
+import { headlineText } from '../workloads/workload.ts';
 
 const SHOWN_ERRORS = 6;
 const SHOWN_TYPES = 4;
 const REFUSED = 'refused: no such key, or the cas did not match; ';
 const LEGEND = 'failed: not applied; unknown: may have been applied';
 
-export type Reported = { readonly source: RunSource; readonly summary: Summary };
+export type Reported = {
+  readonly source: RunSource;
+  readonly summary: Summary;
+  readonly judgements: readonly Judgement[];
+};
 
 /**
  * The results for a terminal, in lines; the last one is the verdict.
@@ -29,11 +34,7 @@ export function reportLines(
         ? [...operationLines(first.summary), '', ...formatPairs(rowsOf(first.source, first.summary))]
         : comparison(loaded);
   const errors = runs.length === 1 ? errorLines(first?.summary) : [];
-  const verdicts = runs.map(({ source }) => source.verdict);
-  const headlines = decisiveLast(
-    worstOf(verdicts.map(({ valid }) => valid)),
-    verdicts.flatMap((verdict) => verdict.headlines),
-  );
+  const { headlines } = conclude(runs.flatMap(({ judgements }) => judgements));
   return [
     ...(figures.length === 0 ? [] : ['', ...figures]),
     ...(errors.length === 0 ? [] : ['', ...errors]),

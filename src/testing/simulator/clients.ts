@@ -4,8 +4,8 @@ import type { ChartClient } from '../../maelstrom/protocol/chart-client.ts';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import type { Prng } from '../../util/prng.ts';
 import { isServed } from '../histories/history.ts';
+import type { OpenCall } from '../workloads/progress.ts';
 import { Recorder } from '../workloads/recorder.ts';
-import { listProbes, type Probe } from '../workloads/recovery.ts';
 import { drawRequestTimes, nextRequest, toScriptedReply } from '../workloads/requests.ts';
 import type { Call, Clients as Drawn, Outcome, Reply, Request, Workload } from '../workloads/workload.ts';
 import type { Body, Network } from './network.ts';
@@ -55,16 +55,20 @@ export class Clients {
   readonly #prng: Prng;
   readonly #network: Network;
   readonly #options: ClientsOptions;
-  readonly #drawn: Drawn;
+  /** The workload's own clients, which choose the operations. */
+  readonly drawn: Drawn;
   /** The latest request of each client: how often it was sent, and how many copies and replies were lost. */
   readonly #requests = new Map<string, { readonly msgId: number; sent: number; lost: number }>();
   readonly #addresses = new Map<string, string>();
   readonly #charts = new Map<string, ChartClient>();
   /** The process of each client that uses `call`. */
   readonly #callers = new Map<string, number>();
-  #probes = 0;
+  /** The clients that wait for the outcome of an operation, by their names. */
+  readonly #busy = new Set<string>();
+  /** The clients that have got a reply after its timeout. */
+  readonly late = new Set<string>();
+  #probingClients = 0;
   #processes = 0;
-  #retries = true;
   /** The number of clients that `single` has added. */
   singles = 0;
 
@@ -78,7 +82,7 @@ export class Clients {
       if (request !== undefined && request.msgId === msgId) request.lost += 1;
     };
     const { workload, count, nodes, keys } = options;
-    this.#drawn = workload.clients({ prng: prng.fork(), count, nodes: () => nodes, keys });
+    this.drawn = workload.clients({ prng: prng.fork(), count, nodes: () => nodes, keys });
   }
 
   get timeoutMs(): number {
@@ -107,7 +111,7 @@ export class Clients {
           waitMs(),
           () => {
             if (this.#schedule.nowMs >= untilMs) return;
-            this.#perform(`c${client}`, client, process, this.#drawn.next(client), ({ type }) => {
+            this.#perform(`c${client}`, client, process, this.drawn.next(client), ({ type }) => {
               // The operation may still be in flight, so the client continues as a new process.
               if (type === 'info') process = this.#processes++;
               next();
@@ -128,7 +132,7 @@ export class Clients {
       const send = (call: Call) => {
         if (this.#network.isUp(call.node))
           this.#perform(`c${client + 1}`, client, this.#processes++, call, () => {
-            if (this.#drawn.continues?.(client)) send(this.#drawn.next(client));
+            if (this.drawn.continues?.(client)) send(this.drawn.next(client));
           });
         else if (this.#schedule.nowMs <= untilMs) this.#schedule.after(RECONNECT_MS, () => send(call));
       };
@@ -172,74 +176,72 @@ export class Clients {
     });
   }
 
-  /** The client charts that have not completed their latest operation, each with its name and that request. */
-  listBusyCharts(): (readonly [name: string, request: Request])[] {
-    return [...this.#charts].flatMap(([name, { openRequest }]) =>
-      openRequest ? [[name, openRequest] as const] : [],
-    );
+  /** The operations that client charts have not completed. */
+  listOpen(): OpenCall[] {
+    return [...this.#charts].flatMap(([client, { open }]) => (open ? { client, ...open } : []));
   }
 
-  #retry(attempt: () => void): void {
-    if (!this.#retries) return;
-    if (this.#options.maelstrom) this.#schedule.after(REPEAT_MS, attempt);
-    else attempt();
+  /** Whether a client without a chart waits for a reply. */
+  get awaitsReply(): boolean {
+    return this.#options.openChart === undefined && this.#busy.size > 0;
+  }
+
+  /** The clients that wait for no outcome. */
+  listIdle(): number[] {
+    const all = Array.from({ length: this.#options.count + this.#probingClients }, (_, client) => client);
+    return all.filter((client) => !this.#busy.has(this.addressOf(`c${client}`)));
+  }
+
+  /** The number of a further client. */
+  reserve(): number {
+    return this.#options.count + this.#probingClients++;
+  }
+
+  /** Lets a client of the load, or one from `reserve`, make one call. */
+  begin(client: number, call: Call, recorder: Recorder) {
+    let outcome: Outcome | null = null;
+    const done = (ended: Outcome) => {
+      outcome = ended;
+    };
+    this.#perform(`c${client}`, client, this.#processes++, call, done, recorder);
+    return { name: this.addressOf(`c${client}`), outcome: () => outcome };
   }
 
   /** Whether the workload has plain reads and writes, for `single`. */
   get takesSingles(): boolean {
-    return this.#drawn.single !== undefined;
+    return this.drawn.single !== undefined;
   }
 
   /** Lets a new client send one read or write to this node, if the workload has such operations. */
   single(kind: 'read' | 'write', node: string): void {
-    const call = this.#drawn.single?.(kind, node);
+    const call = this.drawn.single?.(kind, node);
     if (call === undefined) return;
     this.singles += 1;
     this.#perform(`c-${this.singles}`, -1, this.#processes++, call, () => {});
   }
 
-  /** Repeats each final call of a node until the node serves it. Without final calls, any operation will do. */
-  finish(node: string, done: () => void): void {
+  /**
+   * Repeats each final call of a node until the node serves it.
+   * @returns a function that ends the attempts
+   */
+  finish(node: string, done: () => void, recorder = this.recorder): () => void {
     const process = this.#processes++;
-    const calls = this.#drawn.finalCalls(node)[Symbol.iterator]();
+    const calls = this.drawn.finalCalls(node)[Symbol.iterator]();
+    let isStopped = false;
     const next = (call: Call | undefined) => {
       if (call === undefined) return done();
-      this.#perform(`c-${node}`, -1, process, call, (outcome) =>
-        isServed(outcome) ? next(calls.next().value) : this.#retry(() => next(call)),
-      );
+      if (isStopped) return;
+      const onOutcome = (outcome: Outcome) => {
+        if (isServed(outcome)) next(calls.next().value);
+        else if (this.#options.maelstrom) this.#schedule.after(REPEAT_MS, () => next(call));
+        else next(call);
+      };
+      this.#perform(`c-${node}`, -1, process, call, onOutcome, recorder);
     };
-    const first = calls.next().value;
-    // A workload that settles allows no write after its final calls, and an operation that blocks would never end.
-    const { settles, mayBlock } = this.#options.workload;
-    if (first === undefined && !settles && mayBlock === undefined) this.#probe(node, done);
-    else next(first);
-  }
-
-  /** Sends new operations to a node until it serves one. A write whose outcome is unknown must not be repeated. */
-  #probe(node: string, done: () => void): void {
-    const client = this.#options.count + this.#options.nodes.indexOf(node);
-    this.#perform(`c-${node}`, client, this.#processes++, { ...this.#drawn.next(client), node }, (outcome) =>
-      isServed(outcome) ? done() : this.#retry(() => this.#probe(node, done)),
-    );
-  }
-
-  /** Ends the attempts of `finish`, which would compete with later calls. */
-  stopRetries(): void {
-    this.#retries = false;
-  }
-
-  /** @param hasRead whether some node has served all final reads */
-  listProbes(hasRead: boolean): Probe[] {
-    return listProbes(this.#drawn, this.#options.nodes[0]!, hasRead);
-  }
-
-  /** Makes a call once. */
-  attempt(call: Call, done: (isServed: boolean) => void): void {
-    // A chart that is still busy with the last attempt cannot take another one.
-    if (this.#charts.get(this.addressOf(`c-probe${this.#probes || ''}`))?.openRequest) this.#probes += 1;
-    this.#perform(`c-probe${this.#probes || ''}`, -1, this.#processes++, call, (outcome) =>
-      done(isServed(outcome)),
-    );
+    next(calls.next().value);
+    return () => {
+      isStopped = true;
+    };
   }
 
   /** Records what a client has seen without a request, such as the events of a stream. */
@@ -255,14 +257,17 @@ export class Clients {
     process: number,
     call: Call,
     done: (outcome: Outcome, reply: Reply) => void,
+    recorder = this.recorder,
   ): void {
     const name = this.addressOf(label);
-    this.recorder.began(process, call, name);
+    recorder.began(process, call, name);
+    this.#busy.add(name);
     const startedMs = this.#schedule.nowMs;
     this.#exchange(name, call, (reply, node, isLost) => {
-      const outcome = this.#drawn.ended(client, call, reply);
-      if (node !== call.node) this.recorder.redirect(process, node);
-      this.recorder.ended(process, { ...call, node }, outcome);
+      this.#busy.delete(name);
+      const outcome = this.drawn.ended(client, call, reply);
+      if (node !== call.node) recorder.redirect(process, node);
+      recorder.ended(process, { ...call, node }, outcome);
       this.#options.onEnd({ call, startedMs, outcome, reply, isLost });
       done(outcome, reply);
     });
@@ -290,7 +295,8 @@ export class Clients {
     };
     const timeout = this.#schedule.after(this.timeoutMs, () => end('no reply'));
     this.#network.attachClient(name, (reply) => {
-      if (reply.in_reply_to === msgId) end(this.#shrunk(reply));
+      if (reply.in_reply_to === msgId && !isOver) end(this.#shrunk(reply));
+      else this.late.add(name);
     });
     const body = { ...this.#grown(call.request as Body), msg_id: msgId };
     const isRepeated = !maelstrom && session !== undefined && (f === 'read' || f === 'ryw_read');

@@ -136,6 +136,11 @@ export class Cluster {
     }
   }
 
+  /** The nodes of a user's protocol that have crashed for good. */
+  get stopped(): ReadonlySet<string> {
+    return this.#failures?.stopped ?? new Set();
+  }
+
   /** Figures about the disks, for the report. */
   get stats() {
     const sum = (of: (host: SimulatedHost) => number) =>

@@ -85,6 +85,7 @@ export type SimulatedProtocol = Assumptions & {
   readonly mode?: Mode;
   /** Whether `--workload` has replaced the module's own. */
   readonly isWorkloadReplaced?: boolean;
+  readonly safetyOnly?: boolean;
   readonly nodes: number;
 };
 

@@ -118,11 +118,12 @@ export function readFixed(given: Given): Fixed {
 
 /** The parts of a protocol from which a seed draws its options. */
 export function summarizeProtocol(protocol: ProtocolDefinition): SimulatedProtocol {
-  const { workload, network, roles } = protocol;
+  const { workload, network, roles, safetyOnly } = protocol;
   return {
     workload: typeof workload === 'object' && workload !== null ? 'model' : workload,
     network,
     roles: roles.map(({ name, count, failures }) => ({ name, count, failures })),
+    ...(safetyOnly && { safetyOnly }),
     mode: defaultModeOf(protocol),
     nodes: countNodes(protocol),
   };

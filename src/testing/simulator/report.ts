@@ -4,7 +4,8 @@ import { counted, formatMs, formatNumber, formatPairs, formatSeconds } from '../
 import { formatNemesis } from '../faults/grammar.ts';
 import type { RunSource } from '../report/source.ts';
 import { describeUntaken, formatGaps, type TransitionCoverage } from '../workloads/transition-coverage.ts';
-import { decisiveLast, headlineText } from '../workloads/workload.ts';
+import { conclude, violated } from '../workloads/verdict.ts';
+import { headlineText } from '../workloads/workload.ts';
 import { replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';
 import type { RunResult } from './run.ts';
 
@@ -84,14 +85,11 @@ export function linesAbout(run: RunResult, wanted: Wanted, note?: string): reado
   const { options, failure, verdict, stats, traceHash } = run;
   if (wanted.json) {
     const about = { ...verdict.details, traceHash, options, stats, replay: replayCommand(options) };
-    const valid = failure === null && (verdict.valid === 'unknown' ? 'unknown' : true);
-    return [JSON.stringify({ valid, failure, note, ...about })];
+    return [JSON.stringify({ valid: verdict.valid, failure, judgements: run.judgements, note, ...about })];
   }
   if (wanted.result === 'never') return [];
   if (failure === null) {
-    const headlines = decisiveLast(verdict.valid, verdict.headlines)
-      .slice(0, -1)
-      .map((one) => `${headlineText(one)}.`);
+    const headlines = verdict.headlines.slice(0, -1).map((one) => `${headlineText(one)}.`);
     const gaps = formatGaps(describeUntaken(verdict.details.transitions as TransitionCoverage | undefined));
     return [
       ...(wanted.tail ? run.traceTail() : []),
@@ -109,17 +107,11 @@ export function linesAbout(run: RunResult, wanted: Wanted, note?: string): reado
   ];
 }
 
-/** The verdict on a run that has not failed. */
-export function successLine({ verdict }: RunResult): string {
-  const last = decisiveLast(verdict.valid, verdict.headlines).at(-1);
-  return last === undefined ? 'OK: no node failed.' : `${headlineText(last)}.`;
-}
-
 /** The verdict on a failed run: the violated rule, and how it was violated. */
 export function failureLine({ seed }: SimulationOptions, { summary }: Pick<Diagnosis, 'summary'>): string {
   const text = summary.join(' ').replace(/\s*\n\s*/g, ' ');
   // The headline of a checker may already have this mark.
-  return `FAILED: ${text.replace(/^FAILED: /, '')} (seed ${seed})`;
+  return conclude([violated('the run', `${text.replace(/^FAILED: /, '')} (seed ${seed})`)]).line;
 }
 
 /** The steps that led to a failure, the evidence for it, and the commands that replay the run. */
@@ -173,17 +165,10 @@ export function sourceOf(result: RunResult): RunSource {
     lostMessages: stats.lost,
     leaderships,
     recoveryMs: stats.recoveryMs,
-    // An invariant may end a run before clients notice anything.
+    // An invariant may end a run before clients notice anything, so what the history's checker has found means little.
     verdict:
-      failure === null || verdict.headlines.some((one) => failure === headlineText(one))
+      failure === null
         ? verdict
-        : {
-            ...verdict,
-            valid: false,
-            headlines: [
-              ...verdict.headlines.filter(({ kind }) => kind === 'bad'),
-              { kind: 'bad', mark: 'FAILED', text: failure.replace(/\.$/, '') },
-            ],
-          },
+        : { ...verdict, headlines: verdict.headlines.filter(({ kind }) => kind === 'bad') },
   };
 }

@@ -15,6 +15,14 @@ import type { Leadership } from '../report/source.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
 import { clientTimeoutMs } from '../workloads/maelstrom.ts';
+import {
+  conclude,
+  type Judgement,
+  judgeHistory,
+  limited,
+  violated,
+  withConclusion,
+} from '../workloads/verdict.ts';
 import type { Figure, Verdict, Workload } from '../workloads/workload.ts';
 import { headlineText } from '../workloads/workload.ts';
 import { Unavailable } from './availability.ts';
@@ -36,6 +44,9 @@ export type RunResult<Stats extends object = object> = ReturnType<SimulatedRun<S
 export type Period = { readonly untilMs: number; readonly isDone: () => boolean };
 /** A part of a run. It yields each period, so that a page can show the run while it happens. */
 export type Phase<Result = void> = Generator<Period, Result, undefined>;
+
+/** The verdict of a workload's checker with further details, and all that a run has judged. */
+export type Amended = { readonly verdict: Verdict; readonly judgements: readonly Judgement[] };
 
 /** The user's machines, and the workload that uses them. */
 export type OwnActors = Pick<HostEnvironment, 'createCore' | 'wireProtocol'> &
@@ -188,8 +199,15 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   /** The same statistics as texts. */
   protected abstract figures(): readonly Figure[];
   /** Adds this kind of run's own findings to the verdict of the workload. */
-  protected amend(verdict: Verdict): Verdict {
-    return verdict;
+  protected amend(verdict: Verdict, ofHistory: readonly Judgement[]): Amended {
+    // Of all that the checker of actors has not seen, only properties have just their name in quotes.
+    const unseen = ((verdict.details.unseen ?? []) as readonly string[]).filter((one) => one.startsWith('"'));
+    const limits = unseen.map((name) => limited(name, 'sample', `no run has exercised ${name}`));
+    return { verdict, judgements: [...ofHistory, ...limits] };
+  }
+  /** The number of messages that the operations of the history have cost. */
+  protected get messageCount(): number {
+    return this.network.sent.total;
   }
   /** Returns the failure to report, which may be one that makes the given verdict meaningless. */
   protected findRootCause(failure: string | null): string | null {
@@ -227,27 +245,35 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     const checked = this.workload.check(history, {
       isCancelled: () => false,
       circumstances,
-      messages: this.network.sent.total,
+      messages: this.messageCount,
       settings: this.options.settings,
       isStrict: this.options.protocol === undefined,
     });
-    const verdict = this.amend(checked);
-    // A run without anything to check does not fail: the cluster may have been down all the time.
-    const broken = verdict.headlines.find(({ kind }) => kind === 'bad');
-    const failure = this.findRootCause(failed ?? (broken === undefined ? null : headlineText(broken)));
+    const amended = this.amend(checked, judgeHistory(checked));
+    const broken = conclude(amended.judgements).headlines.filter(({ kind }) => kind === 'bad');
+    // The history says more about a bug than a property does.
+    const first = checked.headlines.find(({ kind }) => kind === 'bad') ?? broken[0];
+    const failure = this.findRootCause(failed ?? (first === undefined ? null : headlineText(first)));
+    const isKnown = failure === null || broken.some((one) => headlineText(one) === failure);
+    const judgements = [
+      ...amended.judgements,
+      ...(isKnown ? [] : [violated('the run', failure.replace(/\.$/, ''))]),
+    ];
+    const verdict = withConclusion(amended.verdict, judgements);
     const lostWrites = survivalOf(verdict)?.lost;
     if (failure !== null) this.#tracer?.verdict('illegal', failure, lostWrites);
-    else if (verdict.valid === 'unknown') this.#tracer?.verdict('unknown', 'the run could not be judged');
-    else this.#tracer?.verdict('ok', 'every property held', lostWrites);
+    else
+      this.#tracer?.verdict(verdict.valid === true ? 'ok' : 'unknown', conclude(judgements).line, lostWrites);
     // Only requests name a node; faults and subscriptions do not.
     const requests = history.filter(({ node }) => node !== undefined);
     const count = (type: HistoryEvent['type']) => requests.filter((event) => event.type === type).length;
     return {
       options: this.options,
-      /** What is wrong, in one line; null if every property held. */
+      /** What is wrong, in one line; null if no property is violated. */
       failure,
-      /** The verdict on the history, also if the run itself failed. */
+      /** The verdict on the whole run, with the findings of the history's checker. */
       verdict,
+      judgements,
       history: history as readonly HistoryEvent[],
       /** All faults of the run. */
       faults: bands as readonly FaultBand[],

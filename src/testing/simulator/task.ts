@@ -11,11 +11,12 @@ import type { RunSource } from '../report/source.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
 import type { Successes } from '../workloads/maelstrom.ts';
 import type { TransitionCoverage } from '../workloads/transition-coverage.ts';
+import type { Judgement } from '../workloads/verdict.ts';
 import { ConflictStoreRun } from './conflict-store-run.ts';
 import { LogRun } from './log-run.ts';
 import type { SimulationOptions } from './options.ts';
 import { ProtocolRun } from './protocol-run.ts';
-import { linesAbout, sourceOf, successLine, type Wanted } from './report.ts';
+import { linesAbout, sourceOf, type Wanted } from './report.ts';
 import type { RunResult, SimulatedRun } from './run.ts';
 
 /** A run to perform. It is JSON, because another process may perform it. */
@@ -28,10 +29,7 @@ export type Task = {
 /** The outcome of a run, as JSON. */
 export type Outcome = {
   readonly failure: string | null;
-  /** The last line about a run that has not failed. */
-  readonly verdict: string;
-  /** Whether the checker could not judge the history, as when the faults let no operation succeed. */
-  readonly isUnknown: boolean;
+  readonly judgements: readonly Judgement[];
   /** What is printed before the verdict. The lines of `--verbose` are missing if a callback took them. */
   readonly lines: readonly string[];
   /** What the run reached: see `Coverage`. */
@@ -106,8 +104,7 @@ export function runTask(
   return {
     outcome: {
       failure,
-      verdict: successLine(result),
-      isUnknown: verdict.valid === 'unknown',
+      judgements: result.judgements,
       lines: [...lines, ...linesAbout(result, wanted, blameDuplicates(result))],
       reached,
       unseen: verdict.details.unseen as Outcome['unseen'],

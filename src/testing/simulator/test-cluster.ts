@@ -12,11 +12,11 @@ import { kill, killed, killForGood } from '../faults/kill.ts';
 import { partition } from '../faults/partition.ts';
 import { nextRequest, toScriptedReply } from '../workloads/requests.ts';
 import { countNodes, groupByRole } from '../workloads/user-protocol.ts';
-import type { ProtocolWorkload, Reply, Verdict } from '../workloads/workload.ts';
+import { conclude } from '../workloads/verdict.ts';
+import type { ProtocolWorkload, Reply } from '../workloads/workload.ts';
 import { CALM, drawProtocolOptions } from './options.ts';
 import { ProtocolRun } from './protocol-run.ts';
 import { summarizeProtocol } from './read-options.ts';
-import { successLine } from './report.ts';
 import { type Phase, until } from './run.ts';
 
 /** The options of `startTestCluster`. */
@@ -140,14 +140,9 @@ class ScriptedRun extends ProtocolRun {
     yield until(Number.POSITIVE_INFINITY, () => this.#isFinishing);
   }
 
-  /** The workload's probes would write values that the test may have used. */
-  protected override *makeFinalCalls(mustAllServe: boolean): Phase {
-    if (mustAllServe) yield* super.makeFinalCalls(true);
-  }
-
-  /** A test need not let each kind of operation succeed. */
-  protected override requireSuccesses(verdict: Verdict): Verdict {
-    return verdict;
+  /** Probes would write values that the test may have used, and a test need not let each kind of operation succeed. */
+  protected override get sendsProbes(): boolean {
+    return false;
   }
 
   /** Lets virtual time pass, but only until `isDone` holds. */
@@ -235,7 +230,7 @@ class ScriptedRun extends ProtocolRun {
     this.#isFinishing = true;
     const result = this.run();
     const { failure, verdict } = result;
-    if (failure === null) return { valid: verdict.valid, text: successLine(result) };
+    if (failure === null) return { valid: verdict.valid, text: `${conclude(result.judgements).line}.` };
     const details = verdict.anomalies.map(({ text }) => text).filter((text) => !failure.includes(text));
     return { valid: false, text: [`${failure} (seed ${this.options.seed})`, ...details].join('\n') };
   }

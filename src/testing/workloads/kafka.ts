@@ -17,6 +17,7 @@ import {
   type ClientsOptions,
   draw,
   type Outcome,
+  type Probe,
   type ProtocolWorkload,
   type Reply,
 } from './workload.ts';
@@ -113,16 +114,23 @@ class KafkaClients implements Clients {
     if (uncommitted !== null) return callWith(node, 'commit_offsets', uncommitted);
     const kind = draw(mix, prng);
     if (kind === 'poll') return callWith(node, 'poll', Object.fromEntries(positions));
-    if (kind === 'send') {
-      const [number, msg] = this.#keys.write();
-      const key = String(number);
-      return { node, operation: { f: 'send', key, value: msg }, request: { type: 'send', key, msg } };
-    }
+    if (kind === 'send') return { node, ...this.#send() };
     const behind = prng.chance(CATCH_UP_SHARE) ? this.#unpolled.keys() : [];
     const keys = [...new Set([String(this.#keys.read()), ...behind])];
     // Maelstrom's client asks for the committed offsets, too, and begins at 0 whatever they are.
     consumer.positions = new Map(keys.map((key) => [key, positions.get(key) ?? 0]));
     return listCall(node, keys);
+  }
+
+  #send(): Probe {
+    const [number, msg] = this.#keys.write();
+    const key = String(number);
+    return { operation: { f: 'send', key, value: msg }, request: { type: 'send', key, msg } };
+  }
+
+  /** The final calls have all other kinds. */
+  listProbes(): Probe[] {
+    return [this.#send()];
   }
 
   continues(client: number): boolean {

@@ -5,6 +5,7 @@ import {
   checkLinearizability,
   contradictionsIn,
   type HistoryEvent,
+  isServed,
   type Json,
   KEY_DOES_NOT_EXIST,
   linearizableEvents,
@@ -19,9 +20,11 @@ import {
   type ClientsOptions,
   draw,
   type Headline,
+  listKinds,
   type Mix,
   type Operation,
   type Outcome,
+  type Probe,
   type ProtocolWorkload,
   type Reply,
   VALIDITY,
@@ -88,6 +91,8 @@ export class RegisterClients implements Clients {
   readonly #lastSeen = new Map<Json, Json>();
   #nextKey = 0;
   #nextValue = 1;
+  /** How the store has responded to `cas` at best. */
+  #cas: 'not at all' | 'refused' | 'served' = 'not at all';
 
   constructor(options: ClientsOptions, mix: Mix) {
     const { prng, count, nodes, keys } = options;
@@ -106,6 +111,8 @@ export class RegisterClients implements Clients {
   ended(_client: number, { operation }: Call, reply: Reply): Outcome {
     const outcome = outcomeOf(operation, reply);
     const { f, key = null, value } = operation;
+    if (f === 'cas' && this.#cas !== 'served' && outcome.type !== 'info')
+      this.#cas = isServed(outcome) ? 'served' : 'refused';
     const used = this.#keys.find((one) => one.key === key);
     if (outcome.type === 'info' && used !== undefined) used.open += 1;
     if (outcome.type === 'ok') {
@@ -117,6 +124,17 @@ export class RegisterClients implements Clients {
 
   single(kind: string, node: string): Call {
     return { node, ...this.register(kind, 0) };
+  }
+
+  /** A store may refuse every `cas` with a definite error, but one that has served it must go on. */
+  listProbes(): Probe[] {
+    return listKinds(this.#mix)
+      .filter((kind) => kind !== 'cas' || this.#cas !== 'refused')
+      .map((kind) => this.probe(kind));
+  }
+
+  protected probe(kind: string): Probe {
+    return this.register(kind, 0);
   }
 
   finalCalls(node: string): Call[] {
@@ -221,7 +239,7 @@ export function checkRegisters(
       text: `${count}, counting the final reads but not failed operations; ${reason}`,
     },
     illegal: { kind: 'bad', mark: 'NOT LINEARIZABLE', text: reason },
-    unknown: { kind: 'fair', mark: 'UNKNOWN', text: reason },
+    unknown: { kind: 'fair', mark: 'UNKNOWN', text: reason, isUndecided: history.some(isServed) },
   };
   return {
     valid: VALIDITY[verdict],

@@ -23,9 +23,11 @@ import {
   draw,
   type Figure,
   type Headline,
+  listKinds,
   type Mix,
   type Operation,
   type Outcome,
+  type Probe,
   type ProtocolWorkload,
   type Reply,
   VALIDITY,
@@ -148,6 +150,10 @@ class StoreClients implements Clients {
     return outcome;
   }
 
+  listProbes(): Probe[] {
+    return listKinds(this.#options.mix ?? MIX).map((kind) => this.single(kind, ''));
+  }
+
   single(kind: string, node: string): Call {
     return this.#call(kind, 0, node, true, kind === 'read' ? null : NOTHING);
   }
@@ -203,6 +209,13 @@ class BasicClients implements Clients {
     if (outcome.type === 'info' && this.#mode === 'vv' && slot >= 0)
       this.#activeKeys[slot] = this.#createKey();
     return outcome;
+  }
+
+  /** Each write has its own key, because the outcome of the one before it may be unknown. */
+  listProbes(client: number): Probe[] {
+    return listKinds(this.#options.mix ?? BASIC_MIX).map((kind) =>
+      this.#call(client, kind, `probe${this.#writes}`, ''),
+    );
   }
 
   finalCalls(node: string): Call[] {

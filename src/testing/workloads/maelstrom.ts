@@ -17,7 +17,7 @@ import type {
   Verdict,
   Workload,
 } from './workload.ts';
-import { draw, type Mix, VALIDITY } from './workload.ts';
+import { draw, listKinds, type Mix, VALIDITY } from './workload.ts';
 
 /** What Maelstrom's workloads have in common, apart from the key-value stores. */
 export const MAELSTROM_RULES = { timeoutMs: 5000, eachKindMustSucceed: true, isMaelstroms: true } as const;
@@ -106,6 +106,7 @@ export function updatingClients(
       ...(draw(options.mix ?? mix, options.prng) === 'read' ? read('read') : update()),
     }),
     ended: (_, { request }, reply) => outcomeBy(reply, request.type === 'read', (body) => body[field]),
+    listProbes: () => listKinds(options.mix ?? mix).map((kind) => (kind === 'read' ? read(kind) : update())),
     finalCalls: (node) => [{ node, ...read('final_read') }],
   };
 }

@@ -1,16 +1,20 @@
-import { group } from 'd3-array';
 import type { AnyEventObject } from 'xstate';
 import { ERROR, type JsonEvent } from '../../../machines/operations.ts';
 import { withoutConsole, withReadings } from '../../host/virtual-globals.ts';
-import type { ProtocolDefinition, WorkloadOptions } from '../../maelstrom/protocol/definition.ts';
-import { hasTransitionFor } from '../../maelstrom/protocol/definition.ts';
+import {
+  hasTransitionFor,
+  type OperationContext,
+  type ProtocolDefinition,
+  type WorkloadOptions,
+} from '../../maelstrom/protocol/definition.ts';
 import { NodeActor, ROOT } from '../../maelstrom/protocol/node-actor.ts';
 import { ChartError, deepFreeze, toJsonText } from '../../maelstrom/protocol/values.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, messageOf, shortened } from '../../util/format.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { HistoryEvent, Json } from '../histories/history.ts';
-import { checkSequential, type Result, type SequentialModel } from '../histories/sequential.ts';
+import { operations, type Operation as RecordedOperation } from '../histories/operations.ts';
+import { canEndIn, checkSequential, type Result, type SequentialModel } from '../histories/sequential.ts';
 import { errorOutcome, nodeOf } from './maelstrom.ts';
 import { isResult, toScriptedReply } from './requests.ts';
 import {
@@ -41,10 +45,8 @@ type Invocation = Pick<HistoryEvent, 'f' | 'value' | 'client'>;
 
 /** The name of the model's only node, which errors in its chart begin with. */
 const MODEL = 'the model';
-/** The number of states near the initial one in which `mayBlock` tries a request. */
-const MAX_TRIED_STATES = 200;
-/** The number of operations of one type that `mayBlock` applies in a row. */
-const MAX_REPEATS = 1000;
+/** How often `listProbes` calls a function of `operations` that draws random numbers. */
+const RANDOM_DRAWS = 16;
 const LONGEST_STATE = 160;
 
 export function createModelWorkload(
@@ -63,7 +65,11 @@ export function createModelWorkload(
     toOperations: ({ request }) =>
       hasTransitionFor(options.model, request.type) ? [toOperation(request)] : [],
     check: (history, context) => withoutConsole(() => judge(protocol, options, history, context)),
-    mayBlock: (request, history) => withoutConsole(() => mayBlock(protocol, options, request, history)),
+    mustWait(calls, history, mayTakeEffect) {
+      const waiting = calls.map(({ client, request }) => ({ ...toOperation(request), client }));
+      const before = operations(history, false).filter((one) => one.outcome !== 'info' || mayTakeEffect(one));
+      return withoutConsole(() => mustWait(protocol, options, waiting, before));
+    },
   };
 }
 
@@ -75,19 +81,38 @@ function createClients(workload: WorkloadOptions, options: ClientsOptions): Clie
   const { prng } = options;
   const replies = new Map<number, readonly AnyEventObject[]>();
   let serial = 0;
+  let isProbing = false;
+  let readings = 0;
+  const read = () => {
+    readings += 1;
+    return prng.fraction();
+  };
+  const contextOf = (client: number) => {
+    serial += 1;
+    return { serial, replies: replies.get(client) ?? [] };
+  };
+  const create = (item: WorkloadOptions['operations'][number], context: OperationContext) =>
+    createRequest(workload, () =>
+      typeof item === 'function' ? withReadings(read, () => item(context)) : item,
+    );
   return {
-    next(client) {
-      serial += 1;
-      const context = { serial, replies: replies.get(client) ?? [] };
+    listProbes(client) {
+      isProbing = true;
+      const context = contextOf(client);
+      const byType = new Map<string, Request>();
       for (const item of prng.shuffled([...workload.operations])) {
-        const request = createRequest(workload, () =>
-          typeof item === 'function'
-            ? withReadings(
-                () => prng.fraction(),
-                () => item(context),
-              )
-            : item,
-        );
+        const before = readings;
+        for (let draws = 0; draws < (readings > before ? RANDOM_DRAWS : 1); draws += 1) {
+          const request = create(item, context);
+          if (request !== null) byType.set(request.type, request);
+        }
+      }
+      return [...byType.values()].map((request) => ({ request, operation: toOperation(request) }));
+    },
+    next(client) {
+      const context = contextOf(client);
+      for (const item of prng.shuffled([...workload.operations])) {
+        const request = create(item, context);
         if (request !== null)
           return { node: nodeOf(client, options), request, operation: toOperation(request) };
       }
@@ -98,10 +123,14 @@ function createClients(workload: WorkloadOptions, options: ClientsOptions): Clie
     },
     ended(client, _call, reply) {
       const body = toScriptedReply(reply);
-      // The clients that check the recovery all have the number -1, and no operation of theirs depends on a reply.
-      if (client >= 0) replies.set(client, Object.freeze([...(replies.get(client) ?? []), body]));
-      if (typeof reply === 'string') return { type: 'info', error: reply };
-      return isResult(body) ? { type: 'ok', value: body as Json } : errorOutcome(reply, 'info');
+      const failure =
+        typeof reply === 'string' ? ({ type: 'info', error: reply } as const) : errorOutcome(reply, 'info');
+      const outcome = isResult(body) ? ({ type: 'ok', value: body as Json } as const) : failure;
+      // A probe that a node has refused or ignored is repeated, so it must not change what its client sends next.
+      const isRepeated = isProbing && (outcome.type === 'fail' || reply === 'no reply');
+      if (client >= 0 && !isRepeated)
+        replies.set(client, Object.freeze([...(replies.get(client) ?? []), body]));
+      return outcome;
     },
     finalCalls: () => [],
   };
@@ -149,7 +178,7 @@ function judge(
               mark: 'LINEARIZABLE',
               text: `${counted(result.operations, 'operation')}; ${result.reason}`,
             }
-          : { kind: 'fair', mark: 'UNKNOWN', text: result.reason };
+          : { kind: 'fair', mark: 'UNKNOWN', text: result.reason, isUndecided: result.operations > 0 };
       return { ...toVerdict(VALIDITY[result.verdict], headline), details };
     }
     const { contradiction } = result;
@@ -168,46 +197,23 @@ function judge(
   }
 }
 
-/** Whether the model withholds its reply to a request in some state that the operations of a history can lead to. */
-function mayBlock(
+function mustWait(
   protocol: ProtocolDefinition,
   options: WorkloadOptions,
-  request: Request,
-  history: readonly HistoryEvent[],
+  waiting: readonly Invocation[],
+  before: readonly RecordedOperation[],
 ): boolean {
-  const invocation = { ...toOperation(request), client: 'c0' };
-  const invocations = history.filter(({ type }) => type === 'invoke');
   try {
     const model = new ChartModel(protocol, options);
-    for (const state of listStates(model, [...invocations, invocation]))
-      if (model.apply(state, invocation) === null) return true;
-    return false;
+    const blocksAll = (state: ModelState) => waiting.every((one) => model.apply(state, one) === null);
+    const result = canEndIn(before, model, blocksAll);
+    // A search that gives up has met so many states that the calls block in one of them, if they block at all.
+    if (result === 'undecided') return model.listStates().some(blocksAll);
+    // The check of the history reports one that has no linearization, and also a faulty model.
+    return result !== false;
   } catch (error) {
-    // The check of the history reports a faulty model.
     if (error instanceof ChartError) return true;
     throw error;
-  }
-}
-
-/**
- * Some of the states that these operations can lead to: the nearest ones, and those after many operations of one type. A
- * bounded queue blocks only after such a series.
- */
-function* listStates(model: ChartModel, invocations: readonly Invocation[]): Generator<ModelState> {
-  const latest = invocations.slice(-MAX_TRIED_STATES).reverse();
-  const nearest = new Set([model.initial]);
-  // The loop also reaches the states that it adds.
-  for (const state of nearest) {
-    yield state;
-    for (const invocation of latest)
-      if (nearest.size < MAX_TRIED_STATES) nearest.add(model.apply(state, invocation)?.state ?? state);
-  }
-  for (const series of group(invocations, ({ f }) => f).values()) {
-    let state = model.initial;
-    for (const invocation of series.slice(0, MAX_REPEATS)) {
-      state = model.apply(state, invocation)?.state ?? state;
-      yield state;
-    }
   }
 }
 
@@ -221,7 +227,7 @@ class ChartModel implements SequentialModel<ModelState> {
 
   /** @throws ChartError if the chart fails at its start */
   constructor(protocol: ProtocolDefinition, { model }: WorkloadOptions) {
-    const role = { name: null, node: model, count: 1, durable: [], failures: 'none' } as const;
+    const role = { name: null, node: model, count: 1, durable: [], failures: 'none', tolerates: 0 } as const;
     this.#actor = new NodeActor({ ...protocol, roles: [role], client: null }, { isStrict: true });
     this.#actor.step(
       { type: 'start', input: { id: MODEL, nodes: [MODEL], stored: {} }, lastCallId: 0 },
@@ -239,6 +245,11 @@ class ChartModel implements SequentialModel<ModelState> {
     const key = JSON.stringify([invocation.client, invocation.f, invocation.value]);
     if (!state.steps.has(key)) state.steps.set(key, this.#step(state, invocation));
     return state.steps.get(key) ?? null;
+  }
+
+  /** The states that `apply` has reached so far. */
+  listStates(): ModelState[] {
+    return [...this.#states.values()];
   }
 
   describe({ text }: ModelState): string {

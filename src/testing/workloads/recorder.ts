@@ -39,6 +39,13 @@ export class Recorder {
     this.add({ process: 'nemesis', type: 'info', f: EXTRA_REQUEST, client, node, value: request as Json });
   }
 
+  /** Returns another history, which begins with some events of this one. */
+  copy(isKept: (event: HistoryEvent) => boolean): Recorder {
+    const copy = new Recorder(this.sinceStartMs);
+    for (const event of this.events.filter(isKept)) copy.events.push({ ...event, index: copy.events.length });
+    return copy;
+  }
+
   add(event: Omit<HistoryEvent, 'index' | 'timeMs'>): void {
     this.events.push({ index: this.events.length, timeMs: this.sinceStartMs(), ...event });
   }

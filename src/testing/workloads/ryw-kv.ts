@@ -24,6 +24,7 @@ import {
   type Mix,
   type Operation,
   type Outcome,
+  type Probe,
   type ProtocolWorkload,
   type Reply,
   VALIDITY,
@@ -147,6 +148,10 @@ class TokenClients extends RegisterClients {
     return kind === 'read' ? this.#readLatest(0, node) : super.single(kind, node);
   }
 
+  protected override probe(kind: string): Probe {
+    return kind === 'ryw_read' ? this.#readLatest(0, '') : super.probe(kind);
+  }
+
   override finalCalls(node: string): Call[] {
     return super.finalCalls(node).map(({ operation }) => this.#readLatest(operation.key as number, node));
   }
@@ -208,6 +213,10 @@ class SessionClients extends RegisterClients {
     if (outcome.shownIndex !== undefined) session.learn(outcome.shownIndex);
     if (call.operation.f === 'cas' && outcome.type === 'fail') session.refused();
     return outcome;
+  }
+
+  protected override probe(kind: string): Probe {
+    return kind === 'ryw_read' ? readByToken(0, 0, true) : super.probe(kind);
   }
 
   #readByToken(session: Session, key: number): Omit<Call, 'node'> {

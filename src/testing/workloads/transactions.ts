@@ -16,7 +16,10 @@ import {
   verdictOf,
 } from './maelstrom.ts';
 import { anything, type FieldRule, list } from './replies.ts';
-import { draw, type ProtocolWorkload, type Settings, type Verdict } from './workload.ts';
+import { draw, listKinds, type ProtocolWorkload, type Settings, type Verdict } from './workload.ts';
+
+/** Far above the values that a protocol's own requests write. */
+const PROBE_OFFSET = 1_000_000;
 
 /** Maelstrom's `txn-list-append`. */
 export const txnListAppend = transactions('txn-list-append', 'read lists and append to them', 'append', list);
@@ -84,8 +87,9 @@ function transactions(
     clients(options) {
       const { prng, settings } = options;
       const keys = new KeyPool(options);
-      const step = (): MicroOperation =>
-        draw(options.mix ?? mix, prng) === 'r' ? ['r', keys.read(), null] : [write, ...keys.write()];
+      const stepOf = (kind: string): MicroOperation =>
+        kind === 'r' ? ['r', keys.read(), null] : [write, ...keys.write()];
+      const step = () => stepOf(draw(options.mix ?? mix, prng));
       return {
         next(client) {
           const value = Array.from({ length: 1 + prng.below(settings?.maxTxnLength ?? 4) }, step);
@@ -96,6 +100,12 @@ function transactions(
           };
         },
         ended: (_client, _call, reply) => outcomeBy(reply, false, (body) => body.txn),
+        listProbes: () =>
+          listKinds(options.mix ?? mix).map((kind) => {
+            const value = [stepOf(kind)];
+            const variant = kind === 'r' ? 'that reads' : 'that writes';
+            return { variant, operation: { f: 'txn', value }, request: { type: 'txn', txn: value } };
+          }),
         finalCalls: () => [],
       };
     },
@@ -106,11 +116,19 @@ function transactions(
       requireUniqueWrites(steps.filter(([f]) => f !== 'r').map(([, key, value]) => [key, value]));
       return [{ f: 'txn', value: request.txn }];
     },
-    // A transaction must not repeat a write, so it only reads its keys.
+    // A transaction must not repeat a write, so its probe reads its keys, and then writes other values.
     toProbe(request) {
       if (!Array.isArray(request.txn)) return request;
-      const keys = new Set(request.txn.filter(isMicroOperation).map(([, key]) => key));
-      return { ...request, txn: [...keys].map((key) => ['r', key, null]) };
+      const steps = request.txn.filter(isMicroOperation);
+      const reads = [...new Set(steps.map(([, key]) => key))].map((key) => ['r', key, null]);
+      const writes = steps
+        .filter(([f]) => f !== 'r')
+        .map(([f, key, value]) => [
+          f,
+          key,
+          typeof value === 'number' ? PROBE_OFFSET + value : `${JSON.stringify(value)} again`,
+        ]);
+      return { ...request, txn: [...reads, ...writes] };
     },
     check: (history, context) => ({
       ...checkStream(history, context.settings),

@@ -7,6 +7,7 @@ import type {
   Contradiction,
   HistoryEvent,
   Json,
+  Operation as RecordedOperation,
 } from '../histories/index.ts';
 import type { ReplyBody, ReplyShapes } from './replies.ts';
 import type { Topology } from './topologies.ts';
@@ -50,10 +51,15 @@ export type Workload = {
   /** The same for a history that is read once, if the checker need not keep it. */
   checkStream?(history: Iterable<HistoryEvent>, settings: Settings | undefined): Verdict;
   /**
-   * Whether a request may rightly wait for another operation, as for the release of a lock. Nothing then requires that
-   * it is served.
+   * Whether all these calls block after some linearization of the history, as they do for a lock that is held. Only a
+   * user's model has operations that block.
+   * @param mayTakeEffect whether an operation of unknown outcome may be a part of that linearization
    */
-  mayBlock?(request: Request, history: readonly HistoryEvent[]): boolean;
+  mustWait?(
+    calls: readonly { readonly client: string; readonly request: Request }[],
+    history: readonly HistoryEvent[],
+    mayTakeEffect: (operation: RecordedOperation) => boolean,
+  ): boolean;
   /** What differs for users' charts and programs, if Actorum's own store offers more than the problem asks for. */
   readonly basic?: Partial<Pick<Workload, 'replies' | 'mix' | 'clients' | 'check'>>;
 };
@@ -112,6 +118,9 @@ export type Reply = ReplyBody | 'no reply' | 'malformed reply';
 /** One operation: the node that gets it, its record for the history, and the request. */
 export type Call = { readonly node: string; readonly operation: Operation; readonly request: Request };
 
+/** A call that tests whether one kind of operation is served. `variant` tells kinds of one type apart: `with a write`. */
+export type Probe = Omit<Call, 'node'> & { readonly variant?: string };
+
 /** The clients of one run, numbered from 0. Each performs one operation at a time. */
 export type Clients = {
   /** The next operation of this client. */
@@ -122,6 +131,8 @@ export type Clients = {
   ended(client: number, call: Call, reply: Reply): Outcome;
   /** A plain read or write of an additional client, always of the same key. Absent if there is no such operation. */
   single?(kind: 'read' | 'write', node: string): Call;
+  /** One call of each kind that this client may make now. Absent if there is only one kind, which `next` returns. */
+  listProbes?(client: number): readonly Probe[];
   /**
    * The calls that this node must serve at the end, when all faults have ended and every node runs. A call may depend
    * on the reply to the one before it, so take each only after that one was served.
@@ -187,6 +198,8 @@ export type Headline = {
   readonly mark: string;
   /** Without a full stop. */
   readonly text: string;
+  /** The verdict is unknown because the checker has given up, and not because it had nothing to check. */
+  readonly isUndecided?: boolean;
 };
 
 export type Anomaly = {
@@ -208,11 +221,9 @@ export function worstOf(all: readonly Validity[]): Validity {
   return all.includes(false) ? false : all.includes('unknown') ? 'unknown' : true;
 }
 
-/** Moves the headlines that decide this verdict to the end, because readers take the last line as the verdict. */
-export function decisiveLast(valid: Validity, headlines: readonly Headline[]): Headline[] {
-  const decides = ({ kind, mark }: Headline) =>
-    valid === false ? kind === 'bad' : valid === 'unknown' && mark.includes('UNKNOWN');
-  return headlines.toSorted((a, b) => Number(decides(a)) - Number(decides(b)));
+/** The kinds of operations that a mix can draw. */
+export function listKinds(mix: Mix): string[] {
+  return Object.keys(mix).filter((kind) => mix[kind]! > 0);
 }
 
 /** Draws a kind of operation by the weights of a mix. */
@@ -228,11 +239,6 @@ export function draw(mix: Mix, prng: Prng): string {
 
 /** The validity for each verdict of a checker. */
 export const VALIDITY = { ok: true, illegal: false, unknown: 'unknown' } as const;
-
-/** The exit code of a command with this verdict. */
-export function exitCodeOf(valid: Validity): number {
-  return valid === true ? 0 : valid === false ? 1 : 2;
-}
 
 const COLOURS = { good: 'green', fair: 'yellow', bad: 'red' } as const;
 

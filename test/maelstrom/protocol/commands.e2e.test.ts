@@ -91,6 +91,13 @@ it.runIf(SOAK)(
   },
 );
 
+it('the example raft does not tolerate a fault if only n1 campaigns', async () => {
+  const file = save('raft-fixed.ts', readFileSync('examples/protocols/raft.ts', 'utf8'), {
+    BUG: 'fixed-leader',
+  });
+  expect(await sim(`${file} --seed 1 --test-count 50 --quiet`)).toMatchObject(ending(1, 'while n1 was away'));
+});
+
 /** runs.e2e.test.ts has these. The chart cannot serve the first two, and read committed allows its bug, a lost write. */
 const TESTED_ELSEWHERE = ['ryw-kv', 'lww-kv', 'txn-read-committed'];
 
@@ -374,17 +381,16 @@ it.each(['three-phase-commit', 'termination', 'maekawa'])(
   'sim keeps to the assumptions of %s',
   async (name) => {
     const file = save(`${name}.ts`, readFileSync(`examples/protocols/${name}.ts`, 'utf8'));
-    // Most runs of termination leave its `within`, and are not judged.
     expect(await sim(`${file} --seed 31 --test-count 10`)).toMatchObject({ status: 0 });
   },
 );
 
-it('sim claims no goal if every run has left "within" before it could be watched', async () => {
+it('sim claims no goal if every run has left "assuming" before it could be watched', async () => {
   const source = readFileSync('examples/protocols/termination.ts', 'utf8');
-  const file = save('leaves.ts', source.replace('down.length === 0', 'down.length < 0'));
+  const file = save('leaves.ts', source.replace('within: (nodes) =>', 'assuming: (nodes) => false &&'));
   for (const options of ['', ' --test-count 2'])
     expect(await sim(`${file} --seed 1${options}`)).toMatchObject(
-      ending(2, 'UNKNOWN: "termination is detected" could not be judged, because the run left "within"'),
+      ending(2, '"termination is detected" could not be judged, because the run left "assuming"'),
     );
 });
 

@@ -21,6 +21,7 @@ const LABS = {
     'no-dedup': 1,
     'table-stays': 10,
     'state-twice': 1,
+    'no-failover': 1,
     'gives-up': 1,
   },
   'sharded-kv': {
@@ -63,7 +64,9 @@ describe.each(Object.entries(LABS))('the lab %s', (lab, seeds) => {
     );
     expect({ status, stdout }).toEqual({
       status: 1,
-      stdout: expect.stringMatching(/NOT LINEARIZABLE|does not hold/),
+      stdout: expect.stringMatching(
+        bug === 'no-failover' ? /while n[23] was away/ : /NOT LINEARIZABLE|does not hold/,
+      ),
     });
   });
 

@@ -74,8 +74,8 @@ const SIMULATED: { readonly [subject: string]: readonly Case[] } = {
   'doing nothing': [
     ['expiringIds()', `${CALM} --rate 100`, 1, 'served no "generate"'],
     ['readOnly()', '', 1, 'served no "write"'],
-    ["readOnly('kafka')", '', 1, 'succeeded, even without faults'],
-    ['lww()', '--nemesis client-loss:1', 2, 'NOT EXERCISED'],
+    ["readOnly('kafka')", '', 1, 'served no "send"'],
+    ['lww()', '--nemesis client-loss:1', 2, 'UNKNOWN'],
     ['lww()', '--nemesis client-loss:1 --test-count 2', 1, 'succeeded in 2 runs'],
   ],
   'clocks and random numbers': [

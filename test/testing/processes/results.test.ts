@@ -25,7 +25,7 @@ test('the count of "other errors" is the number of operations, not of error code
   for (let i = 0; i < 22; i += 1)
     script.op(i, { f: 'read' }, [i, i + 1], { type: 'fail', error: `code ${100 + (i % 8)}` });
   const source = sourceWith(script.history());
-  const lines = reportLines([{ source, summary: summaryOf(source) }], [], styleOf({}));
+  const lines = reportLines([{ source, summary: summaryOf(source), judgements: [] }], [], styleOf({}));
   expect(lines).toContain('  4 × other errors');
 });
 

@@ -1,10 +1,10 @@
-import { min, sum } from 'd3-array';
+import { min } from 'd3-array';
 import type { AnyEventObject } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import { listClients, type ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
 import { Prng } from '../../../util/prng.ts';
-import { RECOVERY_MS } from '../../workloads/recovery.ts';
+import type { OpenCall } from '../../workloads/progress.ts';
 import { withoutIds } from '../../workloads/requests.ts';
 import { livenessHorizon, type ProtocolProperty } from '../../workloads/user-protocol.ts';
 import { type History, isAwaited, listCalls } from './clients.ts';
@@ -37,6 +37,8 @@ export type Miss = {
   /** The index from which the steps repeat for ever, or their number if the run ends; null if it does neither. */
   readonly loopStart: number | null;
   readonly elapsedMs: number;
+  /** The nodes that are kept away from the start of the run, besides those that are down. */
+  readonly away: readonly string[];
 };
 
 /** A randomized protocol needs many attempts, however long its timers are. */
@@ -56,11 +58,12 @@ const RANDOM_VALUES = 32;
 const STALE_READS_PER_CALL = 8;
 
 export class CalmRun {
+  /** The nodes that are down or kept away. */
   readonly down: readonly string[];
   history: History;
   /** Whether `play` has ended in a situation that another run has passed. */
   hasJoinedPassed = false;
-  /** Whether the run has left `within`. Nothing that follows counts against it. */
+  /** Whether the run has left the protocol's assumption. Nothing that follows counts against it. */
   hasLeft = false;
   readonly #model: ProtocolModel;
   readonly #goal: ProtocolProperty;
@@ -86,33 +89,40 @@ export class CalmRun {
   #isSettling = false;
   /** The number of remaining choices in which a service takes the first option, which is the stalest read. */
   #staleReadsLeft = 0;
-  /** The number of calls that this run has added. */
-  #callCount = 0;
-  /** The node of the latest call through a client chart. */
-  #calledNode: string | null = null;
+  readonly #away: readonly string[];
+  /** For each default client that this run has added, the number of its calls, and the ids of those that timed out. */
+  readonly #callers = new Map<string, { calls: number; readonly timedOut: number[] }>();
 
-  /** @param history null if the verdict does not depend on it */
+  /**
+   * @param history null if the verdict does not depend on it
+   * @param outage nodes that take no further step, and whose messages in flight never arrive
+   */
   constructor(
     model: ProtocolModel,
     goal: ProtocolProperty,
     locals: readonly Local[],
     history: History | null,
+    outage: readonly string[] = [],
   ) {
     this.history = history ?? model.histories.empty;
     this.#keepsHistory = history !== null;
     this.#model = model;
     this.#goal = goal;
     this.#states = locals.map(({ state }) => state);
-    this.down = Object.freeze(model.reactions.cluster.nodes.filter((_, i) => locals[i]?.isDown));
+    const { nodes } = model.reactions.cluster;
+    this.#away = outage.filter((name) => !locals[nodes.indexOf(name)]!.isDown);
+    this.down = Object.freeze(nodes.filter((name, i) => locals[i]?.isDown || outage.includes(name)));
     this.#verdicts = GoalVerdicts.of(model, goal);
-    const { clock } = locals[model.reactions.cluster.nodes.length]!;
+    const { clock } = locals[nodes.length]!;
     this.#timers = locals.map(({ zone }, process) =>
       model.reactions.cluster.protocol.network.synchronous
         ? new Map(listRemaining(clock, process))
         : new Map(zone.map(({ name, remainingMs }) => [name, remainingMs])),
     );
+    for (const name of this.#away) this.#timers[nodes.indexOf(name)]!.clear();
     for (const { queue } of locals)
-      for (const message of queue) if (!model.mayLose(message)) this.#messages.push(message);
+      for (const message of queue)
+        if (!model.mayLose(message) && !this.#away.includes(message.src)) this.#messages.push(message);
     for (const state of this.#states) this.#queueOperation(state);
     this.#evaluate();
   }
@@ -126,10 +136,6 @@ export class CalmRun {
     return this.#nowMs;
   }
 
-  get hasTimers(): boolean {
-    return this.#timers.some((own) => own.size > 0);
-  }
-
   /** Why a chart has failed in this run. */
   get error(): string | null {
     return this.#steps.at(-1)?.error ?? null;
@@ -140,78 +146,74 @@ export class CalmRun {
     return { ...this.#createMiss(null), steps: [...this.#steps] };
   }
 
-  /** The client that has made the latest call. */
-  get caller(): string {
-    const { cluster } = this.#model.reactions;
-    if (cluster.protocol.client === null) return `c${cluster.protocol.requests.length + 1}`;
-    return nameOfProcess(cluster, this.#states.length - 1)!;
-  }
-
-  /**
-   * Lets an additional client make a call that is not a part of the history, and runs until its reply.
-   * @param timeoutMs that of a default client. A chart has its own timeouts, and gets as long as a recovery may take
-   * @returns null if there is no reply in time
-   */
-  call(invocation: Invocation, timeoutMs: number): AnyEventObject | null {
-    this.#keepsHistory = false;
-    this.#staleReadsLeft = STALE_READS_PER_CALL;
-    this.#callCount += 1;
-    const hasCharts = this.#model.reactions.cluster.protocol.client !== null;
-    return hasCharts ? this.#callThroughChart(invocation) : this.#callDirectly(invocation, timeoutMs);
-  }
-
-  #callDirectly({ node, request: body }: Invocation, timeoutMs: number): AnyEventObject | null {
-    const request = this.#model.reactions.message(this.caller, node, {
-      ...body,
-      msg_id: this.#callCount,
-    } as JsonEvent);
-    const firstStep = this.#steps.length;
-    const findReply = () =>
-      this.#steps
-        .slice(firstStep)
-        .flatMap(({ sent }) => sent)
-        .find(({ dest, body }) => dest === request.src && body.in_reply_to === request.body.msg_id);
-    this.#messages.push(request);
-    this.wait(timeoutMs, () => findReply() !== undefined);
-    const reply = findReply();
-    return reply === undefined ? null : withoutIds(reply.body);
-  }
-
-  /** As in `sim`, the calls for another node get a new client, and so does a call after one that has not completed. */
-  #callThroughChart(invocation: Invocation): AnyEventObject | null {
+  /** Starts a further client, and returns its name. */
+  addClient(): string {
     const { reactions } = this.#model;
-    if (invocation.node !== this.#calledNode || this.#states.at(-1)?.session?.open) {
-      this.#timers.push(new Map());
-      this.#states.push(reactions.stopped(this.#states.length));
-      this.#step(this.#states.length - 1, START);
+    const { protocol } = reactions.cluster;
+    if (protocol.client === null) {
+      const name = `c${protocol.requests.length + this.#callers.size + 1}`;
+      this.#callers.set(name, { calls: 0, timedOut: [] });
+      return name;
     }
-    this.#calledNode = invocation.node;
-    const listReplies = () => this.#states.at(-1)?.session?.replies ?? [];
-    const known = listReplies().length;
-    this.#messages.push(reactions.operation(this.caller, invocation));
-    this.wait(RECOVERY_MS, () => this.hasLeft || listReplies().length > known);
-    return listReplies()[known] ?? null;
+    const process = this.#states.length;
+    this.#timers.push(new Map());
+    this.#states.push(reactions.stopped(process));
+    this.#step(process, START);
+    return nameOfProcess(reactions.cluster, process)!;
   }
 
   /**
-   * Runs until the client charts have completed their operations, for as long as a recovery may take after each.
-   * @param mayBlock whether a request may stay open
-   * @returns an operation that is still open; null if there is none
+   * Lets a client from `addClient` make a call. For a default client, this runs until the reply or the timeout.
+   * @returns a function that returns the reply, null after a timeout, or undefined while a client chart is busy
    */
-  awaitClients(
-    mayBlock: (request: AnyEventObject) => boolean,
-  ): (Invocation & { readonly client: string }) | null {
-    const findBusy = () =>
-      this.#states.find(({ session }) => session?.open && !mayBlock(session.open.request));
-    const countReplies = () => sum(this.#states, ({ session }) => session?.replies.length);
-    this.wait(0);
-    for (let known = -1; countReplies() > known && findBusy() !== undefined; ) {
-      known = countReplies();
-      this.wait(RECOVERY_MS, () => this.hasLeft || countReplies() > known);
+  begin(
+    client: string,
+    { node, request }: Invocation,
+    { timeoutMs, keepsHistory }: { readonly timeoutMs: number; readonly keepsHistory: boolean },
+  ): () => AnyEventObject | null | undefined {
+    const { reactions } = this.#model;
+    this.#keepsHistory &&= keepsHistory;
+    this.#staleReadsLeft = STALE_READS_PER_CALL;
+    const caller = this.#callers.get(client);
+    if (caller === undefined) {
+      const process = this.#model.indexOf(client);
+      const listReplies = () => this.#states[process]!.session?.replies ?? [];
+      const known = listReplies().length;
+      this.#step(process, reactions.operation(client, { node, request }));
+      return () => listReplies()[known];
     }
-    const { process, session } = findBusy() ?? {};
-    if (process === undefined || !session?.open) return null;
-    return { ...session.open, client: nameOfProcess(this.#model.reactions.cluster, process)! };
+    caller.calls += 1;
+    const id = caller.calls;
+    let reply: Message | undefined;
+    let searched = this.#steps.length;
+    const hasReply = () => {
+      reply ??= this.#findReply(client, [id], searched);
+      searched = this.#steps.length;
+      return reply !== undefined;
+    };
+    this.#messages.push(reactions.message(client, node, { ...request, msg_id: id } as JsonEvent));
+    this.wait(timeoutMs, hasReply);
+    if (!hasReply()) caller.timedOut.push(id);
+    return () => (reply === undefined ? null : withoutIds(reply.body));
+  }
+
+  hasLateReply(client: string): boolean {
+    return this.#findReply(client, this.#callers.get(client)?.timedOut ?? [], 0) !== undefined;
+  }
+
+  #findReply(client: string, ids: readonly number[], firstStep: number): Message | undefined {
+    return this.#steps
+      .slice(firstStep)
+      .flatMap(({ sent }) => sent)
+      .find(({ dest, body }) => dest === client && ids.includes(body.in_reply_to as number));
+  }
+
+  /** The operations that client charts have not completed. */
+  listOpen(): OpenCall[] {
+    const { cluster } = this.#model.reactions;
+    return this.#states.flatMap(({ process, session }) =>
+      session?.open ? { ...session.open, client: nameOfProcess(cluster, process)! } : [],
+    );
   }
 
   /** Runs for this time, or until `isDone` says so. */
@@ -262,7 +264,7 @@ export class CalmRun {
     }
     const { constraint } = this.#model.limits;
     if (constraint !== null && this.hasLeft && !this.#hasMetGoal) constraint.hasCutCalmRun = true;
-    for (const situation of visited.keys()) passed.add(situation);
+    else for (const situation of visited.keys()) passed.add(situation);
     return null;
   }
 
@@ -293,7 +295,7 @@ export class CalmRun {
   }
 
   #createMiss(loopStart: number | null): Miss {
-    return { steps: this.#steps, loopStart, elapsedMs: this.#nowMs };
+    return { steps: this.#steps, loopStart, elapsedMs: this.#nowMs, away: this.#away };
   }
 
   #describeSituation(): string {
@@ -372,7 +374,7 @@ export class CalmRun {
   #evaluate(): void {
     if (this.hasLeft) return;
     const verdict = this.#verdicts.judge(this.#states, this.down, this.history);
-    this.hasLeft = verdict.isOutside;
+    this.hasLeft = verdict.hasLeft;
     if (verdict.holds) {
       this.lastHeld = this.#steps.length;
       this.#holdsSince ??= { step: this.#steps.length, ms: this.#nowMs };

@@ -1,20 +1,23 @@
 import type { NodeSnapshots, ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
-import { isWithin } from '../../workloads/user-protocol.ts';
+import { satisfies } from '../../workloads/user-protocol.ts';
 import { type Cluster, rootOf } from './processes.ts';
 import { memoize } from './tables.ts';
 import { type Observable, View } from './view.ts';
 
-/** `within` has read something new, in which the members of a class may differ. The search must start again. */
+/** The constraint has read something new, in which the members of a class may differ. The search must start again. */
 export class ConstraintRefined extends Error {}
 
+const FIELDS = ['assuming', 'within'] as const;
+type Field = (typeof FIELDS)[number];
+
 /**
- * The `within` of a protocol. As with CONSTRAINT in TLC (Lamport, "Specifying Systems", 2002, section 14.3.1), the
+ * The `assuming` and the `within` of a protocol. As with CONSTRAINT in TLC (Lamport, "Specifying Systems", 2002, section 14.3.1), the
  * invariants are checked in a state outside it, but that state is not expanded.
  */
 export class Constraint {
   /** Whether the search has found a state outside. */
   wasReached = false;
-  /** Whether a run without faults has left it before its verdict was known. */
+  /** Whether a run without faults has left the assumption before its verdict was known. */
   hasCutCalmRun = false;
   readonly #protocol: ProtocolDefinition;
   readonly #nodes: readonly string[];
@@ -22,6 +25,8 @@ export class Constraint {
   readonly #classOf = new Map<Observable, number>();
   readonly #classes = new Map<string, number>();
   readonly #verdicts = new Map<string, boolean>();
+  /** The fields that were false for some combination of local states. */
+  readonly #broken = new Set<Field>();
   #classify: (local: Observable) => string;
 
   constructor(cluster: Cluster) {
@@ -35,14 +40,23 @@ export class Constraint {
     return this.#view.readsDown;
   }
 
-  holdsFor(snapshots: NodeSnapshots, down: readonly string[]): boolean {
-    return isWithin(this.#protocol, snapshots, { down });
+  /** Whether the search has ended a run at this field. */
+  hasReached(field: Field): boolean {
+    return this.wasReached && this.#broken.has(field);
   }
 
   holdsIn(locals: readonly Observable[]): boolean {
+    return this.findBrokenIn(locals) === undefined;
+  }
+
+  findBrokenIn(locals: readonly Observable[]): Field | undefined {
     const snapshots = this.#nodes.map((name, i) => [name, rootOf(locals[i]!.state)]);
     const down = this.#nodes.filter((_, i) => locals[i]?.isDown);
-    return this.holdsFor(Object.fromEntries(snapshots), down);
+    return this.#findBroken(Object.fromEntries(snapshots), { down });
+  }
+
+  #findBroken(snapshots: NodeSnapshots, status: { readonly down: readonly string[] }): Field | undefined {
+    return FIELDS.find((field) => !satisfies(this.#protocol, field, snapshots, status));
   }
 
   /** The constraint cannot tell the local states of one class apart. */
@@ -60,12 +74,15 @@ export class Constraint {
     return memoize(this.#verdicts, locals.map((local) => this.classOf(local)).join(), () => {
       const view = this.#view;
       const { readCount, readsDown } = view;
-      const holds = isWithin(this.#protocol, view.showSnapshots(locals), {
+      const broken = this.#findBroken(view.showSnapshots(locals), {
         get down() {
           return view.showDown(locals);
         },
       });
-      if (view.readCount === readCount && view.readsDown === readsDown) return holds;
+      if (view.readCount === readCount && view.readsDown === readsDown) {
+        if (broken !== undefined) this.#broken.add(broken);
+        return broken === undefined;
+      }
       this.#classify = view.createClassifier();
       for (const table of [this.#classOf, this.#classes, this.#verdicts]) table.clear();
       throw new ConstraintRefined();

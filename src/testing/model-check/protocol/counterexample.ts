@@ -100,7 +100,7 @@ function matches(model: ProtocolModel, transition: Transition, step: ProtocolSte
   return isSame(toStep(model, happeningOf(transition)), step);
 }
 
-/** Takes those of the steps that are possible when their turn comes, until a chart fails or the run leaves `within`. */
+/** Takes those of the steps that are possible when their turn comes, until a chart fails or the run leaves the constraint. */
 function follow(model: ProtocolModel, beginning: Beginning, steps: readonly ProtocolStep[]): Run {
   const transitions: Transition[] = [];
   const worlds = [beginning.world];
@@ -205,6 +205,7 @@ export function recordTrace(
     recorder.announce(
       'The faults end. From here on, messages arrive promptly, and timers fire when they are due.',
     );
+    if (miss.away.length > 0) recorder.announce(`The cluster must do without ${miss.away.join(', ')}.`);
     for (const happening of calm) recorder.play(happening);
     if (loop.length > 0) recorder.announce('The loop begins.');
     for (const happening of loop) recorder.play(happening);

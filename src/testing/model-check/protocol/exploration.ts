@@ -9,8 +9,8 @@ import { Combinations } from './combinations.ts';
 import { type Counterexample, findDroppedCopy, type Run, shrink } from './counterexample.ts';
 import type { Limits, Local, ProtocolModel, World } from './model.ts';
 import type { Message } from './processes.ts';
+import { ProgressChecker } from './progress-checker.ts';
 import { CutOff } from './reactions.ts';
-import { RecoveryChecker } from './recovery-checker.ts';
 import { SafetyChecker } from './safety.ts';
 import { ClosureTooLarge, errorOf, type Path, ProtocolSearch, type SearchState } from './search.ts';
 import type { ReachableStates } from './symbolic/reachable-states.ts';
@@ -62,9 +62,11 @@ export class Exploration {
   readonly model: ProtocolModel;
   readonly safety: SafetyChecker;
   readonly workloadChecker: WorkloadChecker;
-  readonly recoveryChecker: RecoveryChecker | null;
+  readonly progressCheckers: readonly ProgressChecker[];
   /** The liveness properties that were false in some state. */
   readonly exercised = new Set<ProtocolProperty>();
+  /** Those for which some run without faults has stayed inside the assumption until its verdict. */
+  readonly decided = new Set<ProtocolProperty>();
   readonly #budget: Budget;
   readonly #overflow: CutOff | null;
   #goals: readonly Goal[];
@@ -81,7 +83,7 @@ export class Exploration {
     this.#overflow = overflow;
     this.safety = new SafetyChecker(cluster, model.histories, () => budget.spend(COSTS.knownStep));
     this.workloadChecker = new WorkloadChecker(cluster);
-    this.recoveryChecker = RecoveryChecker.create(model, this.workloadChecker, budget);
+    this.progressCheckers = ProgressChecker.list(model, this.workloadChecker, budget);
     const { settling } = this.workloadChecker;
     const properties = [...cluster.protocol.properties.filter(isLiveness), ...(settling ? [settling] : [])];
     this.#goals = properties.map((property) => this.#createGoal(property));
@@ -115,7 +117,7 @@ export class Exploration {
   }
 
   #checkBeginnings(): Counterexample | null {
-    let startsWithin = false;
+    const broken: (string | undefined)[] = [];
     for (const beginning of this.model.listBeginnings()) {
       this.#budget.spend(COSTS.knownStep);
       const error = beginning.starts.find(({ effect }) => effect?.error)?.effect?.error;
@@ -125,11 +127,11 @@ export class Exploration {
           run: { beginning, transitions: [], worlds: [beginning.world] },
           miss: null,
         };
-      startsWithin ||= this.model.limits.constraint?.holdsIn(beginning.world.locals) ?? true;
+      broken.push(this.model.limits.constraint?.findBrokenIn(beginning.world.locals));
     }
-    if (!startsWithin)
+    if (!broken.includes(undefined))
       throw new UsageError(
-        '"within" is false at the start',
+        `"${broken[0]}" is false at the start`,
         'make it true for the states that check should explore',
       );
     return null;
@@ -191,7 +193,7 @@ export class Exploration {
    */
   #finishForRecovery(search: ProtocolSearch): ProtocolSearch {
     const isSmall = this.#reachableCount! <= RECOVERY_SEARCH_LIMITS.states;
-    const end = search.work + (this.recoveryChecker !== null && isSmall ? RECOVERY_SEARCH_LIMITS.work : 0);
+    const end = search.work + (this.progressCheckers.length > 0 && isSmall ? RECOVERY_SEARCH_LIMITS.work : 0);
     while (!search.isComplete && search.work < end) {
       this.#budget.spend(COSTS.move);
       search.advance();
@@ -201,10 +203,11 @@ export class Exploration {
 
   /** @param isLast whether the search will add no further states */
   #checkRecovery(search: ProtocolSearch, isLast: boolean): Counterexample | null {
-    const checker = this.recoveryChecker;
-    const path = checker?.findMiss(search, isLast);
-    if (!checker || !path) return null;
-    return this.#explainMiss(path, ({ locals, shared }) => checker.play(locals, shared.history));
+    for (const checker of this.progressCheckers) {
+      const path = checker.findMiss(search, isLast);
+      if (path !== null) return this.#explainMiss(path, ({ locals, shared }) => checker.play(locals, shared));
+    }
+    return null;
   }
 
   #checkReachable(reachable: ReachableStates): Counterexample | null {
@@ -337,6 +340,7 @@ export class Exploration {
     const run = new CalmRun(this.model, property, locals, this.#needsHistory(goal) ? history : null);
     if (!run.holds) this.exercised.add(property);
     const miss = run.play(passed);
+    if (!run.hasLeft || (property.kind === 'eventually' && run.lastHeld >= 0)) this.decided.add(property);
     return miss && { property: run.error ?? property.name, miss };
   }
 

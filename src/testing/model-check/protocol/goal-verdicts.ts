@@ -1,4 +1,4 @@
-import { evaluate, type ProtocolProperty } from '../../workloads/user-protocol.ts';
+import { evaluate, type ProtocolProperty, satisfies } from '../../workloads/user-protocol.ts';
 import { PairMap } from '../tables.ts';
 import type { History } from './clients.ts';
 import type { ProtocolModel } from './model.ts';
@@ -6,11 +6,11 @@ import { rootOf } from './processes.ts';
 import type { ProcessState } from './reactions.ts';
 import { hashOf, memoize } from './tables.ts';
 
-/** Whether a goal holds in a state, and whether that state violates `within`. */
-type Verdict = { readonly holds: boolean; readonly isOutside: boolean };
+/** Whether a goal holds in a state, and whether that state violates the assumption. A bound ends no run without faults. */
+type Verdict = { readonly holds: boolean; readonly hasLeft: boolean };
 
 const VERDICTS: readonly Verdict[] = [false, true].flatMap((holds) =>
-  [false, true].map((isOutside) => ({ holds, isOutside })),
+  [false, true].map((hasLeft) => ({ holds, hasLeft })),
 );
 
 /** Evaluates a goal once for each state. Runs without faults pass through the same states again and again. */
@@ -50,7 +50,7 @@ export class GoalVerdicts {
   }
 
   #evaluate(states: readonly ProcessState[], down: readonly string[], history: History): number {
-    const { reactions, histories, limits } = this.#model;
+    const { reactions, histories } = this.#model;
     const snapshots = Object.fromEntries(
       reactions.cluster.nodes.map((name, index) => [name, rootOf(states[index]!)]),
     );
@@ -60,7 +60,7 @@ export class GoalVerdicts {
         return histories.show(history);
       },
     });
-    const isOutside = limits.constraint?.holdsFor(snapshots, down) === false;
-    return VERDICTS.findIndex((verdict) => verdict.holds === holds && verdict.isOutside === isOutside);
+    const hasLeft = !satisfies(reactions.cluster.protocol, 'assuming', snapshots, { down });
+    return VERDICTS.findIndex((verdict) => verdict.holds === holds && verdict.hasLeft === hasLeft);
   }
 }

@@ -1,6 +1,5 @@
 import { listClients } from '../../../maelstrom/protocol/definition.ts';
 import type { Failures } from '../../../maelstrom/protocol/roles.ts';
-import { mustRecover } from '../../workloads/recovery.ts';
 import { nextRequest } from '../../workloads/requests.ts';
 import { isLiveness, workloadOf } from '../../workloads/user-protocol.ts';
 import { hasFinalReads } from '../../workloads/workload.ts';
@@ -117,7 +116,7 @@ export type Limits = {
   readonly copies: number;
   /**
    * When a node that can recover does so. A late restart usually equals an immediate one followed by a pause. A property
-   * that reads `down` also needs nodes that stay down. `within` and a synchronous network need each moment of a restart.
+   * that reads `down` also needs nodes that stay down. A constraint and a synchronous network need each moment of a restart.
    */
   readonly restarts: 'at once' | 'at once or never' | 'later';
   readonly constraint: Constraint | null;
@@ -145,8 +144,6 @@ export class ProtocolModel {
   readonly deepest: ProcessState[] = [];
   /** Whether some verdict depends on runs without faults. */
   readonly hasLiveness: boolean;
-  /** Whether the cluster must serve requests again after the faults, although the workload has no final reads. */
-  readonly hasRecovery: boolean;
   /** Whether any message between two charts may be lost, without a step for that. */
   readonly isLossy: boolean;
   readonly #nodes: readonly string[];
@@ -164,8 +161,8 @@ export class ProtocolModel {
     this.#nodes = cluster.nodes;
     this.limits = limits;
     this.hasLiveness = properties.some(isLiveness) || hasFinalReads(workloadOf(this.#protocol));
-    this.hasRecovery = mustRecover(workloadOf(this.#protocol), this.#protocol, this.#nodes, []);
-    const showsLosses = network.ordered || network.synchronous || this.hasLiveness || this.hasRecovery;
+    const claimsProgress = this.#protocol.workload !== null && !this.#protocol.safetyOnly;
+    const showsLosses = network.ordered || network.synchronous || this.hasLiveness || claimsProgress;
     // Otherwise nothing can tell a lost message from a late one.
     this.isLossy = (network.lossy && limits.losses === null) || !showsLosses;
     this.#failures = Array.from(

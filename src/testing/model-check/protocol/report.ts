@@ -5,16 +5,13 @@ import { describeMembers } from '../../../maelstrom/protocol/roles.ts';
 import { durationText, eventText } from '../../../runtime/introspection/labels.ts';
 import { counted, formatNumber } from '../../../util/format.ts';
 import { inWords } from '../../../util/usage.ts';
-import { RECOVERY_RULE } from '../../workloads/recovery.ts';
+import { RECOVERY_RULE, TOLERANCE_RULE } from '../../workloads/progress.ts';
 import { describeUntaken, formatGaps } from '../../workloads/transition-coverage.ts';
-import {
-  describeAssumptions,
-  isLiveness,
-  listRequestTypes,
-  listTransient,
-} from '../../workloads/user-protocol.ts';
+import { describeAssumptions, listRequestTypes } from '../../workloads/user-protocol.ts';
+import { conclude, type Judgement, unjudged, violated } from '../../workloads/verdict.ts';
 import { formatSteps } from '../counterexample.ts';
 import { jsonText, stateText } from '../model.ts';
+import { toCheckVerdict } from '../result.ts';
 import type { Conclusion, ProtocolCheck } from './check.ts';
 import { MAX_DRAWS } from './choices.ts';
 import {
@@ -27,6 +24,7 @@ import {
   toStep,
 } from './counterexample.ts';
 import { findGrowth } from './growth.ts';
+import { findVacuous, judgeSearch, listSampled, listUnfired, listUnseen } from './judgements.ts';
 import type { ProtocolModel } from './model.ts';
 import { type Cluster, type Message, nameOfProcess, READINGS, roleOfProcess } from './processes.ts';
 import type { ProcessState } from './reactions.ts';
@@ -56,7 +54,9 @@ export type ProtocolResult = {
   readonly sampled?: readonly string[];
   /** If no property is violated: the states that a step enters and leaves again, which properties do not see. */
   readonly transient?: readonly string[];
-  /** If the protocol has `within`: whether a run has left it. */
+  /** For each property, whether it was judged, and if not, why. */
+  readonly judgements: readonly Judgement[];
+  /** If the protocol has `assuming` or `within`: whether a run has left one of them. */
   readonly reachedConstraint?: boolean;
   /** Why the verdict is unknown, and which bound the search needs, if that is evident. */
   readonly reason?: string;
@@ -68,8 +68,11 @@ export type ProtocolResult = {
 export function summarize(check: ProtocolCheck, conclusion: Conclusion): ProtocolResult {
   const { model, reactions, progress } = check;
   const { constraint } = model.limits;
+  const judgements = judge(check, conclusion);
+  const { valid, headlines } = conclude(judgements);
   const result = {
-    verdict: 'violated',
+    verdict: toCheckVerdict(valid),
+    judgements,
     states: progress.states,
     depth: progress.depth,
     complete: conclusion.type === 'holds' || conclusion.type === 'never',
@@ -81,10 +84,9 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
   } as const;
   if (conclusion.type === 'holds') {
     const unexercised = [...findVacuous(check).keys(), ...listGaps(check)];
-    const reason = describeUnchecked(check);
     return {
       ...result,
-      ...(reason === null ? { verdict: 'holds' } : { verdict: 'unknown', reason }),
+      ...(valid === 'unknown' && { reason: headlines.at(-1)!.text }),
       unexercised,
       unfired: listUnfired(check),
       sampled: listSampled(check),
@@ -95,14 +97,13 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
     const { reason, advice } = conclusion;
     return {
       ...result,
-      verdict: 'unknown',
       reason,
       ...(advice && { advice }),
       growing: findGrowth(reactions),
     };
   }
   if (conclusion.type === 'not found')
-    return { ...result, verdict: 'unknown', reason: describeNotFound(check, conclusion.property) };
+    return { ...result, reason: describeNotFound(check, conclusion.property) };
   if (conclusion.type !== 'counterexample') return { ...result, property: conclusion.property };
   const { property, miss } = conclusion.counterexample;
   const { history, calm, loop } = listHappenings(conclusion.counterexample);
@@ -110,25 +111,57 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
   return { ...result, property, trace, ...(miss && { cycle: loop.map((one) => toStep(model, one)) }) };
 }
 
-/** The result for people. */
+function judge(check: ProtocolCheck, conclusion: Conclusion): Judgement[] {
+  switch (conclusion.type) {
+    case 'holds':
+      return judgeSearch(check);
+    case 'counterexample': {
+      const { property } = conclusion.counterexample;
+      const kind = findKind(check, property);
+      return [violated(property, `${kind ? HEADLINES[kind] : 'a node fails'}: ${property}`)];
+    }
+    case 'never':
+      return [violated(conclusion.property, `${HEADLINES.sometimes}: ${conclusion.property}`)];
+    case 'nondeterminism':
+      return [violated('the chart is deterministic', conclusion.property)];
+    case 'not found':
+      return [unjudged(conclusion.property, 'sample', describeNotFound(check, conclusion.property))];
+    case 'cut off': {
+      const size = counted(check.progress.states, 'state');
+      const text = `no violation so far, but the search was cut off, because ${conclusion.reason}: ${size}`;
+      return [unjudged('the search', 'bound', text)];
+    }
+  }
+}
+
+/** The result for people. Its first line is the verdict. */
 export function formatResult(check: ProtocolCheck, conclusion: Conclusion, seconds: number): string {
-  const { states, assumptions, bounds, sampled = [], growing = [] } = summarize(check, conclusion);
-  const size = `${counted(states, 'state')} (${seconds.toFixed(1)} s, ${formatNumber(check.progress.bytes / 1e6)} MB)`;
+  const {
+    states,
+    assumptions,
+    bounds,
+    judgements,
+    sampled = [],
+    growing = [],
+  } = summarize(check, conclusion);
+  const headline = conclude(judgements).headlines.at(-1)!.text;
+  const cost = `(${seconds.toFixed(1)} s, ${formatNumber(check.progress.bytes / 1e6)} MB)`;
+  const size = `${counted(states, 'state')} ${cost}`;
   const premises = `Assumptions: ${assumptions}.\nLimits: ${bounds}.`;
   switch (conclusion.type) {
     case 'holds':
-      return `${formatProperties(check)}\n\n${sampled.length > 0 ? 'Searched' : 'Covered all runs with'} ${size}.\n${premises} A run beyond these limits may still violate a property.`;
+      return `${headline}\n${formatProperties(check, judgements)}\n\n${sampled.length > 0 ? 'Searched' : 'Covered all runs with'} ${size}.\n${premises} A run beyond these limits may still violate a property.`;
     case 'counterexample':
-      return `${formatCounterexample(check, conclusion.counterexample)}\n\nSearched ${size}.\n${premises}`;
+      return `${headline}\n\n${formatCounterexample(check, conclusion.counterexample)}\n\nSearched ${size}.\n${premises}`;
     case 'never':
-      return `never happens: ${conclusion.property}\nNo reachable state satisfies it${['', ...listUnfired(check)].join(', but ')}. Is the protocol missing a request?\n\nSearched ${size}.\n${premises}`;
+      return `${headline}\nNo reachable state satisfies it${['', ...listUnfired(check)].join(', but ')}. Is the protocol missing a request?\n\nSearched ${size}.\n${premises}`;
     case 'not found':
-      return `${describeNotFound(check, conclusion.property)}\nIt may hold with other values. "actorum sim" tries many more, and reports whether it has held.\n\nSearched ${size}.\n${premises}`;
+      return `${headline}\nIt may hold with other values. "actorum sim" tries many more, and reports whether it has held.\n\nSearched ${size}.\n${premises}`;
     case 'nondeterminism':
-      return conclusion.property;
+      return headline;
     case 'cut off':
       return [
-        `no violation so far, but the search was cut off, because ${conclusion.reason}: ${size}`,
+        `${headline} ${cost}`,
         ...growing.map((text) => `  ${text}`),
         ...(conclusion.advice === null ? [] : [`Hint: ${conclusion.advice}.`]),
         'If a value keeps growing, see "If the check does not finish" in docs/write-a-protocol.md.\n',
@@ -154,92 +187,9 @@ function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }
     parts.push(`${counted(timeouts, 'timeout')} per ${owners} before the faults end`);
   const { losses, constraint } = model.limits;
   if (losses !== null) parts.push(counted(losses, 'lost message'));
-  if (constraint !== null)
-    parts.push(
-      `"within" (${constraint.wasReached || constraint.hasCutCalmRun ? 'reached' : 'never reached'})`,
-    );
+  if (protocol.within !== null)
+    parts.push(`"within" (${constraint?.hasReached('within') ? 'reached' : 'never reached'})`);
   return parts.join(', ');
-}
-
-/** What has too many possibilities for a search, so that only some were tried. */
-function listSampled({
-  model,
-  reactions,
-  workloadChecker,
-  recoveryChecker,
-  sampledValues,
-}: ProtocolCheck): string[] {
-  const sampled = [...sampledValues];
-  const uses = [
-    ...(reactions.cluster.protocol.properties.some(isLiveness) ? ['liveness'] : []),
-    ...(workloadChecker.settling === null ? [] : ['the final reads']),
-  ];
-  const end = model.limits.constraint?.hasCutCalmRun ? ', until it leaves "within"' : '';
-  if (uses.length > 0) sampled.push(`one schedule from each state for ${uses.join(' and ')}${end}`);
-  if (recoveryChecker !== null) {
-    const { isComplete, hasExcused } = recoveryChecker;
-    const exception = hasExcused ? ' (not where every node waits for a lost message)' : '';
-    sampled.push(`one schedule from ${isComplete ? 'each state' : 'some states'} for recovery${exception}`);
-  }
-  return sampled;
-}
-
-function listUnseen({ reactions: { cluster } }: ProtocolCheck): string[] {
-  const { protocol, passedThrough } = cluster;
-  return protocol.properties.length === 0 ? [] : listTransient({ ...protocol, client: null }, passedThrough);
-}
-
-const NEEDED_REQUESTS: { readonly [workload: string]: string } = {
-  'lin-kv': 'a write, and a read or cas that succeeds',
-  'ryw-kv': 'a client that writes, and then reads with the index of that write',
-};
-
-/** The properties that could not have failed, each with what it would need. */
-function findVacuous({ reactions, workloadChecker, exercised }: ProtocolCheck): Map<string, string> {
-  const { protocol } = reactions.cluster;
-  const vacuous = new Map<string, string>();
-  const { name, rule } = workloadChecker.workload;
-  if (protocol.workload !== null && !workloadChecker.isExercised)
-    vacuous.set(rule, NEEDED_REQUESTS[name] ?? 'a request of the workload that succeeds');
-  if (workloadChecker.unhandledRequest !== null)
-    vacuous.set(rule, `a transition for the request "${workloadChecker.unhandledRequest}"`);
-  for (const goal of protocol.properties)
-    if (goal.kind === 'eventually' && !exercised.has(goal))
-      vacuous.set(goal.name, 'a state in which it is false');
-  return vacuous;
-}
-
-/** Why the workload's checker has had nothing to judge; null if it has judged, or if there is no workload. */
-function describeUnchecked({ reactions, workloadChecker }: ProtocolCheck): string | null {
-  const { workload } = reactions.cluster.protocol;
-  const { hasJudged, unhandledRequest } = workloadChecker;
-  if (workload === null || (hasJudged && unhandledRequest === null)) return null;
-  const cause =
-    unhandledRequest === null
-      ? 'no request of it was served'
-      : `the chart has no transition for its final "${unhandledRequest}"`;
-  return `the workload ${workloadChecker.workload.name} was not checked, because ${cause}`;
-}
-
-/** The maximum number of timers that a verdict names, so that it stays readable. */
-const MAX_NAMED_TIMERS = 3;
-
-/** For each bound that has kept timers from ever firing, a phrase that names them. */
-function listUnfired({ model: { limits }, reactions: { coverage } }: ProtocolCheck): string[] {
-  const byTimeouts = coverage.listUnfired('timeouts');
-  const byConstraint = limits.constraint?.wasReached ? coverage.listUnfired('within') : [];
-  const describe = (bound: string, timers: readonly string[]) => {
-    const others = timers.length - MAX_NAMED_TIMERS;
-    const named = [...timers.slice(0, MAX_NAMED_TIMERS), ...(others > 0 ? [`${others} more`] : [])];
-    return timers.length === 0 ? [] : [`${bound} kept ${inWords(named, 'and')} from firing`];
-  };
-  return [
-    ...describe(`--timeouts ${limits.timeouts}`, byTimeouts),
-    ...describe(
-      '"within"',
-      byConstraint.filter((timer) => !byTimeouts.includes(timer)),
-    ),
-  ];
 }
 
 function listGaps({ options, workloadChecker, reactions: { cluster, coverage } }: ProtocolCheck): string[] {
@@ -260,7 +210,7 @@ function listGaps({ options, workloadChecker, reactions: { cluster, coverage } }
   ];
 }
 
-function formatProperties(check: ProtocolCheck): string {
+function formatProperties(check: ProtocolCheck, judgements: readonly Judgement[]): string {
   const { protocol } = check.reactions.cluster;
   const { workload, settling } = check.workloadChecker;
   const vacuous = findVacuous(check);
@@ -268,42 +218,23 @@ function formatProperties(check: ProtocolCheck): string {
     ...(protocol.workload === null
       ? []
       : [{ kind: settling ? 'in the end' : 'always', name: workload.rule }]),
-    ...(check.recoveryChecker === null ? [] : [{ kind: 'eventually', name: RECOVERY_RULE }]),
+    ...check.progressCheckers.map(({ rule }) => ({ kind: 'eventually', name: rule })),
     ...protocol.properties,
   ];
+  const isUnjudged = (name: string) =>
+    judgements.some((one) => one.property === name && one.status === 'unjudged');
   const rows = [...properties, { kind: 'always', name: 'no node fails' }].map(({ kind, name }) =>
     vacuous.has(name)
       ? { kind: 'not exercised', name: `${name} (it needs ${vacuous.get(name)})` }
-      : { kind, name },
+      : { kind: isUnjudged(name) ? 'not judged' : kind, name },
   );
   const width = Math.max('eventually'.length, ...rows.map(({ kind }) => kind.length));
-  const lines = [
-    describeUnchecked(check) ?? formatHeadline(check, vacuous.size),
-    ...rows.map(({ kind, name }) => `  ${kind.padEnd(width)}  ${name}`),
-  ];
+  const lines = rows.map(({ kind, name }) => `  ${kind.padEnd(width)}  ${name}`);
   const unseen = listUnseen(check).map((name) => `  the state ${name}`);
   if (unseen.length > 0) lines.push('', 'Not seen by properties when a step only passes through:', ...unseen);
   const gaps = listGaps(check);
   if (gaps.length > 0) lines.push('', ...formatGaps(gaps));
   return lines.join('\n');
-}
-
-function formatHeadline(check: ProtocolCheck, vacuousCount: number): string {
-  const unfired = listUnfired(check);
-  const sampled = listSampled(check);
-  const scope = check.model.limits.constraint?.wasReached ? ' up to the bounds of "within"' : '';
-  const [unseen, ...moreUnseen] = listUnseen(check);
-  const others = moreUnseen.length > 0 ? ` and ${moreUnseen.length} more` : '';
-  const caveats = [
-    ...unfired,
-    ...(vacuousCount > 0
-      ? [`${counted(vacuousCount, 'property was', 'properties were')} not exercised`]
-      : []),
-    ...(sampled.length > 0 ? [`the search tried only ${inWords(sampled, 'and')}`] : []),
-    ...(unseen === undefined ? [] : [`steps pass unseen through the state ${unseen}${others}`]),
-  ];
-  const verdict = unfired.length + vacuousCount + sampled.length > 0 ? 'no violation' : 'all properties hold';
-  return `${verdict}${scope}${caveats.length > 0 ? `, but ${caveats.join('; ')}` : ''}`;
 }
 
 const HEADLINES = {
@@ -313,16 +244,21 @@ const HEADLINES = {
   eventuallyAlways: 'may never become and stay true',
 };
 
-function formatCounterexample(check: ProtocolCheck, found: Counterexample): string {
-  const { model, workloadChecker } = check;
-  const { property, run, miss, explanation } = found;
-  const { cluster } = model.reactions;
-  const { protocol } = cluster;
+/** The kind of a property or a rule; undefined for the error of a chart. */
+function findKind({ reactions, workloadChecker }: ProtocolCheck, property: string) {
   const rules = [
     { kind: 'always', name: workloadChecker.workload.rule },
     { kind: 'eventually', name: RECOVERY_RULE },
+    { kind: 'always', name: TOLERANCE_RULE },
   ] as const;
-  const kind = [...rules, ...protocol.properties].find(({ name }) => name === property)?.kind;
+  return [...rules, ...reactions.cluster.protocol.properties].find(({ name }) => name === property)?.kind;
+}
+
+function formatCounterexample(check: ProtocolCheck, found: Counterexample): string {
+  const { model } = check;
+  const { property, run, miss, explanation } = found;
+  const { cluster } = model.reactions;
+  const kind = findKind(check, property);
   const { history, calm, loop } = listHappenings(found);
   const { duplicates, undelivered } = tallyMessages(model, run);
   const { locals, shared } = run.worlds.at(-1)!;
@@ -334,6 +270,7 @@ function formatCounterexample(check: ProtocolCheck, found: Counterexample): stri
       model.mayLose(one) || !locals[model.indexOf(one.dest)]?.queue.includes(one);
     for (const lost of new Set(undelivered.filter(isLost)))
       note(`${lost.dest}  never gets ${describeMessage(lost)}`);
+    for (const name of miss.away) note(`${name}  goes down, or is cut off, for good`);
     if (rows.length > 0) note('from here on, messages arrive promptly, and timers fire when they are due');
     lines.push(...foldRepeats(rows.splice(0, calm.length)));
     if (found.calls !== undefined) {
@@ -344,10 +281,7 @@ function formatCounterexample(check: ProtocolCheck, found: Counterexample): stri
       note(`and so on, for ${counted(miss.steps.length, 'step')} and ${durationText(miss.elapsedMs)}`);
     lines.push(...foldRepeats(rows));
   }
-  const parts = [
-    `${kind ? HEADLINES[kind] : 'a node fails'}: ${property}`,
-    lines.join('\n') || 'This happens at the start.',
-  ];
+  const parts = [lines.join('\n') || 'This happens at the start.'];
   if (duplicates[0] !== undefined) parts.push(describeDuplicate(check, duplicates[0]));
   const replies = describeReplies(cluster, found.calls ?? shared.history.calls);
   if (miss === null ? history.length > 0 : found.calls === undefined) {

@@ -24,7 +24,7 @@ import { hashOf, type IdSet, IdSets, isSubset, memoize } from './tables.ts';
  * (model.ts). Sending one is never silent, and different queues never subsume each other. So these arguments hold for
  * every network and for services, although they gain most where the network may lose and duplicate.
  *
- * `within` relates the processes to each other. So a transition that it could notice is never silent, and all
+ * A constraint relates the processes to each other. So a transition that it could notice is never silent, and all
  * combinations of a state are either inside or outside. The sets of a state outside are not closed.
  */
 
@@ -51,7 +51,7 @@ type Label = {
   readonly traffic: number;
 };
 
-/** Transitions of one leaf that have the same label, and whose targets `within` cannot tell apart. */
+/** Transitions of one leaf that have the same label, and whose targets the constraint cannot tell apart. */
 type Move = {
   readonly leaf: Leaf;
   readonly label: Label;
@@ -70,7 +70,7 @@ export type SearchState = {
   readonly depth: number;
   /** A hash of all messages that were added to queues on the way here, in any order. */
   readonly traffic: number;
-  /** Whether it violates `within`. Its moves are then never taken. */
+  /** Whether it violates the constraint. Its moves are then never taken. */
   readonly isOutside: boolean;
   /** False once its moves were taken, or need not be. */
   isOpen: boolean;
@@ -266,7 +266,7 @@ export class ProtocolSearch {
     return !this.#constraint.holdsInClasses(samples);
   }
 
-  /** Whether `within` cannot tell two local states apart. */
+  /** Whether the constraint cannot tell two local states apart. */
   #isSameClass(one: Local, other: Local): boolean {
     return this.#constraint === null || this.#constraint.classOf(one) === this.#constraint.classOf(other);
   }

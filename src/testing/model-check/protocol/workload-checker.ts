@@ -1,12 +1,17 @@
-import type { AnyEventObject } from 'xstate';
-import { CLIENT_MUST_COMPLETE } from '../../../maelstrom/protocol/chart-client.ts';
 import { type ClientCall, hasTransitionFor, listClients } from '../../../maelstrom/protocol/definition.ts';
 import { eventuallyAlways } from '../../../maelstrom/protocol/properties.ts';
 import { Prng } from '../../../util/prng.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { HistoryError, type HistoryEvent, isServed } from '../../histories/history.ts';
+import {
+  describeAway,
+  describeStall,
+  findWaiver,
+  ProgressCheck,
+  RECOVERY_MS,
+  RECOVERY_RULE,
+} from '../../workloads/progress.ts';
 import { Recorder } from '../../workloads/recorder.ts';
-import { RECOVERY_MS, RECOVERY_RULE } from '../../workloads/recovery.ts';
 import { replyProblem } from '../../workloads/replies.ts';
 import { nextRequest } from '../../workloads/requests.ts';
 import { withConsistencyModels } from '../../workloads/transactions.ts';
@@ -26,6 +31,7 @@ import {
 import { CalmRun, type Miss } from './calm-run.ts';
 import type { History } from './clients.ts';
 import type { Local, ProtocolModel } from './model.ts';
+import { ProbedRun, type ProbedRunOptions } from './probed-run.ts';
 import { type Cluster, type Invocation, indexOfClient } from './processes.ts';
 import { memoize } from './tables.ts';
 
@@ -51,6 +57,8 @@ export class WorkloadChecker {
   hasJudged = false;
   /** Whether the checker has accepted a history in which it had something to check. */
   isExercised = false;
+  /** Whether the checker has read a history with the final reads. */
+  hasReadFinally = false;
   /** The type of a final read for which the chart has no transition. The workload is then not judged. */
   unhandledRequest: string | null = null;
   /** The verdict on each history before the final reads. */
@@ -60,7 +68,6 @@ export class WorkloadChecker {
   /** The first calls of the protocol's clients, and the later ones that need no earlier reply. */
   readonly scriptedCalls: readonly ClientCall[];
   readonly #cluster: Cluster;
-  readonly #mayBlockCache = new Map<string, boolean>();
   readonly #finalVerdicts = new Map<string, Violation | null>();
 
   constructor(cluster: Cluster) {
@@ -75,35 +82,36 @@ export class WorkloadChecker {
     );
   }
 
-  /** Whether the workload may withhold its reply to a request after any of the scripted calls, or of these further ones. */
-  mayBlock(request: AnyEventObject, further: readonly ClientCall[] = []): boolean {
-    if (this.workload.mayBlock === undefined) return false;
-    const nameCall = (call: ClientCall) => JSON.stringify([call.client, call.request]);
-    const calls = new Map([...this.scriptedCalls, ...further].map((call) => [nameCall(call), call]));
-    const key = JSON.stringify([request, [...calls.keys()].sort()]);
-    return memoize(this.#mayBlockCache, key, () => {
-      const [operation] = this.listOperations({ node: this.servers[0]!, request });
-      const open = [...calls.values()].map((call) => toOpenCall(call.client, call));
-      const { events } = this.#record(open, this.createClients());
-      return operation !== undefined && this.workload.mayBlock?.(request, events) === true;
-    });
-  }
-
   /** The operations of a call that has no others before it; none if the workload has no such request. */
   listOperations(invocation: Invocation): ReturnType<ProtocolWorkload['toOperations']> {
     const call = toOpenCall('c0', invocation);
     return this.workload.toOperations(call, [call]);
   }
 
-  /** Lets the client charts complete their operations in a run without faults. Returns how one fails to, or null. */
-  awaitClients(run: CalmRun): MissedGoal | null {
-    if (this.#cluster.protocol.client === null) return null;
-    const stuck = run.awaitClients((request) => this.mayBlock(request, run.history.calls));
+  /** Presents a run without faults to the definition of progress. */
+  probe(run: CalmRun, options: Pick<ProbedRunOptions, 'clients' | 'mayHaveLostReply'>): ProbedRun {
+    return new ProbedRun(run, {
+      ...options,
+      workload: this.workload,
+      servers: this.servers,
+      findMalformed: (call) => this.findMalformed(call),
+      // A client that repeats a call has several open ones.
+      toEvents: (calls) => this.#record(calls, this.createClients(), (call) => calls.indexOf(call)).events,
+    });
+  }
+
+  /** Lets the client charts complete their operations before the final reads. Returns how one fails to, or null. */
+  #awaitClients(run: CalmRun): MissedGoal | null {
+    const { protocol, nodes } = this.#cluster;
+    if (protocol.client === null || findWaiver(RECOVERY_RULE, protocol, nodes, run.down) !== null)
+      return null;
+    const probed = this.probe(run, { clients: this.createClients(), mayHaveLostReply: () => true });
+    const stall = probed.play(new ProgressCheck(probed).awaitOperations());
     if (run.hasLeft) return null;
     if (run.error !== null) return { property: run.error, miss: run.summarize() };
-    if (stuck === null) return null;
-    const explanation = `${stuck.client} did not complete its "${stuck.request.type}" within ${RECOVERY_MS / 1000} s after the last fault. Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}.`;
-    return { property: RECOVERY_RULE, explanation, miss: run.summarize() };
+    return (
+      stall && { property: RECOVERY_RULE, explanation: `${describeStall(stall)}.`, miss: run.summarize() }
+    );
   }
 
   /** @throws UsageError if the checker cannot judge the protocol's requests */
@@ -125,18 +133,19 @@ export class WorkloadChecker {
   /**
    * Lets the nodes settle without faults, and then makes the final reads at each running node.
    * @param passed the situations from which they are known to be correct
+   * @param outage nodes that stay away
    */
   readFinally(
     model: ProtocolModel,
     locals: readonly Local[],
     history: History,
     passed: Set<string>,
+    outage: readonly string[] = [],
   ): MissedGoal | null {
     if (!history.calls.some((call) => this.workload.toOperations(call, history.calls).length > 0))
       return null;
-    const run = new CalmRun(model, this.settling!, locals, history);
-    // A client may wait for a node that stays down.
-    const stuck = run.down.length === 0 ? this.awaitClients(run) : null;
+    const run = new CalmRun(model, this.settling!, locals, history, outage);
+    const stuck = this.#awaitClients(run);
     if (stuck !== null) return stuck;
     const failure = run.settle(passed);
     if (failure !== null) return { property: run.error ?? this.workload.rule, miss: failure };
@@ -155,12 +164,14 @@ export class WorkloadChecker {
     const recorder = this.#record(calls, clients);
     // One more client makes all these calls.
     const process = protocol.requests.length;
+    let client = protocol.client === null ? run.addClient() : '';
     /** Repeats a call until the node serves it. */
     const perform = (call: Call): Violation | null => {
       const { node, request } = call;
       for (const deadlineMs = run.nowMs + FINAL_READS.deadlineMs; run.nowMs < deadlineMs; ) {
-        const reply = run.call(call, FINAL_READS.timeoutMs);
-        const client = run.caller;
+        const findReply = run.begin(client, call, { timeoutMs: FINAL_READS.timeoutMs, keepsHistory: false });
+        run.wait(FINAL_READS.deadlineMs, () => run.hasLeft || findReply() !== undefined);
+        const reply = findReply() ?? null;
         const start = 2 * calls.length + 1;
         calls.push({ client, node, request, reply, start, end: start + 1 });
         const property = this.findMalformed(calls.at(-1)!);
@@ -171,13 +182,17 @@ export class WorkloadChecker {
           recorder.ended(process, call, outcome);
           return null;
         }
+        if (run.hasLeft) return null;
         run.wait(FINAL_READS.pauseMs);
       }
-      const explanation = `${node} did not serve the final "${request.type}" within ${FINAL_READS.deadlineMs / 1000} s.`;
+      const explanation = `${node} did not serve the final "${request.type}" within ${FINAL_READS.deadlineMs / 1000} s${describeAway(run.down)}.`;
       return { property: this.workload.rule, explanation, calls };
     };
     for (const node of this.servers.filter((name) => !run.down.includes(name))) {
+      // As in `sim`, each node gets a new client chart.
+      if (protocol.client !== null) client = run.addClient();
       for (const call of clients.finalCalls(node)) {
+        if (run.hasLeft) return null;
         if (
           protocol.client === null &&
           !protocol.roles.some((role) => hasTransitionFor(role.node, call.request.type))
@@ -189,6 +204,8 @@ export class WorkloadChecker {
         if (violation !== null) return violation;
       }
     }
+    if (run.hasLeft) return null;
+    this.hasReadFinally = true;
     return memoize(this.#finalVerdicts, JSON.stringify([calls, run.down]), () =>
       this.#check(excuseStopped(this.workload, recorder.events, run.down), calls, { isUnfinished: false }),
     );
@@ -208,14 +225,18 @@ export class WorkloadChecker {
   }
 
   /** Translates calls into the events that checkers read. These have an order, but no times. */
-  #record(calls: readonly ClientCall[], clients: Clients): Recorder {
+  #record(
+    calls: readonly ClientCall[],
+    clients: Clients,
+    processOf = ({ client }: ClientCall) => indexOfClient(client),
+  ): Recorder {
     const recorder = new Recorder(() => 0);
     const events: { readonly time: number; add(): void }[] = [];
     for (const one of calls) {
       const { client, node, request, reply, start, end } = one;
       for (const [index, operation] of this.workload.toOperations(one, calls).entries()) {
         // The operations of one request are concurrent, so each needs its own process.
-        const process = indexOfClient(client) + index * (this.#cluster.protocol.requests.length + 1);
+        const process = processOf(one) + index * (this.#cluster.protocol.requests.length + 1);
         const call = { node, request, operation };
         const outcome = clients.ended(-1, call, reply ?? 'no reply');
         events.push({ time: start, add: () => recorder.began(process, call, client) });

@@ -50,12 +50,17 @@ describe('within', () => {
     expect(result).toMatchObject({ verdict: 'holds', reachedConstraint: false });
   });
 
-  it('does not blame a run for a goal that it misses outside, and says so', () => {
+  it('does not judge a goal that every run misses only outside the assumption', () => {
     const properties: Options['properties'] = [eventually('never', () => false)];
-    expect(check(define(config, { ...termsUpTo(3), properties }))).toMatchObject({
-      verdict: 'holds',
-      sampled: [expect.stringContaining('until it leaves "within"')],
+    expect(check(define(config, { assuming: termsUpTo(3).within, properties }))).toMatchObject({
+      verdict: 'unknown',
+      reason: '"never" could not be judged, because the run left "assuming"',
     });
+  });
+
+  it('reaches a goal beyond the bound in a run without faults', () => {
+    const properties: Options['properties'] = [eventually('high', ({ n1 }) => n1?.context.term > 6)];
+    expect(check(define(config, { ...termsUpTo(3), properties })).verdict).toBe('holds');
   });
 
   it('bounds the nodes that are down at the same time, but not those that crash in turn', () => {
@@ -77,13 +82,19 @@ describe('within', () => {
     expect([0, 1, 2].map(findViolated)).toEqual([null, 'one has never crashed', 'one runs']);
   });
 
-  it('ends the checks of a simulated run', () => {
-    expect(simulate(define(config, staysBelow(5)), 1, { nemesis: [] }).failure).toContain('low terms');
-    const { failure, verdict } = simulate(define(config, { ...termsUpTo(3), ...staysBelow(5) }), 1, {
-      nemesis: [],
-    });
+  it('ends the checks of a simulated run only as an assumption', () => {
+    expect(
+      simulate(define(config, { ...termsUpTo(3), ...staysBelow(5) }), 1, { nemesis: [] }).failure,
+    ).toContain('low terms');
+    const { failure, verdict } = simulate(
+      define(config, { assuming: termsUpTo(3).within, ...staysBelow(5) }),
+      1,
+      {
+        nemesis: [],
+      },
+    );
     expect(failure).toBeNull();
-    expect(verdict.headlines[0]?.text).toContain('left "within"');
+    expect(verdict.headlines[0]?.text).toContain('left "assuming"');
   });
 
   it.each([
@@ -193,7 +204,7 @@ describe('a synchronous network', () => {
     );
     expect(assumptionsOf({ maxDelayMs: 30 })).toContain('30 ms break the assumption synchronous');
     const empty = workloadOf(definition).check([], { isCancelled: () => false, circumstances: {} });
-    const { details } = new PropertyMonitor(definition, ['n1']).judge(empty, []);
+    const { details } = new PropertyMonitor(definition, ['n1']).annotate(empty, []);
     expect(details.assumptions).toContain('real processes cannot keep the assumption synchronous');
   });
 

@@ -192,7 +192,7 @@ function missesGoal(model: ProtocolModel, goal: ProtocolProperty): boolean | nul
   for (const world of worlds.values()) {
     if (worlds.size > MAX_STATES) return null;
     const run = new CalmRun(model, goal, world.locals, null);
-    if (run.hasLeft || (stopsAtGoal && run.holds)) continue;
+    if (model.limits.constraint?.holdsIn(world.locals) === false || (stopsAtGoal && run.holds)) continue;
     if (world.locals.every((local) => classifyForCalmRun(model, local) !== null) && run.play() !== null)
       return true;
     for (const [index, local] of world.locals.entries()) {

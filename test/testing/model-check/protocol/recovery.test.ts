@@ -5,7 +5,7 @@ import { check } from '../../../../src/testing/model-check/check.ts';
 import { CALM, drawProtocolOptions } from '../../../../src/testing/simulator/options.ts';
 import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
 import { summarizeProtocol } from '../../../../src/testing/simulator/read-options.ts';
-import { RECOVERY_RULE } from '../../../../src/testing/workloads/recovery.ts';
+import { RECOVERY_RULE } from '../../../../src/testing/workloads/progress.ts';
 import { define, type Options } from './define.ts';
 
 /** After the faults end, some node must serve each request of the workload again. */
@@ -195,20 +195,21 @@ describe('check and sim agree', () => {
     expect(simulate(definition)).toEqual(recovers ? null : expect.stringContaining('served no "'));
   });
 
-  it('that nothing outside "within" counts', () => {
+  it('that nothing outside "assuming" counts', () => {
     const states = { first: { on: SERVING, after: { 1000: 'waiting' } } };
-    const definition = defineStore(states, { within: ({ n1 }) => n1?.value === 'first' });
+    const definition = defineStore(states, { assuming: ({ n1 }) => n1?.value === 'first' });
     expect([check(definition).property, simulate(definition)]).toEqual([null, null]);
   });
 });
 
 it.each([
-  [2, null],
-  [3, RECOVERY_RULE],
-])(
-  'requires service after a crash for good only of a majority: with %i nodes, %s fails',
-  (nodes, property) => {
-    const definition = defineStore({ first: { on: SERVING } }, { failures: 'crash-stop' });
+  [3, 0, null],
+  [2, 'minority', null],
+  [3, 'minority', RECOVERY_RULE],
+] as const)(
+  'requires service after a crash for good only if it is tolerated: %i nodes, %s',
+  (nodes, tolerates, property) => {
+    const definition = defineStore({ first: { on: SERVING } }, { failures: 'crash-stop', tolerates });
     expect(check(definition, { nodes, crashes: 1 }).property).toBe(property);
   },
 );
@@ -239,19 +240,13 @@ describe('a chart that waits for a lost message without a timer', () => {
       { workload: 'lin-kv', requests: requests ?? [] },
     );
 
-  it('is not judged where every node has an open request, and the verdict says so', () => {
-    expect(
-      check(
-        defineAsking({}, [
-          ['n1', READ],
-          ['n2', READ],
-        ]),
-        { nodes: 2 },
-      ),
-    ).toMatchObject({
-      property: null,
-      sampled: [expect.stringContaining('not where every node waits for a lost message')],
-    });
+  it('fails where every node has an open request, unless it claims only safety', () => {
+    const definition = defineAsking({}, [
+      ['n1', READ],
+      ['n2', READ],
+    ]);
+    expect(check(definition, { nodes: 2 }).property).toBe(RECOVERY_RULE);
+    expect(check({ ...definition, safetyOnly: true }, { nodes: 2 }).verdict).toBe('holds');
   });
 
   it('fails if the other node is free, and cannot serve either', () => {

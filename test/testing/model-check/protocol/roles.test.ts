@@ -17,7 +17,7 @@ import { type ProtocolBounds, ProtocolCheck } from '../../../../src/testing/mode
 import { recordTrace } from '../../../../src/testing/model-check/protocol/counterexample.ts';
 import { formatResult } from '../../../../src/testing/model-check/protocol/report.ts';
 import { replay } from '../../../../src/testing/model-check/replay.ts';
-import { RECOVERY_RULE } from '../../../../src/testing/workloads/recovery.ts';
+import { RECOVERY_RULE } from '../../../../src/testing/workloads/progress.ts';
 
 type Args = { context: MachineContext; event: AnyEventObject };
 

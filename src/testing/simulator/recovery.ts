@@ -1,0 +1,269 @@
+import type { Prng } from '../../util/prng.ts';
+import { listOutages, mayReturn, Outage } from '../faults/outage.ts';
+import type { FaultScheduler } from '../faults/scheduler.ts';
+import type { HistoryEvent } from '../histories/history.ts';
+import {
+  describeAway,
+  FINAL_READS_MS,
+  findWaiver,
+  NOTHING_TO_TOLERATE,
+  outsideAssumption,
+  type ProbedCluster,
+  ProgressCheck,
+  type ProgressRule,
+  RECOVERY_RULE,
+  type Stall,
+  TOLERANCE_RULE,
+  type Waiting,
+} from '../workloads/progress.ts';
+import type { Recorder } from '../workloads/recorder.ts';
+import { excuseStopped, isLiveness } from '../workloads/user-protocol.ts';
+import { held, type Judgement, unjudged } from '../workloads/verdict.ts';
+import { type Call, type Headline, hasFinalReads, type Probe, type Settings } from '../workloads/workload.ts';
+import type { PropertyMonitor } from './property-monitor.ts';
+
+/** The time after which the final reads are first tried during an outage. */
+const FIRST_LOOK_MS = 1000;
+
+/** What `Recovery` needs of a run of `sim` or `test` whose faults have ended. */
+export type RecoveringRun = Pick<
+  ProbedCluster,
+  'workload' | 'clients' | 'limitMs' | 'nowMs' | 'listIdle' | 'reserveClient' | 'listOpen'
+> & {
+  /** Absent if the nodes are not those of a user's protocol. */
+  readonly monitor: PropertyMonitor | undefined;
+  readonly nodes: readonly string[];
+  /** The nodes that get the workload's requests. */
+  readonly servers: readonly string[];
+  /** The nodes that have crashed for good. */
+  readonly stopped: readonly string[];
+  readonly settings: Settings | undefined;
+  readonly faults: FaultScheduler;
+  readonly prng: Prng;
+  readonly recorder: Recorder;
+  /** Whether the check may send requests of its own. */
+  readonly sendsProbes: boolean;
+  /** The number of messages between nodes so far. */
+  countMessages(): number;
+  isAbandoned(): boolean;
+  /** Whether a client has got a reply after its timeout. */
+  hasLateReply(client: string): boolean;
+  begin(client: number, call: Call, recorder: Recorder): ReturnType<ProbedCluster['begin']>;
+  /** Waits for the messages that the faults have delayed, and for the load's clients without a chart. */
+  drain(): Waiting<void>;
+  /** @returns whether the protocol's goals were watched */
+  watchGoals(): Waiting<boolean>;
+  /** Gives the nodes time to converge. It includes the time for the goals. */
+  settle(sinceMs: number): Waiting<void>;
+  /**
+   * Makes the final reads at these nodes, and reports a node that must serve them and does not.
+   * @returns whether some node has served all of them
+   */
+  readFinally(nodes: readonly string[], recorder: Recorder): Waiting<boolean>;
+  listFinalReads(): Iterable<Call>;
+  onStall(stall: Stall): void;
+};
+
+/** The end of a run of `sim` or `test`: it applies the definition in workloads/progress.ts, with and without an outage. */
+export class Recovery {
+  /** The time until the cluster served again with all its nodes; null if it has not. */
+  recoveryMs: number | null = null;
+  /** The number of messages up to the last operation of the history; null while that is all of them. */
+  messages: number | null = null;
+  readonly #run: RecoveringRun;
+  readonly #judgements = new Map<ProgressRule, Judgement>();
+  #recorder: Recorder;
+  #outage: Outage | null = null;
+  #away: readonly string[];
+  #hasStalled = false;
+
+  constructor(run: RecoveringRun) {
+    this.#run = run;
+    this.#recorder = run.recorder;
+    this.#away = run.stopped;
+    for (const rule of this.#listRules()) {
+      const waiver = run.monitor && findWaiver(rule, run.monitor.protocol, run.nodes, run.stopped);
+      this.#judgements.set(rule, waiver ?? unjudged(rule, 'no operation', `"${rule}" was not tested`));
+    }
+  }
+
+  get judgements(): Judgement[] {
+    return [...this.#judgements.values()];
+  }
+
+  /** Call it for each client chart that starts. */
+  addClient(name: string): void {
+    this.#outage?.addClient(name);
+  }
+
+  /**
+   * An outage right after the faults finds a node that cannot catch up without the others. But its requests could also
+   * hide a missing repair, so half of the runs have it at their end.
+   */
+  *play(): Waiting<void> {
+    const run = this.#run;
+    const { workload, monitor } = run;
+    const mayBeFirst =
+      this.#isDue(TOLERANCE_RULE) && mayReturn(monitor!.protocol) && !hasFinalReads(workload);
+    const early = mayBeFirst && run.prng.chance(0.5) ? this.#drawOutage() : undefined;
+    if (early !== undefined) yield* this.#playOutage(early, false);
+    if (!this.#hasStalled) yield* this.#recover();
+    if (this.#hasStalled || early !== undefined || !this.#isDue(TOLERANCE_RULE)) return;
+    const late = this.#drawOutage();
+    if (late !== undefined) yield* this.#playOutage(late, true);
+    else if (monitor!.protocol.assuming)
+      this.#judgements.set(TOLERANCE_RULE, outsideAssumption(TOLERANCE_RULE));
+  }
+
+  #listRules(): ProgressRule[] {
+    const { monitor, workload, nodes, sendsProbes } = this.#run;
+    if (!sendsProbes) return [];
+    if (monitor === undefined) return [RECOVERY_RULE];
+    if (workload.script === undefined || monitor.protocol.safetyOnly) return [RECOVERY_RULE, TOLERANCE_RULE];
+    return findWaiver(TOLERANCE_RULE, monitor.protocol, nodes) === null ? [TOLERANCE_RULE] : [];
+  }
+
+  #isDue(rule: ProgressRule): boolean {
+    return this.#judgements.get(rule)?.status === 'unjudged';
+  }
+
+  *#recover(): Waiting<void> {
+    const run = this.#run;
+    const { workload, monitor } = run;
+    const beganMs = run.nowMs();
+    yield* run.drain();
+    const calmMs = run.nowMs();
+    if (
+      workload.script === undefined &&
+      !(monitor && findWaiver(RECOVERY_RULE, monitor.protocol, run.nodes, run.stopped))
+    ) {
+      const stall = yield* new ProgressCheck(this.#describe([])).awaitOperations();
+      if (stall !== null) return this.#stall(stall);
+    } else
+      yield { ms: workload.script ? run.limitMs : FINAL_READS_MS, isDone: () => run.listOpen().length === 0 };
+    yield* run.watchGoals();
+    yield* run.settle(calmMs);
+    // Outside the assumption, the nodes need not converge.
+    const isExcused = monitor?.hasLeft === true && hasFinalReads(workload);
+    const hasRead = isExcused || (yield* run.readFinally(this.#listServers(), this.#recorder));
+    if (hasFinalReads(workload)) {
+      // The checker takes no write after the final reads.
+      this.messages = run.countMessages();
+      this.#recorder = run.recorder.copy(({ f }) => f !== 'final_read' && f !== 'final_poll');
+    }
+    const reads = hasRead || hasFinalReads(workload) ? [] : [...run.listFinalReads()];
+    const probes = reads.map((read) => ({
+      ...read,
+      variant: `of key ${JSON.stringify(read.operation.key)}`,
+    }));
+    if (this.#isDue(RECOVERY_RULE)) yield* this.#judge(RECOVERY_RULE, probes);
+    if (!this.#hasStalled) this.recoveryMs = run.nowMs() - beganMs;
+  }
+
+  /** Draws tolerated nodes whose absence keeps the protocol's assumption, and that leave a server. */
+  #drawOutage(): readonly string[] | undefined {
+    const { monitor, nodes, stopped, servers, prng } = this.#run;
+    const possible = listOutages(monitor!.protocol, nodes, stopped).filter(
+      (away) => servers.some((name) => !away.includes(name)) && monitor!.allowsAway(away),
+    );
+    // Most faults need as many nodes to be away as the protocol tolerates.
+    const most = Math.max(...possible.map(({ length }) => length));
+    const candidates = prng.chance(0.75) ? possible.filter(({ length }) => length === most) : possible;
+    return candidates.length === 0 ? undefined : prng.pick(candidates);
+  }
+
+  *#playOutage(away: readonly string[], isFinal: boolean): Waiting<void> {
+    const run = this.#run;
+    const monitor = run.monitor!;
+    const leaving = away.filter((name) => !run.stopped.includes(name));
+    this.#away = away;
+    monitor.keepAway(leaving);
+    this.#outage = new Outage(run.faults, monitor.protocol, run.nodes, leaving, { prng: run.prng, isFinal });
+    yield* run.drain();
+    if (run.workload.script !== undefined) this.#judgements.set(TOLERANCE_RULE, yield* this.#judgeGoals());
+    else yield* this.#judge(TOLERANCE_RULE, []);
+    if (hasFinalReads(run.workload) && !this.#hasStalled && !monitor.hasLeft)
+      yield* this.#requireConvergence();
+    if (isFinal || this.#hasStalled || monitor.violation !== null) return;
+    this.#outage.end();
+    this.#away = run.stopped;
+    monitor.keepAway([]);
+  }
+
+  /** Without a workload, the service of a protocol is to reach its goals. */
+  *#judgeGoals(): Waiting<Judgement> {
+    const monitor = this.#run.monitor!;
+    if (!monitor.protocol.properties.some(isLiveness)) return NOTHING_TO_TOLERATE;
+    if (yield* this.#run.watchGoals()) return held(TOLERANCE_RULE);
+    return monitor.hasLeft ? outsideAssumption(TOLERANCE_RULE) : this.#judgements.get(TOLERANCE_RULE)!;
+  }
+
+  /** The remaining nodes get as long as the whole cluster has got, but most need far less. */
+  *#requireConvergence(): Waiting<void> {
+    const run = this.#run;
+    const { workload, settings } = run;
+    const servers = this.#listServers();
+    const findViolation = (history: readonly HistoryEvent[], away: readonly string[]) =>
+      workload
+        .check(excuseStopped(workload, history, away), {
+          isCancelled: () => false,
+          circumstances: {},
+          settings,
+        })
+        .headlines.find(({ kind }) => kind === 'bad');
+    const beganMs = run.nowMs();
+    let violation: Headline | undefined;
+    for (const isLast of [false, true]) {
+      if (isLast) yield* run.settle(beganMs);
+      else yield { ms: FIRST_LOOK_MS };
+      const recorder = this.#recorder.copy(() => true);
+      yield* run.readFinally(servers, recorder);
+      violation = run.isAbandoned() ? undefined : findViolation(recorder.events, this.#away);
+      // If the run's own history is not valid either, its verdict says more.
+      if (violation === undefined || findViolation(run.recorder.events, run.stopped)) return;
+    }
+    this.#stall({
+      nodes: servers,
+      problem: `did not converge${describeAway(this.#away)}: ${violation!.text}`,
+    });
+  }
+
+  *#judge(rule: ProgressRule, extraProbes: readonly Probe[]): Waiting<void> {
+    const result = yield* new ProgressCheck(this.#describe(extraProbes)).judge(rule);
+    if ('problem' in result) this.#stall(result);
+    else if (!this.#run.isAbandoned()) this.#judgements.set(rule, result);
+  }
+
+  #stall(stall: Stall): void {
+    this.#hasStalled = true;
+    this.#run.onStall(stall);
+  }
+
+  #listServers(): string[] {
+    return this.#run.servers.filter((name) => !this.#away.includes(name));
+  }
+
+  #describe(extraProbes: readonly Probe[]): ProbedCluster {
+    const run = this.#run;
+    const recorder = this.#recorder;
+    const { monitor, workload } = run;
+    const isFault = ({ process, f }: HistoryEvent) => process === 'nemesis' && f !== 'request';
+    const lastFault = recorder.events.findLast(isFault)?.index ?? -1;
+    return {
+      ...run,
+      servers: this.#listServers(),
+      away: this.#away,
+      extraProbes,
+      // A program may have died without exiting. The final reads would show that, but some workloads have none.
+      asksEveryNode:
+        monitor === undefined && !hasFinalReads(workload) && [...run.listFinalReads()].length === 0,
+      isOver: () => run.isAbandoned() || monitor?.hasLeft === true,
+      begin: (client, call) => run.begin(client, call, recorder),
+      history: () => recorder.events,
+      // A cluster may still change its leader after the last fault, and so lose a reply.
+      isUndisturbed: ({ index, client }) =>
+        (run.faults.bands.length === 0 || (run.nodes.length === 1 && index > lastFault)) &&
+        !run.hasLateReply(client!),
+    };
+  }
+}

@@ -1,0 +1,325 @@
+import { CLIENT_MUST_COMPLETE } from '../../maelstrom/protocol/chart-client.ts';
+import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import { inWords } from '../../util/usage.ts';
+import { isTolerated, listOutages } from '../faults/outage.ts';
+import { type HistoryEvent, isServed } from '../histories/history.ts';
+import { held, type Judgement, limited, unjudged, waived } from './verdict.ts';
+import type { Call, Clients, Outcome, Probe, Request, Workload } from './workload.ts';
+
+/**
+ * The definition of progress, for `check`, `sim` and `test`. When the faults have ended, every open operation completes,
+ * and every kind of operation is served again. Only an operation that must wait is excused. With `tolerates`, the same
+ * holds while some nodes stay away.
+ */
+
+export const RECOVERY_RULE = 'the cluster serves requests again';
+export const TOLERANCE_RULE = 'the service goes on while the tolerated nodes are away';
+export type ProgressRule = typeof RECOVERY_RULE | typeof TOLERANCE_RULE;
+
+/** How long the cluster gets for one operation. `test` takes its limit from `--recovery-timeout`. */
+export const RECOVERY_MS = 30_000;
+/** How long `sim` and `test` repeat the final reads at a node that may refuse them for ever. */
+export const FINAL_READS_MS = 2000;
+/** The pause after each node has been asked once. It doubles. */
+const PAUSE_MS = { first: 100, most: 1600 };
+/** After this time, an open operation is tested for whether it must wait. */
+const PATIENCE_MS = 1000;
+/** The most operations that a client performs only to get to a kind that depends on its earlier replies. */
+const MAX_DETOURS = 20;
+
+/** The caller lets the cluster run for this time, or until `isDone` holds. */
+export type Wait = { readonly ms: number; readonly isDone?: () => boolean };
+export type Waiting<Result> = Generator<Wait, Result, undefined>;
+
+/** An operation of a client, which has this name on the network. */
+export type OpenCall = { readonly client: string; readonly node: string; readonly request: Request };
+
+/** How a cluster has failed to make progress. The problem completes a sentence that begins with these nodes or this client. */
+export type Stall = { readonly nodes: readonly string[]; readonly problem: string };
+
+/** A cluster after its faults, as a command presents it. Clients have the numbers that the workload knows them by. */
+export type ProbedCluster = {
+  readonly workload: Workload;
+  readonly clients: Pick<Clients, 'next' | 'listProbes'>;
+  /** The running nodes that get the workload's requests. */
+  readonly servers: readonly string[];
+  /** The nodes that are down or cut off for good. */
+  readonly away: readonly string[];
+  readonly limitMs: number;
+  /** Whether each server must respond. It must anyway if the workload lets each node serve by itself. */
+  readonly asksEveryNode: boolean;
+  /** Further requests that some node must serve. */
+  readonly extraProbes: readonly Probe[];
+  nowMs(): number;
+  /** Whether nothing that follows counts, as when the run has left its assumption. */
+  isOver(): boolean;
+  /** The earlier clients that can begin an operation, such as those of the load. */
+  listIdle(): readonly number[];
+  /** Returns the number of a client that has made no call yet. */
+  reserveClient(): number;
+  /** Begins a call. `outcome` returns null until it has ended, which a client without a chart does at its timeout. */
+  begin(client: number, call: Call): { readonly name: string; outcome(): Outcome | null };
+  /** The operations that client charts have not completed. */
+  listOpen(): readonly OpenCall[];
+  history(): readonly HistoryEvent[];
+  /** Whether no fault can have cost this operation its reply, and its client has got no reply after a timeout. */
+  isUndisturbed(invocation: HistoryEvent): boolean;
+};
+
+/** Why a protocol need not make progress while these nodes have crashed for good; null if it must. */
+export function findWaiver(
+  rule: ProgressRule,
+  protocol: ProtocolDefinition,
+  nodes: readonly string[],
+  stopped: readonly string[] = [],
+): Judgement | null {
+  if (protocol.safetyOnly)
+    return waived(rule, 'the protocol claims only safety, so progress was not required');
+  if (rule === TOLERANCE_RULE && listOutages(protocol, nodes, []).length === 0)
+    return waived(rule, 'service during a fault was not required');
+  if (isTolerated(protocol, nodes, stopped)) return null;
+  return waived(rule, 'progress was not required after a crash for good that the protocol does not tolerate');
+}
+
+/** A property that a run has not judged, because it has left the protocol's assumption. */
+export function outsideAssumption(property: string): Judgement {
+  return unjudged(
+    property,
+    'assumption',
+    `"${property}" could not be judged, because the run left "assuming"`,
+  );
+}
+
+export const NOTHING_TO_TOLERATE = unjudged(
+  TOLERANCE_RULE,
+  'no operation',
+  '"tolerates" could not be judged, because the protocol has neither a workload nor a liveness property',
+);
+
+export function describeStall({ nodes, problem }: Stall): string {
+  return `${nodes.join(', ')} ${problem}`;
+}
+
+/** `, while n1 and n2 were away`; empty without such nodes. */
+export function describeAway(away: readonly string[]): string {
+  return away.length === 0
+    ? ''
+    : `, while ${inWords(away, 'and')} ${away.length === 1 ? 'was' : 'were'} away`;
+}
+
+function describePeriod({ limitMs, away }: ProbedCluster): string {
+  return `within ${limitMs / 1000} s after the last fault${describeAway(away)}`;
+}
+
+/** Applies the definition to one run. */
+export class ProgressCheck {
+  /** Whether an operation was excused. The verdict then depends on the history, and not only on the nodes. */
+  hasExcused = false;
+  readonly #cluster: ProbedCluster;
+  readonly #served = new Set<string>();
+  /** The kinds that must wait, until another kind has been served. */
+  readonly #blocked = new Set<string>();
+  /** The failed attempts at each kind since it was last served. */
+  readonly #failures = new Map<
+    string,
+    { readonly firstNode: number; readonly deadlineMs: number; count: number }
+  >();
+  /** The position of the server that has served last. */
+  #lastNode = 0;
+  #client: number | null = null;
+  #unusedClient: number | null = null;
+  #detours = 0;
+
+  constructor(cluster: ProbedCluster) {
+    this.#cluster = cluster;
+  }
+
+  *judge(rule: ProgressRule): Waiting<Judgement | Stall> {
+    const failure =
+      (yield* this.awaitOperations()) ??
+      (yield* this.#serveEachKind()) ??
+      (yield* this.#hearEachNode()) ??
+      // A probe may have released an operation that had to wait.
+      (yield* this.awaitOperations());
+    if (this.#cluster.isOver()) return outsideAssumption(rule);
+    if (failure !== null) return failure;
+    const missing = this.#listMissingKinds().map((kind) => `"${kind}"`);
+    if (missing.length === 0) return held(rule);
+    return limited(rule, 'no operation', `no client could send ${inWords(missing)} after the faults`);
+  }
+
+  /**
+   * Waits until the client charts have completed their operations, apart from those that must wait. Each completion
+   * renews the time limit.
+   * @param isEnough ends the wait early
+   */
+  *awaitOperations(isEnough = () => false): Waiting<Stall | null> {
+    const cluster = this.#cluster;
+    // Where each node serves by itself, a client may belong to one node.
+    const listOpen = () =>
+      cluster
+        .listOpen()
+        .filter(({ node }) => cluster.workload.needs !== 'one' || !cluster.away.includes(node));
+    for (let open = listOpen(); open.length > 0 && !isEnough() && !cluster.isOver(); open = listOpen()) {
+      const isSame = (one: OpenCall, index: number) =>
+        one.client === open[index]!.client && one.request === open[index]!.request;
+      const hasChanged = () => {
+        const now = listOpen();
+        return cluster.isOver() || now.length !== open.length || !now.every(isSame);
+      };
+      const patienceMs = Math.min(PATIENCE_MS, cluster.limitMs);
+      yield { ms: patienceMs, isDone: hasChanged };
+      if (hasChanged()) continue;
+      if (this.#mustWait(open)) return null;
+      yield { ms: cluster.limitMs - patienceMs, isDone: hasChanged };
+      if (hasChanged()) continue;
+      const { client, request } = open.find((one) => !this.#mustWait([one])) ?? open[0]!;
+      const problem = `did not complete its "${request.type}" ${describePeriod(cluster)}. Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}`;
+      return { nodes: [client], problem };
+    }
+    return null;
+  }
+
+  /** Asks the servers in turn until one has served each kind. The others may refuse or ignore it, as followers do. */
+  *#serveEachKind(): Waiting<Stall | null> {
+    const cluster = this.#cluster;
+    const { servers } = cluster;
+    for (let probe = this.#chooseProbe(); probe !== null && !cluster.isOver(); probe = this.#chooseProbe()) {
+      const kind = kindOf(probe);
+      const failures = this.#failures.get(kind) ?? {
+        firstNode: this.#lastNode,
+        deadlineMs: cluster.nowMs() + cluster.limitMs,
+        count: 0,
+      };
+      const position = (failures.firstNode + failures.count) % servers.length;
+      const { name, outcome, failure } = yield* this.#attempt(this.#client!, probe, servers[position]!);
+      if (failure !== null) return failure;
+      if (outcome !== null && isServed(outcome)) {
+        if (!this.#served.has(kind)) this.#blocked.clear();
+        this.#served.add(kind);
+        this.#failures.delete(kind);
+        this.#lastNode = position;
+        continue;
+      }
+      failures.count += 1;
+      this.#failures.set(kind, failures);
+      if (!this.#served.has(kind)) this.#detours = 0;
+      const isRoundOver = failures.count % servers.length === 0;
+      const call = { client: name, node: servers[position]!, request: probe.request };
+      if (outcome === null || (isRoundOver && this.#mustWait([...cluster.listOpen(), call]))) {
+        this.#blocked.add(kind);
+        this.#failures.delete(kind);
+        this.#client = null;
+      } else if (failures.count >= servers.length && cluster.nowMs() >= failures.deadlineMs)
+        return { nodes: servers, problem: `served no ${describeKind(probe)} ${describePeriod(cluster)}` };
+      else if (isRoundOver) yield pauseAfter(failures.count / servers.length);
+    }
+    return null;
+  }
+
+  /** Asks each server until it has responded to each kind. A refusal will do. */
+  *#hearEachNode(): Waiting<Stall | null> {
+    const cluster = this.#cluster;
+    if (!cluster.asksEveryNode && cluster.workload.needs !== 'one') return null;
+    for (const node of cluster.servers) {
+      const client = cluster.reserveClient();
+      for (const kind of new Set(this.#listProbes(client).map(kindOf))) {
+        const deadlineMs = cluster.nowMs() + cluster.limitMs;
+        for (let attempts = 1; !cluster.isOver(); attempts += 1) {
+          // A write needs a new value for each attempt.
+          const probe = this.#listProbes(client).find((one) => kindOf(one) === kind)!;
+          const { outcome, failure } = yield* this.#attempt(client, probe, node);
+          if (failure !== null || outcome === null) return failure;
+          if (outcome.error !== 'no reply') break;
+          if (cluster.nowMs() >= deadlineMs)
+            return {
+              nodes: [node],
+              problem: `replied to no ${describeKind(probe)} ${describePeriod(cluster)}`,
+            };
+          yield pauseAfter(attempts);
+        }
+      }
+    }
+    return null;
+  }
+
+  /** Makes one call. Its outcome is null if a client chart keeps it open. */
+  *#attempt(client: number, { operation, request }: Probe, node: string) {
+    const { name, outcome } = this.#cluster.begin(client, { node, operation, request });
+    const hasEnded = () => outcome() !== null || this.#cluster.isOver();
+    const isOfChart = () => this.#cluster.listOpen().some((one) => one.client === name);
+    while (!hasEnded() && !isOfChart()) yield { ms: PATIENCE_MS, isDone: hasEnded } satisfies Wait;
+    const failure: Stall | null = yield* this.awaitOperations(hasEnded);
+    return { name, outcome: outcome(), failure };
+  }
+
+  /**
+   * Chooses the next request and its client. A client sends only what its own replies allow, so a kind may need an
+   * earlier client, or other operations before it.
+   */
+  #chooseProbe(): Probe | null {
+    const isDue = (probe: Probe) => !this.#served.has(kindOf(probe)) && !this.#blocked.has(kindOf(probe));
+    this.#unusedClient ??= this.#cluster.reserveClient();
+    const own = [...(this.#client === null ? [] : [this.#client]), this.#unusedClient];
+    const choose = (clients: readonly number[], isWanted: (probe: Probe, index: number) => boolean) => {
+      for (const client of clients) {
+        const probe = this.#listProbes(client).find(isWanted);
+        if (probe === undefined) continue;
+        this.#client = client;
+        if (client === this.#unusedClient) this.#unusedClient = null;
+        return probe;
+      }
+      return null;
+    };
+    const due = choose(own, isDue);
+    if (due !== null || this.#listMissingKinds().length === 0) return due;
+    const ofEarlier = choose(this.#cluster.listIdle(), isDue);
+    if (ofEarlier !== null || this.#detours >= MAX_DETOURS) return ofEarlier;
+    this.#detours += 1;
+    const isOpen = (probe: Probe) => !this.#blocked.has(kindOf(probe));
+    const turn = this.#detours % Math.max(1, this.#listProbes(own[0]!).length);
+    return choose(own, (probe, index) => index >= turn && isOpen(probe)) ?? choose(own, isOpen);
+  }
+
+  #listProbes(client: number): readonly Probe[] {
+    const { clients, extraProbes } = this.#cluster;
+    return [...extraProbes, ...(clients.listProbes?.(client) ?? [clients.next(client)])];
+  }
+
+  /** The kinds of a model's operations that clients have sent before, and that no probe has had yet. */
+  #listMissingKinds(): string[] {
+    const cluster = this.#cluster;
+    if (cluster.workload.mustWait === undefined) return [];
+    const kinds = new Set(cluster.history().flatMap(({ type, f }) => (type === 'invoke' ? f : [])));
+    return [...kinds].filter((kind) => !this.#served.has(kind) && !this.#blocked.has(kind));
+  }
+
+  /**
+   * Whether all these calls block after one linearization of the history. None of them has taken effect in it, or else
+   * two calls could excuse each other. Nor has a request that was ignored although no fault disturbed it.
+   */
+  #mustWait(calls: readonly OpenCall[]): boolean {
+    const cluster = this.#cluster;
+    if (cluster.workload.mustWait === undefined) return false;
+    const charts = cluster.listOpen().map(({ client }) => client);
+    const mustWait = cluster.workload.mustWait(calls, cluster.history(), ({ invocation, completion }) => {
+      if (completion === undefined && charts.includes(invocation.client!)) return false;
+      const isUnanswered = completion === undefined || completion.error === 'no reply';
+      return !(isUnanswered && cluster.isUndisturbed(invocation));
+    });
+    this.hasExcused ||= mustWait;
+    return mustWait;
+  }
+}
+
+function kindOf({ request, variant }: Probe): string {
+  return variant === undefined ? request.type : `${request.type} ${variant}`;
+}
+
+function describeKind({ request, variant }: Probe): string {
+  return variant === undefined ? `"${request.type}"` : `"${request.type}" ${variant}`;
+}
+
+function pauseAfter(rounds: number): Wait {
+  return { ms: Math.min(PAUSE_MS.first * 2 ** (rounds - 1), PAUSE_MS.most) };
+}

@@ -1,0 +1,219 @@
+import { counted } from '../../util/format.ts';
+import { type Headline, headlineText, type Validity, type Verdict } from './workload.ts';
+
+/**
+ * The verdict of `check`, `sim`, `test` and `verify`. Each property reports whether it was judged, and `conclude`
+ * computes the last line and the exit status from those reports. No other code says that a command has passed.
+ */
+
+/** What has kept a command from looking. */
+export type Obstacle = 'bound' | 'sample' | 'assumption' | 'no operation';
+
+/** What a command knows about one property. It is JSON, because a worker process may report it. */
+export type Judgement = { readonly property: string } & (
+  | { readonly status: 'held'; readonly finding?: Headline }
+  | { readonly status: 'violated'; readonly finding: Headline }
+  /** `limited`: it held as far as the command has looked. `unjudged`: the command has not looked at all. */
+  | { readonly status: 'limited' | 'unjudged'; readonly obstacle: Obstacle; readonly text: string }
+  /** The protocol does not claim it. */
+  | { readonly status: 'waived'; readonly text: string }
+);
+
+export type Conclusion = {
+  readonly valid: Validity;
+  readonly exitCode: 0 | 1 | 2;
+  /** The findings of the checkers. The last one is the verdict. */
+  readonly headlines: readonly Headline[];
+  /** The verdict, without a full stop. */
+  readonly line: string;
+};
+
+export function held(property: string, finding?: Headline): Judgement {
+  return { property, status: 'held', ...(finding && { finding }) };
+}
+
+export function violated(property: string, text: string, mark = 'FAILED'): Judgement {
+  return { property, status: 'violated', finding: { kind: 'bad', mark, text } };
+}
+
+export function limited(property: string, obstacle: Obstacle, text: string): Judgement {
+  return { property, status: 'limited', obstacle, text };
+}
+
+export function unjudged(property: string, obstacle: Obstacle, text: string): Judgement {
+  return { property, status: 'unjudged', obstacle, text };
+}
+
+export function waived(property: string, text: string): Judgement {
+  return { property, status: 'waived', text };
+}
+
+/**
+ * A command fails if a property is violated. It passes only if it has judged some property, and every one that is
+ * claimed. The last line of a pass names each limit and each waiver.
+ * @param subject what was checked, such as `raft`
+ * @param scope where the properties held, such as `in 200 runs`
+ */
+export function conclude(
+  judgements: readonly Judgement[],
+  { subject, scope }: { readonly subject?: string; readonly scope?: string } = {},
+): Conclusion {
+  const findingsOf = (status: 'held' | 'violated') =>
+    judgements.flatMap((one) => (one.status === status && one.finding) || []);
+  const textsOf = (status: 'limited' | 'unjudged' | 'waived') => [
+    ...new Set(judgements.flatMap((one) => (one.status === status ? one.text : []))),
+  ];
+  const end = (valid: Validity, others: readonly Headline[], last: Headline): Conclusion => {
+    const verdict = subject === undefined ? last : { ...last, text: `${subject}: ${last.text}` };
+    // A checker knows only the history, so its VALID must not stand above another verdict.
+    const headlines = [...others.filter(({ mark }) => valid === true || mark !== 'VALID'), verdict];
+    return {
+      valid,
+      exitCode: valid === true ? 0 : valid === false ? 1 : 2,
+      headlines,
+      line: headlineText(verdict),
+    };
+  };
+  const [findings, violations] = [findingsOf('held'), findingsOf('violated')];
+  if (violations.length > 0) return end(false, [...findings, ...violations.slice(0, -1)], violations.at(-1)!);
+  const gaps = textsOf('unjudged');
+  if (gaps.length > 0 || judgements.every(({ status }) => status === 'waived'))
+    return end('unknown', findings, {
+      kind: 'fair',
+      mark: 'UNKNOWN',
+      text: gaps.join('; ') || 'no property was judged',
+    });
+
+  const limits = textsOf('limited');
+  const finding = findings.at(-1);
+  const isLimited = limits.length > 0;
+  const claim = isLimited
+    ? 'no violation'
+    : scope === undefined
+      ? 'all properties hold'
+      : 'every property held';
+  const opening = finding?.text ?? (scope === undefined ? claim : `${claim} ${scope}`);
+  const caveat = isLimited ? `${finding ? ';' : ', but'} ${limits.join('; ')}` : '';
+  return end(true, findings.slice(0, -1), {
+    kind: isLimited ? 'fair' : (finding?.kind ?? 'good'),
+    mark: finding?.mark ?? 'OK',
+    text: [opening + caveat, ...textsOf('waived')].join('; '),
+  });
+}
+
+/** What the checker of a workload has judged in a history. */
+export function judgeHistory({ valid, headlines }: Verdict): Judgement[] {
+  const property = 'the history';
+  const judgements = headlines.map((finding): Judgement => {
+    if (finding.kind === 'bad') return { property, status: 'violated', finding };
+    if (!finding.mark.includes('UNKNOWN')) return held(property, finding);
+    return unjudged(property, finding.isUndecided ? 'bound' : 'no operation', finding.text);
+  });
+  const has = (status: Judgement['status']) => judgements.some((one) => one.status === status);
+  if (valid === false && !has('violated')) judgements.push(violated(property, 'the history is not valid'));
+  if (valid === 'unknown' && !has('unjudged'))
+    judgements.push(unjudged(property, 'no operation', 'a part of the history could not be checked'));
+  return judgements;
+}
+
+/** Replaces the verdict of a checker by that of the whole run. */
+export function withConclusion(verdict: Verdict, judgements: readonly Judgement[]): Verdict {
+  const { valid, headlines } = conclude(judgements);
+  return { ...verdict, valid, headlines };
+}
+
+/** Completes "3 runs …". */
+const OBSTACLES: { readonly [obstacle in Obstacle]: string } = {
+  bound: 'reached a limit of the checker',
+  sample: 'were only sampled',
+  assumption: 'left the assumption',
+  'no operation': 'lacked the operations for a verdict',
+};
+
+/** Sums up the judgements of many runs, none of which has failed. */
+export class Campaign {
+  #runs = 0;
+  /** The runs in which every claimed property was judged. */
+  #judgedRuns = 0;
+  readonly #obstacles = new Map<Obstacle, number>();
+  readonly #waivers = new Map<string, number>();
+  /** The limits that all judged runs have, by their properties. */
+  #limits: Judgement[] | null = null;
+  readonly #held = new Set<string>();
+
+  add(judgements: readonly Judgement[]): void {
+    this.#runs += 1;
+    const count = <Key>(counts: Map<Key, number>, keys: readonly Key[]) => {
+      for (const key of new Set(keys)) counts.set(key, (counts.get(key) ?? 0) + 1);
+    };
+    const obstacles = judgements.flatMap((one) =>
+      one.status === 'unjudged' || (one.status === 'limited' && one.obstacle === 'assumption')
+        ? one.obstacle
+        : [],
+    );
+    // A run that has left the assumption may lack operations only for that reason.
+    count(this.#obstacles, obstacles.includes('assumption') ? ['assumption'] : obstacles.slice(0, 1));
+    count(
+      this.#waivers,
+      judgements.flatMap((one) => (one.status === 'waived' ? one.text : [])),
+    );
+    for (const { property, status } of judgements) if (status === 'held') this.#held.add(property);
+    if (conclude(judgements).valid !== true) return;
+    this.#judgedRuns += 1;
+    const limits = judgements.filter((one) => one.status === 'limited' && one.obstacle !== 'assumption');
+    this.#limits = (this.#limits ?? limits).filter((known) =>
+      limits.some((one) => one.property === known.property),
+    );
+  }
+
+  /** What limits the verdict on all runs, and what they did not require. */
+  listCaveats(): Judgement[] {
+    const obstacles = [...this.#obstacles].map(([obstacle, runs]) =>
+      limited('the runs', obstacle, `${counted(runs, 'run')} ${OBSTACLES[obstacle]}`),
+    );
+    const waivers = [...this.#waivers].map(([text, runs]) =>
+      waived('the runs', runs === this.#runs ? text : `in ${counted(runs, 'run')}, ${text}`),
+    );
+    const limits = (this.#limits ?? []).filter(({ property }) => !this.#held.has(property));
+    return [...limits, ...obstacles, ...waivers];
+  }
+
+  /**
+   * @param seeds such as `seeds 1 to 200`
+   * @param duration such as `4,000 virtual seconds`
+   */
+  conclude(seeds: string, duration: string): Conclusion {
+    const caveats = this.listCaveats();
+    if (this.#judgedRuns > 0)
+      return conclude([held('the runs'), ...caveats], {
+        scope: `in ${counted(this.#runs, 'run')} (${seeds}), ${duration}`,
+      });
+    const causes = caveats.flatMap((one) => (one.status === 'limited' ? one.text : []));
+    const text = `none of the ${this.#runs} runs (${seeds}) could be judged: ${causes.join(', ')}`;
+    return conclude([unjudged('the runs', 'no operation', text)]);
+  }
+}
+
+/**
+ * The verdict of `test --test-count`, which ends with the first test that is not valid.
+ * @param tests the judgements of each test that has run
+ */
+export function concludeTests(
+  tests: readonly (readonly Judgement[])[],
+  testCount: number,
+  limits: readonly Judgement[],
+): Conclusion {
+  const verdicts = tests.map((judgements) => conclude(judgements).valid);
+  const passed = verdicts.filter((valid) => valid === true).length;
+  const left = testCount - tests.length;
+  const text = `${passed} of ${testCount} tests were valid${left === 0 ? '' : `; ${left} did not run`}`;
+  if (verdicts.includes(false)) return conclude([violated('the tests', text)]);
+  if (passed < testCount) return conclude([unjudged('the tests', 'bound', text)]);
+  const campaign = new Campaign();
+  for (const judgements of tests) campaign.add(judgements);
+  return conclude([
+    held('the tests', { kind: 'good', mark: 'OK', text }),
+    ...campaign.listCaveats(),
+    ...limits,
+  ]);
+}

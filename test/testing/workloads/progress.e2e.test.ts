@@ -1,0 +1,141 @@
+import { describe, expect, it } from 'vitest';
+import { soakOnly } from '../../support/more.ts';
+import { type Command, openProject } from './progress/project.ts';
+
+const run = openProject('services.mjs');
+
+const OPTIONS = {
+  check: '',
+  sim: '--test-count 6 --nemesis none --time-limit 1 --rate 20',
+  test: '--time-limit 1 --rate 20 --settle-time 1 --recovery-timeout 3',
+};
+/** Real processes wait for the recovery timeout, so the gate has only a few of their cases. */
+const COMMANDS: Command[] = ['check', 'sim', ...soakOnly('test' as const)];
+
+function judge(command: Command, call: string, nodes = 'n1') {
+  const more = { check: nodes === 'n1' ? '' : '--timeouts 1', sim: '', test: `--nodes ${nodes}` }[command];
+  return run(command, call, `${OPTIONS[command]} ${more}`);
+}
+
+const failing = (text: string | RegExp) => ({ status: 1, text: expect.stringMatching(text) });
+const passing = (verdict: string) => ({ status: 0, verdict: expect.stringContaining(verdict) });
+
+describe.each(COMMANDS)('%s', (command) => {
+  describe.each([true, false])('with a lock, and a client chart: %s,', (hasChart) => {
+    it('excuses the clients that wait for its holder', async () => {
+      expect(await judge(command, `lock(${hasChart})`)).toMatchObject({ status: 0 });
+    });
+
+    it('does not let waiting clients excuse each other', async () => {
+      expect(await judge(command, `lock(${hasChart}, { frees: false })`)).toMatchObject(
+        failing(/(did not complete its|served no) "acquire"/),
+      );
+    });
+
+    // A client without a chart gives up its release, and may then not send another one.
+    it.runIf(hasChart || command === 'check')('requires that the holder can release it', async () => {
+      expect(await judge(command, `lock(${hasChart}, { isDeafToRelease: true })`)).toMatchObject(
+        failing(/(did not complete its|served no) "(release|acquire)"/),
+      );
+    });
+  });
+
+  it('lets a probe use only the replies of its own client', async () => {
+    expect(await judge(command, 'tickets(false)')).toMatchObject({ status: 0 });
+  });
+
+  it('requires a kind of operation that only follows another one', async () => {
+    expect(await judge(command, 'tickets(true)')).toMatchObject(failing('n1 served no "finish"'));
+  });
+
+  it('requires each kind of operation again, unless the protocol claims only safety', async () => {
+    expect(await judge(command, 'writeOnce()')).toMatchObject(failing('n1 served no "set"'));
+    expect(await judge(command, 'writeOnce({ safetyOnly: true })')).toMatchObject(
+      passing('the protocol claims only safety, so progress was not required'),
+    );
+  });
+
+  it('says that it has required no service during a fault, if the protocol declares none', async () => {
+    expect(await judge(command, 'echo(true)', 'n1,n2,n3')).toMatchObject(
+      passing('service during a fault was not required'),
+    );
+  });
+
+  it('passes nodes that need no other', async () => {
+    const result = await judge(command, 'echo(false, { tolerates: 2 })', 'n1,n2,n3');
+    expect(result).toMatchObject({ status: 0, verdict: expect.not.stringContaining('not required') });
+  });
+});
+
+describe.each(['check', 'sim'] as const)('%s keeps each tolerated node away', (command) => {
+  it.each([
+    ['from a service', 'echo(?, { tolerates: 1 })', /served no "echo".* while n1 was away/],
+    ['from nodes that must converge', 'gossip(?)', /n1 {2}goes down|did not converge, while n1 was away/],
+    [
+      'from the goals of a protocol without a workload',
+      'rumor(?)',
+      /the rumor stays fresh.* while n1 was away/s,
+    ],
+  ])('%s', async (_, call, failure) => {
+    expect(await judge(command, call.replace('?', 'false'), 'n1,n2,n3')).toMatchObject({ status: 0 });
+    expect(await judge(command, call.replace('?', 'true'), 'n1,n2,n3')).toMatchObject(failing(failure));
+  });
+});
+
+it('test keeps a tolerated node away from real processes', async () => {
+  const options = '--nodes n1,n2 --time-limit 0.3 --rate 20 --recovery-timeout 1 --test-count 8';
+  expect(await run('test', 'echo(true, { tolerates: 1 })', options)).toMatchObject(
+    failing(/n2 served no "echo".* while n1 was away/),
+  );
+});
+
+describe('a bound', () => {
+  it('ends the search of check, and says so', async () => {
+    expect(await judge('check', "counter('within', 2)")).toMatchObject(
+      passing('ended at the bounds of "within"'),
+    );
+  });
+
+  it.each(COMMANDS.slice(1))('does not affect %s', async (command) => {
+    expect(await judge(command, "counter('within', 2)")).toMatchObject(
+      failing('"the count is low" does not hold'),
+    );
+  });
+});
+
+describe('an assumption', () => {
+  it.each([
+    ['check', 'but some runs left "assuming"'],
+    ['sim', 'but 6 runs left the assumption'],
+  ] as const)('ends the checks of %s, whose last line says so', async (command, verdict) => {
+    expect(await judge(command, "counter('assuming', 2)")).toMatchObject(passing(verdict));
+  });
+
+  it.each(['check', 'sim'] as const)('that no outage keeps leaves %s without a verdict', async (command) => {
+    const call = 'echo(true, { tolerates: 1, assuming: (_, { down }) => down.length === 0 })';
+    expect(await judge(command, call, 'n1,n2,n3')).toMatchObject({
+      status: 2,
+      verdict: expect.stringMatching(/^UNKNOWN: .* left /),
+    });
+  });
+
+  it('that is false at the start leaves a campaign without a verdict', async () => {
+    expect(await judge('sim', "counter('assuming', -1)")).toMatchObject({
+      status: 2,
+      verdict: expect.stringMatching(/^UNKNOWN: none of the 6 runs .* 6 runs left the assumption/),
+    });
+  });
+});
+
+it.each([
+  ['{ tolerates: -1 }', '"tolerates" of protocol() is not valid'],
+  ["{ tolerates: 'half' }", "a whole number from 0, or 'minority'"],
+  ['{ tolerates: 1, safetyOnly: true }', 'has both "safetyOnly" and "tolerates"'],
+  ["{ safetyOnly: 'yes' }", 'it takes true or false'],
+  ['{ assuming: true }', '"assuming" of protocol() is not valid'],
+])('the options %s are refused', async (options, message) => {
+  expect(await run('check', `echo(false, ${options})`)).toMatchObject({
+    status: 2,
+    text: expect.stringContaining(message),
+  });
+});
