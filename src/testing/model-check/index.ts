@@ -8,5 +8,7 @@ export { PROTOCOLS, type Protocol } from './models/index.ts';
 export type { ProtocolBounds, ProtocolCheckOptions } from './protocol/check.ts';
 export type { ProtocolStep } from './protocol/counterexample.ts';
 export type { ProtocolResult } from './protocol/report.ts';
+export type { SearchMessage, StageOptions } from './protocol/stage-options.ts';
+export { type GoalStatus, type SearchGoal, type SearchPoint, startSearch } from './protocol/stages.ts';
 export { type ReplayStep, replay } from './replay.ts';
 export type { CheckResult, Progress, SearchOptions, TraceStep, Violation } from './result.ts';

@@ -428,6 +428,7 @@ export function isTransient(reactions: Reactions, goal: ProtocolProperty): boole
     restarts: 'at once',
     constraint: null,
     showsHistory: true,
+    stage: null,
   });
   const { world, starts } = model.listBeginnings().next().value as Beginning;
   if (starts.some(({ effect }) => effect?.error)) return false;

@@ -39,7 +39,7 @@ export class Histories {
     // Nodes that serve without a majority cannot respect real time, so such a workload does not require that.
     this.#isOrdered = isShown || workloadOf(protocol).needs === 'majority';
     this.#recordsServers = protocol.client !== null && hasFinalReads(workloadOf(protocol));
-    this.empty = this.#intern([]);
+    this.empty = this.intern([]);
   }
 
   /** Adds the requests that arrive and the replies that leave. */
@@ -48,7 +48,7 @@ export class Histories {
     for (const message of messages) {
       const { calls, next } = extended;
       extended = memoize(next, message, () =>
-        this.#intern(recordMessage(calls, message, this.#isOrdered, this.#recordsServers)),
+        this.intern(recordMessage(calls, message, this.#isOrdered, this.#recordsServers)),
       );
     }
     return extended;
@@ -63,7 +63,7 @@ export class Histories {
     return calls;
   }
 
-  #intern(calls: readonly ClientCall[]): History {
+  intern(calls: readonly ClientCall[]): History {
     return memoize(this.#known, JSON.stringify(calls), () => {
       // Properties get this list itself.
       deepFreeze(calls);

@@ -87,13 +87,17 @@ export function describeBody({
 
 /** Takes the steps of a trace; null if one of them is not possible. */
 export function followSteps(model: ProtocolModel, steps: readonly ProtocolStep[]): Run | null {
+  return followAll(model, steps).next().value ?? null;
+}
+
+/** Takes the steps of a trace from each first state that allows all of them. */
+export function* followAll(model: ProtocolModel, steps: readonly ProtocolStep[]): Generator<Run, undefined> {
   const starts = steps.filter(({ event }) => event.type === 'actorum.start');
   for (const beginning of model.listBeginnings()) {
     if (!starts.every((step) => beginning.starts.some((start) => matches(model, start, step)))) continue;
     const run = follow(model, beginning, steps.slice(starts.length));
-    return run.transitions.length === steps.length - starts.length ? run : null;
+    if (run.transitions.length === steps.length - starts.length) yield run;
   }
-  return null;
 }
 
 function matches(model: ProtocolModel, transition: Transition, step: ProtocolStep): boolean {

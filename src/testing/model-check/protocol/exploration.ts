@@ -83,8 +83,9 @@ export class Exploration {
     this.#overflow = overflow;
     this.safety = new SafetyChecker(cluster, model.histories, () => budget.spend(COSTS.knownStep));
     this.workloadChecker = new WorkloadChecker(cluster);
-    this.progressCheckers = ProgressChecker.list(model, this.workloadChecker, budget);
-    const { settling } = this.workloadChecker;
+    const isStage = model.limits.stage !== null;
+    this.progressCheckers = isStage ? [] : ProgressChecker.list(model, this.workloadChecker, budget);
+    const settling = isStage ? null : this.workloadChecker.settling;
     const properties = [...cluster.protocol.properties.filter(isLiveness), ...(settling ? [settling] : [])];
     this.#goals = properties.map((property) => this.#createGoal(property));
   }
@@ -165,9 +166,10 @@ export class Exploration {
   /** The symbolic search and the check of recovery get a turn whenever the work of the explicit one has doubled. */
   #exploreAll(search: ProtocolSearch): Counterexample | null {
     const { edgesPerMove } = this.#budget.options;
-    let symbolic = SymbolicSearch.supports(this.model)
-      ? new SymbolicSearch(this.model, this.#maxStates, () => this.#budget.spend(COSTS.poll))
-      : null;
+    let symbolic =
+      this.model.limits.stage === null && SymbolicSearch.supports(this.model)
+        ? new SymbolicSearch(this.model, this.#maxStates, () => this.#budget.spend(COSTS.poll))
+        : null;
     let nextTurn = 0;
     while (!search.isComplete) {
       const isTurn = search.work >= nextTurn;
@@ -285,12 +287,7 @@ export class Exploration {
   #checkSafety(search: ProtocolSearch, state: SearchState): Counterexample | null {
     const { history } = state.shared;
     const isFailure = errorOf(state) !== null || this.workloadChecker.findViolation(history) !== null;
-    const combination = isFailure
-      ? anyCombination(state)
-      : this.safety.findViolation(
-          state.leaves.map(({ locals }) => locals),
-          history,
-        );
+    const combination = isFailure ? anyCombination(state) : this.safety.findViolation(state.leaves, history);
     return combination && this.#explainViolation(search.findPath(state, combination));
   }
 
@@ -303,10 +300,10 @@ export class Exploration {
   findSafetyFailure({ beginning, transitions, worlds }: Run): Violation | null {
     const error = [...beginning.starts, ...transitions].find(({ effect }) => effect?.error)?.effect?.error;
     if (error) return { property: error };
-    for (const { locals, shared } of worlds) {
+    for (const { locals, shared, duplicable } of worlds) {
       const violation = this.workloadChecker.findViolation(shared.history);
       if (violation !== null) return violation;
-      const broken = this.safety.findBroken(locals, shared.history);
+      const broken = this.safety.findBroken(locals, shared.history, () => duplicable);
       if (broken !== undefined) return { property: broken.name };
     }
     return null;

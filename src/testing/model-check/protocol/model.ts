@@ -12,6 +12,7 @@ import {
   indexOfProcess,
   isDefaultClient,
   type Message,
+  nameOfProcess,
   roleOfProcess,
 } from './processes.ts';
 import { type ProcessState, type Reaction, type Reactions, START } from './reactions.ts';
@@ -105,6 +106,14 @@ export type World = {
 /** A first state, with the start of each process. There are several if a start makes a choice. */
 export type Beginning = { readonly world: World; readonly starts: readonly Transition[] };
 
+/** A search that continues from the end of an earlier one (stages.ts). */
+export type Stage = {
+  /** Their worlds may belong to another model with the same reactions. */
+  readonly beginnings: readonly Beginning[];
+  /** @param actor the name of a node or a client chart; null for the services */
+  allows(actor: string | null, cause: Transition['cause']): boolean;
+};
+
 export type Limits = {
   readonly crashes: number;
   readonly timeouts: number;
@@ -122,6 +131,7 @@ export type Limits = {
   readonly constraint: Constraint | null;
   /** Whether properties may read the history of the clients. */
   readonly showsHistory: boolean;
+  readonly stage: Stage | null;
 };
 
 const NONE: readonly never[] = [];
@@ -207,6 +217,11 @@ export class ProtocolModel {
   }
 
   *listBeginnings(): Generator<Beginning> {
+    if (this.limits.stage !== null) {
+      for (const { starts, world } of this.limits.stage.beginnings)
+        yield { starts, world: this.#adopt(world) };
+      return;
+    }
     // As in Maelstrom, each client counts its requests from 1.
     const requests = listClients(this.#protocol).flatMap((own, index) => {
       const first = this.#protocol.client === null && nextRequest(own, []);
@@ -240,6 +255,16 @@ export class ProtocolModel {
     }
   }
 
+  /** The same state in this model, with new allowances of timeouts and crashes. */
+  #adopt({ locals, shared, duplicable }: World): World {
+    const { timeouts: timeoutsLeft, crashes } = this.limits;
+    return {
+      locals: locals.map((local) => this.#intern({ ...local, timeoutsLeft })),
+      shared: this.#internShared(this.histories.intern(shared.history.calls), crashes, 0),
+      duplicable,
+    };
+  }
+
   /** @param inbox the duplicable messages for this process */
   listTransitions(local: Local, inbox: readonly Message[]): Transition[] {
     if (local.isDown && !this.restartsLater(local.state.process)) return [];
@@ -257,6 +282,11 @@ export class ProtocolModel {
     let transitions: readonly Transition[] = NONE;
     if (duplicable === null) transitions = this.#listOwnTransitions(local);
     else if (!local.queue.includes(duplicable)) transitions = this.#deliver(local, duplicable);
+    const { stage } = this.limits;
+    if (stage !== null) {
+      const actor = nameOfProcess(this.reactions.cluster, local.state.process);
+      transitions = transitions.filter(({ cause }) => stage.allows(actor, cause));
+    }
     local.transitions.set(duplicable, transitions);
     return transitions;
   }
@@ -561,6 +591,11 @@ export class ProtocolModel {
     const create = () => ({ id: this.#shared.size, history, crashesLeft, lossesLeft, next: new Map() });
     return memoize(this.#shared, `${history.id} ${crashesLeft} ${lossesLeft}`, create);
   }
+}
+
+/** The messages that can still arrive in a state. */
+export function listInFlight(locals: readonly Local[], duplicable: Iterable<Message>): Message[] {
+  return [...new Set([...duplicable, ...locals.flatMap(({ queue }) => queue)])];
 }
 
 function* product<T>([first, ...others]: readonly (readonly T[])[]): Generator<T[]> {

@@ -1,3 +1,4 @@
+import { sum } from 'd3-array';
 import type { AnyMachineSnapshot } from 'xstate';
 import { type ClientCall, listClients } from '../../../maelstrom/protocol/definition.ts';
 import { isClient, ROOT } from '../../../maelstrom/protocol/node-actor.ts';
@@ -152,7 +153,7 @@ export function formatResult(check: ProtocolCheck, conclusion: Conclusion, secon
     case 'holds':
       return `${headline}\n${formatProperties(check, judgements)}\n\n${sampled.length > 0 ? 'Searched' : 'Covered all runs with'} ${size}.\n${premises} A run beyond these limits may still violate a property.`;
     case 'counterexample':
-      return `${headline}\n\n${formatCounterexample(check, conclusion.counterexample)}\n\nSearched ${size}.\n${premises}`;
+      return `${headline}\n\n${formatRun(check, conclusion.counterexample)}\n\nSearched ${size}.\n${premises}`;
     case 'never':
       return `${headline}\nNo reachable state satisfies it${['', ...listUnfired(check)].join(', but ')}. Is the protocol missing a request?\n\nSearched ${size}.\n${premises}`;
     case 'not found':
@@ -254,7 +255,25 @@ function findKind({ reactions, workloadChecker }: ProtocolCheck, property: strin
   return [...rules, ...reactions.cluster.protocol.properties].find(({ name }) => name === property)?.kind;
 }
 
-function formatCounterexample(check: ProtocolCheck, found: Counterexample): string {
+/** A line above so many steps of a run. */
+type Heading = { readonly text: string; readonly steps: number };
+
+/** The verdict and the run of a search in stages. */
+export function formatViolation(
+  check: ProtocolCheck,
+  counterexample: Counterexample,
+  stages: readonly Heading[],
+): string {
+  const { headlines } = conclude(judge(check, { type: 'counterexample', counterexample }));
+  return `${headlines.at(-1)!.text}\n\n${formatRun(check, counterexample, stages)}`;
+}
+
+/** The steps of a run, and the state at its end. */
+export function formatRun(
+  check: ProtocolCheck,
+  found: Counterexample,
+  stages: readonly Heading[] = [],
+): string {
   const { model } = check;
   const { property, run, miss, explanation } = found;
   const { cluster } = model.reactions;
@@ -263,7 +282,8 @@ function formatCounterexample(check: ProtocolCheck, found: Counterexample): stri
   const { duplicates, undelivered } = tallyMessages(model, run);
   const { locals, shared } = run.worlds.at(-1)!;
   const rows = formatSteps([...history, ...calm, ...loop].map((one) => describeHappening(model, one)));
-  const lines = rows.splice(0, history.length);
+  const lines = rows.splice(0, history.length - sum(stages, ({ steps }) => steps));
+  for (const { text, steps } of stages) lines.push(text, ...rows.splice(0, steps));
   const note = (text: string) => lines.push(`      ${text}`);
   if (miss !== null) {
     const isLost = (one: Message) =>
@@ -282,7 +302,7 @@ function formatCounterexample(check: ProtocolCheck, found: Counterexample): stri
     lines.push(...foldRepeats(rows));
   }
   const parts = [lines.join('\n') || 'This happens at the start.'];
-  if (duplicates[0] !== undefined) parts.push(describeDuplicate(check, duplicates[0]));
+  if (duplicates[0] !== undefined && stages.length === 0) parts.push(describeDuplicate(check, duplicates[0]));
   const replies = describeReplies(cluster, found.calls ?? shared.history.calls);
   if (miss === null ? history.length > 0 : found.calls === undefined) {
     const last = locals.map(({ state }) => state);

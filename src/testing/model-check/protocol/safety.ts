@@ -2,10 +2,11 @@ import { UsageError } from '../../../util/usage.ts';
 import { evaluate, type ProtocolProperty } from '../../workloads/user-protocol.ts';
 import type { Histories, History } from './clients.ts';
 import { Combinations } from './combinations.ts';
-import type { Local, Shared } from './model.ts';
-import type { Cluster } from './processes.ts';
+import { type Local, listInFlight, type Shared } from './model.ts';
+import type { Cluster, Message } from './processes.ts';
+import type { Leaf } from './search.ts';
 import type { Filter, ReachableStates } from './symbolic/reachable-states.ts';
-import type { IdSet } from './tables.ts';
+import { type Interned, memoize } from './tables.ts';
 import { View } from './view.ts';
 
 /** Evaluates `always` and `sometimes`, once for all states that they cannot tell apart. */
@@ -20,19 +21,32 @@ export class SafetyChecker {
   #combinations: Combinations;
   #classifiedReads = 0;
   readonly #histories: Histories;
-  #current: { readonly locals: readonly Local[]; readonly history: History };
+  /** Whether the goal of a stage has read the messages in flight. Properties do not get them. */
+  #readsMessages = false;
+  readonly #networks = new Map<string, Interned>();
+  #current: {
+    readonly locals: readonly Local[];
+    readonly history: History;
+    readonly listDuplicable: () => Iterable<Message>;
+  };
   readonly #status = Object.defineProperties(
     { down: [], history: [] },
     {
       down: { get: () => this.view.showDown(this.#current.locals) },
       history: { get: () => this.#histories.show(this.#current.history) },
+      messages: {
+        get: () => {
+          this.#readsMessages = true;
+          return listInFlight(this.#current.locals, this.#current.listDuplicable());
+        },
+      },
     },
   );
 
   constructor(cluster: Cluster, histories: Histories, onEvaluation: () => void) {
     const { properties } = cluster.protocol;
     this.#histories = histories;
-    this.#current = { locals: [], history: histories.empty };
+    this.#current = { locals: [], history: histories.empty, listDuplicable: () => [] };
     this.view = new View(cluster);
     this.#combinations = new Combinations(this.view.createClassifier());
     this.#invariants = properties.filter(({ kind }) => kind === 'always');
@@ -40,20 +54,35 @@ export class SafetyChecker {
     this.#onEvaluation = onEvaluation;
   }
 
-  /** Returns a combination of these sets that violates an invariant, or null. */
-  findViolation(sets: readonly IdSet<Local>[], history: History): readonly Local[] | null {
+  /** Returns a combination of the local states of these leaves that violates an invariant, or null. */
+  findViolation(leaves: readonly Leaf[], history: History): readonly Local[] | null {
     if (this.#invariants.length + this.unmet.size === 0) return null;
     const visible = this.#histories.isShown ? history : this.#histories.empty;
-    const found = this.#combinations.find(sets, visible, (locals) => {
-      this.evaluations += 1;
-      this.#onEvaluation();
-      return this.findBroken(locals, history) !== undefined;
-    });
-    if (found !== null || this.#classifiedReads === this.view.readCount) return found;
+    const readsMessages = this.#readsMessages;
+    const context = readsMessages
+      ? memoize(this.#networks, `${visible.id} ${leaves.map(({ inbox }) => inbox.id)}`, () => ({
+          id: this.#networks.size,
+        }))
+      : visible;
+    const listDuplicable = () => leaves.flatMap(({ inbox }) => inbox.items);
+    const found = this.#combinations.find(
+      leaves.map(({ locals }) => locals),
+      context,
+      (locals) => {
+        this.evaluations += 1;
+        this.#onEvaluation();
+        return this.findBroken(locals, history, listDuplicable) !== undefined;
+      },
+    );
+    const hasReadMore =
+      this.#classifiedReads !== this.view.readCount || readsMessages !== this.#readsMessages;
+    if (found !== null || !hasReadMore) return found;
     // A property has read something new, in which the members of a class may differ.
     this.#classifiedReads = this.view.readCount;
-    this.#combinations = new Combinations(this.view.createClassifier());
-    return this.findViolation(sets, history);
+    const classify = this.view.createClassifier();
+    const withQueue = (local: Local) => `${classify(local)} ${local.queue.map(({ id }) => id)}`;
+    this.#combinations = new Combinations(this.#readsMessages ? withQueue : classify);
+    return this.findViolation(leaves, history);
   }
 
   /** Returns a filter for reachable states that violate an invariant, or null. */
@@ -81,8 +110,12 @@ export class SafetyChecker {
   }
 
   /** Returns the invariant that these local states violate, and notes the `sometimes` properties that they satisfy. */
-  findBroken(locals: readonly Local[], history: History): ProtocolProperty | undefined {
-    this.#current = { locals, history };
+  findBroken(
+    locals: readonly Local[],
+    history: History,
+    listDuplicable = (): Iterable<Message> => [],
+  ): ProtocolProperty | undefined {
+    this.#current = { locals, history, listDuplicable };
     const snapshots = this.view.showSnapshots(locals);
     for (const goal of this.unmet) if (evaluate(goal, snapshots, this.#status)) this.unmet.delete(goal);
     return this.#invariants.find((invariant) => !evaluate(invariant, snapshots, this.#status));

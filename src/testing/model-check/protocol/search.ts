@@ -194,10 +194,12 @@ export class ProtocolSearch {
       const { locals, shared, duplicable } = beginning.world;
       const { parts } = this.#labelOf([...duplicable], null);
       const isOutside = this.#constraint?.holdsInClasses(locals) === false;
-      const leaves = beginning.starts.map((start, process) => {
+      const leaves = locals.map((local, process) => {
         const inbox = parts[process]!;
-        const outbox = this.#messageSets.of(start.duplicable);
-        const seeds = [locals[process]!];
+        const outbox = this.#messageSets.of(
+          [...duplicable].filter(({ src }) => this.#model.indexOf(src) === process),
+        );
+        const seeds = [local];
         return this.#leafOf(
           process,
           isOutside ? seeds : this.#computeClosure(seeds, inbox, outbox).keys(),

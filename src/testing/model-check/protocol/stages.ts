@@ -1,0 +1,261 @@
+import type { AnyEventObject } from 'xstate';
+import type {
+  ClusterStatus,
+  NodeSnapshots,
+  ProtocolDefinition,
+  RoleSnapshots,
+} from '../../../maelstrom/protocol/definition.ts';
+import { always } from '../../../maelstrom/protocol/properties.ts';
+import { counted } from '../../../util/format.ts';
+import { UsageError, withHint } from '../../../util/usage.ts';
+import { countNodes } from '../../workloads/user-protocol.ts';
+import { conclude, held, limited } from '../../workloads/verdict.ts';
+import { type Conclusion, ProtocolCheck } from './check.ts';
+import {
+  type Counterexample,
+  followAll,
+  listHappenings,
+  type ProtocolStep,
+  toStep,
+} from './counterexample.ts';
+import { listInFlight, ProtocolModel, type Stage } from './model.ts';
+import type { Message } from './processes.ts';
+import type { Reactions } from './reactions.ts';
+import { formatRun, formatViolation } from './report.ts';
+import { readStageOptions, type SearchMessage, type StageOptions, type StageRules } from './stage-options.ts';
+
+/**
+ * A chain of small searches, each of which starts where the one before has reached its goal (Michael et al., "Teaching
+ * Rigorous Distributed Systems With Efficient Model Checking", 2019, section 4). A stage is a check with the goal as a
+ * further invariant, in which only some transitions are allowed. It reaches its first state by replaying the steps of the
+ * earlier stages, so it may add requests.
+ */
+
+/** The second argument of a goal. */
+export type GoalStatus = ClusterStatus &
+  RoleSnapshots & {
+    /** The messages that can still arrive. On a network that duplicates, these are all that were ever sent. */
+    readonly messages: readonly SearchMessage[];
+    /** Those of them that were not in flight when this stage began. */
+    readonly sent: readonly SearchMessage[];
+  };
+
+/** Like a property, a goal must be a pure function. */
+export type SearchGoal = (nodes: NodeSnapshots, status: GoalStatus) => boolean;
+
+/**
+ * One state of a cluster, from which searches can start. It never changes. Each search checks the `always` properties
+ * and the workload's history in every state that it visits, but no liveness.
+ */
+export type SearchPoint = {
+  /**
+   * Searches until the goal holds.
+   * @returns that state, reached without any needless step
+   * @throws Error with the whole run if a property is violated, or if the stage cannot reach the goal
+   */
+  reach(name: string, goal: SearchGoal, options?: StageOptions): SearchPoint;
+  /**
+   * Searches all states that the stage allows.
+   * @returns the verdict, which says that only this part was searched
+   * @throws Error with the whole run if a property is violated, or if the search is cut off
+   */
+  explore(name: string, options?: StageOptions): string;
+};
+
+/** The stages that have led to a state. */
+type Prefix = {
+  /** The protocol, with the requests of all these stages. */
+  readonly protocol: ProtocolDefinition;
+  readonly nodes: number;
+  /** The choices that processes have made at their start. */
+  readonly starts: readonly ProtocolStep[];
+  readonly stages: readonly { readonly name: string; readonly steps: readonly ProtocolStep[] }[];
+};
+
+/**
+ * The initial state of a protocol, for a search in stages. The stages make all requests, so those of the protocol are
+ * left out.
+ *
+ * @param options `nodes` is their number. They are named n1, n2 and so on. Default: as in `check`
+ * @example
+ * startSearch(paxos)
+ *   .reach('n1 and n2 serve a write', (_, { history }) => history.some(({ reply }) => reply !== null), {
+ *     requests: { c1: [['n1', { type: 'write', key: 'x', value: 1 }]] },
+ *     links: [['n1', 'n2', 'c1']],
+ *   })
+ *   .explore('n3 takes over', { timers: ['n3'], timeouts: 1 });
+ * @throws Error if the first argument is not a protocol
+ */
+export function startSearch(
+  protocol: ProtocolDefinition,
+  options: { readonly nodes?: number } = {},
+): SearchPoint {
+  return explainErrors(() => {
+    if (Object(protocol).kind !== 'protocol')
+      throw new UsageError('startSearch() got no protocol', 'it takes the result of protocol()');
+    const { nodes = countNodes(protocol) } = options;
+    if (!Number.isInteger(nodes) || nodes < 1)
+      throw new UsageError(`"nodes" of startSearch() is ${nodes}`, 'it takes a whole number from 1');
+    const properties = protocol.properties.filter(({ kind }) => kind === 'always');
+    return toPoint({ protocol: { ...protocol, requests: [], properties }, nodes, starts: [], stages: [] });
+  });
+}
+
+function toPoint(prefix: Prefix): SearchPoint {
+  return {
+    reach: (name, goal, options = {}) =>
+      explainErrors(() => {
+        if (typeof goal !== 'function')
+          throw new UsageError(
+            `the stage "${name}" has no goal`,
+            'it takes a function such as (nodes, { history }) => …',
+          );
+        return toPoint(new StageSearch(prefix, name, goal, options).reach());
+      }),
+    explore: (name, options = {}) =>
+      explainErrors(() => new StageSearch(prefix, name, null, options).explore()),
+  };
+}
+
+function explainErrors<T>(action: () => T): T {
+  try {
+    return action();
+  } catch (error) {
+    throw withHint(error);
+  }
+}
+
+class StageSearch {
+  readonly #prefix: Prefix;
+  readonly #name: string;
+  readonly #goalName: string;
+  readonly #rules: StageRules;
+  readonly #check: ProtocolCheck;
+  /** The messages in flight at the beginning. */
+  readonly #earlier = new Set<Message>();
+
+  constructor(prefix: Prefix, name: string, goal: SearchGoal | null, options: StageOptions) {
+    this.#name = name;
+    this.#goalName = `the goal of the stage "${name}"`;
+    this.#rules = readStageOptions(name, options, prefix.protocol, prefix.nodes);
+    const { requests, timeouts, crashes, maxStates, within } = this.#rules;
+    const protocol = { ...prefix.protocol, requests };
+    this.#prefix = { ...prefix, protocol };
+    const invariants =
+      goal === null
+        ? []
+        : [
+            always(
+              this.#goalName,
+              (nodes: NodeSnapshots, status: ClusterStatus) => !goal(nodes, this.#toGoalStatus(status)),
+            ),
+          ];
+    this.#check = new ProtocolCheck(
+      { ...protocol, within: within ?? protocol.within, properties: [...protocol.properties, ...invariants] },
+      {
+        nodes: prefix.nodes,
+        timeouts,
+        crashes,
+        maxStates,
+        createStage: (reactions) => this.#createStage(reactions),
+      },
+    );
+  }
+
+  reach(): Prefix {
+    const conclusion = this.#check.run();
+    if (conclusion.type === 'counterexample' && conclusion.counterexample.property === this.#goalName)
+      return this.#extend(conclusion.counterexample);
+    throw this.#toError(conclusion);
+  }
+
+  explore(): string {
+    const conclusion = this.#check.run();
+    if (conclusion.type !== 'holds') throw this.#toError(conclusion);
+    const { stages } = this.#prefix;
+    const start = stages.length === 0 ? 'the initial state' : `the end of "${stages.at(-1)!.name}"`;
+    const part = `only a part was searched: the ${counted(this.#check.progress.states, 'state')} that "${this.#name}" allows from ${start}`;
+    const sampled = this.#check.sampledValues.map((values) =>
+      limited(values, 'sample', `it tried only ${values}`),
+    );
+    return `${conclude([held('no node fails'), limited('the search', 'bound', part), ...sampled]).line}.`;
+  }
+
+  #createStage(reactions: Reactions): Stage {
+    const runs = this.#replay(reactions, this.#prefix, this.#rules.firstSteps);
+    const beginnings = runs.map(({ beginning, worlds }) => ({
+      starts: beginning.starts,
+      world: worlds.at(-1)!,
+    }));
+    for (const { world } of beginnings)
+      for (const message of listInFlight(world.locals, world.duplicable)) this.#earlier.add(message);
+    return { beginnings, allows: this.#rules.allows };
+  }
+
+  /** The runs that take the steps of a prefix and some more, in a model that restricts nothing. */
+  #replay(reactions: Reactions, { starts, stages }: Prefix, more: readonly ProtocolStep[] = []) {
+    const unlimited = Number.POSITIVE_INFINITY;
+    const model = new ProtocolModel(reactions, {
+      crashes: unlimited,
+      timeouts: unlimited,
+      copies: unlimited,
+      hasExtraTimeouts: false,
+      losses: null,
+      restarts: 'later',
+      constraint: null,
+      showsHistory: true,
+      stage: null,
+    });
+    const runs = [...followAll(model, [...starts, ...stages.flatMap(({ steps }) => steps), ...more])];
+    if (runs.length > 0) return runs;
+    throw new UsageError(
+      `the stage "${this.#name}" cannot begin`,
+      'its "crashes" must name nodes that run, and the chart must be deterministic',
+    );
+  }
+
+  #toGoalStatus(status: ClusterStatus): GoalStatus {
+    const inFlight = (): readonly Message[] => Object(status).messages;
+    const show = ({ src, dest, body }: Message) => ({ src, dest, body: body as AnyEventObject });
+    // The search notes which fields a goal reads, so they must not be copied.
+    return Object.create(status, {
+      messages: { get: () => inFlight().map(show) },
+      sent: {
+        get: () =>
+          inFlight()
+            .filter((message) => !this.#earlier.has(message))
+            .map(show),
+      },
+    });
+  }
+
+  #extend(found: Counterexample): Prefix {
+    const all = listHappenings(found).history.map((happening) => toStep(this.#check.model, happening));
+    const starts = all.filter(({ event }) => event.type === 'actorum.start');
+    const stage = { name: this.#name, steps: [...this.#rules.firstSteps, ...all.slice(starts.length)] };
+    return { ...this.#prefix, starts, stages: [...this.#prefix.stages, stage] };
+  }
+
+  #toError(conclusion: Conclusion): Error {
+    const check = this.#check;
+    const found = conclusion.type === 'counterexample' ? conclusion.counterexample : null;
+    const prefix = found === null ? this.#prefix : this.#extend(found);
+    const run = this.#replay(check.reactions, prefix)[0]!;
+    const headings = prefix.stages.map(({ name, steps }, index) => ({
+      text: `Stage ${index + 1}: ${name}`,
+      steps: steps.length,
+    }));
+    if (found !== null) return new Error(formatViolation(check, { ...found, run }, headings));
+    if (conclusion.type === 'nondeterminism') return new Error(conclusion.property);
+    const size = counted(check.progress.states, 'state');
+    const problem =
+      conclusion.type === 'cut off'
+        ? `was cut off after ${size}, because ${conclusion.reason}; allow fewer links, timers or timeouts, or raise "maxStates"`
+        : `cannot reach its goal, which holds in none of its ${size}`;
+    const before =
+      prefix.stages.length === 0
+        ? ''
+        : `\n\n${formatRun(check, { property: '', run, miss: null }, headings)}`;
+    return new Error(`the stage "${this.#name}" ${problem}${before}`);
+  }
+}
