@@ -929,8 +929,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'reduction: a field that is read late is ignored',
     file: 'src/testing/model-check/protocol/safety.ts',
-    search: 'this.#classifiedReads === this.view.readCount',
-    replace: 'true',
+    search: 'this.#classifiedReads !== this.view.readCount',
+    replace: 'false',
     test: 'test/testing/model-check/protocol/reductions.test.ts',
     title: '',
   },

@@ -5,6 +5,7 @@ import { monotonicMs } from '../host/clock.ts';
 import { type Exports, isPath } from '../host/load-module.ts';
 import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
 import { isProtocol, loadUnderTest } from '../maelstrom/protocol/load.ts';
+import { stepWithStockXState } from '../runtime/step.ts';
 import { CONSISTENCY_MODELS, type ConsistencyModel } from '../testing/histories/index.ts';
 import { check } from '../testing/model-check/check.ts';
 import {
@@ -76,6 +77,7 @@ const CHECK = BOUNDED.option(
   .option('--test <file>', 'write the counterexample as a Vitest test')
   .option('--quiet', 'print the verdict only')
   .option('--json', 'print the result as JSON only')
+  .option('--no-accelerate', 'run the charts with stock XState, which is slower but gives the same results')
   .option('--actors <file>', 'alternative way to pass the file')
   .option('--help-all', "also list Actorum's own protocols with their bounds");
 for (const limit of LIMITS)
@@ -102,8 +104,11 @@ const MAX_STATES = 50_000_000;
 
 /** How often the check of a protocol looks for a value that grows without a bound. */
 const HINT_INTERVAL_MS = 1000;
-/** A prediction takes many new steps, which would be a large part of a shorter search. */
-const PREDICT_AFTER_MS = 4000;
+/**
+ * An unbounded search often finds its bug, and a slow one may still end. So the hint waits for this much CPU time: little
+ * if each state takes so much memory that the search cannot get far.
+ */
+const HINT_AFTER = { cpuMs: 60_000, stalledCpuMs: 4000, stalledBytesPerState: 100_000 };
 /** The search waits at most so long for a prediction of the bound that it needs. */
 const MAX_PREDICTION_MS = 5000;
 
@@ -149,6 +154,7 @@ export async function checkCommand(args: readonly string[], loadServerTools = NO
       .filter((option) => LIMITS.includes(option.name()) && option.attributeName() in given)
       .map((option) => [option.name(), String(Reflect.get(given, option.attributeName()))]),
   );
+  stepWithStockXState(!given.accelerate);
   const loaded = isPath(name) ? await loadUnderTest(name) : null;
   const watched = readObservers(given);
   if (isProtocol(loaded?.default)) return checkProtocol(name, loaded.default, bounds, { ...given, watched });
@@ -291,6 +297,11 @@ function refuseOtherLimits(subject: string, given: ReadonlyMap<string, string>, 
 }
 
 /** Checks a user's protocol. Resolves with the exit code. */
+function needsHint(soFar: SearchProgress, cpuMs: number): boolean {
+  if (cpuMs < HINT_AFTER.stalledCpuMs) return false;
+  return cpuMs >= HINT_AFTER.cpuMs || soFar.bytes > soFar.states * HINT_AFTER.stalledBytesPerState;
+}
+
 async function checkProtocol(
   path: string,
   protocol: ProtocolDefinition,
@@ -315,11 +326,12 @@ async function checkProtocol(
   const progress = new Progress();
   const showProgress = followProgress(progress, path, beganMs + seconds * 1000, options);
   let nextHintMs = beganMs + HINT_INTERVAL_MS;
+  const beganUsage = process.cpuUsage();
   let hasPredicted = false;
   const onProgress = (soFar: SearchProgress): boolean => {
-    if (monotonicMs() >= nextHintMs) {
+    if (monotonicMs() >= nextHintMs && needsHint(soFar, process.cpuUsage(beganUsage).user / 1000)) {
       let advice = suggestBound(search.model);
-      if (advice === null && !hasPredicted && monotonicMs() >= beganMs + PREDICT_AFTER_MS) {
+      if (advice === null && !hasPredicted) {
         const endMs = Math.min(monotonicMs() + MAX_PREDICTION_MS, beganMs + seconds * 1000);
         advice = predictBound(search.model, () => monotonicMs() >= endMs);
         hasPredicted = true;
@@ -340,7 +352,9 @@ async function checkProtocol(
   const conclusion = search.run();
   progress.end();
   const result = summarize(search, conclusion);
-  const text = formatResult(search, conclusion, (monotonicMs() - beganMs) / 1000);
+  // Explaining a counterexample may take a second search.
+  const isExplained = !(json || options.quiet) || watched !== null;
+  const text = isExplained ? formatResult(search, conclusion, (monotonicMs() - beganMs) / 1000) : '';
   if (json) process.stdout.write(`${jsonText(result)}\n`);
   printDetail(options, `${path}: ${text}\n`);
   const code = (test: string) => ({

@@ -6,7 +6,7 @@ import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-
 type Request = { readonly type: string; readonly [field: string]: unknown };
 
 /** What a client chart needs of a simulated or a real run. */
-export type ChartClientHost = Pick<NodeActorOptions, 'isStrict'> & {
+export type ChartClientHost = Pick<NodeActorOptions, 'isStrict' | 'isAccelerated'> & {
   readonly nodes: readonly string[];
   readonly read: Readings;
   /** Starts a timer. @returns a function that cancels it */
@@ -46,7 +46,7 @@ export class ChartClient {
   #hasStopped = false;
 
   constructor(protocol: ProtocolDefinition, id: string, host: ChartClientHost) {
-    this.#actor = new NodeActor(protocol, { isStrict: host.isStrict });
+    this.#actor = new NodeActor(protocol, host);
     this.#host = host;
     this.#step({ type: 'start', input: { id, nodes: host.nodes, stored: {} }, lastCallId: FIRST_CALL_ID });
   }

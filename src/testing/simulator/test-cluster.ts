@@ -1,3 +1,4 @@
+import { sum } from 'd3-array';
 import type { AnyEventObject } from 'xstate';
 import type {
   ClientCall,
@@ -9,6 +10,7 @@ import { listMembers, type RoleMembers, roleOf } from '../../maelstrom/protocol/
 import { inWords, UsageError, withHint } from '../../util/usage.ts';
 import type { Link } from '../faults/fault.ts';
 import { kill, killed, killForGood } from '../faults/kill.ts';
+import { loss } from '../faults/messages.ts';
 import { partition } from '../faults/partition.ts';
 import { nextRequest, toScriptedReply } from '../workloads/requests.ts';
 import { countNodes, groupByRole } from '../workloads/user-protocol.ts';
@@ -28,13 +30,15 @@ export type TestClusterOptions = {
 };
 
 /**
- * A simulated cluster whose clients and faults a test controls. Virtual time passes only inside `advance`, `call` and
- * `finish`, which throw an Error as soon as a chart fails or a property is violated. Wherever a method takes a node, it
+ * A simulated cluster whose clients and faults a test controls. Virtual time passes only inside `advance`, `call`, `wait`
+ * and `finish`, which throw an Error as soon as a chart fails or a property is violated. Wherever a method takes a node, it
  * also takes a role: `call` then uses its first node, and a fault affects all of them.
  */
 export type TestCluster = RoleSnapshots & {
   /** The latest snapshots of all nodes, by their names. */
   readonly nodes: NodeSnapshots;
+  /** The number of messages so far by their types, also lost ones. Those of clients count only if they run a chart. */
+  readonly messageCounts: { readonly [type: string]: number };
   /** Lets so many milliseconds pass. */
   advance(ms: number): void;
   /**
@@ -42,6 +46,10 @@ export type TestCluster = RoleSnapshots & {
    * @returns the reply; null if there is none within 5 s. A client chart then goes on trying
    */
   call(client: string, node: string, request: AnyEventObject): AnyEventObject | null;
+  /** Like `call`, but without waiting, so that the operations of several clients overlap. */
+  begin(client: string, node: string, request: AnyEventObject): PendingCall;
+  /** Makes the network lose this share of the messages, from 0 to 1, until `heal`. */
+  lose(share: number): void;
   /** Cuts all links between these nodes and clients and all the others. */
   partition(...names: string[]): void;
   /** Crashes a node. It restarts at the next `heal`, unless its failures are `crash-stop`. */
@@ -53,6 +61,12 @@ export type TestCluster = RoleSnapshots & {
    * @returns the verdict in words, and its explanation if the run is not valid
    */
   finish(): { readonly valid: boolean | 'unknown'; readonly text: string };
+};
+
+/** An operation that a client has begun. */
+export type PendingCall = {
+  /** Lets time pass until the operation ends, but at most 5 s. @returns the reply, or else null */
+  wait(): AnyEventObject | null;
 };
 
 const CLIENTS = ['c1', 'c2', 'c3', 'c4', 'c5', 'c6', 'c7', 'c8', 'c9'];
@@ -83,7 +97,12 @@ export function startTestCluster(
       return groupByRole(run.members, run.snapshots);
     },
     advance: (ms) => explainErrors(() => run.pass(ms)),
-    call: (client, node, request) => explainErrors(() => run.call(client, node, request)),
+    get messageCounts() {
+      return Object.fromEntries(Array.from(run.network.sent.counts, ([type, counts]) => [type, sum(counts)]));
+    },
+    call: (client, node, request) => explainErrors(() => run.begin(client, node, request)).wait(),
+    begin: (client, node, request) => explainErrors(() => run.begin(client, node, request)),
+    lose: (share) => explainErrors(() => run.lose(share)),
     partition: (...names) => explainErrors(() => run.partition(names)),
     kill: (node) => explainErrors(() => run.kill(node)),
     heal: () => run.cluster.faults.lift(() => true),
@@ -154,7 +173,7 @@ class ScriptedRun extends ProtocolRun {
     if (this.isOver) throw new Error(this.finish().text);
   }
 
-  call(client: string, receiver: string, body: AnyEventObject): AnyEventObject | null {
+  begin(client: string, receiver: string, body: AnyEventObject): PendingCall {
     if (!CLIENTS.includes(client))
       throw new UsageError(`call() names the client "${client}"`, 'it takes c1 to c9');
     if (this.#busy.has(client))
@@ -182,7 +201,9 @@ class ScriptedRun extends ProtocolRun {
     if (others.length > 0)
       throw new UsageError(`"${request.type}" has several operations`, 'make one call for each of them');
     const index = this.#calls.push(asCall) - 1;
+    let hasEnded = false;
     const onReply = (reply: Reply) => {
+      hasEnded = true;
       if (typeof reply !== 'string')
         this.#calls[index] = { ...asCall, reply: toScriptedReply(reply), end: ++this.#clock };
       this.#busy.delete(client);
@@ -193,8 +214,24 @@ class ScriptedRun extends ProtocolRun {
       if (operation === undefined) this.clients.sendExtra(client, node, request, onReply);
       else this.clients.call(client, { node, request, operation }, onReply);
     });
-    this.pass(CALL_TIMEOUT_MS, () => !this.#busy.has(client));
-    return this.#calls[index]!.reply;
+    return {
+      wait: () => {
+        if (!hasEnded) explainErrors(() => this.pass(CALL_TIMEOUT_MS, () => hasEnded));
+        return this.#calls[index]!.reply;
+      },
+    };
+  }
+
+  lose(share: number): void {
+    if (typeof share !== 'number' || !(share >= 0 && share <= 1))
+      throw new UsageError(`lose() got ${share}`, 'it takes a share from 0 to 1, such as 0.1');
+    if (!this.monitor.protocol.network.lossy)
+      throw new UsageError(
+        'the protocol assumes that the network loses nothing',
+        'delay messages with partition()',
+      );
+    this.cluster.faults.lift((fault) => fault.name === loss.name);
+    this.cluster.faults.impose(loss, (cluster) => loss.inject(cluster, share));
   }
 
   partition(names: readonly string[]): void {

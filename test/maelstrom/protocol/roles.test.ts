@@ -86,6 +86,21 @@ describe('a test cluster', () => {
     );
   });
 
+  it('overlaps calls, loses messages until it heals, and counts them', () => {
+    const cluster = startTestCluster(queue);
+    cluster.lose(1);
+    const calls = ['c1', 'c2'].map((client) =>
+      cluster.begin(client, 'server', { type: 'push', value: client }),
+    );
+    expect(calls[0]!.wait()).toBeNull();
+    expect(Object.keys(cluster.messageCounts)).toEqual(['request']);
+    cluster.heal();
+    expect(calls.map((call) => call.wait())).toEqual([{ type: 'push_ok' }, { type: 'push_ok' }]);
+    expect(cluster.messageCounts.result).toBe(2);
+    expect(() => cluster.lose(10)).toThrow('it takes a share from 0 to 1');
+    expect(cluster.finish().valid).toBe(true);
+  });
+
   it('lets a client chart go on trying after its call has returned', () => {
     const cluster = startTestCluster(queue);
     cluster.partition('c1');

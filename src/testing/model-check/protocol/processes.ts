@@ -152,11 +152,16 @@ export function isDefaultClient({ protocol }: Cluster, name: string): boolean {
   return protocol.client === null && isClient(name);
 }
 
-export function createProcess(cluster: Cluster, index: number, survivor: Survivor): Process {
-  if (index < cluster.nodes.length) return new ChartProcess(cluster, index, survivor);
+export function createProcess(
+  cluster: Cluster,
+  index: number,
+  survivor: Survivor,
+  isAccelerated: boolean,
+): Process {
+  if (index < cluster.nodes.length) return new ChartProcess(cluster, index, survivor, isAccelerated);
   return index === cluster.nodes.length
     ? new ServicesProcess(cluster.protocol)
-    : new ClientProcess(cluster, index);
+    : new ClientProcess(cluster, index, isAccelerated);
 }
 
 class ChartProcess implements Process {
@@ -166,9 +171,9 @@ class ChartProcess implements Process {
   #draws: number;
   #uptimeMs = 0;
 
-  constructor(cluster: Cluster, index: number, { stored, calls, draws }: Survivor) {
+  constructor(cluster: Cluster, index: number, { stored, calls, draws }: Survivor, isAccelerated: boolean) {
     const { protocol, nodes, passedThrough } = cluster;
-    this.#actor = new NodeActor(protocol, { isStrict: true, passedThrough });
+    this.#actor = new NodeActor(protocol, { isStrict: true, isAccelerated, passedThrough });
     this.#index = index;
     this.#draws = draws;
     const input = { id: nameOfProcess(cluster, index)!, nodes, stored: JSON.parse(stored) };
@@ -268,8 +273,8 @@ class ClientProcess implements Process {
   #replies: Session['replies'] = [];
   #open: Session['open'] = null;
 
-  constructor(cluster: Cluster, index: number) {
-    this.#chart = new ChartProcess(cluster, index, NEW_NODE);
+  constructor(cluster: Cluster, index: number, isAccelerated: boolean) {
+    this.#chart = new ChartProcess(cluster, index, NEW_NODE, isAccelerated);
     this.#requests = listClients(cluster.protocol)[index - cluster.nodes.length - 1] ?? [];
   }
 

@@ -1,6 +1,7 @@
 import type { AnyTransitionDefinition } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { watchingFloor } from '../../../host/virtual-globals.ts';
+import { ACCELERATOR_DIFFERS, isAcceleratorWrong } from '../../../maelstrom/protocol/acceleration.ts';
 import { ChartError } from '../../../maelstrom/protocol/values.ts';
 import { findOversized } from '../../workloads/user-protocol.ts';
 import { nameMachines } from './capture.ts';
@@ -73,6 +74,8 @@ export class CutOff extends Error {
 }
 
 export const START: Input = { type: 'start' };
+const NOT_DETERMINISTIC =
+  'the chart is not deterministic, because the same events gave two results; keep all that changes in the context, and call Math.random() and Date.now() through their globals';
 const NO_EFFECTS = { sent: [], timers: new Map<string, null>(), taken: [] } as const;
 /** The maximum number of processes without checkpoints that are kept in their latest states, to avoid a replay. */
 const MAX_LIVE_PROCESSES = 500;
@@ -145,8 +148,8 @@ export class Reactions {
     });
   }
 
-  createProcess({ process, survivor }: ProcessState): Process {
-    return createProcess(this.cluster, process, survivor);
+  createProcess({ process, survivor }: ProcessState, isAccelerated = false): Process {
+    return createProcess(this.cluster, process, survivor, isAccelerated);
   }
 
   /** One reaction for each outcome that the choices of a step can have. */
@@ -181,7 +184,7 @@ export class Reactions {
   }
 
   /**
-   * Repeats these reactions and some early ones. A variable outside the context has probably changed since.
+   * Repeats these reactions and some early ones, in stock XState. A variable outside the context has probably changed since.
    * @throws Nondeterminism
    */
   verify(reactions: readonly Reaction[]): void {
@@ -190,16 +193,19 @@ export class Reactions {
       Array.from({ length: SAMPLES_PER_INPUT }, (_, index) => own[index % own.length]!),
     );
     for (const expected of [...samples, ...reactions]) {
-      const { after, sent, error } = this.#run(
-        this.#replay(expected.before),
-        expected.before,
-        expected.input,
-        repeatChoices(expected),
-      );
-      const idsOf = (messages: readonly Message[]) => messages.map(({ id }) => id).join();
-      if (after !== expected.after || error !== expected.error || idsOf(sent) !== idsOf(expected.sent))
-        throw this.#createNondeterminismError(expected);
+      if (this.#repeats(expected, false)) continue;
+      const isOurs = isAcceleratorWrong((isAccelerated) => this.#repeats(expected, isAccelerated));
+      throw this.#createNondeterminismError(expected, isOurs ? ACCELERATOR_DIFFERS : undefined);
     }
+  }
+
+  #repeats(expected: Reaction, isAccelerated: boolean): boolean {
+    const { before, input } = expected;
+    const process = this.#tryReplay(before, isAccelerated);
+    if (process === null) return false;
+    const { after, sent, error } = this.#run(process, before, input, repeatChoices(expected));
+    const idsOf = (messages: readonly Message[]) => messages.map(({ id }) => id).join();
+    return after === expected.after && error === expected.error && idsOf(sent) === idsOf(expected.sent);
   }
 
   #run(process: Process, before: ProcessState, input: Input, choose: Choose): Reaction {
@@ -235,9 +241,17 @@ export class Reactions {
   }
 
   #replay(state: ProcessState): Process {
+    const process = this.#tryReplay(state, true);
+    if (process === null) throw this.#createNondeterminismError(state.origin!);
+    if (state.origin !== null) state.rewind = process.checkpoint?.() ?? null;
+    return process;
+  }
+
+  /** A new process in this state; null if the same steps lead elsewhere. */
+  #tryReplay(state: ProcessState, isAccelerated: boolean): Process | null {
     const history: Reaction[] = [];
     for (let at = state.origin; at !== null; at = at.before.origin) history.push(at);
-    const process = this.createProcess(history.at(-1)?.before ?? state);
+    const process = this.createProcess(history.at(-1)?.before ?? state, isAccelerated);
     if (state.origin === null) return process;
     try {
       for (const reaction of history.reverse()) {
@@ -245,12 +259,11 @@ export class Reactions {
         const { transitions } = process.step(reaction.input, repeatChoices(reaction));
         nameMachines(transitions, () => this.#nameStep(reaction));
       }
-      state.rewind = process.checkpoint?.() ?? null;
       if (process.observe().key === state.key) return process;
     } catch (error) {
       if (!(error instanceof ChartError)) throw error;
     }
-    throw this.#createNondeterminismError(state.origin);
+    return null;
   }
 
   #intern(process: number, observation: Observation): ProcessState {
@@ -284,9 +297,9 @@ export class Reactions {
     if (samples.length < SAMPLES_PER_INPUT) samples.push(reaction);
   }
 
-  #createNondeterminismError({ before, input }: Reaction): Nondeterminism {
+  #createNondeterminismError({ before, input }: Reaction, problem = NOT_DETERMINISTIC): Nondeterminism {
     return new Nondeterminism(
-      `${nameOfProcess(this.cluster, before.process)}, on ${nameOf(input)}: the chart is not deterministic, because the same events gave two results; keep all that changes in the context, and call Math.random() and Date.now() through their globals`,
+      `${nameOfProcess(this.cluster, before.process)}, on ${nameOf(input)}: ${problem}`,
     );
   }
 }

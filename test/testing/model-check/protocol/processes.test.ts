@@ -105,7 +105,7 @@ describe('a process that is rewound', () => {
     'behaves like a new one after the same inputs, with the seed %i',
     (seed) => {
       const prng = new Prng(seed);
-      const process = createProcess(cluster, 0, NEW_NODE);
+      const process = createProcess(cluster, 0, NEW_NODE, true);
       take(process, START);
       const saved = [{ inputs: [START], rewind: process.checkpoint!() }];
       while (saved.length < 200) {
@@ -115,7 +115,7 @@ describe('a process that is rewound', () => {
           (name): Input => ({ type: 'timer', name }),
         );
         const input = prng.pick([...BODIES.map(toMessage), ...timers]);
-        const replayed = createProcess(cluster, 0, NEW_NODE);
+        const replayed = createProcess(cluster, 0, NEW_NODE, true);
         for (const earlier of inputs) take(replayed, earlier);
         expect(take(process, input), JSON.stringify([...inputs, input])).toEqual(take(replayed, input));
         saved.push({ inputs: [...inputs, input], rewind: process.checkpoint!() });
