@@ -195,6 +195,8 @@ export type FaultyCluster = {
   draw(leader?: boolean): FaultyNode | null;
   /** Draws one of the nodes that have sent the latest messages to other nodes. */
   drawSender?(): FaultyNode | null;
+  /** The node that has sent the latest message to a client. Each such message gives a new object. */
+  findLatestResponse?(): { readonly node: string } | undefined;
   /** Whether one of these faults has begun, and not ended. */
   isActive?(faults: readonly Fault[]): boolean;
   /** What a crash does to each node. Only for a user's protocol; all other nodes restart. */

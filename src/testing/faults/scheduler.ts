@@ -15,6 +15,7 @@ import type {
 import { type Injection, isMemberFault, listTargets, type TimedFault } from './grammar.ts';
 import { ALL_FAULTS, FAULTS } from './index.ts';
 import { kill, killOne } from './kill.ts';
+import { partition } from './partition.ts';
 
 export type FaultSchedulerOptions = {
   /** Virtual or real time, in milliseconds. */
@@ -87,6 +88,7 @@ export class FaultScheduler {
   readonly #busyTargets = new Set<FaultyCluster>();
   /** When each node has sent its latest message. */
   readonly #sentMs = new Map<string, number>();
+  #latestResponse: { readonly node: string } | undefined;
   #isOver = false;
 
   constructor(options: FaultSchedulerOptions) {
@@ -177,6 +179,13 @@ export class FaultScheduler {
       this.#awaitingSender.delete(planned);
       clock.after(SENDER_DELAY_MS, () => this.#isOver || begin());
     }
+  }
+
+  /** Call it when a node sends a message to a client. */
+  observeResponse(node: string): void {
+    this.#latestResponse = { node };
+    for (const [{ fault }, { until, expire }] of this.#waiting)
+      if (fault === partition && until()) this.#options.clock.after(0, expire);
   }
 
   /** Ends all faults, and starts no others. */
@@ -355,6 +364,7 @@ export class FaultScheduler {
       targets: { value: targets },
       draw: { value: draw },
       drawSender: { value: drawSender },
+      findLatestResponse: { value: () => this.#latestResponse },
       cut: { value: cut },
       isActive: { value: isActive },
     });

@@ -179,6 +179,7 @@ export class Cluster {
       onFailure: () => this.#reviveLater(host),
       onRefusal: (refusal) => this.#refuse(host, refusal),
       send: (src, dest, body) => {
+        if (dest.startsWith('c')) this.faults.observeResponse(src);
         if (dest.startsWith('c') && !network.peerClients.has(dest))
           return network.sendForClient(src, dest, body);
         if (SERVICE_NAMES.includes(dest)) return network.sendForService(src, dest, body);

@@ -1,4 +1,5 @@
 import type { ActorStep } from '../../runtime/chart-actor.ts';
+import { stateText } from '../../runtime/plain-data.ts';
 import { formatNemesis } from '../faults/grammar.ts';
 import type { SimulationOptions } from './options.ts';
 
@@ -28,19 +29,16 @@ export class Coverage {
   }
 }
 
-/** The names of nested states, by parent and child. A map finds a known string faster than a new one. */
-const NESTED: { [parent: string]: { [child: string]: string } } = Object.create(null);
+/** The text of each state value. The accelerator uses one object for all equal values. */
+const STATE_TEXTS = new WeakMap<object, string>();
 
+/** All active states, also those of parallel regions. */
 function stateOf(snapshot: unknown): string {
   const value = (snapshot as { readonly value?: unknown } | null)?.value;
   if (typeof value !== 'object' || value === null) return String(value);
-  const [name] = Object.keys(value);
-  if (name === undefined) return '';
-  const child = String((value as { readonly [name: string]: unknown })[name]);
-  const children = NESTED[name] ?? Object.create(null);
-  NESTED[name] = children;
-  children[child] ??= `${name}.${child}`;
-  return children[child];
+  const text = STATE_TEXTS.get(value) ?? stateText(value);
+  STATE_TEXTS.set(value, text);
+  return text;
 }
 
 /** The number of seeds to choose from for each later run. */

@@ -343,12 +343,27 @@ export function drawProtocolOptions(seed: number, protocol: SimulatedProtocol): 
     nemesis: readNemesis(faults.join() || 'none'),
   };
   const hasRoles = protocol.roles[0]!.name !== null;
+  const usual = hasRoles && prng.chance(ROLE_RUN_SHARE) ? focusOnRole(options, protocol, prng) : options;
   const { nemesis, ...others } =
-    hasRoles && prng.chance(ROLE_RUN_SHARE) ? focusOnRole(options, protocol, prng) : options;
+    protocol.workload !== null && prng.chance(SUCCESSION_RUN_SHARE) ? focusOnSuccession(usual) : usual;
   return { ...others, nemesis: nemesis.filter((one) => findBrokenAssumption(protocol, one) === null) };
 }
 
 const ROLE_RUN_SHARE = 0.6;
+const SUCCESSION_RUN_SHARE = 0.15;
+
+/** A run in which leaders compete, and each must recover what only its predecessor has learnt. */
+function focusOnSuccession(drawn: SimulationOptions): SimulationOptions {
+  const nemesis = readNemesis('partition:responder@5,reorder:0.05');
+  return {
+    ...drawn,
+    seconds: 15,
+    opsPerSecond: 40,
+    concurrency: 6,
+    maxDelayMs: Math.min(drawn.maxDelayMs, 30),
+    nemesis,
+  };
+}
 
 /**
  * A long run in which one node of a role after the other is out of reach, and returns. Bugs of a failover need several of

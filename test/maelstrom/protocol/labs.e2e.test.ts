@@ -19,7 +19,7 @@ const LABS = {
     'early-ack': 6,
     'promote-idle': 13,
     'no-dedup': 1,
-    'table-stays': 10,
+    'table-stays': 14,
     'state-twice': 1,
     'no-failover': 1,
     'gives-up': 1,
