@@ -49,6 +49,43 @@ function changeMachine(from: string, to: string): void {
   writeFileSync(file, text.replace(from, to));
 }
 
+it.runIf(SOAK)('the tests of a lab pass our Raft, and fail the skeleton and three wrong solutions', () => {
+  const raft = readFileSync(join(ROOT, 'examples/protocols/raft.ts'), 'utf8');
+  const [, skeleton] = /^```js\n([\s\S]*?)^```$/m.exec(
+    readFileSync(join(ROOT, 'docs/grade-a-lab.md'), 'utf8'),
+  )!;
+  const localRead = `read: { actions: reply(({ context, event }) => apply({ ...context.values }, event)) }`;
+  const submissions = {
+    'right.ts': raft,
+    'skeleton.ts': skeleton!,
+    'ignores-logs.ts': raft.replace('process.env.BUG', "'1'"),
+    'local-read.ts': raft.replace("read: { target: '.replicating', actions: 'appendRequest' }", localRead),
+    'volatile-log.ts': raft.replace("'votedFor', 'log']", "'votedFor']"),
+  };
+  mkdirSync(join(project, 'submissions'));
+  mkdirSync(join(project, 'node_modules/.bin'));
+  symlinkSync(join(ROOT, 'dist/actorum.js'), join(project, 'node_modules/.bin/actorum'));
+  writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
+  for (const [name, text] of Object.entries(submissions))
+    writeFileSync(join(project, 'submissions', name), text);
+  writeFileSync(join(project, 'grade.test.ts'), recipesIn('grade-a-lab.md')[0]!);
+  const { output } = runVitest('grade', '--reporter=verbose');
+  const failed = [...output.matchAll(/^ +× grade.test.ts > (.*?)(?: \d+ms)?$/gm)].map(([, name]) => name!);
+  expect(
+    failed.filter((name) => name.startsWith('right.ts')),
+    output,
+  ).toEqual([]);
+  expect(failed.filter((name) => name.startsWith('skeleton.ts'))).toHaveLength(5);
+  expect(failed).toEqual(
+    expect.arrayContaining([
+      'ignores-logs.ts > elects no node that lacks a committed write',
+      'local-read.ts > serves no read at a deposed leader',
+      'volatile-log.ts > keeps a write when all nodes crash',
+      'volatile-log.ts > survives random faults',
+    ]),
+  );
+});
+
 it.runIf(SOAK)('the test of every path passes, and names the path on which a changed machine fails', () => {
   const [recipe] = recipesIn('test-your-machines.md');
   writeFileSync(join(project, 'src/paths.test.ts'), String(recipe));
