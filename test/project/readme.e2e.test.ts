@@ -126,7 +126,7 @@ describe('the commands of the README', () => {
       const { code, output } = await runLine(line);
       const hasBug = line.startsWith('BUG=1');
       expect(code, output).toBe(hasBug ? 1 : 0);
-      if (hasBug) expect(output).toContain(listBlocks('text')[0]);
+      if (hasBug) expect(output).toContain(listBlocks('text').at(-1));
       for (const [part, verdict] of Object.entries(VERDICTS)) {
         if (line.includes(part)) expect(output).toContain(verdict);
       }
