@@ -25,13 +25,13 @@ export function listEdits(isNext: string): readonly Edit[] {
     // Messages between nodes.
     [
       'src/server/transport/connection.ts',
-      'this.#writer.write(typeof message',
+      'this.#writer.write(toFrame(',
       `if (typeof message === 'string') message = ${mark('message')}; $&`,
     ],
     [
       'src/server/transport/connection.ts',
-      'if (line.packed !== undefined ||',
-      `line.text = line.text${unmark}; $&`,
+      'text: payload.toString()',
+      `$&${unmark}`,
     ],
     // All records on disk except the superblock.
     ['src/storage/records.ts', 'const maxBytes = ', `if (key[0] !== 'B') text = ${mark('text')}; $&`],

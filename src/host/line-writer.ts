@@ -39,15 +39,10 @@ export function createLineWriter(output: Writable, longestWrite = PIECE_LENGTH):
     while (waiting.length > 0 && !output.writableNeedDrain) output.write(nextPiece());
   }
 
-  /** Lines of about the length of a piece, or a part of a long line. Bytes need no copy. */
+  /** Lines of about the length of a piece, or a part of a long line. Frames are joined likewise. */
   function nextPiece(): string | Uint8Array {
     const first = waiting[0]!;
-    if (typeof first !== 'string') {
-      waiting.shift();
-      length -= first.length;
-      return first;
-    }
-    if (first.length > pieceLength) {
+    if (typeof first === 'string' && first.length > pieceLength) {
       // The two halves of a surrogate pair must not be written separately.
       const end = isHighSurrogate(first.charCodeAt(pieceLength - 1)) ? pieceLength + 1 : pieceLength;
       waiting[0] = first.slice(end);
@@ -58,13 +53,14 @@ export function createLineWriter(output: Writable, longestWrite = PIECE_LENGTH):
     let taken = 0;
     while (count < waiting.length && taken < pieceLength) {
       const line = waiting[count]!;
-      if (line.length > pieceLength || typeof line !== 'string') break;
+      if (count > 0 && (line.length > pieceLength || typeof line !== typeof first)) break;
       taken += line.length;
       count += 1;
     }
     const lines = waiting.splice(0, count);
     length -= taken;
-    return `${lines.join('\n')}\n`;
+    if (typeof first === 'string') return `${lines.join('\n')}\n`;
+    return count === 1 ? first : Buffer.concat(lines as Uint8Array[]);
   }
 
   return {

@@ -42,6 +42,7 @@ export class MemoryNode implements ServedNode {
       address: null,
       isConnected: true,
       waitingBytes: 5,
+      damaged: 0,
       sent: 1,
       received: 2,
       dropped: 0,

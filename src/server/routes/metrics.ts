@@ -242,6 +242,12 @@ export function addPeerMetrics(
     'Messages dropped because the queue was full',
     (peer) => peer.dropped,
   );
+  addPerPeer(
+    Counter,
+    'damaged_frames_total',
+    'Frames from this peer whose checksum did not match',
+    (peer) => peer.damaged,
+  );
   if (matchOf !== undefined)
     addPerPeer(
       Gauge,

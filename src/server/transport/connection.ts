@@ -1,23 +1,21 @@
 import type { Socket } from 'node:net';
 import { parseJson } from '../../../machines/json.ts';
 import { createLineWriter, type LineWriter } from '../../host/line-writer.ts';
-import { createLineSplitter, type Line, type LineSplitter } from '../../host/lines.ts';
+import type { Line } from '../../host/lines.ts';
 import { LINE_LIMIT_BYTES } from '../../wire/receiver.ts';
-import { FrameSplitter, toFrame } from './frames.ts';
+import { describeForeign, FrameReader, toFrame, toWordFrame } from './frames.ts';
 import type { Message } from './peer-transport.ts';
 
 /**
- * One end of a connection between two nodes. Each line is a message, which is a JSON object, or begins with a word:
+ * One end of a connection between two nodes. Each frame (see frames.ts) has a message, or begins with a word:
  *
- *     greeting {…}    the handshake: the first line of both ends; see handshake.ts
- *     refused "…"     the last line, with the reason
+ *     greeting {…}    the handshake: the first frame of both ends; see handshake.ts
+ *     refused "…"     the last frame, with the reason
  *     format N        the following messages may have this format; see format-agreement.ts
  *     addresses {…}   the sender's cluster id and the addresses that it knows; once a second, and on a change
  *     alive           at each tick,
  *     receiving       or this while the end of a message is missing
  *     blocked {…}     on a connection without a handshake: the sender is alive, but blocked; see liveness.ts
- *
- * A message with long strings is a frame instead of a line; see frames.ts.
  *
  * The node that connects sends messages, and the other one responds only with such words. So a long message never delays
  * a heartbeat in the other direction.
@@ -27,6 +25,8 @@ export type ConnectionHandlers = {
   /** Takes messages that arrived together. */
   readonly onMessages: (lines: readonly Line[]) => void;
   readonly onWord: (word: string, value: unknown) => void;
+  /** Called before `onClose` if a checksum does not match. */
+  readonly onDamage: (reason: string) => void;
   /** Called once. `reason` is null when the other end has closed the connection in order. */
   readonly onClose: (reason: string | null) => void;
 };
@@ -35,7 +35,7 @@ export type ConnectionHandlers = {
 export const TICK_MS = 250;
 /** A connection on which nothing has arrived for so many ticks is closed. */
 const SILENT_TICKS = 6;
-/** The longest line before the handshake, so that unauthenticated peers cannot fill the memory. */
+/** The longest frame before the handshake, so that unauthenticated peers cannot fill the memory. */
 const HANDSHAKE_LIMIT_BYTES = 256 * 1024;
 const WORD = /^([a-z]+)(?: (.*))?$/;
 
@@ -43,19 +43,18 @@ export class Connection {
   readonly socket: Socket;
   readonly #writer: LineWriter;
   readonly #handlers: ConnectionHandlers;
-  #splitter: LineSplitter | FrameSplitter;
+  readonly #reader = new FrameReader(HANDSHAKE_LIMIT_BYTES);
   #silentTicks = 0;
   /** The other end has received only a part of a message. */
   #isOtherReceiving = false;
   #reason: string | null = null;
-  /** The last line is being sent, and nothing more is read. */
+  /** The last frame is being sent, and nothing more is read. */
   #isEnding = false;
 
   constructor(socket: Socket, handlers: ConnectionHandlers) {
     this.socket = socket;
     this.#handlers = handlers;
     this.#writer = createLineWriter(socket);
-    this.#splitter = this.#splitterOf(HANDSHAKE_LIMIT_BYTES);
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.#read(chunk));
     socket.on('drain', () => this.#writer.flush());
@@ -80,29 +79,27 @@ export class Connection {
 
   /** Whether a message is on its way in one direction, and moves. */
   get isTransferring(): boolean {
-    return this.isLively && (this.#isOtherReceiving || this.#splitter.isWithinLine);
+    return this.isLively && (this.#isOtherReceiving || this.#reader.isWithinFrame);
   }
 
-  /** From now on, lines can be as long as messages. */
+  /** From now on, frames can be as long as messages. */
   expectMessages(): void {
-    this.#splitter = new FrameSplitter(this.#splitterOf(LINE_LIMIT_BYTES), LINE_LIMIT_BYTES, (reason) =>
-      this.drop(reason),
-    );
+    this.#reader.limitBytes = LINE_LIMIT_BYTES;
   }
 
   send(message: Message): void {
-    this.#writer.write(typeof message === 'string' ? message : toFrame(message));
+    this.#writer.write(toFrame(typeof message === 'string' ? 'text' : 'bytes', message));
   }
 
   say(word: string, value?: unknown): void {
-    this.#writer.write(value === undefined ? word : `${word} ${JSON.stringify(value)}`);
+    this.#writer.write(toWordFrame(word, value));
   }
 
   /** Shows the other end that this one is alive, and closes the connection if it has been silent for too long. */
   tick(isPeerBlocked: boolean): void {
     if (!isPeerBlocked) this.#silentTicks += 1;
     if (this.#silentTicks > SILENT_TICKS) this.drop(`unresponsive for ${(SILENT_TICKS * TICK_MS) / 1000} s`);
-    else this.say(this.#splitter.isWithinLine ? 'receiving' : 'alive');
+    else this.say(this.#reader.isWithinFrame ? 'receiving' : 'alive');
   }
 
   /** Closes the connection at once. */
@@ -124,30 +121,32 @@ export class Connection {
     this.#silentTicks = 0;
     if (this.#isEnding) return;
     let messages: Line[] = [];
-    for (const line of this.#splitter.push(chunk)) {
-      if (line.packed !== undefined || line.text.startsWith('{')) {
-        messages.push(line);
+    for (const { kind, payload } of this.#reader.push(chunk)) {
+      if (kind !== 'word') {
+        const bytes = payload.length;
+        messages.push(
+          kind === 'text' ? { text: payload.toString(), bytes } : { text: '', bytes, packed: payload },
+        );
         continue;
       }
       if (messages.length > 0) this.#handlers.onMessages(messages);
       messages = [];
-      this.#readWord(line.text);
+      this.#readWord(payload);
       if (this.#isEnding || this.socket.destroyed) return;
     }
     if (messages.length > 0) this.#handlers.onMessages(messages);
+    const { fault } = this.#reader;
+    if (fault === null || this.socket.destroyed) return;
+    if (fault.isDamaged) this.#handlers.onDamage(fault.reason);
+    this.drop(fault.reason);
   }
 
-  #readWord(text: string): void {
-    const [, word = '', json = 'null'] = WORD.exec(text) ?? [];
+  #readWord(payload: Buffer): void {
+    const [, word = '', json = 'null'] = WORD.exec(payload.toString()) ?? [];
     this.#isOtherReceiving = word === 'receiving';
     if (word === 'alive' || word === 'receiving') return;
     const value = parseJson(json);
     if (word !== '' && value !== undefined) return this.#handlers.onWord(word, value);
-    this.drop(`it sent ${JSON.stringify(text.slice(0, 40))}, which is not a peer message`);
-  }
-
-  #splitterOf(limitBytes: number): LineSplitter {
-    const warn = (text: string) => this.drop(text.replace('ignored', 'it sent'));
-    return createLineSplitter({ limitBytes, warn });
+    this.drop(describeForeign(payload).reason);
   }
 }

@@ -1,71 +1,119 @@
-import type { Line, LineSplitter } from '../../host/lines.ts';
+import { crc32 } from '../../util/hash.ts';
 
-/** A frame carries bytes between the lines of a connection. It begins with a zero, which no line has, and its length. */
+/**
+ * Everything on a connection between nodes is a frame. TCP's own checksum has 16 bits, and misses damage within a switch
+ * or a proxy. The header has a checksum of its own, because a receiver would otherwise wait for a damaged length:
+ *
+ *     kind (1 byte)  length (4)  CRC-32 of the payload (4)  CRC-32 of these nine bytes (4)  payload
+ *
+ * Numbers are big-endian. The handshake is a frame, too, so this layout must stay readable for every release.
+ */
 
-const FRAME_MARK = 0;
-const HEAD_BYTES = 5;
+/** A `word` is about the connection (see connection.ts). A message is either `text` or `bytes`. */
+const KINDS = ['word', 'text', 'bytes'] as const;
+export type FrameKind = (typeof KINDS)[number];
+export type Frame = { readonly kind: FrameKind; readonly payload: Buffer };
 
-export function toFrame(message: Uint8Array): Uint8Array {
-  const frame = Buffer.allocUnsafe(HEAD_BYTES + message.length);
-  frame[0] = FRAME_MARK;
-  frame.writeUInt32BE(message.length, 1);
-  frame.set(message, HEAD_BYTES);
+/** Why a stream cannot go on. It is damaged if a checksum does not match. */
+export type FrameFault = { readonly reason: string; readonly isDamaged: boolean };
+
+const LENGTH_AT = 1;
+const PAYLOAD_SUM_AT = 5;
+const HEADER_SUM_AT = 9;
+const HEADER_BYTES = 13;
+
+export function toFrame(kind: FrameKind, payload: string | Uint8Array): Buffer {
+  const length = Buffer.byteLength(payload);
+  const frame = Buffer.allocUnsafe(HEADER_BYTES + length);
+  if (typeof payload === 'string') frame.write(payload, HEADER_BYTES);
+  else frame.set(payload, HEADER_BYTES);
+  frame[0] = KINDS.indexOf(kind);
+  frame.writeUInt32BE(length, LENGTH_AT);
+  frame.writeUInt32BE(crc32(frame.subarray(HEADER_BYTES)), PAYLOAD_SUM_AT);
+  frame.writeUInt32BE(crc32(frame.subarray(0, HEADER_SUM_AT)), HEADER_SUM_AT);
   return frame;
 }
 
-/** Splits a stream into lines and frames. A frame becomes a line with `packed` in place of its text. */
-export class FrameSplitter {
-  readonly #lines: LineSplitter;
-  readonly #limitBytes: number;
-  readonly #refuse: (reason: string) => void;
+export function toWordFrame(word: string, value?: unknown): Buffer {
+  return toFrame('word', value === undefined ? word : `${word} ${JSON.stringify(value)}`);
+}
+
+/** Splits a stream into frames, and verifies them. */
+export class FrameReader {
+  /** The longest payload. */
+  limitBytes: number;
+  #fault: FrameFault | null = null;
+  #hasReadHeader = false;
   /** The parts of an unfinished frame. */
-  #held: Uint8Array[] = [];
+  #held: Buffer[] = [];
   #heldBytes = 0;
-  /** The size of that frame, or of its head while that is incomplete. */
-  #neededBytes = 0;
+  /** The size of that frame; 0 while its header is incomplete. */
+  #frameBytes = 0;
 
-  /** @param refuse called for a frame above the limit. The stream cannot go on after it */
-  constructor(lines: LineSplitter, limitBytes: number, refuse: (reason: string) => void) {
-    this.#lines = lines;
-    this.#limitBytes = limitBytes;
-    this.#refuse = refuse;
+  constructor(limitBytes: number) {
+    this.limitBytes = limitBytes;
   }
 
-  get isWithinLine(): boolean {
-    return this.#heldBytes > 0 || this.#lines.isWithinLine;
+  get isWithinFrame(): boolean {
+    return this.#heldBytes > 0;
   }
 
-  /** Takes the next bytes, which must not change afterwards, and returns what they complete. */
-  push(chunk: Buffer): Line[] {
+  /** Once this is set, no further frame is returned. */
+  get fault(): FrameFault | null {
+    return this.#fault;
+  }
+
+  /** Takes the next bytes, which must not change afterwards, and returns the intact frames that they complete. */
+  push(chunk: Buffer): Frame[] {
+    if (this.#fault !== null) return [];
     this.#held.push(chunk);
     this.#heldBytes += chunk.length;
-    if (this.#heldBytes < this.#neededBytes) return [];
+    if (this.#heldBytes < this.#frameBytes) return [];
     let rest = this.#held.length === 1 ? chunk : Buffer.concat(this.#held);
-    const found: Line[] = [];
+    const frames: Frame[] = [];
     while (rest.length > 0) {
-      const taken = rest[0] === FRAME_MARK ? this.#takeFrame(rest, found) : this.#takeLines(rest, found);
-      if (taken === 0) break;
-      this.#neededBytes = 0;
-      rest = rest.subarray(taken);
+      if (this.#frameBytes === 0) this.#fault = this.#readHeader(rest);
+      if (this.#frameBytes === 0 || rest.length < this.#frameBytes) break;
+      const payload = rest.subarray(HEADER_BYTES, this.#frameBytes);
+      if (crc32(payload) !== rest.readUInt32BE(PAYLOAD_SUM_AT)) {
+        this.#fault = describeDamage('a message');
+        break;
+      }
+      frames.push({ kind: KINDS[rest[0]!]!, payload });
+      rest = rest.subarray(this.#frameBytes);
+      this.#frameBytes = 0;
     }
     this.#held = rest.length === 0 ? [] : [rest];
     this.#heldBytes = rest.length;
-    return found;
+    return frames;
   }
 
-  #takeLines(bytes: Buffer, found: Line[]): number {
-    const frameStart = bytes.indexOf(FRAME_MARK);
-    const text = frameStart < 0 ? bytes : bytes.subarray(0, frameStart);
-    for (const line of this.#lines.push(text)) found.push(line);
-    return text.length;
+  /** Sets `#frameBytes` if the header is complete and valid. */
+  #readHeader(bytes: Buffer): FrameFault | null {
+    const isKnownKind = bytes[0]! < KINDS.length;
+    // Another protocol is not damage, and may send less than a header.
+    if (!isKnownKind && !this.#hasReadHeader) return describeForeign(bytes);
+    if (bytes.length < HEADER_BYTES) return null;
+    if (crc32(bytes.subarray(0, HEADER_SUM_AT)) !== bytes.readUInt32BE(HEADER_SUM_AT))
+      return describeDamage('the header of a message');
+    if (!isKnownKind) return describeForeign(bytes);
+    const length = bytes.readUInt32BE(LENGTH_AT);
+    if (length > this.limitBytes)
+      return { reason: `it sent a message of more than ${this.limitBytes} bytes`, isDamaged: false };
+    this.#hasReadHeader = true;
+    this.#frameBytes = HEADER_BYTES + length;
+    return null;
   }
+}
 
-  #takeFrame(bytes: Buffer, found: Line[]): number {
-    const length = bytes.length < HEAD_BYTES ? 0 : bytes.readUInt32BE(1);
-    if (length > this.#limitBytes) this.#refuse(`it sent a message of more than ${this.#limitBytes} bytes`);
-    this.#neededBytes = HEAD_BYTES + length;
-    if (bytes.length < this.#neededBytes) return 0;
-    found.push({ text: '', bytes: length, packed: bytes.subarray(HEAD_BYTES, this.#neededBytes) });
-    return this.#neededBytes;
-  }
+function describeDamage(part: string): FrameFault {
+  return {
+    reason: `the checksum of ${part} does not match: if this recurs, check the network and the memory of both machines`,
+    isDamaged: true,
+  };
+}
+
+export function describeForeign(bytes: Buffer): FrameFault {
+  const [start] = bytes.toString('utf8', 0, 40).split(/[\r\n]/);
+  return { reason: `it sent ${JSON.stringify(start)}, which is not a peer message`, isDamaged: false };
 }

@@ -21,7 +21,7 @@ const HANDSHAKE = v.object({
   addresses: ADDRESSES,
 });
 
-/** The first line of each end of a connection. */
+/** The first frame of each end of a connection. */
 export type Handshake = v.InferOutput<typeof HANDSHAKE>;
 export type Lane = Handshake['lane'];
 

@@ -23,6 +23,8 @@ export type LinkHost = {
   accept(value: unknown, from: string): string | null;
   /** Messages were dropped. */
   onDropped(count: number): void;
+  /** A frame from the other node had a wrong checksum. */
+  onDamage(reason: string): void;
   onUp(): void;
   /**
    * @param reason null if the other node has closed the connection in order
@@ -117,6 +119,7 @@ export class Link {
     const connection: Connection = new Connection(socket, {
       onMessages: () => connection.drop('it sent messages in the wrong direction'),
       onWord: (word, value) => this.#hear(connection, word, value),
+      onDamage: this.#host.onDamage,
       onClose: (reason) => {
         if (this.#connection === connection) this.#closed(reason);
       },

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import { parentPort } from 'node:worker_threads';
 import { monotonicMs, sleep } from '../../host/clock.ts';
 import { exitIfDiskHangs } from './disk-watchdog.ts';
+import { toWordFrame } from './frames.ts';
 import type { CheckIn } from './liveness.ts';
 import { type Credentials, connectOnce, readHostAndPort } from './sockets.ts';
 
@@ -58,7 +59,7 @@ async function reportWhileBlocked(checkIn: CheckIn, address: string): Promise<vo
       socket.on('error', () => {});
       attempts += 1;
     }
-    socket.write(`blocked ${JSON.stringify(identity)}\n`);
+    socket.write(toWordFrame('blocked', identity));
     await sleep(intervalMs);
   }
   socket?.destroy();

@@ -16,6 +16,8 @@ export type PeerState = {
   readonly sent: number;
   readonly received: number;
   readonly dropped: number;
+  /** The frames from it whose checksum did not match. Each has ended its connection. */
+  readonly damaged: number;
   /** The time since anything arrived from it; null if nothing has arrived yet. */
   readonly silentMs: number | null;
 };
@@ -32,7 +34,7 @@ export function isForeign({ refusal }: PeerState): boolean {
 /** Addresses of nodes (`host:port`) by their names. */
 export type Addresses = { readonly [node: string]: string };
 
-/** One message: JSON text on one line, or any bytes. */
+/** One message: a text, or any bytes. */
 export type Message = string | Uint8Array;
 
 /**

@@ -75,6 +75,7 @@ type Peer = {
   sent: number;
   received: number;
   dropped: number;
+  damaged: number;
   heardMs: number | null;
   /** Since when it cannot be reached; null if it can. */
   downSinceMs: number | null;
@@ -98,6 +99,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   const { id, cluster, tls, onMessages, heartbeatMs, format = new ClusterFormat() } = options;
   const { onInfo = () => {}, onAddresses = () => {}, isMember = () => true, gossips = true } = options;
   const warn = rarely(options.onWarning);
+  const refuse = (host: string, reason: string) => warn(`refused a connection from ${host}: ${reason}`);
   const identity = { id, start: randomId() };
   const timers = new NamedTimers();
   const peers = new Map<string, Peer>();
@@ -148,15 +150,10 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
         if (response.from !== from) return `${response.from} responds there: correct the address of ${from}`;
         return exchange.accept(reachable(response, null)) ?? agreement.meet(response);
       },
-      onDropped: (count) => {
-        peerOf(name).dropped += count;
-      },
-      onUp: () => {
-        if (lane === 'main') reached(name, peerOf(name));
-      },
-      onDown: (reason, needsHelp) => {
-        if (lane === 'main') missed(name, peerOf(name), reason, needsHelp);
-      },
+      onDropped: (count) => (peerOf(name).dropped += count),
+      onDamage: (reason) => countDamage(name, reason),
+      onUp: () => lane === 'main' && reached(name, peerOf(name)),
+      onDown: (reason, needsHelp) => lane === 'main' && missed(name, peerOf(name), reason, needsHelp),
     });
   }
 
@@ -195,8 +192,9 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     warn(`cannot reach ${name} at ${book.of(name)}: ${reason ?? 'it closes the connection'}`);
   }
 
-  function refuse(host: string, reason: string): void {
-    warn(`refused a connection from ${host}: ${reason}`);
+  function countDamage(name: string, reason: string): void {
+    peerOf(name).damaged += 1;
+    warn(`closed a connection with ${name}: ${reason}`);
   }
 
   /** Takes a new connection of another node. */
@@ -238,6 +236,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
         unidentified.delete(connection);
         admit(connection, found);
       },
+      onDamage: (reason) => sender !== null && countDamage(sender, reason),
       onClose(reason) {
         unidentified.delete(connection);
         if (sender !== null) peers.get(sender)?.incoming.delete(connection);
@@ -359,6 +358,7 @@ function createPeer(main: Link, large: Link): Peer {
     sent: 0,
     received: 0,
     dropped: 0,
+    damaged: 0,
     heardMs: null,
     downSinceMs: monotonicMs(),
     hasWarned: false,
@@ -401,11 +401,22 @@ function isTransferring({ main, large, incoming }: Peer): boolean {
 function stateOf(
   id: string,
   address: string | null,
-  { main, large, sent, received, dropped, heardMs, refusal }: Peer,
+  { main, large, sent, received, dropped, damaged, heardMs, refusal }: Peer,
 ): PeerState {
   const waitingBytes = main.waitingBytes + large.waitingBytes;
   const silentMs = heardMs === null ? null : monotonicMs() - heardMs;
-  return { id, address, isConnected: main.isOpen, refusal, waitingBytes, sent, received, dropped, silentMs };
+  return {
+    id,
+    address,
+    isConnected: main.isOpen,
+    refusal,
+    waitingBytes,
+    sent,
+    received,
+    dropped,
+    damaged,
+    silentMs,
+  };
 }
 
 /**

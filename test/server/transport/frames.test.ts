@@ -1,38 +1,55 @@
 import fc from 'fast-check';
-import { expect, it, vi } from 'vitest';
-import { createLineSplitter } from '../../../src/host/lines.ts';
-import { FrameSplitter, toFrame } from '../../../src/server/transport/frames.ts';
+import { expect, it } from 'vitest';
+import { FrameReader, toFrame } from '../../../src/server/transport/frames.ts';
 
 const LIMIT_BYTES = 100;
 
-function createSplitter(refuse: (reason: string) => void = expect.unreachable): FrameSplitter {
-  return new FrameSplitter(
-    createLineSplitter({ limitBytes: LIMIT_BYTES, warn: refuse }),
-    LIMIT_BYTES,
-    refuse,
-  );
+const frames = fc.array(
+  fc.oneof(
+    fc.record({ kind: fc.constantFrom('word', 'text'), payload: fc.string({ unit: 'binary' }) }),
+    fc.record({ kind: fc.constant('bytes'), payload: fc.uint8Array() }),
+  ),
+  { minLength: 1, maxLength: 4 },
+);
+const chunkSizes = fc.integer({ min: 1, max: 60 });
+
+function read(stream: Buffer, chunkBytes: number) {
+  const reader = new FrameReader(LIMIT_BYTES);
+  const received = [];
+  for (let at = 0; at < stream.length; at += chunkBytes)
+    received.push(...reader.push(stream.subarray(at, at + chunkBytes)));
+  return { reader, received };
 }
 
-it('lines and frames arrive unchanged and in order, wherever the stream is cut', () => {
-  const messages = fc.array(fc.oneof(fc.string(), fc.uint8Array({ max: 12 })));
-  const property = fc.property(messages, fc.integer({ min: 1, max: 30 }), (sent, chunkBytes) => {
-    const stream = Buffer.concat(
-      sent.map((one) => (typeof one === 'string' ? Buffer.from(`${one}\n`) : toFrame(one))),
-    );
-    const splitter = createSplitter();
-    const lines = [];
-    for (let at = 0; at < stream.length; at += chunkBytes)
-      lines.push(...splitter.push(stream.subarray(at, at + chunkBytes)));
-    expect(lines.map(({ text, packed }) => (packed === undefined ? text : Uint8Array.from(packed)))).toEqual(
-      sent,
-    );
-    expect(splitter.isWithinLine).toBe(false);
+it('frames arrive unchanged and in order, wherever the stream is cut', () => {
+  const property = fc.property(frames, chunkSizes, (sent, chunkBytes) => {
+    const stream = Buffer.concat(sent.map(({ kind, payload }) => toFrame(kind, payload)));
+    const { reader, received } = read(stream, chunkBytes);
+    expect(received).toEqual(sent.map(({ kind, payload }) => ({ kind, payload: Buffer.from(payload) })));
+    expect([reader.isWithinFrame, reader.fault]).toEqual([false, null]);
   });
   fc.assert(property);
 });
 
+it('any flipped bit ends the stream at its frame, without waiting for further bytes', () => {
+  const property = fc.property(frames, chunkSizes, (sent, chunkBytes) => {
+    const encoded = sent.map(({ kind, payload }) => toFrame(kind, payload));
+    for (const [position, frame] of encoded.entries()) {
+      for (let bit = 0; bit < 8 * frame.length; bit += 1) {
+        const damaged = Buffer.from(frame);
+        damaged[bit >> 3]! ^= 1 << (bit & 7);
+        const { reader, received } = read(Buffer.concat(encoded.with(position, damaged)), chunkBytes);
+        // The first byte of a stream tells a node from another program.
+        const isForeign = position === 0 && damaged[0]! > 2;
+        if (received.length !== position || reader.fault?.isDamaged !== !isForeign)
+          throw new Error(`bit ${bit} of frame ${position} gave ${JSON.stringify(reader.fault)}`);
+      }
+    }
+  });
+  fc.assert(property, { numRuns: 20 });
+});
+
 it('a frame above the limit is refused as soon as its length is known', () => {
-  const refuse = vi.fn();
-  createSplitter(refuse).push(Buffer.from(toFrame(new Uint8Array(LIMIT_BYTES + 1)).subarray(0, 5)));
-  expect(refuse).toHaveBeenCalledWith('it sent a message of more than 100 bytes');
+  const { reader } = read(toFrame('bytes', new Uint8Array(LIMIT_BYTES + 1)).subarray(0, 13), 13);
+  expect(reader.fault).toEqual({ reason: 'it sent a message of more than 100 bytes', isDamaged: false });
 });

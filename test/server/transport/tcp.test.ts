@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { toFrame, toWordFrame } from '../../../src/server/transport/frames.ts';
 import { QUEUE_LIMIT_BYTES } from '../../../src/server/transport/peer-transport.ts';
 import { FORMAT } from '../../../src/wire/format.ts';
 import { type Authority, createAuthority } from '../../support/certificates.ts';
@@ -16,7 +17,7 @@ function portOf(address: string): number {
 }
 
 /** Connects to a node as a stranger, sends a text, and returns the response until the node closes the connection. */
-async function say(node: TestNode, text: string): Promise<string> {
+async function say(node: TestNode, text: string | Buffer): Promise<string> {
   const socket = keep(connect(portOf(node.address), '127.0.0.1'));
   let answer = '';
   socket.on('data', (data) => {
@@ -71,7 +72,7 @@ describe('connections', () => {
   it('a report about a blocked peer is ignored if it names another incarnation of that peer', async () => {
     const n2 = await open('n2', { heartbeatMs: 60_000 });
     await delivers(await open('n1', { peers: { n2: n2.address } }), n2, 'n2');
-    await say(n2, 'blocked {"id":"n1","start":"another"}\n');
+    await say(n2, toWordFrame('blocked', { id: 'n1', start: 'another' }));
     expect(n2.isBlocked('n1')).toBe(false);
   });
 
@@ -91,8 +92,8 @@ describe('connections', () => {
     const stuck = await serve((socket) => {
       socket.once('data', () => {
         socket.pause();
-        socket.write(`greeting ${JSON.stringify(handshake)}\n`);
-        const timer = setInterval(() => socket.write('alive\n'), 100);
+        socket.write(toWordFrame('greeting', handshake));
+        const timer = setInterval(() => socket.write(toWordFrame('alive')), 100);
         socket.on('close', () => clearInterval(timer));
       });
     });
@@ -198,8 +199,12 @@ describe('mistakes in the configuration', () => {
 describe('connections that are not from a node', () => {
   it.each([
     ['a web page', 'POST / HTTP/1.1\r\n\r\n', 'it sent "POST / HTTP/1.1", which is not a peer message'],
-    ['a message before the handshake', '{"src":"n2"}\n', 'it sent messages before its handshake'],
-    ['a line without end', 'x'.repeat(300_000), 'it sent a line of more than 262144 bytes'],
+    [
+      'a message before the handshake',
+      toFrame('text', '{"src":"n2"}'),
+      'it sent messages before its handshake',
+    ],
+    ['a long frame', toFrame('word', 'x'.repeat(300_000)), 'it sent a message of more than 262144 bytes'],
   ])('are disconnected: %s', async (_, text, reason) => {
     const n1 = await open('n1');
     expect(await say(n1, text)).toBe('');
@@ -223,7 +228,7 @@ describe('connections that are not from a node', () => {
     // More than the port has connections.
     for (let opened = 0; opened < 1030; opened += 1)
       await once(keep(connect(portOf(n1.address), '127.0.0.1')).resume(), 'connect');
-    expect(await say(n1, 'hello\n')).toContain('refused');
+    expect(await say(n1, toWordFrame('hello'))).toContain('refused');
     expect(events.filter((text) => text.endsWith('it was closed'))).toEqual([]);
   });
 });
@@ -269,7 +274,7 @@ describe.runIf(isInstalled('openssl'))('certificates', () => {
     const { ca, ...own } = issue('n1');
     const n1 = await open('n1', { tls: { ca, ...own } });
     const socket = keep(connectTls({ port: portOf(n1.address), ca }));
-    socket.write('greeting {}\n');
+    socket.write(toWordFrame('greeting', {}));
     await closed(socket);
     expect(n1.warnings.join()).toContain('refused a connection from 127.0.0.1');
   });
@@ -330,7 +335,7 @@ it.each([
 ])(
   "a node logs a sanitized reason when the server at a peer's address refuses with %s",
   async (reason, warning) => {
-    const address = await serve((socket) => socket.resume().end(`refused ${reason}\n`));
+    const address = await serve((socket) => socket.resume().end(toFrame('word', `refused ${reason}`)));
     const node = await open('n1', { peers: { n2: address } });
     await eventually(() => expect(node.warnings.join()).toContain(warning));
   },
