@@ -23,6 +23,8 @@ export type LeaseContext = {
 export type LeaseEvent =
   /** The log grants the lease. */
   | { readonly type: 'grant'; readonly ttlMs: number; readonly nowMs: number }
+  /** The leader has applied the grant, long after it appended the entry. No other node sees this event. */
+  | { readonly type: 'grant.delayed'; readonly nowMs: number }
   /** The log renews the lease. */
   | { readonly type: 'renew'; readonly nowMs: number }
   /** The leader has a renewal, and a majority has since confirmed that it leads. No other node sees this event. */
@@ -37,7 +39,7 @@ export type LeaseEvent =
 export type LeaseEffect =
   /** Store the lease in the replicated state, and in the index of due times. */
   | { readonly type: 'store'; readonly ttlMs: number; readonly dueMs: number }
-  /** Keep the due time in the leader's memory, and acknowledge the renewal. */
+  /** Keep the due time in the leader's memory. A renewal can then be acknowledged. */
   | { readonly type: 'remember'; readonly ttlMs: number; readonly dueMs: number }
   /** Send the renewal through the log instead. */
   | { readonly type: 'deferToLog' }
@@ -69,7 +71,9 @@ export const leaseMachine = setup({
   types: { context: {} as LeaseContext, events: {} as LeaseEvent, emitted: {} as LeaseEffect },
   actions: {
     startTtl: update('grant', (_context, { ttlMs, nowMs }) => ({ ttlMs, dueMs: nowMs + ttlMs })),
-    restartTtl: update('renew', 'keepAlive', ({ ttlMs }, { nowMs }) => ({ dueMs: nowMs + ttlMs })),
+    restartTtl: update('grant.delayed', 'renew', 'keepAlive', ({ ttlMs }, { nowMs }) => ({
+      dueMs: nowMs + ttlMs,
+    })),
     assumeRenewal: update('term.ended', ({ ttlMs }, { lastLoggedMs }) => ({ dueMs: lastLoggedMs + ttlMs })),
     store: effects(({ ttlMs, dueMs }) => [{ type: 'store', ttlMs, dueMs }]),
     remember: effects(({ ttlMs, dueMs }) => [{ type: 'remember', ttlMs, dueMs }]),
@@ -119,6 +123,11 @@ export const leaseMachine = setup({
           description:
             'The log has granted or renewed the lease in this term, so the leader may renew it in memory.',
           on: {
+            'grant.delayed': {
+              actions: ['restartTtl', 'remember'],
+              description:
+                "etcd's clients count from the response, so the wait for the commit is not part of the TTL.",
+            },
             keepAlive: [
               {
                 guard: 'isOverdue',

@@ -37,3 +37,10 @@ export const EARLY_LEASES = {
 export function createEndlessLease(): typeof leaseMachine {
   return mutate({}, copyTransition('term.ended'));
 }
+
+/** A version in which the TTL of a grant runs while its entry waits for the commit. */
+export function createHastyLease(): typeof leaseMachine {
+  const config = JSON.parse(JSON.stringify(leaseMachine.config));
+  config.states.granted.states.held.on['grant.delayed'] = { actions: 'remember' };
+  return mutate({}, config);
+}

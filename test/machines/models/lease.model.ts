@@ -12,6 +12,7 @@ const model: Model<Machine> = {
   inputs: [undefined],
   events: ({ context: { dueMs } }): LeaseEvent[] => [
     { type: 'grant', ttlMs: TTL_MS, nowMs: dueMs + 3 },
+    { type: 'grant.delayed', nowMs: dueMs + 5 },
     { type: 'renew', nowMs: dueMs + 7 },
     { type: 'keepAlive', nowMs: dueMs },
     { type: 'keepAlive', nowMs: dueMs + 1 },
@@ -38,6 +39,8 @@ const reference: Reference<Machine> = () => {
   };
   const take = (event: LeaseEvent): unknown[] => {
     if (event.type === 'grant') return renewedMs === null ? restart('store', event.nowMs) : ['leaseExists'];
+    if (event.type === 'grant.delayed')
+      return renewedMs !== null && isHeld ? restart('remember', event.nowMs) : [];
     if (renewedMs === null)
       return event.type === 'expire' || event.type === 'term.ended' ? [] : ['leaseNotFound'];
     if (event.type === 'renew') return restart('store', event.nowMs);

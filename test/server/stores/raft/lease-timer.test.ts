@@ -80,7 +80,7 @@ function startLeader(count = 1, decideFate = (): Fate => 'succeeds') {
     apply(stamp({ type: 'renew_leases', ids: [id] }));
     return 'log';
   };
-  return { state, timers, limits, notices, apply, grant, elect, pass, renew };
+  return { state, timers, limits, notices, apply, stamp, grant, elect, pass, renew };
 }
 
 it.each([
@@ -89,6 +89,17 @@ it.each([
 ])("a minute in which the leader %s counts as only one second of a lease's TTL", (_, options) => {
   const { pass, timers } = startLeader();
   expect([pass(60_000, options), pass(4000), pass(200), pass(100), timers]).toEqual([1, 1, 0, 0, []]);
+});
+
+it.each([100, 1900, 4000])('the TTL of a grant that waits %i ms for the disks starts at its commit', (ms) => {
+  const { state, apply, stamp, grant, pass } = startLeader(0);
+  // This lease keeps the clock running.
+  grant('1', 600_000);
+  const entry = stamp({ type: 'lease', action: 'grant', id: '2', ttlMs: 2000 });
+  pass(ms);
+  apply(entry);
+  expect(state.stateMachine.keys.leases.measure('2').remainingMs).toBe(2000);
+  expect([pass(2000), pass(100)]).toEqual([2, 1]);
 });
 
 describe.each<Fate>(['is refused', 'is lost', 'loses its response'])('if a proposal %s', (fate) => {
@@ -180,11 +191,11 @@ it('a lease that is granted again under the same id has none of its earlier rene
 });
 
 it('a lease expires although its grant took longer than its TTL to be applied', () => {
-  const { state, apply, pass } = startLeader();
+  const { apply, pass } = startLeader();
   const grant = { type: 'lease', action: 'grant', id: '2', ttlMs: 2000, nowMs: 0 } as const;
-  pass(3000);
+  pass(2500);
   apply(grant);
-  expect([state.stateMachine.keys.leases.count, pass(100)]).toEqual([2, 1]);
+  expect([pass(2000), pass(100)]).toEqual([2, 1]);
 });
 
 it('an inherited lease that is never renewed adds few entries', () => {

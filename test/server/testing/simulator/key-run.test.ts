@@ -8,7 +8,7 @@ import { KeyStore } from '../../../../src/server/stores/raft/keys/key-store.ts';
 import { LeaseClock } from '../../../../src/server/stores/raft/keys/lease-clock.ts';
 import { leaseStepper } from '../../../../src/server/stores/raft/keys/leases.ts';
 import { KeyWatches, type WatchSink } from '../../../../src/server/stores/raft/keys/watches.ts';
-import { EARLY_LEASES } from '../../../support/lease-mutants.ts';
+import { createHastyLease, EARLY_LEASES } from '../../../support/lease-mutants.ts';
 import { MORE, soakOnly } from '../../../support/more.ts';
 import { KeyRun } from './key-run.ts';
 
@@ -144,6 +144,11 @@ const BUGS: readonly { readonly bug: string; readonly problem: string; plant(): 
       vi.spyOn(LeaseClock.prototype, 'start').mockImplementation(function (this: LeaseClock, nowMs) {
         start.call(this, () => 1.3 * nowMs());
       }),
+  },
+  {
+    bug: 'the TTL of a grant starts before its commit',
+    problem: 'ended early',
+    plant: () => plantLeaseChart(createHastyLease()),
   },
   ...Object.entries(EARLY_LEASES).map(([bug, createChart]) => ({
     bug,

@@ -17,6 +17,7 @@ import type { Timers } from '../../../../src/runtime/ports.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { awaitReadable } from '../../../../src/server/routes/raft-requests.ts';
+import { PROMPT_COMMIT_MS } from '../../../../src/server/stores/raft/keys/leases.ts';
 import { TICK_MS as LEASE_TICK_MS } from '../../../../src/server/stores/raft/lease-timer.ts';
 import type { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
 import { simulatedCore } from '../../../../src/server/testing/simulator/actor-run.ts';
@@ -46,6 +47,7 @@ class GaveUp extends Error {}
 
 const LISTS = ['list/a', 'list/b', 'list/c'];
 const TIMEOUT_MS = 1000;
+const DISK_PAUSE_MS = 250;
 /** The longest pause between two slices of an entry, and the share of pauses that get a fault of their own. */
 const PAUSES = { maxMs: 3, faultShare: 0.02 } as const;
 /** Nearly every read takes several slices. */
@@ -127,6 +129,7 @@ export class KeyRun extends LogRun {
 
   protected override *recover(): Phase {
     yield* super.recover();
+    yield* this.#grantInDiskPause();
     const haveEnded = () =>
       this.cluster.hosts.some((host) => host.leads && nodeOf(host)?.keys.leases.count === 0);
     yield until(this.schedule.nowMs + 5000, haveEnded);
@@ -135,9 +138,12 @@ export class KeyRun extends LogRun {
 
   override onStep(host: SimulatedHost, step: ActorStep): void {
     super.onStep(host, step);
-    if (step.event.type !== 'expire' || step.effects.length === 0) return;
+    const { type, ttlMs } = step.event as { readonly type: string; readonly ttlMs: number };
+    if ((type !== 'expire' && type !== 'grant') || step.effects.length === 0) return;
     const lease = this.#leases.find(({ id }) => step.actor === `lease ${id}`)!;
-    lease.expiredMs ??= this.schedule.nowMs;
+    if (type === 'expire') lease.expiredMs ??= this.schedule.nowMs;
+    // The first node applies a grant when it commits.
+    else lease.lastsUntilMs ||= this.schedule.nowMs + ttlMs - PROMPT_COMMIT_MS;
   }
 
   /** Lets time pass between the slices of a node's entries, and compares its keys with the reference in each pause. */
@@ -247,7 +253,7 @@ export class KeyRun extends LogRun {
       const outcome = answer?.outcome;
       if (outcome?.type === 'renew_leases_ok' ? outcome.ttlsMs[0] === 0 : outcome?.type !== 'lease_ok')
         return;
-      lease.lastsUntilMs = sentMs + ttlMs;
+      lease.lastsUntilMs = Math.max(lease.lastsUntilMs, sentMs + ttlMs);
       if (round === 0) void this.#attempt(this.#acquire(lease));
       if (lease.lock !== null && this.#random.chance(0.15)) break;
       // A leader may repeat an expiry long after a renewal has overtaken it.
@@ -260,6 +266,15 @@ export class KeyRun extends LogRun {
     if (this.#random.chance(0.4) || !this.#isActive) return;
     lease.revokedMs = this.schedule.nowMs;
     await this.#ask({ type: 'lease', action: 'revoke', id });
+  }
+
+  /** Asks for a lease while all disks pause, and never renews it. */
+  *#grantInDiskPause(): Phase {
+    const id = String(this.#leases.length + 1);
+    this.#leases.push({ id, lastsUntilMs: 0, revokedMs: null, expiredMs: null, lock: null });
+    for (const host of this.cluster.hosts) this.schedule.after(DISK_PAUSE_MS, host.freezeDisk());
+    void this.#ask({ type: 'lease', action: 'grant', id, ttlMs: 500 });
+    yield until(this.schedule.nowMs + 2 * DISK_PAUSE_MS, () => false);
   }
 
   /** Waits for the lock with the client library's own algorithm. */

@@ -35,6 +35,9 @@ type Leadership = {
 /** The approximate memory that a name takes in a list, in addition to its characters. */
 const NAME_OVERHEAD_BYTES = 80;
 
+/** A grant that commits within this time keeps the due time of its entry, so that most leases cost the leader no memory. */
+export const PROMPT_COMMIT_MS = 50;
+
 /** The transition function of the `lease` chart. */
 export const leaseStepper = createStepper(leaseMachine);
 const absentSnapshot = leaseStepper.start(undefined).snapshot;
@@ -176,8 +179,11 @@ export class Leases {
    */
   apply(op: LeaseOperation, term: number): LeaseEffect | undefined {
     const nowMs = this.clock.advance(op.nowMs, term);
-    if (op.action === 'grant')
-      return this.#applyEvent(op.id, { type: 'grant', ttlMs: op.ttlMs, nowMs }, term, op.owner);
+    if (op.action === 'grant') {
+      const effect = this.#applyEvent(op.id, { type: 'grant', ttlMs: op.ttlMs, nowMs }, term, op.owner);
+      if (effect?.type === 'store') this.#startTtlAtCommit(op.id, nowMs);
+      return effect;
+    }
     if (op.action === 'revoke') return this.#applyEvent(op.id, { type: 'revoke' }, term);
     return this.#applyEvent(op.id, { type: 'expire', nowMs, leaderDueMs: op.leaderDueMs ?? 0 }, term);
   }
@@ -207,6 +213,14 @@ export class Leases {
   remove(id: string): void {
     this.#store(id, undefined);
     this.#leadership?.dueMsById.delete(id);
+  }
+
+  /** Only the leader must do so, because its successor starts the TTL again. */
+  #startTtlAtCommit(id: string, appendedMs: number): void {
+    const nowMs = this.clock.read();
+    if (nowMs - appendedMs <= PROMPT_COMMIT_MS) return;
+    const effect = this.#step(id, this.#loadAsLeader(id), { type: 'grant.delayed', nowMs });
+    if (effect?.type === 'remember') this.#leadership?.dueMsById.set(id, effect.dueMs);
   }
 
   #applyEvent(id: string, event: LeaseEvent, term: number, newOwner?: string): LeaseEffect | undefined {
