@@ -10,6 +10,7 @@ import {
 } from '@grpc/grpc-js';
 import type { ByteBudget } from '../http/byte-budget.ts';
 import type { Caller, Calls } from './calls.ts';
+import { limitCancellations, UNLIMITED_RESETS } from './cancellations.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
 import { grpcPath, METHODS, type StreamingMethod, type UnaryMethod } from './methods.ts';
 import { MAX_DEPTH } from './requests.ts';
@@ -42,7 +43,10 @@ export function createGrpcServer(calls: Calls, sockets: Sockets, budget: ByteBud
     for (const name of methods)
       handlers.set(`/${service}/${name}`, (call) => call.end(unimplemented(name, instead)));
   const intercept: ServerInterceptor = ({ path, requestStream }, call) => {
-    const onRequest = countRequests(budget, call, requestStream);
+    // grpc-js reports only whole messages, and not who has ended a call, so this reads a private field.
+    const { stream } = call as unknown as { readonly stream: ServerHttp2Stream };
+    limitCancellations(stream);
+    const onRequest = countRequests(budget, stream, requestStream);
     const start = () => new GrpcCall(call, sockets).start(handlers.get(path) ?? ignore, onRequest);
     return new ServerInterceptingCall(call, { start });
   };
@@ -53,6 +57,8 @@ export function createGrpcServer(calls: Calls, sockets: Sockets, budget: ByteBud
     'grpc.max_receive_message_length': 2 * calls.requestBytes,
     interceptors: [intercept],
   });
+  // grpc-js has no option for this, and passes this private field to Node.js.
+  Object.assign(Reflect.get(server, 'commonServerOptions'), UNLIMITED_RESETS);
   const asIs = (bytes: Buffer) => bytes;
   const unaryPaths = new Set(METHODS.filter(({ kind }) => kind === 'unary').map(({ rpc }) => grpcPath(rpc)));
   for (const path of handlers.keys())
@@ -64,13 +70,7 @@ export function createGrpcServer(calls: Calls, sockets: Sockets, budget: ByteBud
  * Counts each request of a call in the budget until it is served. An evicted call ends with `RESOURCE_EXHAUSTED`.
  * @returns the function to call whenever a request has been read
  */
-function countRequests(
-  budget: ByteBudget,
-  call: ServerInterceptingCallInterface,
-  isStream: boolean,
-): () => void {
-  // grpc-js reports only whole messages, so this reads a private field.
-  const { stream } = call as unknown as { readonly stream: ServerHttp2Stream };
+function countRequests(budget: ByteBudget, stream: ServerHttp2Stream, isStream: boolean): () => void {
   const evict = () => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
   const release = () => budget.release(stream);
   stream.on('data', (chunk: Buffer) => budget.hold(stream, chunk.length, evict)).on('close', release);

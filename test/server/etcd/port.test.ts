@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
-import { connect as connectHttp2 } from 'node:http2';
+import { type ClientHttp2Session, connect as connectHttp2, constants } from 'node:http2';
 import { get } from 'node:https';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -16,8 +16,10 @@ import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts
 import { openEtcd } from '../../../src/server/etcd/index.ts';
 import { asBuffer } from '../../../src/server/etcd/requests.ts';
 import { KV } from '../../../src/server/etcd/rpc_pb.ts';
+import { NO_CREDENTIALS } from '../../../src/server/http/credential-files.ts';
 import type { Limits } from '../../../src/server/http/limits.ts';
 import { startNode } from '../../../src/server/index.ts';
+import { constant } from '../../../src/server/util/live.ts';
 import { isKeyOperation } from '../../../src/server/wire/key-operations.ts';
 import { type Certificate, createAuthority } from '../../support/certificates.ts';
 import { runCommand } from '../../support/command.ts';
@@ -458,6 +460,64 @@ it('names the replacement of a call that it does not serve', async () => {
   expect(await client.post('auth/user/add', {})).toMatchObject({
     status: 501,
     message: expect.stringContaining('certificates'),
+  });
+});
+
+describe('cancellations', () => {
+  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
+  const hasResetSetting = major > 22 || (major === 22 && minor >= 10);
+  const CREATE_WATCH = Buffer.from([0, 0, 0, 0, 5, 10, 3, 10, 1, 97]);
+
+  /** Opens and cancels watches, 50 at a time. Returns how many it had opened when the connection ended. */
+  async function cancelWatches(session: ClientHttp2Session, count: number, awaitsResponse: boolean) {
+    onTestFinished(() => session.destroy());
+    session.on('error', () => {});
+    const headers = {
+      ':method': 'POST',
+      ':path': '/etcdserverpb.Watch/Watch',
+      'content-type': 'application/grpc',
+    };
+    const ping = () => new Promise((resolve) => (session.destroyed ? resolve(null) : session.ping(resolve)));
+    const cancelOne = async () => {
+      const stream = session.request(headers).on('error', () => {});
+      if (awaitsResponse) stream.write(CREATE_WATCH);
+      await new Promise((resolve) =>
+        awaitsResponse ? stream.once('data', resolve).once('close', resolve) : setImmediate(resolve, null),
+      );
+      stream.close(constants.NGHTTP2_CANCEL);
+    };
+    await once(session, 'remoteSettings');
+    let opened = 0;
+    for (; opened < count && !session.closed && !session.destroyed; opened += 50) {
+      await Promise.all(Array.from({ length: 50 }, cancelOne));
+      await ping();
+    }
+    return opened;
+  }
+
+  it.runIf(hasResetSetting)('after a response never end the connection', async () => {
+    const { url } = await start();
+    expect(await cancelWatches(connectHttp2(url), 3000, true)).toBe(3000);
+  });
+
+  it('before a response end the connection of a client without a certificate', async () => {
+    const { url } = await start();
+    const opened = await cancelWatches(connectHttp2(url), 20_000, false);
+    expect(opened).toBeGreaterThanOrEqual(1000);
+    expect(opened).toBeLessThan(20_000);
+  });
+
+  it.runIf(hasResetSetting && isInstalled('openssl'))('are not limited with a certificate', async () => {
+    const own = createAuthority()('n1');
+    const server = await openEtcd(new MemoryNode(), {
+      host: '127.0.0.1',
+      port: 0,
+      log: createLogger('error'),
+      limits: { drainMs: 0 },
+      credentials: constant({ ...NO_CREDENTIALS, tls: own, etcdClientCa: own.ca }),
+    });
+    onTestFinished(() => server.close());
+    expect(await cancelWatches(connectHttp2(server.url, own), 3000, false)).toBe(3000);
   });
 });
 
