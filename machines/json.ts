@@ -56,10 +56,87 @@ export function sameJson(a: Json, b: Json): boolean {
 
 type JsonObject = { readonly [name: string]: Json };
 
+/**
+ * `JSON.parse`, which no other code may call. In Node 24.16 and 26.10, it can replace a field name that has an escape
+ * with a name from an earlier text, such as one of another user (findings/node-json-parse-confuses-escaped-names.sh).
+ * @throws SyntaxError
+ */
+export function fromJson(text: string): ReturnType<typeof JSON.parse> {
+  const value = JSON.parse(text);
+  return CONFUSES_NAMES && hasEscapedName(text) ? parseWithAliases(text) : value;
+}
+
+const CONFUSES_NAMES = confusesNames();
+
+/** The bug needs a shape with only one known successor, so the probe has a number of fields that is rare. */
+function confusesNames(): boolean {
+  const fields = Array.from({ length: 47 }, (_, number) => `"probe${number}":0`).join();
+  const [earlier, later] = ['\\', '\n'].map((name) => JSON.parse(`{${fields},${JSON.stringify(name)}:0}`));
+  return Object.keys(earlier).at(-1) === Object.keys(later).at(-1);
+}
+
+/** Matches after a string that is the name of a field. */
+const COLON = /\s*:/y;
+
+/** @param text valid JSON */
+function hasEscapedName(text: string): boolean {
+  for (let at = text.indexOf('\\'); at >= 0; at = text.indexOf('\\', at)) {
+    at = findStringEnd(text, at);
+    if (isBeforeColon(text, at)) return true;
+  }
+  return false;
+}
+
+/** Returns the position after the closing quote of the string that contains `from`. */
+function findStringEnd(text: string, from: number): number {
+  for (let quote = text.indexOf('"', from); ; quote = text.indexOf('"', quote + 1)) {
+    let backslashes = 0;
+    while (text[quote - 1 - backslashes] === '\\') backslashes += 1;
+    if (backslashes % 2 === 0) return quote + 1;
+  }
+}
+
+function isBeforeColon(text: string, at: number): boolean {
+  COLON.lastIndex = at;
+  return COLON.test(text);
+}
+
+/** Parses valid JSON with an alias for each field name, and then restores the names. */
+function parseWithAliases(text: string): unknown {
+  const aliases = new Map<string, string>();
+  const pieces: string[] = [];
+  let copied = 0;
+  for (let start = text.indexOf('"'), end = 0; start >= 0; start = text.indexOf('"', end)) {
+    end = findStringEnd(text, start + 1);
+    if (!isBeforeColon(text, end)) continue;
+    const name: string = JSON.parse(text.slice(start, end));
+    if (!aliases.has(name)) aliases.set(name, `"#${aliases.size}"`);
+    pieces.push(text.slice(copied, start), aliases.get(name)!);
+    copied = end;
+  }
+  const names = [...aliases.keys()];
+  const root = [JSON.parse(pieces.join('') + text.slice(copied))];
+  // A reviver would overflow the stack on texts that `JSON.parse` accepts.
+  const holders: object[] = [root];
+  for (const holder of holders as { [name: string]: unknown }[]) {
+    for (const [place, part] of Object.entries(holder)) {
+      if (typeof part !== 'object' || part === null) continue;
+      const restored = Array.isArray(part)
+        ? part
+        : Object.fromEntries(
+            Object.entries(part).map(([alias, field]) => [names[Number(alias.slice(1))], field]),
+          );
+      holder[place] = restored;
+      holders.push(restored);
+    }
+  }
+  return root[0];
+}
+
 /** The value of a JSON text; undefined if the text is not JSON. */
 export function parseJson(text: string): Json | undefined {
   try {
-    return JSON.parse(text);
+    return fromJson(text);
   } catch {
     return undefined;
   }

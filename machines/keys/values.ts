@@ -1,4 +1,4 @@
-import type { Json } from '../json.ts';
+import { fromJson, type Json } from '../json.ts';
 
 /** Bytes as a string with one code unit for each. Such strings compare as their bytes do. */
 export type Bytes = string;
@@ -59,7 +59,7 @@ export function overwrite(
 
 /** Returns a value as HTTP clients see it. Text is a string, and binary data is `{ "$base64": … }`. */
 export function viewOf({ value, encoding }: Content): Json {
-  if (encoding === 'json') return JSON.parse(value as string) as Json;
+  if (encoding === 'json') return fromJson(value as string) as Json;
   if (encoding === 'binary') return { $base64: btoa(value as string) };
   return encoding === 'base64' ? { $base64: value } : value;
 }

@@ -1,5 +1,5 @@
 import type { VectorPairs } from '../conflict-store/operations.ts';
-import { type Json, withoutTypes } from '../json.ts';
+import { fromJson, type Json, withoutTypes } from '../json.ts';
 import { type ClientOutcome, type RywOutcome, SCRUB_OK } from '../operations.ts';
 import type { Membership } from '../raft/types.ts';
 import type { ClientRequest, ClientResponse, MaelstromEffect, MaelstromEvent, ReplyTo } from './events.ts';
@@ -101,13 +101,13 @@ export function outcomeFields(outcome: ClientOutcome): ReplyBody {
     case 'send_ok':
       return {
         type: outcome.type,
-        ...JSON.parse(withoutTypes(outcome.view)),
-        emitted: JSON.parse(withoutTypes(outcome.emitted)),
+        ...fromJson(withoutTypes(outcome.view)),
+        emitted: fromJson(withoutTypes(outcome.emitted)),
       };
     case 'read_actor_ok':
       return {
         type: outcome.type,
-        ...JSON.parse(withoutTypes(outcome.view ?? '{}')),
+        ...fromJson(withoutTypes(outcome.view ?? '{}')),
         accepts: outcome.accepts,
       };
     case 'delete_ok':

@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
+import { fromJson } from '../../machines/json.ts';
 import { makeDirectory } from '../host/make-directory.ts';
 import { packageRoot, packageVersion } from '../host/package.ts';
 import { isUsageError, UsageError, unwritable } from '../util/usage.ts';
@@ -157,7 +158,7 @@ function ownSpecifier(root: string, directory: string): string {
   const index = root.indexOf(`${sep}node_modules${sep}`);
   if (index < 0) return local(root);
   const project = join(root.slice(0, index), 'package.json');
-  const { dependencies, devDependencies } = JSON.parse(
+  const { dependencies, devDependencies } = fromJson(
     existsSync(project) ? readFileSync(project, 'utf8') : '{}',
   );
   const given: string = dependencies?.actorum ?? devDependencies?.actorum ?? `^${packageVersion()}`;

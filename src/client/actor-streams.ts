@@ -1,5 +1,5 @@
 import { catchError, concatMap, defer, EMPTY, NEVER, Observable, repeat, type Subscription, tap } from 'rxjs';
-import type { Json } from '../../machines/json.ts';
+import { fromJson, type Json } from '../../machines/json.ts';
 import type { Connection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
@@ -212,7 +212,7 @@ class SharedStream {
         if (watcher !== undefined && Number(cursor) > Number(watcher.since)) watcher.since = cursor;
         watcher?.onReached?.(Number.parseInt(cursor, 10));
       }
-      const line = data === undefined ? null : (JSON.parse(data) as Line);
+      const line = data === undefined ? null : (fromJson(data) as Line);
       // The refusals come first.
       if (!isConnected && (line === null || !('status' in line))) {
         isConnected = true;
@@ -231,7 +231,7 @@ class SharedStream {
       }
       if (!('status' in line)) {
         const text = expandSnapshot(texts[line.actor] ?? '', sent);
-        const snapshot = JSON.parse(text);
+        const snapshot = fromJson(text);
         texts[line.actor] = text;
         watcher.base = undefined;
         watcher.since = line.cursor ?? snapshot.index;

@@ -1,6 +1,7 @@
 import { catchError, concat, concatMap, map, Observable, of, scan, startWith, takeUntil, tap } from 'rxjs';
 import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
 import type { Repair } from '../../machines/durable/requests.ts';
+import { fromJson } from '../../machines/json.ts';
 import { abortable, aborts } from '../util/abort.ts';
 import { ACCEPTED_STREAM, type Followed, followActor, type Listeners } from './actor-streams.ts';
 import type { Connection } from './connection.ts';
@@ -198,7 +199,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     if (status === 404) return undefined;
     const exported: ExportedActor = revive(body as never, { isExport: true });
     // By default, JSON would empty maps and sets and turn bytes into objects, and an import would take that for an edit.
-    const toJSON = () => JSON.parse(plainText({ ...exported }));
+    const toJSON = () => fromJson(plainText({ ...exported }));
     return Object.defineProperty(exported, 'toJSON', { value: toJSON });
   }
 
@@ -388,7 +389,7 @@ function changesOf<M extends AnyStateMachine>(
       ? followActor(connection, { ...actor, ...cursor })
       : follow(connection, request, cursor.since, demand).pipe(
           scan((previous, { data }) => expandSnapshot(previous, data.join()), ''),
-          map((text) => JSON.parse(text)),
+          map((text) => fromJson(text)),
         );
   return sent.pipe(
     map((snapshot) => new ActorSnapshot<M>(snapshot as never)),

@@ -10,6 +10,7 @@ import {
   repeat,
   timer,
 } from 'rxjs';
+import { fromJson } from '../../machines/json.ts';
 import { abortable } from '../util/abort.ts';
 import type { Connection } from './connection.ts';
 import { type Entry, entriesOf, getEntry, pathOf, type Target, textOf } from './reads.ts';
@@ -157,7 +158,7 @@ export class KeyWatch<T> {
       mergeMap(({ index, data }, revisions) => {
         this.#connection.saw(index);
         const entries = data.map((text, position) => {
-          const change = JSON.parse(text) as { readonly key?: string; readonly value?: T };
+          const change = fromJson(text) as { readonly key?: string; readonly value?: T };
           const cursor = position === data.length - 1 ? String(index) : `${index - 1}+${position + 1}`;
           return { key: change.key ?? key, value: change.value, index, cursor };
         });

@@ -1,4 +1,5 @@
 import { type Logger as Pino, pino } from 'pino';
+import { fromJson } from '../../machines/json.ts';
 import { wallMs } from './clock.ts';
 
 /** The levels of log messages. The log goes to stderr, because stdout belongs to the protocol. */
@@ -55,6 +56,6 @@ function escapeCharacter(character: string): string {
 }
 
 function asText(line: string): string {
-  const { level, text } = JSON.parse(line);
+  const { level, text } = fromJson(line);
   return `actorum ${level}: ${text.replace(UNPRINTABLE, escapeCharacter)}\n`;
 }

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { fromJson } from '../../machines/json.ts';
 import { UsageError } from '../util/usage.ts';
 
 /** The folder of the package that a file belongs to; the file's own folder if it is not in a package. */
@@ -17,7 +18,7 @@ export function packageVersion(here?: string): string {
   const file = join(packageRoot(here), 'package.json');
   if (!existsSync(file)) return 'unknown';
   const text = readFileSync(file, 'utf8');
-  return String((JSON.parse(text) as { version: unknown }).version);
+  return String((fromJson(text) as { version: unknown }).version);
 }
 
 /** A source file at the time of the build. */
@@ -39,7 +40,7 @@ export function findEditedSource(): string | undefined {
     // A copy or a checkout changes the time, too.
     return createHash('sha1').update(readFileSync(path)).digest('base64') !== hash;
   };
-  return (JSON.parse(readFileSync(list, 'utf8')) as Fingerprint[]).find(isEdited)?.file;
+  return (fromJson(readFileSync(list, 'utf8')) as Fingerprint[]).find(isEdited)?.file;
 }
 
 /** The built page of `actorum play`. It has the same simulator as the built commands. */

@@ -1,3 +1,5 @@
+import { fromJson } from '../../machines/json.ts';
+
 /** The active states of a machine: `paid`, or `shipping.packed` for a state within another. */
 export function stateText(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value);
@@ -11,5 +13,5 @@ export function stateText(value: unknown): string {
 
 /** A deep copy of JSON data. */
 export function copyOf<const T>(value: T): T {
-  return JSON.parse(JSON.stringify(value)) as T;
+  return fromJson(JSON.stringify(value)) as T;
 }

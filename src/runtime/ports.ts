@@ -1,5 +1,5 @@
 import { Observable } from 'rxjs';
-import type { Json } from '../../machines/json.ts';
+import { fromJson, type Json } from '../../machines/json.ts';
 import type { RestoredState } from '../../machines/raft/context.ts';
 import type { Entry, RaftEffect } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
@@ -61,7 +61,7 @@ export type StateChange = {
 
 /** The new value of a changed item; undefined for a removed one. */
 export function readChangedValue({ value, isText }: StateChange): Json | undefined {
-  return isText ? (JSON.parse(value as string) as Json) : value;
+  return isText ? (fromJson(value as string) as Json) : value;
 }
 
 /** The failure of a disk. It is final: no later write becomes durable. */

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { EventFromLogic } from 'xstate';
+import { fromJson } from '../../machines/json.ts';
 import { checkOptionNames } from '../client/options.ts';
 import { ActorSnapshot } from '../client/snapshots.ts';
 import type { CreateArguments, MachineOf, Machines } from '../client/wire/machine-types.ts';
@@ -228,5 +229,5 @@ async function call(
       ...(ifIndex === undefined ? {} : { ifIndex: parseIndex(String(ifIndex), 'ifIndex') ?? 0 }),
     }),
   );
-  return new ActorSnapshot(JSON.parse(body));
+  return new ActorSnapshot(fromJson(body));
 }

@@ -1,4 +1,4 @@
-import type { Json } from '../../machines/json.ts';
+import { fromJson, type Json } from '../../machines/json.ts';
 import { crc32 } from '../util/hash.ts';
 import {
   locateStrings,
@@ -122,7 +122,7 @@ export class PlainCodec implements Codec<Json> {
   }
 
   encodeText(_key: Key, text: string): Json {
-    return JSON.parse(text) as Json;
+    return fromJson(text) as Json;
   }
 
   encodeEntries(_key: Key, entries: readonly Json[]): Json {

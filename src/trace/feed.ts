@@ -1,4 +1,5 @@
 import { audit, merge, Subject, share, startWith } from 'rxjs';
+import { fromJson } from '../../machines/json.ts';
 import type { TraceHeader, TraceRecord } from './format.ts';
 import { apply, emptyWorld, worldToJson } from './world.ts';
 
@@ -166,6 +167,6 @@ export class Ring {
     this.#lines.delete(this.firstSeq);
     this.firstSeq += 1;
     this.characters -= line.length;
-    apply(this.base, JSON.parse(line) as TraceRecord);
+    apply(this.base, fromJson(line) as TraceRecord);
   }
 }

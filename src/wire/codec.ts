@@ -1,4 +1,4 @@
-import type { Json } from '../../machines/json.ts';
+import { fromJson, type Json } from '../../machines/json.ts';
 import type { ClientRequest, MaelstromEvent, NodeMessage, ReplyTo } from '../../machines/maelstrom/events.ts';
 import { ERROR } from '../../machines/operations.ts';
 import { quoted } from '../util/format.ts';
@@ -76,7 +76,7 @@ export function decode(text: string, bytes: number, protocol: Protocol = LIN_KV)
   if (nestsTooDeep(text)) return garbage(`nested deeper than ${MAX_LINE_LEVELS} levels`, text);
   let message: unknown;
   try {
-    message = JSON.parse(text);
+    message = fromJson(text);
   } catch {
     return garbage('not JSON', text);
   }

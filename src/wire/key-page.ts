@@ -1,4 +1,4 @@
-import type { Json } from '../../machines/json.ts';
+import { fromJson, type Json } from '../../machines/json.ts';
 import { type Bytes, ENCODINGS, type Encoding } from '../../machines/keys/values.ts';
 import { isBytes } from './key-bytes.ts';
 import { fromJsonBytes, toJsonBytes } from './packing.ts';
@@ -86,7 +86,7 @@ function encodeVarint(value: number): string {
 
 function decodeValue(text: Bytes, form: number): Json {
   if (form & IS_UTF8) return fromJsonBytes(text);
-  return form & IS_JSON ? (JSON.parse(text) as Json) : text;
+  return form & IS_JSON ? (fromJson(text) as Json) : text;
 }
 
 /** Reads the records of a page, which are numbered from 0. */

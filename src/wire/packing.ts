@@ -1,5 +1,5 @@
 import { LRUCache } from 'lru-cache';
-import type { Json } from '../../machines/json.ts';
+import { fromJson, type Json } from '../../machines/json.ts';
 import type { Bytes } from '../../machines/keys/values.ts';
 import { isBytes } from './key-bytes.ts';
 
@@ -141,7 +141,7 @@ function unpackParts(packed: Uint8Array, start: number): Json | undefined {
 }
 
 function unpackValue(bytes: Uint8Array, start: number): Json | undefined {
-  if (bytes[start] !== STRINGS_MARK) return JSON.parse(decodeText(bytes, start, bytes.length)) as Json;
+  if (bytes[start] !== STRINGS_MARK) return fromJson(decodeText(bytes, start, bytes.length)) as Json;
   const locations = locateStrings(bytes, start).reverse();
   if (locations[0]?.end !== bytes.length) return undefined;
   const found: LongStrings = {
@@ -177,7 +177,7 @@ export function locateStrings(bytes: Uint8Array, start: number): StringLocation[
 /** Returns a packed value that has long strings, with an empty string for each of them. */
 export function unpackOutline(bytes: Uint8Array, start: number): Json {
   const { jsonStart, jsonEnd } = locateJson(bytes, start);
-  return JSON.parse(decodeText(bytes, jsonStart, jsonEnd)) as Json;
+  return fromJson(decodeText(bytes, jsonStart, jsonEnd)) as Json;
 }
 
 function locateJson(
@@ -251,7 +251,7 @@ export function toJsonBytes(value: Json): Bytes {
 }
 
 export function fromJsonBytes(json: Bytes | Uint8Array): Json {
-  if (typeof json !== 'string') return JSON.parse(decodeText(json, 0, json.length)) as Json;
+  if (typeof json !== 'string') return fromJson(decodeText(json, 0, json.length)) as Json;
   const bytes = allocate(json.length);
   writeBytes(bytes, 0, json);
   return fromJsonBytes(bytes);

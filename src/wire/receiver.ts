@@ -1,3 +1,4 @@
+import { fromJson } from '../../machines/json.ts';
 import type {
   ClientRequest,
   MaelstromEvent,
@@ -239,7 +240,7 @@ function findRequestError(workload: Workload, body: JsonEvent, msgId: ReplyTo) {
 /** Null for Maelstrom's `init`, and for a line that is not a message. */
 function parseRaw(text: string): RawMessage | null {
   try {
-    const { src, body } = JSON.parse(text) as { src: unknown; body: JsonEvent };
+    const { src, body } = fromJson(text) as { src: unknown; body: JsonEvent };
     const isMessage = typeof src === 'string' && typeof body.type === 'string' && !nestsTooDeep(text);
     // Protocols such as Bracha's broadcast have an "init" of their own.
     const isInit = body.type === 'init' && 'node_ids' in body;

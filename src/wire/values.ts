@@ -1,4 +1,4 @@
-import type { Json } from '../../machines/json.ts';
+import { fromJson, type Json } from '../../machines/json.ts';
 import { quoted } from '../util/format.ts';
 
 export type Fields = { readonly [name: string]: unknown };
@@ -212,7 +212,7 @@ export function inexactNumber(text: string): InexactNumber | null {
     const unit = text.charAt(at);
     if (unit === '"') {
       const end = stringEnd(text, at) + 1;
-      if (level < names.length && isName(text, end)) names[level] = JSON.parse(text.slice(at, end)) as string;
+      if (level < names.length && isName(text, end)) names[level] = fromJson(text.slice(at, end)) as string;
       at = end;
     } else if (unit === '-' || isDigit(unit)) {
       const end = numberEnd(text, at);

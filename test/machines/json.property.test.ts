@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { canonical, type Json, jsonObject, sameJson, toJson } from '../../machines/json.ts';
+import { canonical, fromJson, type Json, jsonObject, sameJson, toJson } from '../../machines/json.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 1 });
@@ -104,4 +104,54 @@ it('merging JSON texts and fields works like an object spread', () => {
     },
   );
   fc.assert(property, { examples: [[{}, undefined, {}]] });
+});
+
+// These can fail only on a runtime with the bug, such as Node 24.16.
+describe('fromJson', () => {
+  const names = fc.oneof(
+    fc.string({ unit: fc.constantFrom(...'\\\n"nu0: \u0001'), maxLength: 3 }),
+    fc.constantFrom('__proto__', '#0', '1'),
+  );
+  const { value: escapedValues } = fc.letrec((tie) => ({
+    value: fc.oneof(
+      { maxDepth: 3 },
+      fc.oneof(names, fc.integer(), fc.constant(null)),
+      fc.array(tie('value'), { maxLength: 3 }),
+      fc
+        .array(fc.tuple(names, tie('value')), { maxLength: 2 })
+        .map((fields) => Object.fromEntries([['a', 0], ...fields])),
+    ),
+  }));
+
+  it('keeps each field name and its place, whatever was parsed before', () => {
+    const property = fc.property(fc.array(escapedValues), fc.constantFrom(0, 1), (list, indent) => {
+      const texts = list.map((value) =>
+        JSON.stringify(value, null, indent).replace(/^( *"(?:[^"\\]|\\.)*"):/gm, '$1 :'),
+      );
+      const parsed = texts.map((text) => fromJson(text));
+      expect(JSON.stringify(parsed)).toBe(JSON.stringify(list));
+    });
+    fc.assert(property, { numRuns: 500 });
+  });
+
+  it('does not take an earlier name that equals the start of the source text', () => {
+    let shapes = 0;
+    const property = fc.property(names, escapedValues, (name, value) => {
+      // V8 expects the earlier name only after a field that had no other successor.
+      const first = `shape${shapes++}`;
+      const pair = [JSON.stringify(name).slice(1, 1 + name.length), name].map((one) => ({ [first]: 0, [one]: value }));
+      const parsed = pair.map((one) => fromJson(JSON.stringify(one)));
+      expect(JSON.stringify(parsed)).toBe(JSON.stringify(pair));
+    });
+    fc.assert(property);
+  });
+
+  it('treats repeated names, deep values and errors as JSON.parse does', () => {
+    expect(Object.entries(fromJson(String.raw`{"a":1,"b":2,"\u0061":3}`))).toEqual([
+      ['a', 3],
+      ['b', 2],
+    ]);
+    expect(fromJson(`${'{"\\n":'.repeat(20_000)}0${'}'.repeat(20_000)}`)).toHaveProperty(['\n', '\n']);
+    expect(() => fromJson(String.raw`{"\n`)).toThrow(SyntaxError);
+  });
 });

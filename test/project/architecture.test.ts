@@ -79,6 +79,7 @@ describe('the rules', () => {
     ['src/cli/node.ts', 'const seed = randomBytes(4);', '1 Randomness only in src/host'],
     ['src/maelstrom/node.ts', "process.stdout.write('hello');", '1 Stdout only for the protocol'],
     ['src/testing/simulator/run.ts', "console.log('hello');", '1 Stdout only for the protocol'],
+    ['src/wire/codec.ts', 'const message = JSON.parse(text);', '1 One JSON parser'],
     ['src/host/log.ts', 'function log(value: any) {}', '1 Checked types'],
     ['src/host/log.ts', 'const list = value as readonly any[];', '1 Checked types'],
     ['src/host/log.ts', 'const a = 1;\n// @ts-expect-error', '2 Nothing unfinished'],

@@ -1,4 +1,4 @@
-import { type JsonText, TYPES_MARK } from '../../../machines/json.ts';
+import { fromJson, type JsonText, TYPES_MARK } from '../../../machines/json.ts';
 import { binaryKindOf, decodeBytes, encodeBytes, isBinary, isBinaryKind, isBuffer } from './bytes.ts';
 
 /**
@@ -254,7 +254,7 @@ export function revive<T>(parsed: T, { onFault, isExport = false }: ReviveOption
       if (visited !== undefined) visitOnce(visited, path);
       // In a request, this JSON would escape the checks of the body.
       if (kind === OWN_FIELD && onFault === undefined) {
-        (parsed as Fields).$types = JSON.parse(path[0]!);
+        (parsed as Fields).$types = fromJson(path[0]!);
         continue;
       }
       const holder = path.slice(0, -1).reduce(readOwn, parsed);

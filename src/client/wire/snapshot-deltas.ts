@@ -1,3 +1,4 @@
+import { fromJson } from '../../../machines/json.ts';
 import { hash } from '../../util/hash.ts';
 
 /**
@@ -23,6 +24,6 @@ export function deriveBase({ context = null }: { readonly context?: unknown }): 
 /** Returns the text of a snapshot, given the previous one and what the stream has sent: a delta or the whole text. */
 export function expandSnapshot(previous: string, sent: string): string {
   if (!sent.startsWith('[')) return sent;
-  const pieces: readonly (string | readonly [from: number, to: number])[] = JSON.parse(sent);
+  const pieces: readonly (string | readonly [from: number, to: number])[] = fromJson(sent);
   return pieces.map((piece) => (typeof piece === 'string' ? piece : previous.slice(...piece))).join('');
 }

@@ -1,4 +1,5 @@
 import { Subject } from 'rxjs';
+import { fromJson } from '../../../machines/json.ts';
 import type {
   ClientResponse,
   NodeMessage,
@@ -94,7 +95,7 @@ export class ProtocolReplica implements Replica, NodeCore {
     this.#readSource = host.isVirtual ? readSource : undefined;
     const durableFields = [...(restored.store?.items ?? [])]
       .filter(([name]) => durable.includes(name))
-      .map(([name, text]) => [name, JSON.parse(text)]);
+      .map(([name, text]) => [name, fromJson(text)]);
     this.#startCause = {
       type: 'start',
       input: { id, nodes, stored: Object.fromEntries(durableFields) },

@@ -1,7 +1,7 @@
 import type { VectorEntry, VersionVector } from '../../../machines/clocks/version-vector.ts';
 import { nextTimestamp } from '../../../machines/clocks/wall.ts';
 import type { Metadata } from '../../../machines/gossip/messages.ts';
-import type { Json } from '../../../machines/json.ts';
+import { fromJson, type Json } from '../../../machines/json.ts';
 import { type Lineage, NO_LINEAGE } from '../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import type { PersistFirst } from '../../runtime/persist-first.ts';
@@ -98,7 +98,7 @@ export function readRecords(restored: Restored['store']): { items: Items; lineag
   const items = new Items();
   const parents: [string, VectorEntry][] = [];
   for (const [id, text] of restored?.items ?? []) {
-    if (id.startsWith(LINEAGE_ID_PREFIX)) parents.push([id.slice(1), JSON.parse(text) as VectorEntry]);
+    if (id.startsWith(LINEAGE_ID_PREFIX)) parents.push([id.slice(1), fromJson(text) as VectorEntry]);
     else items.set(id, text);
   }
   return { items, lineage: parents.length === 0 ? NO_LINEAGE : Object.fromEntries(parents) };

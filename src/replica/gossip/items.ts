@@ -1,7 +1,7 @@
 import type { VectorEntry } from '../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../machines/conflict-store/items.ts';
 import { itemId } from '../../../machines/gossip/messages.ts';
-import { canonical, type Json } from '../../../machines/json.ts';
+import { canonical, fromJson, type Json } from '../../../machines/json.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { NO_VERSIONS, read, type Slot, type Versions } from '../../../machines/register/versions.ts';
 import { DigestTrie, formatLanes, hashItem } from './digest-trie.ts';
@@ -42,7 +42,7 @@ function serializeEntry({ ts, deleted, value, event }: LwwEntry): string {
 }
 
 export function readEntry(text: string): LwwEntry {
-  const [ts, value, event] = JSON.parse(text) as readonly [number, Json?, VectorEntry?];
+  const [ts, value, event] = fromJson(text) as readonly [number, Json?, VectorEntry?];
   if (value === undefined) return { ts, deleted: true, value: null };
   return event === undefined ? { ts, deleted: false, value } : { ts, deleted: false, value, event };
 }
@@ -59,7 +59,7 @@ function serializeVersions(versions: Versions): string {
 }
 
 export function readVersions(text: string): Versions {
-  return (JSON.parse(text) as readonly SerializedSlot[]).map(([actor, count, value, vc]): Slot => {
+  return (fromJson(text) as readonly SerializedSlot[]).map(([actor, count, value, vc]): Slot => {
     if (value === undefined) return { actor, count, version: null };
     return { actor, count, version: { value, vc: vc as readonly (readonly [string, number])[] } };
   });

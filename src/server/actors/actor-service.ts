@@ -1,6 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { ActorRow, ActorSummary, OutboxMessage } from '../../../machines/durable/changes.ts';
-import type { JsonText } from '../../../machines/json.ts';
+import { fromJson, type JsonText } from '../../../machines/json.ts';
 import type { ActorOperation, ClientOutcome } from '../../../machines/operations.ts';
 import type {
   CountGroup,
@@ -152,7 +152,7 @@ export function describeSummary(
   sinceMs: number,
 ): Summary {
   return {
-    value: JSON.parse(value),
+    value: fromJson(value),
     status,
     version: version || null,
     since: sinceMs || null,
@@ -163,7 +163,7 @@ export function describeSummary(
 type SummaryFilter = Exclude<FilterName, 'olderThan'>;
 
 const FILTER_MATCHERS: Record<SummaryFilter, (summary: ActorSummary, text: string) => boolean> = {
-  state: ({ value }, text) => isActiveIn(JSON.parse(value), text.split('.')),
+  state: ({ value }, text) => isActiveIn(fromJson(value), text.split('.')),
   status: ({ status }, text) => status === text,
   version: ({ version }, text) => version === text,
   retrying: ({ isRetrying }) => isRetrying,

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { REPAIR_NAMES, REPAIRS, STATUSES } from '../../../machines/durable/requests.ts';
+import { fromJson } from '../../../machines/json.ts';
 import {
   actionOf,
   choice,
@@ -345,7 +346,7 @@ async function send({ cluster, print }: Session, type: string, id: string, text:
 function objectIn(name: string, text: string): object {
   let problem = 'it is not an object';
   try {
-    const value: unknown = JSON.parse(text);
+    const value: unknown = fromJson(text);
     if (isFields(value)) return value;
   } catch (error) {
     problem = (error as Error).message;

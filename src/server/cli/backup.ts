@@ -2,7 +2,7 @@ import { createReadStream, createWriteStream, existsSync, renameSync, rmSync, st
 import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { parseJson } from '../../../machines/json.ts';
+import { fromJson, parseJson } from '../../../machines/json.ts';
 import { command, parse, tlsCaOption, tokenFileOption } from '../../cli/command.ts';
 import { Progress } from '../../cli/terminal.ts';
 import { monotonicMs, sleep } from '../../host/clock.ts';
@@ -157,7 +157,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
         version: content.version,
         part: parts,
         records: records
-          .map((one) => JSON.parse(one))
+          .map((one) => fromJson(one))
           .filter((one) => !(given.withoutKeys && ('key' in one || 'lease' in one))),
       });
       parts += 1;
@@ -197,7 +197,7 @@ async function restoreToEtcd(
     aftermath = 'etcd may hold a part of the backup, so start again with new data directories';
     const { sha256 } = await readParts(
       file,
-      (records) => restore.load(records.map((one) => JSON.parse(one))),
+      (records) => restore.load(records.map((one) => fromJson(one))),
       (share) => progress.show(() => `restored ${share}`),
     );
     if (sha256 !== content.sha256) throw new Error(`${file} changed during the restore`);

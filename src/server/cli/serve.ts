@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { MODES } from '../../../machines/conflict-store/operations.ts';
+import { fromJson } from '../../../machines/json.ts';
 import { choice, command, flagOf, number, parse, RARE, repeated } from '../../cli/command.ts';
 import { tuneHeap } from '../../host/heap.ts';
 import { onLauncherExit } from '../../host/launcher.ts';
@@ -217,7 +218,7 @@ const REPEATED = ['actors', 'allow-origin', 'allow-host'];
 function fromFile(file: string): string[] {
   let content: unknown;
   try {
-    content = JSON.parse(readFileSync(file, 'utf8'));
+    content = fromJson(readFileSync(file, 'utf8'));
   } catch (error) {
     // The parser's message may quote the file, which may have a password.
     const problem =

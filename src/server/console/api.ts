@@ -1,6 +1,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import { BehaviorSubject, EMPTY, fromEvent, merge, repeat, Subject, startWith, switchMap } from 'rxjs';
 import type { Json } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/json.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { abortable } from '../../util/abort.ts';
 import { messageOf } from '../../util/format.ts';
@@ -63,7 +64,10 @@ export async function request<T>(path: string, options: Options = {}): Promise<T
   setClock(response.headers.get('date'));
   if (path === 'charts')
     codeProblem.next(decodeURIComponent(response.headers.get('actorum-problem') ?? '') || null);
-  const body = await response.json().catch(() => null);
+  const body = await response
+    .text()
+    .then(fromJson)
+    .catch(() => null);
   if (response.ok && body !== null) return body;
   throw new Refused(
     response.status,

@@ -1,5 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
+import { fromJson } from '../../../machines/json.ts';
 import { messageOf } from '../../util/format.ts';
 import { change, useAction } from './api.ts';
 import { isSame } from './history.ts';
@@ -22,7 +23,7 @@ export function JsonForm({ label, verb, text, placeholder, setText, submit, chil
   const action = useAction();
   const parsed = () => {
     try {
-      return JSON.parse(text);
+      return fromJson(text);
     } catch (error) {
       throw new Error(`The ${label} must be JSON: ${messageOf(error)}`);
     }

@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { type DescMethod, fromJsonString, type Message, toBinary } from '@bufbuild/protobuf';
+import { type DescMethod, type Message, toBinary, fromJson as toMessage } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
+import { fromJson } from '../../../machines/json.ts';
 import { isCrossSiteLoad } from '../http/access.ts';
 import type { ByteBudget } from '../http/byte-budget.ts';
 import type { IdleConnections } from '../http/idle-connections.ts';
@@ -190,7 +191,7 @@ function decode({ requestBytes }: Calls, { input }: DescMethod, text: string): M
   const exact = text.replace(/:\s*(-?\d{16,19})(?=\s*[,}])/g, ':"$1"');
   let message: Message;
   try {
-    message = fromJsonString(input, exact, { ignoreUnknownFields: true, recursionLimit: MAX_DEPTH });
+    message = toMessage(input, fromJson(exact), { ignoreUnknownFields: true, recursionLimit: MAX_DEPTH });
   } catch (error) {
     throw new RpcError(status.INVALID_ARGUMENT, (error as Error).message.slice(0, 300));
   }

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { Json } from '../../../machines/json.ts';
+import { fromJson, type Json } from '../../../machines/json.ts';
 import {
   isReadOnly,
   type StepResult,
@@ -136,7 +136,7 @@ export class Member {
 
   async #commit(transaction: Transaction): Promise<TransactionResult> {
     const { outcome } = await this.request(transaction, estimateSize(transaction as Json));
-    return JSON.parse(outcome.result) as TransactionResult;
+    return fromJson(outcome.result) as TransactionResult;
   }
 
   *#query(transaction: Transaction, select: Select): Sliced<Buffer> {

@@ -1,5 +1,6 @@
 import { writeSync } from 'node:fs';
 import inspector from 'node:inspector';
+import { fromJson } from '../../../machines/json.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
 import { tuneHeap } from '../../host/heap.ts';
 import { isUsageError } from '../../util/usage.ts';
@@ -35,7 +36,7 @@ const EXIT_MS = { withoutHandlers: 20, withHandlers: 700 } as const;
 /** The time within which a signal for all processes is assumed to reach the node, too. */
 const SIGNAL_MS = 250;
 
-const settings = JSON.parse(process.argv.splice(2)[0]!) as ExecutorSettings;
+const settings = fromJson(process.argv.splice(2)[0]!) as ExecutorSettings;
 const sendToNode = process.send!.bind(process);
 const writeNote = (note: Note) => void writeSync(NOTES_FD, `${JSON.stringify(note)}\n`);
 const timers = new NamedTimers();

@@ -1,5 +1,6 @@
 import type { AnyStateMachine } from 'xstate';
 import {
+  fromJson,
   type Json,
   type JsonText,
   jsonList,
@@ -55,7 +56,7 @@ export type Head = Pick<ActorView, 'value' | 'status'>;
 export function parseHead(text: string): Head {
   // A nested field of that name leaves a brace open. Then the short text is invalid, and the whole one is parsed.
   const start = withoutTypes(text.slice(0, text.indexOf(',"context":')));
-  const head = parseJson(`${start}}`) ?? JSON.parse(withoutTypes(text));
+  const head = parseJson(`${start}}`) ?? fromJson(withoutTypes(text));
   return { value: head.value, status: head.status };
 }
 
@@ -102,14 +103,14 @@ const PUBLIC_FIELDS = ['index', 'time', 'cause', 'ignored', 'value', 'status', '
 const HIDDEN_ERROR = 'the actor is suspended';
 
 function limitSnapshot(text: JsonText, { context, show }: Limit): JsonText {
-  const all = revive(JSON.parse(toRichJson(text)));
+  const all = revive(fromJson(toRichJson(text)));
   const hasDetails = show.includes('details');
   const shown = hasDetails
     ? { ...all }
     : Object.fromEntries(PUBLIC_FIELDS.filter((name) => name in all).map((name) => [name, all[name]]));
   const limitEvent = (event: { readonly type: string }, isWhole: boolean) =>
     isWhole ? event : { type: event.type };
-  shown.context = revive(JSON.parse(context)).context;
+  shown.context = revive(fromJson(context)).context;
   if (all.status === 'error') shown.output = hasDetails ? all.output : HIDDEN_ERROR;
   else shown.output = show.includes('output') ? all.output : null;
   // The `authorize` hook can redact only the parent's context, so remove the contexts of child actors entirely.

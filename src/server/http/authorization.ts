@@ -8,6 +8,7 @@ import type {
   StateValue,
 } from 'xstate';
 import type { Repair } from '../../../machines/durable/requests.ts';
+import { fromJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import type { MachineOf, Machines } from '../../client/wire/machine-types.ts';
 import { revive, richText } from '../../client/wire/rich-json.ts';
@@ -281,7 +282,7 @@ function decodeQuestion(
 }
 
 function parseSnapshot(text: string): AuthorizedSnapshot {
-  const { value, status, context } = revive(JSON.parse(toRichJson(text)));
+  const { value, status, context } = revive(fromJson(toRichJson(text)));
   return { value, status, context };
 }
 

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { type JsonText, toJson, withoutTypes } from '../../../machines/json.ts';
+import { fromJson, type JsonText, toJson, withoutTypes } from '../../../machines/json.ts';
 import type { ActorService, FoundActor, PreparedStream } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { nameOf, responseText, viewText } from '../actors/model/record.ts';
@@ -236,7 +236,7 @@ export class StreamDisclosure {
     const read = this.#read;
     const format = (shown: ProgressAccess) => {
       if (shown === 'nothing') return null;
-      if (shown === 'type') return toJson({ type: JSON.parse(event).type });
+      if (shown === 'type') return toJson({ type: fromJson(event).type });
       return read.caller.isRich ? event : withoutTypes(event);
     };
     if (this.#unseen !== null && index < Math.max(this.#unseen.first, this.#unseen.last)) return null;

@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import { type ActorRequest, STATUSES } from '../../../machines/durable/requests.ts';
-import { canonical, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
+import { canonical, fromJson, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import { type ActorOperation, ERROR, isPlainKey } from '../../../machines/operations.ts';
 import { randomId } from '../../host/entropy.ts';
 import { hash } from '../../util/hash.ts';
@@ -140,7 +140,7 @@ function checkRoute(type: ActorType, event: AnyEventObject): void {
  * so the hash ignores field order, and is taken before a schema adds defaults that may vary.
  */
 function hashPayload(text: string): number {
-  return hash(0, text.startsWith('{') ? canonical(JSON.parse(text)) : text);
+  return hash(0, text.startsWith('{') ? canonical(fromJson(text)) : text);
 }
 
 /**
@@ -268,7 +268,7 @@ async function throwUnknownType({ actors, ask }: Caller, type: string, id?: stri
   const problem = `there is no actor type ${JSON.stringify(type)}${mayKnow === false ? '' : text}`;
   const showsKept = id !== undefined && ask === null && known !== '';
   const { deadLetters = '{}' } = showsKept ? await readOrFail(actors, type, id, null) : {};
-  throw new HttpError(404, ERROR.keyDoesNotExist, problem, {}, JSON.parse(deadLetters));
+  throw new HttpError(404, ERROR.keyDoesNotExist, problem, {}, fromJson(deadLetters));
 }
 
 export type ActorRead = {
@@ -292,7 +292,7 @@ export async function readActor(read: Permission, seen: number | null): Promise<
   const text = whole && (await read.show({ text: whole, view, hasAccepts: true }));
   const cursor = (await read.openCursors())?.issue(index, written || index);
   // If an `authorize` hook applies, hide the dead letters of a missing actor: the hook has no snapshot to check.
-  const absent = view === null && read.caller.ask === null ? JSON.parse(deadLetters) : {};
+  const absent = view === null && read.caller.ask === null ? fromJson(deadLetters) : {};
   return { text, written, index, cursor, absent };
 }
 
@@ -300,7 +300,7 @@ export async function readActor(read: Permission, seen: number | null): Promise<
 export async function readRunningAttempts({ caller, type, id }: Permission): Promise<Map<string, number>> {
   const { details = '{}' } = await readOrFail(caller.actors, type.name, id, null);
   const invocations: readonly { key: string; attempts: number; waiting: boolean }[] =
-    JSON.parse(details).invocations ?? [];
+    fromJson(details).invocations ?? [];
   return new Map(invocations.map(({ key, attempts, waiting }) => [key, waiting ? attempts + 1 : attempts]));
 }
 

@@ -1,5 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
+import { fromJson, type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ProgressMark } from '../../client/wire/progress.ts';
 import { DELTA_JSON, deriveBase } from '../../client/wire/snapshot-deltas.ts';
@@ -103,7 +103,7 @@ async function prepareMany(
     try {
       const read = await admit(caller, 'read', actor.type, actor.id);
       const present = withBase.has(actor) ? (await readActor(read, null)).text : null;
-      const base = present === null ? undefined : deriveBase(JSON.parse(present));
+      const base = present === null ? undefined : deriveBase(fromJson(present));
       const stream = await prepareAdmitted(read, actor.since, actor);
       return { ...stream, deltas: createEncoder(caller, base?.hash === actor.base ? base.text : undefined) };
     } catch (error) {

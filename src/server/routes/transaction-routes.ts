@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import * as v from 'valibot';
-import type { Json } from '../../../machines/json.ts';
+import { fromJson, type Json } from '../../../machines/json.ts';
 import {
   type Comparison,
   isReadOnly,
@@ -133,7 +133,7 @@ async function run(
   const committed = commit(node, transaction, request, `/txn/${scope ?? ''}`, scope !== null).then(
     ({ outcome, index }) => {
       if (outcome.type !== 'txn_ok') throw failure(outcome);
-      return { result: JSON.parse(outcome.result) as TransactionResult, index };
+      return { result: fromJson(outcome.result) as TransactionResult, index };
     },
   );
   if (listPrefixDeletions(transaction).length === 0) return committed;

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fromJson } from '../../../machines/json.ts';
 import type { Invitation } from './raft/served-node.ts';
 
 /** The file in the data directory that stores the cluster name and the addresses of the cluster's nodes. */
@@ -31,7 +32,7 @@ export async function awaitSavedInvitation(dataDir: string): Promise<void> {
 /** Reads the cluster name and peer addresses saved by the last run; null if the file is missing or unreadable. */
 export function readSavedInvitation(dataDir: string): Invitation | null {
   try {
-    return JSON.parse(readFileSync(join(dataDir, FILE), 'utf8')) as Invitation;
+    return fromJson(readFileSync(join(dataDir, FILE), 'utf8')) as Invitation;
   } catch {
     return null;
   }

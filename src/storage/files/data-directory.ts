@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { chmodSync, linkSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fromJson } from '../../../machines/json.ts';
 import { makeDirectory, OWNER_ONLY } from '../../host/make-directory.ts';
 import { StorageError } from '../storage-error.ts';
 
@@ -182,7 +183,7 @@ function readLatestLock(directory: string): {
   if (number === 0) return { number, holder: null };
   try {
     const text = readFileSync(join(directory, `holder.${number}`), 'utf8');
-    return { number, holder: JSON.parse(text) as ProcessIdentity };
+    return { number, holder: fromJson(text) as ProcessIdentity };
   } catch (error) {
     // The other process has released the lock just now. The next process may start again at 1, so read the directory
     // again.

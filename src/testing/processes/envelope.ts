@@ -1,4 +1,4 @@
-import { parseJson } from '../../../machines/json.ts';
+import { fromJson, parseJson } from '../../../machines/json.ts';
 import { truncated } from '../../util/format.ts';
 import { isFields } from '../../wire/values.ts';
 
@@ -73,7 +73,7 @@ function outerTokens(text: string): RegExpExecArray[] {
 export function withId(text: string, id: number, hasId: boolean): string {
   for (const { 0: token, index } of hasId ? outerTokens(text) : []) {
     const rest = text.slice(index + token.length);
-    if (/^\s*:/.test(rest) && JSON.parse(token) === 'id')
+    if (/^\s*:/.test(rest) && fromJson(token) === 'id')
       return `${text.slice(0, index)}"id":${id}${rest.replace(/^[^,}]*/, '')}`;
   }
   return `{"id":${id},${text.slice(text.indexOf('{') + 1)}`;
@@ -106,7 +106,7 @@ export function exactBody({ body }: Message, line: string): Body {
   const wrapped = line.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, (token) =>
     /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `{"$integer":"${token}"}` : token,
   );
-  return { ...(JSON.parse(wrapped) as Message).body, type: body.type };
+  return { ...(fromJson(wrapped) as Message).body, type: body.type };
 }
 
 /** Looks at the values, because searching the text of a long string would take longer than parsing it. */

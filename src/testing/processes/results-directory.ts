@@ -10,6 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { fromJson } from '../../../machines/json.ts';
 import { makeDirectory } from '../../host/make-directory.ts';
 import { counted, shortened } from '../../util/format.ts';
 import { htmlDocument } from '../../util/html/document.ts';
@@ -155,7 +156,7 @@ ${lines.map((line) => `<p>${escaped(shortened(line, MAX_LETTERS))}.</p>`).join('
 
 function describe(file: string) {
   try {
-    const all = JSON.parse(readFileSync(file, 'utf8')) as Results | CombinedResults;
+    const all = fromJson(readFileSync(file, 'utf8')) as Results | CombinedResults;
     const runs = ('runs' in all ? all.runs : [all]) as readonly Results[];
     const [kind, verdict] = VERDICTS[`${all.valid}`];
     return {

@@ -1,4 +1,5 @@
 import { group, sum } from 'd3-array';
+import { fromJson } from '../../../machines/json.ts';
 import { type Asked, type Service, serviceOf } from '../../util/availability.ts';
 import { formatNumber, shortened } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
@@ -275,7 +276,7 @@ export function packed(run: RunData): PackedRun {
     kinds.set(name, index);
     return [index, tenth(beganMs), tenth(endedMs), process, lane, key, action] as const;
   });
-  return { ...run, kinds: [...kinds.keys()].map((kind) => JSON.parse(kind)), operations: all };
+  return { ...run, kinds: [...kinds.keys()].map((kind) => fromJson(kind)), operations: all };
 }
 
 export function unpacked({ kinds, ...run }: PackedRun): RunData {

@@ -1,3 +1,4 @@
+import { fromJson } from '../../../machines/json.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Prng } from '../../util/prng.ts';
 import { Tally } from '../../util/tally.ts';
@@ -109,7 +110,7 @@ export class Network {
 
   /** @param take called with the body of every reply, which it must not change */
   attachClient(name: string, take: (body: Body) => void): void {
-    const deliver: Deliver = (line) => take((JSON.parse(line) as { body: Body }).body);
+    const deliver: Deliver = (line) => take((fromJson(line) as { body: Body }).body);
     const hand: Hand = ({ body }) => take(body);
     this.#addresses.set(name, { deliver, isUp: () => true, hand });
   }

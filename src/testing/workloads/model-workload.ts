@@ -1,4 +1,5 @@
 import type { AnyEventObject } from 'xstate';
+import { fromJson } from '../../../machines/json.ts';
 import { ERROR, type JsonEvent } from '../../../machines/operations.ts';
 import { withoutConsole, withReadings } from '../../host/virtual-globals.ts';
 import {
@@ -144,7 +145,7 @@ function createRequest({ model }: WorkloadOptions, create: () => AnyEventObject 
     if (typeof request?.type !== 'string') throw new Error(`it is ${JSON.stringify(request)}`);
     if (!hasTransitionFor(model, request.type))
       throw new Error(`the model has no transition for "${request.type}"`);
-    return JSON.parse(toJsonText(request, 'it'));
+    return fromJson(toJsonText(request, 'it'));
   } catch (error) {
     throw new UsageError(
       `"workload.operations" has an invalid request: ${messageOf(error)}`,
@@ -281,7 +282,7 @@ class ChartModel implements SequentialModel<ModelState> {
       throw new ChartError(`${MODEL} has a timer, a child or a final state; it must only reply to requests`);
     const { value, context = {}, historyValue } = snapshot;
     deepFreeze(context);
-    const fields: Result = JSON.parse(toModelJson(context));
+    const fields: Result = fromJson(toModelJson(context));
     const remembered = Object.entries(historyValue as Record<string, { id: string }[]>).map(
       ([id, states]) => [id, states.map((node) => node.id)],
     );

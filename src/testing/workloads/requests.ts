@@ -1,4 +1,5 @@
 import type { AnyEventObject } from 'xstate';
+import { fromJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import { deepFreeze, toJsonText } from '../../maelstrom/protocol/values.ts';
@@ -27,7 +28,7 @@ export function nextRequest(
     const request = typeof body === 'function' ? body(...replies) : body;
     if (request === NO_REQUEST) return null;
     if (typeof request?.type !== 'string') throw new Error(`it is ${JSON.stringify(request)}`);
-    return { node, request: JSON.parse(toJsonText(request, 'it')) };
+    return { node, request: fromJson(toJsonText(request, 'it')) };
   } catch (error) {
     throw new UsageError(
       `"requests" has no valid body for ${node} after the replies ${JSON.stringify(replies)}: ${messageOf(error)}`,

@@ -1,4 +1,5 @@
 import { catchError, EMPTY, lastValueFrom, merge, type Observable, repeat, takeUntil, tap } from 'rxjs';
+import { fromJson } from '../../../machines/json.ts';
 import { monotonicMs, monotonicOriginMs } from '../../host/clock.ts';
 import type { HttpAddress } from '../../host/http-address.ts';
 import { createLineSplitter } from '../../host/lines.ts';
@@ -103,7 +104,7 @@ function followNode(trace: RunTrace, address: HttpAddress, node: string): Observ
  * If its own clock says so, too, the two agree.
  */
 function inOurTime(line: string, { from, to }: { readonly from: number; readonly to: number }): string {
-  const header = JSON.parse(line) as TraceHeader;
+  const header = fromJson(line) as TraceHeader;
   const { startedAtMs = 0 } = header;
   const isPlausible = startedAtMs >= from - 1 && startedAtMs <= to + 1;
   return JSON.stringify({ ...header, startedAtMs: isPlausible ? startedAtMs : (from + to) / 2 });

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { fromJson } from '../../../machines/json.ts';
 import { randomId } from '../../host/entropy.ts';
 import { packageRoot } from '../../host/package.ts';
 import type { Feed } from '../../trace/feed.ts';
@@ -107,6 +108,6 @@ function beginResponse(response: ServerResponse, status: number, type: string): 
  */
 export function readPage(draws: boolean): string {
   const file = join(packageRoot(fileURLToPath(import.meta.url)), 'dist/inspect-page.json');
-  const { start, drawing, end } = JSON.parse(readFileSync(file, 'utf8'));
+  const { start, drawing, end } = fromJson(readFileSync(file, 'utf8'));
   return start + (draws ? drawing : '') + end;
 }

@@ -1,6 +1,7 @@
 import { createInspector } from '@statelyai/inspect';
 import { WebSocket } from 'ws';
 import { catalogue } from '../../../machines/index.ts';
+import { fromJson } from '../../../machines/json.ts';
 import { afterThisTurn, monotonicMs, pause, sleep } from '../../host/clock.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import { definitionOf } from '../../runtime/introspection/model.ts';
@@ -144,7 +145,7 @@ export class StatelySender {
     }
     const endSeq = Math.min(this.#nextSeq + BATCH_RECORDS, ring.nextSeq);
     for (; this.#nextSeq < endSeq; this.#nextSeq += 1) {
-      translator.translate(JSON.parse(ring.line(this.#nextSeq)!));
+      translator.translate(fromJson(ring.line(this.#nextSeq)!));
     }
     const messages = translator.takeMessages();
     await Promise.all(messages.map((message) => new Promise((sent) => socket.send(message, sent))));

@@ -1,5 +1,5 @@
 import { group } from 'd3-array';
-import type { Json } from '../../../machines/json.ts';
+import { fromJson, type Json } from '../../../machines/json.ts';
 import { isClient } from '../../maelstrom/protocol/node-actor.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { canonicalJson } from '../../testing/histories/json.ts';
@@ -311,7 +311,7 @@ function describeSends(sends: readonly { readonly [field: string]: Json }[]): st
     receivers.set(text, [...(receivers.get(text) ?? []), dest]);
   }
   const texts = [...receivers].map(([text, names]) =>
-    describeBody(JSON.parse(text), ` to ${names.join(', ')}`),
+    describeBody(fromJson(text), ` to ${names.join(', ')}`),
   );
   return texts.length === 0 ? '' : `sends ${texts.join('; ')}`;
 }

@@ -97,6 +97,17 @@ export const CODE_RULES: readonly CodeRule[] = [
     },
   },
   {
+    rule: 'One JSON parser',
+    holdsIn: everywhere,
+    forbidden: /\bJSON\s*\.\s*parse\b/g,
+    instead: 'call `fromJson` of machines/json.ts, because some versions of Node confuse escaped field names',
+    except: {
+      'machines/json.ts': 'it is the parser',
+      'src/server/http/openapi.ts': 'it copies schemas with a reviver',
+      'src/testing/histories/': 'the checkers share no code with what they check',
+    },
+  },
+  {
     rule: 'Checked types',
     holdsIn: everywhere,
     forbidden: /(?:[:<|&,=]|\b(?:as|readonly|keyof|extends|is))\s*any\b(?=\s*(?:[\])},;>|&=[]|$))/gm,

@@ -1,6 +1,6 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
-import { canonical, type Json } from '../../../../machines/json.ts';
+import { canonical, fromJson, type Json } from '../../../../machines/json.ts';
 import { ABSENT, type KeyState } from '../../../../machines/keys/values.ts';
 import type { Operation, Outcome } from '../../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../../machines/register/linear.machine.ts';
@@ -27,7 +27,7 @@ export function nameOfKey(key: Json): string {
 /** The inverse of `nameOfKey`. */
 export function keyOfName(name: string): Json {
   if (name.startsWith(STRING_KEY_PREFIX)) return bytesToText(name.slice(STRING_KEY_PREFIX.length));
-  return JSON.parse(name.slice(JSON_KEY_PREFIX.length)) as Json;
+  return fromJson(name.slice(JSON_KEY_PREFIX.length)) as Json;
 }
 
 const stepper = createStepper(linearRegisterMachine);

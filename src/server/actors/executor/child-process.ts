@@ -1,6 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Duplex, Readable } from 'node:stream';
 import type { Ending } from '../../../../machines/durable/executor.machine.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import { sleep, yieldToEventLoop } from '../../../host/clock.ts';
 import { createLineSplitter } from '../../../host/lines.ts';
 import { builtModuleFile } from '../../../host/package.ts';
@@ -185,7 +186,7 @@ export class ExecutorProcess implements Link {
 function parseLines<T extends object>(lines: readonly string[]): readonly T[] {
   return lines.flatMap((line) => {
     try {
-      return line.startsWith('{') ? [JSON.parse(line) as T] : [];
+      return line.startsWith('{') ? [fromJson(line) as T] : [];
     } catch {
       return [];
     }

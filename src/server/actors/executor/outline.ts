@@ -1,4 +1,5 @@
 import { type AnyStateMachine, createMachine } from 'xstate';
+import { fromJson } from '../../../../machines/json.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import { definitionOf } from '../../../runtime/introspection/model.ts';
 import { isFields } from '../../../wire/values.ts';
@@ -89,12 +90,12 @@ function describeMetas(machine: AnyStateMachine): ReadonlyMap<string, string> {
 export function buildOutlinedTypes({ types, files, fingerprint }: Outline): ActorTypes {
   const named = types.map(({ definition, children, metas, delays, hasSchemas, settings }) => {
     const actors = Object.fromEntries(
-      children.map((child, position) => [`#${position}`, createMachine(JSON.parse(child))]),
+      children.map((child, position) => [`#${position}`, createMachine(fromJson(child))]),
     );
-    const machine = createMachine(JSON.parse(definition), { actors, delays } as never) as AnyStateMachine;
+    const machine = createMachine(fromJson(definition), { actors, delays } as never) as AnyStateMachine;
     for (const node of listStates(machine.root)) {
       const meta = metas.get(node.id);
-      if (meta !== undefined) node.meta = JSON.parse(meta);
+      if (meta !== undefined) node.meta = fromJson(meta);
     }
     return { name: settings.name, machine, outlined: { ...settings, schemas: hasSchemas ? {} : null } };
   });

@@ -1,5 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorRow } from '../../../../machines/durable/changes.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { diffRows } from '../../wire/delta.ts';
 import { keyOfMessage } from '../../wire/idempotency.ts';
@@ -488,7 +489,7 @@ export class Runner {
 
 function copyEvent(event: AnyEventObject): AnyEventObject {
   try {
-    return JSON.parse(shortText(event));
+    return fromJson(shortText(event));
   } catch {
     return { type: String(event?.type) };
   }

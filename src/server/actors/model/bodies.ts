@@ -1,4 +1,4 @@
-import type { Json } from '../../../../machines/json.ts';
+import { fromJson, type Json } from '../../../../machines/json.ts';
 import { MAX_NUMERIC_KEYS, revive } from '../../../client/wire/rich-json.ts';
 import { findJsonFault, nestsTooDeep } from '../../../wire/values.ts';
 import { malformed } from '../../util/http-error.ts';
@@ -12,7 +12,7 @@ export type ValueText = { readonly text: string; readonly format: 'encoded' | 'j
 /** Returns an event or an input for a schema or the `authorize` hook. The node has checked the body already. */
 export function decodeField(codec: Codec, { text, format }: ValueText, field: 'event' | 'input'): unknown {
   if (format === 'encoded') return codec.decode(text);
-  const body = format === 'rich' ? reviveBody(JSON.parse(text), false) : JSON.parse(text);
+  const body = format === 'rich' ? reviveBody(fromJson(text), false) : fromJson(text);
   return field === 'event' ? body : body.input;
 }
 
@@ -22,7 +22,7 @@ export function parseBody(body: unknown): Json {
   if (nestsTooDeep(body)) throw malformed('the body is nested too deeply');
   let value: unknown;
   try {
-    value = JSON.parse(body);
+    value = fromJson(body);
   } catch (error) {
     throw malformed(`the body is not JSON: ${(error as Error).message}`);
   }

@@ -1,6 +1,13 @@
 import type { ActorRow, ActorSummary, Listing } from '../../../../machines/durable/changes.ts';
 import type { Resting } from '../../../../machines/durable/durable-actor.machine.ts';
-import { type Json, type JsonText, jsonObject, toJson, withoutTypes } from '../../../../machines/json.ts';
+import {
+  fromJson,
+  type Json,
+  type JsonText,
+  jsonObject,
+  toJson,
+  withoutTypes,
+} from '../../../../machines/json.ts';
 import type { ActorView } from '../../../../machines/operations.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import { storageFault } from '../../../wire/values.ts';
@@ -63,8 +70,8 @@ export function encodeView(
 export function decodeView(codec: Codec, view: JsonText, { events }: Details, refs: Refs): RootData {
   const parts = splitView(view);
   if (parts === null) {
-    const { value, status, context, output } = JSON.parse(view);
-    const $events = events === undefined ? undefined : JSON.parse(events);
+    const { value, status, context, output } = fromJson(view);
+    const $events = events === undefined ? undefined : fromJson(events);
     // The output of a suspended actor is the reason for the suspension.
     return {
       value,
@@ -75,7 +82,7 @@ export function decodeView(codec: Codec, view: JsonText, { events }: Details, re
     };
   }
   const [head, contextText, outputText] = parts;
-  const { value, status } = JSON.parse(`${head}}`);
+  const { value, status } = fromJson(`${head}}`);
   const reader = codec.createReader(refs);
   const context = reader.read(contextText);
   const output = status === 'error' || outputText === 'null' ? undefined : reader.read(outputText);
@@ -84,7 +91,7 @@ export function decodeView(codec: Codec, view: JsonText, { events }: Details, re
 }
 
 export function parseView(row: ActorRow): ActorView {
-  return JSON.parse(withoutTypes(row.view)) as ActorView;
+  return fromJson(withoutTypes(row.view)) as ActorView;
 }
 
 /** @param name the actor's name. With it, only the children that have changed since the last call are parsed */
@@ -98,7 +105,7 @@ export function eventTypeOf({ type, id = '' }: TimerRecord): string {
 
 /** Returns an actor's state value without parsing its context. Parallel states are sorted by name. */
 export function parseValue(row: ActorRow): Json {
-  return JSON.parse(row.summary.value);
+  return fromJson(row.summary.value);
 }
 
 /** What `buildRow` needs besides the details. `value` is the canonical JSON of the state value. */
@@ -147,11 +154,11 @@ export function withStatus(row: ActorRow, status: 'error' | 'paused', output: st
 function replaceStatus(view: JsonText, status: string, output: string | null): JsonText {
   const parts = splitView(view);
   if (parts === null) {
-    const { value, context } = JSON.parse(view) as ActorView;
+    const { value, context } = fromJson(view) as ActorView;
     return viewText(value, status, context, output);
   }
   const [head, context] = parts;
-  const { value } = JSON.parse(`${head}}`);
+  const { value } = fromJson(`${head}}`);
   const outputText = output === null ? 'null' : `"${mark(TAG.escape)}${toJson(output).slice(1)}`;
   return joinView([toJson({ value, status }).slice(0, -1), context, outputText, '}']);
 }
@@ -177,7 +184,7 @@ export function isDamaged(row: ActorRow): boolean {
 
 /** Returns the row that stands for an actor whose texts are damaged. It can only be listed, inspected and deleted. */
 export function damagedRow({ summary, fields }: Listing): ActorRow {
-  const view = viewText(JSON.parse(summary.value), 'error', null, DAMAGED_MESSAGE);
+  const view = viewText(fromJson(summary.value), 'error', null, DAMAGED_MESSAGE);
   return { view, details: DAMAGED_DETAILS, dueMs: null, needsRecovery: false, summary, fields };
 }
 
@@ -238,7 +245,7 @@ function decodeChildContexts(machines: readonly ChildRecord[], source: DataSourc
     const context = (decodePlain(readData(machine, source)) as ChildData | undefined)?.context ?? null;
     size += estimateJsonSize(context, MAX_SHOWN_CONTEXT_SIZE - size);
     if (size > MAX_SHOWN_CONTEXT_SIZE) return contexts;
-    contexts.push(JSON.parse(plainText(context)));
+    contexts.push(fromJson(plainText(context)));
   }
   return contexts;
 }
@@ -264,7 +271,7 @@ function estimateJsonSize(root: unknown, limit: number): number {
 /** Converts an encoded event to plain JSON without running user code. If that is too large, only its type is kept. */
 export function explainEvent(text: string): JsonText {
   const isJson = text.startsWith('{');
-  const event = (isJson ? JSON.parse(text) : decodePlain(text)) as { readonly type: string } | undefined;
+  const event = (isJson ? fromJson(text) : decodePlain(text)) as { readonly type: string } | undefined;
   // Check the nesting depth too: an external event can be nested so deeply that `JSON.stringify` would throw.
   if (isJson && storageFault(event) === null) return text as JsonText;
   const limit = 4 * text.length;

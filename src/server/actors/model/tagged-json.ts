@@ -1,4 +1,4 @@
-import { type JsonText, TYPES_MARK, withoutTypes } from '../../../../machines/json.ts';
+import { fromJson, type JsonText, TYPES_MARK, withoutTypes } from '../../../../machines/json.ts';
 import type { Types } from '../../../client/wire/rich-json.ts';
 
 /**
@@ -80,7 +80,7 @@ export function mark(text: string): string {
 /** Parses a text with marks as tagged JSON. */
 export function parseTagged(text: string): unknown {
   const expanded = text.replaceAll(SAME_CLASS_START, `{"${HEADER_FIELD}":${SAME_CLASS},`);
-  return JSON.parse(expanded.replaceAll(TYPES_MARK, ''));
+  return fromJson(expanded.replaceAll(TYPES_MARK, ''));
 }
 
 /**

@@ -1,3 +1,4 @@
+import { fromJson } from '../../../../machines/json.ts';
 import { decodeBytes, isBinary } from '../../../client/wire/bytes.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import { define, isObject, replaceObjects } from '../../../util/containers.ts';
@@ -151,7 +152,7 @@ export class Codec {
   decode(text: string, refs?: Refs): unknown {
     return text.startsWith(TAGGED_PREFIX)
       ? this.createReader(refs).read(text.slice(TAGGED_PREFIX.length))
-      : JSON.parse(text);
+      : fromJson(text);
   }
 
   /**
@@ -353,7 +354,7 @@ export function decodePlain(text: string): unknown {
   try {
     const value = text.startsWith(TAGGED_PREFIX)
       ? reader.read(text.slice(TAGGED_PREFIX.length))
-      : JSON.parse(text);
+      : fromJson(text);
     for (const instance of instances) {
       // Show the name and the message of an error, but not its stack.
       delete instance.stack;

@@ -1,4 +1,5 @@
 import type { OutboxMessage } from '../../../../machines/durable/changes.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import { findJsonFault } from '../../../wire/values.ts';
 import type { CallResult } from '../executor/protocol.ts';
 import { isClientEvent, type ValidateCall, type Validation } from '../executor/validation.ts';
@@ -57,7 +58,7 @@ export class ExternalValidator {
   /** Runs the checks that need no user code. Returns null if the machine's schemas still have to run. */
   #checkWithoutSchema({ to, event: text }: OutboxMessage): Checked | null {
     const type = this.#host.types.get(splitName(to)[0]);
-    const event: unknown = JSON.parse(text);
+    const event: unknown = fromJson(text);
     if (!isClientEvent(event))
       return createInvalid('an event must be an object with a type, which does not begin with "xstate."');
     const fault = findJsonFault(text, event, 'the event');

@@ -1,4 +1,5 @@
 import type { ActorSummary } from '../../../../machines/durable/changes.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import { type ActorType, hasTimersOrInvocations } from '../model/actor-types.ts';
 import { isActiveIn, isLaterVersion } from '../model/migration.ts';
 import { resolveNodes } from '../model/xstate-internals.ts';
@@ -76,6 +77,6 @@ function mayStartWork({ machine, version, childrenHaveWork }: ActorType, summary
   if (summary.version !== version) return isLaterVersion(version, summary.version);
   // The summary does not show the versions and states of children, so assume that a child may start work.
   if (childrenHaveWork) return true;
-  const value = JSON.parse(summary.value);
+  const value = fromJson(summary.value);
   return (resolveNodes(machine, value) ?? []).some(({ path }) => !isActiveIn(value, path));
 }

@@ -6,7 +6,7 @@ import {
   type OutboxMessage,
   outcomeOf,
 } from '../../../../machines/durable/changes.ts';
-import { type JsonText, withoutTypes } from '../../../../machines/json.ts';
+import { fromJson, type JsonText, withoutTypes } from '../../../../machines/json.ts';
 import {
   type ActorOperation,
   ERROR,
@@ -542,7 +542,7 @@ export class Owner {
     };
     for (const earlier of result.earlierEvents ?? [])
       observe({ ...step, event: earlier ?? { type: cause.type }, effects: [] });
-    observe({ ...step, event, effects: JSON.parse(withoutTypes(emitted)) });
+    observe({ ...step, event, effects: fromJson(withoutTypes(emitted)) });
   }
 }
 

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { canonical, type Json } from '../../../../machines/json.ts';
+import { canonical, fromJson, type Json } from '../../../../machines/json.ts';
 import {
   binaryKindOf,
   decodeBytes,
@@ -75,7 +75,7 @@ export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactVa
 
 /** Returns what the export shows for a field, or undefined if it omits the field. A `toJSON` can depend on the name. */
 function toFieldJson(name: string, value: unknown): unknown {
-  return value === undefined ? value : readPath(JSON.parse(plainText({ [name]: value })), [name]);
+  return value === undefined ? value : readPath(fromJson(plainText({ [name]: value })), [name]);
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { ActorRow } from '../../../../machines/durable/changes.ts';
-import type { JsonText } from '../../../../machines/json.ts';
+import { fromJson, type JsonText } from '../../../../machines/json.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import type { TimerRecord } from '../model/record.ts';
 import type { Refs } from '../model/values.ts';
@@ -80,7 +80,7 @@ class Exporter {
       const address = this.#live.addressOf(value);
       if (address === undefined) return undefined;
       const marker = JSON.stringify({ xstate$$type: 1, ...this.#describeRef(address) });
-      Object.assign(value, { toJSON: () => JSON.parse(marker) });
+      Object.assign(value, { toJSON: () => fromJson(marker) });
       return [marker];
     },
   };

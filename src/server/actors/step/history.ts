@@ -1,5 +1,5 @@
 import type { ActorChange, ActorRow, StoredStep } from '../../../../machines/durable/changes.ts';
-import { type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/json.ts';
+import { fromJson, type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/json.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { replaceObjects } from '../../../util/containers.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
@@ -67,9 +67,7 @@ export function formatEvent(
   const originalText = eventTextOf(cause);
   const isPlain = originalText.startsWith('{') && originalText.length <= MAX_SHOWN_LENGTH;
   if (isPlain)
-    return originalText.includes('"$types":')
-      ? richText(JSON.parse(originalText))
-      : (originalText as JsonText);
+    return originalText.includes('"$types":') ? richText(fromJson(originalText)) : (originalText as JsonText);
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
   try {
     shown = describeEvent(types, name, cause, before, event) ?? shown;

@@ -1,5 +1,6 @@
 import * as v from 'valibot';
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
+import { fromJson } from '../../../../machines/json.ts';
 import { define, replaceObjects } from '../../../util/containers.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { type MachineRecord, splitName } from '../model/record.ts';
@@ -153,7 +154,7 @@ export function packImport(live: LiveActor, body: unknown): string {
 /** Loads the result of `packImport`, and returns the open promises that must fail. */
 function unpackImport(live: LiveActor, state: string): readonly Actor[] {
   const [head = '', view, ...details] = state.slice(PACKED_PREFIX.length).split('\n');
-  const { failing, rest } = JSON.parse(head);
+  const { failing, rest } = fromJson(head);
   if (restore(live, { ...rest, view, details: details.join('\n') }).hasChanged)
     throw new Unstorable('the node that has read the snapshot runs other code; import it after the deploy');
   live.restartInvocations(0);
@@ -386,7 +387,7 @@ class Importer {
     try {
       const restored = applyExactValues(this.#live.types.codec, body as object, values, {
         addressOf: () => undefined,
-        refOf: ([marker = '']) => this.#reviveRefs(root, JSON.parse(marker), path),
+        refOf: ([marker = '']) => this.#reviveRefs(root, fromJson(marker), path),
       });
       replaceObjects(restored, (object) => {
         this.#exactObjects.add(object);

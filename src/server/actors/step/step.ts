@@ -10,7 +10,7 @@ import {
 } from '../../../../machines/durable/durable-actor.machine.ts';
 import { encodeRow } from '../../../../machines/durable/encoding.ts';
 import { type ActorRequest, isRequestType } from '../../../../machines/durable/requests.ts';
-import { jsonList } from '../../../../machines/json.ts';
+import { fromJson, jsonList } from '../../../../machines/json.ts';
 import { ERROR } from '../../../../machines/operations.ts';
 import { stateText } from '../../../runtime/plain-data.ts';
 import { createStepper } from '../../../runtime/step.ts';
@@ -597,7 +597,7 @@ function describeCause(row: ActorRow | null, cause: Cause): string {
     return `the ${type === RESOLVED ? 'output' : 'error'} of its promise ${name}`;
   }
   const text = eventTextOf(cause);
-  const type = !text.startsWith('{') ? null : (JSON.parse(text) as AnyEventObject).type;
+  const type = !text.startsWith('{') ? null : (fromJson(text) as AnyEventObject).type;
   if (cause.type === 'migrate') return 'its migration';
   return (
     type ?? (row === null ? 'its creation' : cause.type === 'replace' ? 'its new state' : `a ${cause.type}`)

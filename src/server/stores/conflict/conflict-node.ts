@@ -1,7 +1,7 @@
 import { map, type Observable, Subject } from 'rxjs';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Mode, StoreOperation } from '../../../../machines/conflict-store/operations.ts';
-import { canonical } from '../../../../machines/json.ts';
+import { canonical, fromJson } from '../../../../machines/json.ts';
 import { type ClientOutcome, ERROR } from '../../../../machines/operations.ts';
 import { addParents, prune } from '../../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
@@ -146,7 +146,7 @@ export class ConflictNode {
   }
 
   #index(name: string, hasValue: boolean): void {
-    const key: unknown = JSON.parse(name);
+    const key: unknown = fromJson(name);
     if (typeof key !== 'string') return;
     if (hasValue) this.#keys.set(toSortable(key), key);
     else this.#keys.delete(toSortable(key));

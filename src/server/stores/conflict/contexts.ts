@@ -1,6 +1,7 @@
 import { deflateSync, inflateSync } from 'node:zlib';
 import * as v from 'valibot';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import { MAX_COUNT } from '../../../../machines/register/owner.ts';
 import { formatLanes, hashItem } from '../../../replica/gossip/digest-trie.ts';
 
@@ -44,7 +45,7 @@ export function decodeContext(scope: Scope, key: string, context: string): Versi
   const bytes = Buffer.from(encoded, 'base64url');
   try {
     const plain = bytes[0] === BRACKET ? bytes : inflateSync(bytes, { maxOutputLength: MAX_INFLATED_BYTES });
-    return v.parse(VECTOR, JSON.parse(plain.toString()));
+    return v.parse(VECTOR, fromJson(plain.toString()));
   } catch {
     return null;
   }

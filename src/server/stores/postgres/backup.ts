@@ -1,5 +1,6 @@
 import type { StoredStep } from '../../../../machines/durable/changes.ts';
 import { encodeRow, encodeStep } from '../../../../machines/durable/encoding.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../../machines/operations.ts';
 import type { BackupStore } from '../../actors/backup-store.ts';
 import type { BackupRecord } from '../../wire/backup.ts';
@@ -114,7 +115,7 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
     'select message, is_dead_letter, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
     'octet_length(message)',
     ({ message, is_dead_letter: isDeadLetter, place }) => ({
-      message: { ...JSON.parse(message), ...(isDeadLetter && { isDeadLetter }) },
+      message: { ...fromJson(message), ...(isDeadLetter && { isDeadLetter }) },
       index: 0,
       place,
     }),

@@ -1,5 +1,6 @@
 import { context, createContextKey, ROOT_CONTEXT } from '@opentelemetry/api';
 import pg from 'pg';
+import { fromJson } from '../../../../machines/json.ts';
 import { monotonicMs, NamedTimers } from '../../../host/clock.ts';
 import { randomId } from '../../../host/entropy.ts';
 import type { Logger } from '../../../host/log.ts';
@@ -105,7 +106,7 @@ const OLDEST_SERVER = 13;
  */
 const PARSERS = new Map<number, (text: string) => unknown>([
   [pg.types.builtins.BOOL, (text) => text === 't'],
-  [pg.types.builtins.JSON, JSON.parse],
+  [pg.types.builtins.JSON, fromJson],
   ...(['INT2', 'INT4', 'INT8', 'FLOAT8', 'NUMERIC'] as const).map(
     (name) => [pg.types.builtins[name], Number] as const,
   ),

@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto';
 import type { DeltaPiece, TextDelta } from '../../../../machines/durable/changes.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import { appendPiece, composeDeltas, joinPieces, lengthAfter, lengthOfPiece } from '../../wire/delta.ts';
 
 /**
@@ -126,7 +127,7 @@ function formatDelta([, pieces]: TextDelta, bytes: Buffer): string {
 
 /** The reverse of `formatDelta`. It drops the checksum, which only the database verifies. */
 function parseDelta(column: string): TextDelta {
-  const pieces: readonly DeltaPiece[] = JSON.parse(column.slice(CHECKSUM_DIGITS));
+  const pieces: readonly DeltaPiece[] = fromJson(column.slice(CHECKSUM_DIGITS));
   return [0, pieces.map((piece) => (typeof piece === 'string' ? toBytes(piece) : piece))];
 }
 

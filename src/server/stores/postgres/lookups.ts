@@ -1,5 +1,6 @@
 import type { ActorSummary } from '../../../../machines/durable/changes.ts';
 import { decodeListing } from '../../../../machines/durable/encoding.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import {
   type ActorFilter,
   type ActorService,
@@ -29,14 +30,14 @@ export const SELECT_GROUPS = `
 /** Converts a row of `actor_rows` to an item of a list that is sorted by id. */
 export function decodeListed({ indexes }: ActorType, columns: ActorColumns, withRows: boolean): FoundActor {
   const [, id] = splitName(fromText(columns.name));
-  const listing = decodeListing(JSON.parse(columns.listing));
+  const listing = decodeListing(fromJson(columns.listing));
   const fields = selectCurrentFields(indexes, listing);
   const actor = { id, ...describeSummary(listing.summary, columns.since_ms), index: columns.index, fields };
   return { actor, position: id, row: withRows ? decodeRowColumns(columns) : null };
 }
 
 export function decodeGroup({ content, summary, count }: GroupColumns): Group {
-  return { ...JSON.parse(content), summary, count };
+  return { ...fromJson(content), summary, count };
 }
 
 // SQL for one page of an index lookup. The first result row also carries the actor counts, so that they come from the

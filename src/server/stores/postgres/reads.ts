@@ -1,5 +1,5 @@
 import type { OutboxMessage } from '../../../../machines/durable/changes.ts';
-import type { JsonText } from '../../../../machines/json.ts';
+import { fromJson, type JsonText } from '../../../../machines/json.ts';
 import { ERROR, type Outcome } from '../../../../machines/operations.ts';
 import { afterThisTurn, wallMs } from '../../../host/clock.ts';
 import {
@@ -163,7 +163,7 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
       const items = rows
         .slice(0, limit)
         .flatMap(({ message, is_dead_letter: isDeadLetter }): OutboxMessage[] =>
-          message === null ? [] : [{ ...JSON.parse(message), ...(isDeadLetter && { isDeadLetter }) }],
+          message === null ? [] : [{ ...fromJson(message), ...(isDeadLetter && { isDeadLetter }) }],
         );
       return { items, hasMore: rows.length > items.length, index: 0 };
     },
@@ -227,7 +227,7 @@ function openActorReads(database: Database, read: Query, host: ReadHost): Pick<R
         index: null,
       };
     const responseWith = (outcome: Outcome) => ({
-      outcome: withDeadLetters(outcome, JSON.parse(found.oldest), found.dead_letters),
+      outcome: withDeadLetters(outcome, fromJson(found.oldest), found.dead_letters),
       index: found.position,
     });
     if (found.listing === null) return responseWith(ABSENT);

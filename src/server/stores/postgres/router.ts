@@ -1,4 +1,5 @@
 import { Subject } from 'rxjs';
+import { fromJson } from '../../../../machines/json.ts';
 import {
   type ActorOperation,
   ERROR,
@@ -141,7 +142,7 @@ export class Router {
   /** Handles a batch of messages from another worker. */
   receive(lines: readonly Line[], from: string): void {
     for (const { text } of this.progress.take(lines)) {
-      const message = JSON.parse(text) as Message;
+      const message = fromJson(text) as Message;
       if (message.type === 'request') this.#serve(from, message);
       else if (message.type === 'answer') this.#onResponse(message);
       else if (message.type === 'moved') this.#onMoved(from, message.number);

@@ -13,7 +13,7 @@ import {
   decodeStep,
   encodeListing,
 } from '../../../../machines/durable/encoding.ts';
-import type { JsonText } from '../../../../machines/json.ts';
+import { fromJson, type JsonText } from '../../../../machines/json.ts';
 import type { Outcome } from '../../../../machines/operations.ts';
 import { fmix32, hash } from '../../../util/hash.ts';
 import { damagedRow } from '../../actors/model/record.ts';
@@ -182,7 +182,7 @@ function encodeState({ row, longView, longDetails }: PostgresActor): StateColumn
 export function decodeRowColumns(
   columns: Pick<ActorColumns, 'view' | 'details' | 'listing'> & Partial<ActorColumns>,
 ): ActorRow {
-  const listing = decodeListing(JSON.parse(columns.listing));
+  const listing = decodeListing(fromJson(columns.listing));
   if (columns.view === null || columns.details === null) return damagedRow(listing);
   return {
     view: fromText(columns.view),
@@ -207,7 +207,7 @@ function encodeOutcome(outcome: Outcome): string {
 }
 
 export function decodeOutcome(column: string): Outcome {
-  if (column.startsWith('{')) return JSON.parse(column);
+  if (column.startsWith('{')) return fromJson(column);
   const [length, text] = [Number.parseInt(column, 10), fromText(column.slice(column.indexOf(' ') + 1))];
   return {
     type: 'send_ok',

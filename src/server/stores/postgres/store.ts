@@ -8,6 +8,7 @@ import {
   type OutboxMessage,
 } from '../../../../machines/durable/changes.ts';
 import type { Claim } from '../../../../machines/durable/ownership.machine.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import type { IdempotencyKey } from '../../../../machines/operations.ts';
 import { afterThisTurn, monotonicMs } from '../../../host/clock.ts';
 import { hash } from '../../../util/hash.ts';
@@ -386,7 +387,7 @@ export class PostgresStore implements ActorStore {
       const row = rows[position];
       if (row === undefined) this.readMessages(read, read.done);
       else {
-        const messages: readonly OutboxMessage[] = JSON.parse(row.messages);
+        const messages: readonly OutboxMessage[] = fromJson(row.messages);
         read.done(read.isDeadLetter ? messages.map((one) => ({ ...one, isDeadLetter: true })) : messages);
       }
     }

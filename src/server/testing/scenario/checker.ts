@@ -1,4 +1,4 @@
-import { excerpt, type Json, sameJson, withoutTypes } from '../../../../machines/json.ts';
+import { excerpt, fromJson, type Json, sameJson, withoutTypes } from '../../../../machines/json.ts';
 import type { HistoryEvent } from '../../../testing/histories/history.ts';
 import { type Operation, operations } from '../../../testing/histories/operations.ts';
 import type { Headline, Verdict } from '../../../testing/workloads/workload.ts';
@@ -182,7 +182,7 @@ function checkResponse(replay: Replay, operation: Operation): void {
     allowed =
       own === undefined
         ? ['refused']
-        : shown.map(({ row }) => ({ ...parseView(row), emitted: JSON.parse(withoutTypes(own.emitted)) }));
+        : shown.map(({ row }) => ({ ...parseView(row), emitted: fromJson(withoutTypes(own.emitted)) }));
   }
   if (allowed.some((one) => sameJson(one, completion.value ?? null))) return;
   throw new Finding(
@@ -202,7 +202,7 @@ function checkWatch(replay: Replay, { key, completion }: Operation): void {
     .map(({ index, row, emitted }) => ({
       index,
       ...parseView(row),
-      emitted: JSON.parse(withoutTypes(emitted)),
+      emitted: fromJson(withoutTypes(emitted)),
     }));
   for (let position = 0; position < Math.max(got.length, wanted.length); position += 1) {
     if (sameJson(got[position] ?? null, wanted[position] ?? null)) continue;

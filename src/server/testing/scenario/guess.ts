@@ -1,6 +1,6 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorRow } from '../../../../machines/durable/changes.ts';
-import type { Json } from '../../../../machines/json.ts';
+import { fromJson, type Json } from '../../../../machines/json.ts';
 import type { Exported } from '../../../runtime/introspection/machines.ts';
 import { copyOf } from '../../../runtime/plain-data.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
@@ -148,7 +148,7 @@ function walk(types: ActorTypes, { name: type, machine }: ActorType): Walk {
     some.map((fields) => JSON.stringify({ type: event, ...fields })),
   );
   return {
-    events: [...new Set(texts)].map((text) => JSON.parse(text)),
+    events: [...new Set(texts)].map((text) => fromJson(text)),
     results,
     reached: visits.size,
     failures: [...failures.values()].filter((text) => text !== null),

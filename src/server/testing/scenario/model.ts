@@ -1,5 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { OutboxMessage } from '../../../../machines/durable/changes.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import type { Model, Sent } from '../../../testing/model-check/model.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/model/record.ts';
@@ -62,7 +63,7 @@ export function modelOf(scenario: Scenario): ScenarioModel {
   const request = (name: string, event: AnyEventObject): Happening => ({
     name,
     to: roleOf(name),
-    event: JSON.parse(plainText(event)),
+    event: fromJson(plainText(event)),
     cause:
       event.type === CREATE.type
         ? { type: 'create' }
@@ -155,13 +156,13 @@ function pendingIn(
           to: [name, child.key],
           event: endOfInvocation(result),
         } as const;
-        add(name, { type, ...JSON.parse(plainText(result)), actorId: child.id }, cause);
+        add(name, { type, ...fromJson(plainText(result)), actorId: child.id }, cause);
       }
     }
   }
   for (const message of outbox) {
     if (outbox.find((one) => linkOf(one) === linkOf(message)) !== message) continue;
-    const event = JSON.parse(plainText(scenario.types.codec.decode(message.event)));
+    const event = fromJson(plainText(scenario.types.codec.decode(message.event)));
     add(message.to, { type: MESSAGE, from: roleOf(message.from), event }, { type: 'message', message });
   }
   return all;

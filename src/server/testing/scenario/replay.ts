@@ -1,5 +1,5 @@
 import type { ActorChange, ActorRow, OutboxMessage } from '../../../../machines/durable/changes.ts';
-import { excerpt } from '../../../../machines/json.ts';
+import { excerpt, fromJson } from '../../../../machines/json.ts';
 import { type IdempotencyKey, isPlainKey, type JsonEvent } from '../../../../machines/operations.ts';
 import { eventText } from '../../../runtime/introspection/labels.ts';
 import { stateText } from '../../../runtime/plain-data.ts';
@@ -135,7 +135,7 @@ export class Replay {
   /** @throws Finding */
   apply({ index, storedMs, change }: StepLogEntry): void {
     const { name: actor, row, emitted, sent = [], taken = [], kept = [], timeMs } = change;
-    const cause = JSON.parse(change.cause) as RecordedCause;
+    const cause = fromJson(change.cause) as RecordedCause;
     const known = this.#actors[actor];
     const before = known?.row ?? null;
     if (cause.before !== hashRow(before)) {
@@ -209,7 +209,7 @@ export class Replay {
     for (const { from, to, child, event, sentMs, isDeadLetter } of this.#outbox.values()) {
       const isKnown = () =>
         child === undefined &&
-        knowsEvent(typeOf(this.#scenario, to).machine, JSON.parse(explainEvent(event)).type);
+        knowsEvent(typeOf(this.#scenario, to).machine, fromJson(explainEvent(event)).type);
       if ((!isDeadLetter || isKnown()) && restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')
         expect(to, sentMs, 'lost-message', `an event of ${from} never reached ${to}`);
     }

@@ -1,4 +1,4 @@
-import type { Json } from '../../../../machines/json.ts';
+import { fromJson, type Json } from '../../../../machines/json.ts';
 import { type ActorView, ERROR } from '../../../../machines/operations.ts';
 import { errorOutcome } from '../../../testing/workloads/maelstrom.ts';
 import { anything, index, type ReplyShapes } from '../../../testing/workloads/replies.ts';
@@ -102,7 +102,7 @@ class ActorClients implements Clients {
       ? { clientId: `k${this.#eventCount}`, number: 0, ackedBelow: 0 }
       : { clientId: `c${client}`, number: this.#eventCount, ackedBelow: this.#eventCount };
     const name = formatKey(scopeToTarget(idempotencyKey, key));
-    const value: Sent = { event: JSON.parse(plainText(event)), name, isPlain };
+    const value: Sent = { event: fromJson(plainText(event)), name, isPlain };
     const request =
       event === CREATE
         ? { type: 'create', actor, id, idempotencyKey }

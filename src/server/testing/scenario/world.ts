@@ -1,5 +1,6 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import type { ActorRow, OutboxMessage } from '../../../../machines/durable/changes.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import { inWords, UsageError } from '../../../util/usage.ts';
 import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
 import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
@@ -66,7 +67,7 @@ export function observe(
   const earlier = before?.visited ?? firstStateOf(scenario, name).visited;
   const visited = new Set([...earlier, ...pathsOf(nodesIn(scenario, name, row))]);
   const counts = { ...before?.emitted };
-  for (const { type } of JSON.parse(emitted) as AnyEventObject[])
+  for (const { type } of fromJson(emitted) as AnyEventObject[])
     counts[type] = Math.min(MAX_EMITTED, (counts[type] ?? 0) + 1);
   return { row, visited: [...visited].sort(), emitted: counts };
 }

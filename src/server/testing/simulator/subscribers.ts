@@ -1,4 +1,4 @@
-import { type Json, withoutTypes } from '../../../../machines/json.ts';
+import { fromJson, type Json, withoutTypes } from '../../../../machines/json.ts';
 import type { ReplicatedState } from '../../../replica/raft/replicated-state.ts';
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
 import { type Schedule, simulatedTimers } from '../../../testing/simulator/schedule.ts';
@@ -90,7 +90,7 @@ export class Subscribers {
     for (const text of one.connection.read()) {
       const [, id, data] = /^id: (\d+)\n(?:data: ([^\n]*))?/m.exec(text) ?? [];
       one.through = Number(id);
-      if (data !== undefined) one.snapshots.push(JSON.parse(withoutTypes(data)) as Json);
+      if (data !== undefined) one.snapshots.push(fromJson(withoutTypes(data)) as Json);
     }
   }
 

@@ -1,3 +1,4 @@
+import { fromJson } from '../../../../machines/json.ts';
 import { checkOptionNames } from '../../../client/options.ts';
 import { ExplainedSnapshot } from '../../../client/snapshots.ts';
 import type { MachineOf, Machines } from '../../../client/wire/machine-types.ts';
@@ -97,7 +98,7 @@ export async function openTestNode(given: TestNodeOptions, time: VirtualTime): P
       const { text } = await callAsApplication(node.http.actors, async (caller) =>
         readActor(await admit(caller, 'read', type, id), null),
       );
-      return text === null ? undefined : new ExplainedSnapshot(JSON.parse(text));
+      return text === null ? undefined : new ExplainedSnapshot(fromJson(text));
     },
     advance: (duration) =>
       turns.run('advance', async () => {

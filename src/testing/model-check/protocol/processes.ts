@@ -1,4 +1,5 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
+import { fromJson } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import type { Readings } from '../../../host/virtual-globals.ts';
 import {
@@ -176,7 +177,7 @@ class ChartProcess implements Process {
     this.#actor = new NodeActor(protocol, { isStrict: true, isAccelerated, passedThrough });
     this.#index = index;
     this.#draws = draws;
-    const input = { id: nameOfProcess(cluster, index)!, nodes, stored: JSON.parse(stored) };
+    const input = { id: nameOfProcess(cluster, index)!, nodes, stored: fromJson(stored) };
     this.#startup = [{ type: 'start', input, lastCallId: FIRST_CALL_ID + calls }];
     const setup = protocol.workload && (workloadOf(protocol).setup?.(nodes) as JsonEvent | undefined);
     if (setup && index < nodes.length)

@@ -1,4 +1,5 @@
 import { catchError, of, repeat, type Subscription, takeWhile } from 'rxjs';
+import { fromJson } from '../../../../machines/json.ts';
 import { parseHeader, parseRecord } from '../../../trace/reader.ts';
 import { type WorldJson, worldFromJson } from '../../../trace/world.ts';
 import { abortable } from '../../../util/abort.ts';
@@ -88,7 +89,7 @@ export class LineReader {
     // Records cannot be read without a valid header.
     if (!this.#isTrace) return;
     if (line.startsWith('{"before":')) {
-      const { before, missed, world } = JSON.parse(line) as Base;
+      const { before, missed, world } = fromJson(line) as Base;
       this.#recording.rebase(before, missed, worldFromJson(world));
     } else if (line === '{"end":true}') {
       this.#recording.finish();

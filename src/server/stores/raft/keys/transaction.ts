@@ -1,5 +1,5 @@
 import TinyQueue from 'tinyqueue';
-import { canonical } from '../../../../../machines/json.ts';
+import { canonical, fromJson } from '../../../../../machines/json.ts';
 import { LEASE_NOT_FOUND } from '../../../../../machines/keys/lease.machine.ts';
 import {
   type Bounds,
@@ -385,7 +385,7 @@ class TransactionDraft {
     }
     const items: KeyValue[] = [];
     for (const { key, stored } of sorted.reverse()) {
-      const item = typeof stored === 'string' ? (JSON.parse(stored) as KeyItem) : stored;
+      const item = typeof stored === 'string' ? (fromJson(stored) as KeyItem) : stored;
       yield costOf(valueSizeOf(item));
       items.push(this.#addToResult(key, item, step.returns === 'values'));
       if (this.limitRefusal !== null || this.#resultLength >= this.#pageLengthOf(step)) break;
