@@ -139,7 +139,10 @@ describe('fromJson', () => {
     const property = fc.property(names, escapedValues, (name, value) => {
       // V8 expects the earlier name only after a field that had no other successor.
       const first = `shape${shapes++}`;
-      const pair = [JSON.stringify(name).slice(1, 1 + name.length), name].map((one) => ({ [first]: 0, [one]: value }));
+      const pair = [JSON.stringify(name).slice(1, 1 + name.length), name].map((one) => ({
+        [first]: 0,
+        [one]: value,
+      }));
       const parsed = pair.map((one) => fromJson(JSON.stringify(one)));
       expect(JSON.stringify(parsed)).toBe(JSON.stringify(pair));
     });

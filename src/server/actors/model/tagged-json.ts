@@ -46,7 +46,7 @@ export const TAG = {
   ref: '~@',
   /** The name of a registered class, and the result of its `encode`. */
   encoded: '~C',
-  /** The class, the implementation and the text of a Temporal value. */
+  /** The class, the implementation and the data of a Temporal value. */
   temporal: '~T',
   /** The length of an array with holes, and its items as fields. */
   sparse: '~A',

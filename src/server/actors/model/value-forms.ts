@@ -1,4 +1,4 @@
-import { binaryKindOf, encodeBytes, isBinary } from '../../../client/wire/bytes.ts';
+import { type Binary, binaryKindOf, encodeBytes, isBinary, isBuffer } from '../../../client/wire/bytes.ts';
 import { kindOf } from '../../../client/wire/rich-json.ts';
 import { formatDate, PLAIN, TAG } from './tagged-json.ts';
 
@@ -32,7 +32,10 @@ export type Form =
 const INSPECT_SYMBOL = Symbol.for('nodejs.util.inspect.custom');
 
 /** The built-in classes whose subclasses and added fields would be lost. */
-export const CONTAINERS = [Array, Map, Set, Date, RegExp, URL] as const;
+export const CONTAINERS: readonly (abstract new (...args: never[]) => object)[] = [
+  ...[Array, Map, Set, Date, RegExp, URL, URLSearchParams, ArrayBuffer, DataView],
+  Object.getPrototypeOf(Uint8Array),
+];
 
 export function refuse(reason: string): Form {
   return { type: 'refused', reason };
@@ -40,7 +43,7 @@ export function refuse(reason: string): Form {
 
 /** Returns the form of an object that belongs to no registered class. It may come from another realm. */
 export function builtInFormOf(value: object): Form {
-  if (isBinary(value)) return { type: 'text', kind: binaryKindOf(value), text: encodeBytes(value) };
+  if (isBinary(value)) return binaryFormOf(value);
   const prototype = Object.getPrototypeOf(value);
   if (Array.isArray(value))
     return Array.isArray(prototype) ? arrayFormOf(value) : refuse(explainUnstorable(value));
@@ -54,7 +57,35 @@ export function builtInFormOf(value: object): Form {
   const isSubclass = base === null || Object.getPrototypeOf(base) !== null;
   const form = isSubclass ? undefined : BUILT_IN_FORMS.get(name)?.(value as never);
   if (form === undefined) return refuse(explainUnstorable(value));
-  return (name !== 'String' && refuseField(name, Object.keys(value)[0])) || form;
+  return (name !== 'String' && refuseField(name, findAddedField(value))) || form;
+}
+
+/** immer 10 freezes a map or a set by giving it methods of its own that throw. They are not data. */
+function findAddedField(container: object): string | undefined {
+  const isFreezingStub = (name: string) =>
+    ['set', 'add', 'clear', 'delete'].includes(name) && typeof (container as Fields)[name] === 'function';
+  return Object.keys(container).find((name) => !isFreezingStub(name));
+}
+
+function binaryFormOf(value: Binary): Form {
+  const kind = binaryKindOf(value);
+  const prototype = Object.getPrototypeOf(value);
+  // Only the prototypes of the built-in classes have these fields, in any realm.
+  const isBuiltIn = isBuffer(value)
+    ? prototype === Buffer.prototype
+    : ['BYTES_PER_ELEMENT', 'byteLength'].some((name) => Object.hasOwn(prototype, name));
+  if (!isBuiltIn) return refuse(explainUnstorable(value));
+  if ('resizable' in value && value.resizable)
+    return refuse('it is a resizable ArrayBuffer; store a slice of it');
+  const added = mayHaveFields(value) ? Object.keys(value).find((name) => !/^\d+$/.test(name)) : undefined;
+  return refuseField(kind, added) ?? { type: 'text', kind, text: encodeBytes(value) };
+}
+
+/** `Object.keys` builds a string for each element of a typed array. Node compares the other fields without that. */
+function mayHaveFields(value: Binary): boolean {
+  const isEqual = globalThis.process?.getBuiltinModule?.('node:util').isDeepStrictEqual;
+  if (isEqual === undefined || !('subarray' in value) || value.byteLength === 0) return true;
+  return !isEqual(value, (value as Uint8Array).subarray());
 }
 
 const boxedFormOf = (value: object): Form => ({ type: 'wrapper', head: [TAG.boxed], data: value.valueOf() });
@@ -69,7 +100,13 @@ const BUILT_IN_FORMS = new Map<string, (value: never) => Form>([
   ],
   ['Map', (map: Map<unknown, unknown>) => ({ type: 'map', map })],
   ['Set', (set: Set<unknown>) => ({ type: 'list', kind: 'Set', items: [...set] })],
-  ['RegExp', (pattern: RegExp) => ({ type: 'text', kind: 'RegExp', text: String(pattern) })],
+  [
+    'RegExp',
+    (pattern: RegExp) =>
+      pattern.lastIndex === 0
+        ? { type: 'text', kind: 'RegExp', text: String(pattern) }
+        : refuse('this RegExp is in the middle of a search; set its lastIndex to 0'),
+  ],
   ['URL', (url: URL) => ({ type: 'text', kind: 'URL', text: url.href })],
   ['URLSearchParams', (query: object) => ({ type: 'wrapper', head: [TAG.query], data: String(query) })],
   ...['Number', 'String', 'Boolean', 'BigInt'].map((name) => [name, boxedFormOf] as const),

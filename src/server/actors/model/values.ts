@@ -300,10 +300,9 @@ export class Codec {
 
   #temporalFormOf(value: object, name: string): Form {
     const stored = this.#temporal.encode(name, value);
-    if (stored === null)
-      return refuse(`it is a Temporal.${name} of a polyfill; write meta: { classes: { Temporal } }`);
-    const [, source, text] = stored;
-    return { type: 'wrapper', head: [TAG.temporal, name, source], data: text };
+    if (typeof stored === 'string') return refuse(stored);
+    const [, source, data] = stored;
+    return { type: 'wrapper', head: [TAG.temporal, name, source], data };
   }
 
   #createInstance(name: string): object {

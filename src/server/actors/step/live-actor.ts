@@ -115,6 +115,25 @@ const MAX_MICROSTEPS = 100_000;
 /** The number of new weak refs between two sweeps for those whose targets have been garbage-collected. */
 const REF_SWEEP_INTERVAL = 1000;
 const ADDRESS = Symbol('address');
+
+/** A ref to another durable actor. Like XState's own refs, it is an instance, so that immer and mutative make no draft of it. */
+class RemoteRef {
+  readonly [ADDRESS]: readonly string[];
+  readonly id: string;
+  readonly sessionId: string;
+  readonly send: (event: AnyEventObject) => void;
+  readonly toJSON = () => ({ xstate$$type: 1, id: this.id });
+  readonly getSnapshot = createThrowingStub(
+    () => new Error(`${this.id} is another durable actor, so its snapshot is not here; send it an event`),
+  );
+
+  constructor(address: readonly string[], sessionId: string, send: RemoteRef['send']) {
+    this[ADDRESS] = address;
+    this.id = sessionId;
+    this.sessionId = sessionId;
+    this.send = send;
+  }
+}
 const UNREAD_LOGIC = {
   getPersistedSnapshot: ({ value, children, ...data }: xstate.Snapshot) => data,
 } as unknown as AnyActorLogic;
@@ -510,18 +529,10 @@ export class LiveActor implements xstate.SystemHost, Refs {
     if (localActor !== undefined) return localActor;
     this.#remoteRefs ??= new Map();
     const sessionId = key ?? name;
-    const ref = this.#remoteRefs.get(sessionId) ??
-      this.#lateRefs?.get(sessionId)?.deref() ?? {
-        [ADDRESS]: address,
-        id: sessionId,
-        sessionId,
-        send: (event: AnyEventObject) => this.relay(undefined, ref as Actor, event),
-        toJSON: () => ({ xstate$$type: 1, id: sessionId }),
-        getSnapshot: createThrowingStub(
-          () =>
-            new Error(`${sessionId} is another durable actor, so its snapshot is not here; send it an event`),
-        ),
-      };
+    const ref: object =
+      this.#remoteRefs.get(sessionId) ??
+      this.#lateRefs?.get(sessionId)?.deref() ??
+      new RemoteRef(address, sessionId, (event) => this.relay(undefined, ref as Actor, event));
     this.#remoteRefs.set(sessionId, ref);
     return ref;
   }

@@ -45,6 +45,10 @@ class PlainDate {
   toString(): string {
     return this.#text;
   }
+
+  equals(other: PlainDate): boolean {
+    return this.#text === other.#text;
+  }
 }
 const Temporal = { PlainDate, Instant: class {} };
 
