@@ -8,11 +8,14 @@ import { gzipSync } from 'node:zlib';
 import { Command } from 'commander';
 import { MODES, type Mode } from '../machines/conflict-store/operations.ts';
 import { packageVersion } from '../src/host/package.ts';
+import { EXPORT_VERSION } from '../src/server/actors/step/export.ts';
 import type { NodeOptions } from '../src/server/index.ts';
+import { BACKUP_VERSION } from '../src/server/wire/backup.ts';
 import { FORMAT } from '../src/wire/format.ts';
 import { listComputedValues } from '../test/server/formats/computed-values.ts';
 import { listDeclaredFields } from '../test/server/formats/declared-types.ts';
 import {
+  archivePath,
   type GoldenNode,
   goldenPath,
   hashMigrations,
@@ -24,6 +27,7 @@ import {
 } from '../test/server/formats/golden.ts';
 import { createJob } from '../test/server/formats/machines.ts';
 import { recordMessages } from '../test/server/formats/messages.ts';
+import { exportSample } from '../test/server/formats/sample-export.ts';
 import { hasPostgres, PostgresServer } from '../test/support/postgres.ts';
 import { eventually } from './interop/workspace.ts';
 
@@ -54,6 +58,7 @@ await writeRaft('raft-log');
 await writeRaft('raft-checkpoint');
 for (const mode of MODES) await writeConflictStore(mode);
 await writeDump();
+archive(archivePath('export', EXPORT_VERSION), await exportSample());
 save('messages.jsonl', `${(await recordMessages()).join('\n')}\n`);
 save('fields.txt', `${listDeclaredFields().join('\n')}\n`);
 save('computed.txt', `${listComputedValues().join('\n')}\n`);
@@ -65,6 +70,10 @@ process.stdout.write(`wrote ${goldenPath(FORMAT)}\n`);
 
 function save(file: string, content: string | Buffer): void {
   writeFileSync(join(draft, file), content);
+}
+
+function archive(path: string, content: string): void {
+  if (!existsSync(path)) writeFileSync(path, content);
 }
 
 function saveDirectory(name: string): void {
@@ -103,7 +112,7 @@ async function writeRaft(name: 'raft-log' | 'raft-checkpoint'): Promise<void> {
   await ask('PUT', `/kv/leased?lease=${id}`, id);
   await createActors(node);
   if (name === 'raft-checkpoint') await ask('POST', '/compact', {});
-  else save('backup.jsonl', await (await fetch(`${node.url}/backup`)).text());
+  else archive(archivePath('backup', BACKUP_VERSION), await (await fetch(`${node.url}/backup`)).text());
   await node.stop();
   saveDirectory(name);
 }

@@ -1,4 +1,3 @@
-import { FORMAT } from '../../src/wire/format.ts';
 // For npm run bench -- actors: fills `actorum serve` with orders. It reads the memory from /proc, so it needs Linux.
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
@@ -82,7 +81,7 @@ export async function measureSize(
       await ship(url, 0, 1, what);
       const lines = (await (await fetch(`${url}/backup`)).text()).split('\n');
       await pipeline(
-        formatBackup({ version: FORMAT, cluster: '', index: 100, time: wallMs() }, copiesOf(lines, copies)),
+        formatBackup({ cluster: '', index: 100, time: wallMs() }, copiesOf(lines, copies)),
         createWriteStream(file),
       );
     }

@@ -28,11 +28,7 @@ export function listEdits(isNext: string): readonly Edit[] {
       'this.#writer.write(toFrame(',
       `if (typeof message === 'string') message = ${mark('message')}; $&`,
     ],
-    [
-      'src/server/transport/connection.ts',
-      'text: payload.toString()',
-      `$&${unmark}`,
-    ],
+    ['src/server/transport/connection.ts', 'text: payload.toString()', `$&${unmark}`],
     // All records on disk except the superblock.
     ['src/storage/records.ts', 'const maxBytes = ', `if (key[0] !== 'B') text = ${mark('text')}; $&`],
     ['src/wire/packing.ts', 'decodeText(bytes, start, bytes.length)', `$&${unmark}`],

@@ -280,7 +280,7 @@ function createBackend(parts: Parts): OpenBackend {
       addRoutes(routes) {
         addActorRoutes(routes);
         addWorkerRoutes(routes, parts);
-        addBackupRoutes(routes, backupStore(database, worker), database.format);
+        addBackupRoutes(routes, backupStore(database, worker));
       },
       addMetrics(registry) {
         const { gauge, counter, latencies } = createMetricHelpers(registry);

@@ -33,7 +33,7 @@ export function raftBackend(node: ServedNode, format = new ClusterFormat()): Ope
         addTransactionRoute(routes, node);
         addLeaseRoutes(routes, node);
         addOperatorRoutes(routes, node);
-        addBackupRoutes(routes, createBackupStore(node, format), format);
+        addBackupRoutes(routes, createBackupStore(node));
         addTraceRoute(routes, node, () => {
           const { voters, learners } = node.status().membership;
           return [...voters, ...learners];
@@ -52,12 +52,12 @@ export function raftBackend(node: ServedNode, format = new ClusterFormat()): Ope
   };
 }
 
-function createBackupStore(node: ServedNode, format: ClusterFormat): BackupStore {
+function createBackupStore(node: ServedNode): BackupStore {
   return {
     async backup(send) {
       await awaitReadable(node, null);
       const { index, items } = node.snapshot();
-      const header = { version: format.current, cluster: node.invitation().cluster, index };
+      const header = { cluster: node.invitation().cluster, index };
       let abortReason: string | null = null;
       const subscription = node.backupAborts.subscribe((reason) => {
         abortReason = reason;

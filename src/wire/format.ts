@@ -3,12 +3,12 @@ import { invariant } from '../../machines/assert.ts';
 
 /**
  * The newest format that this release reads and writes. One number covers all that another release may have to read:
- * data directories, rows and functions in PostgreSQL, backups, and messages between nodes. Decision 0080 explains how
- * to change it.
+ * data directories, rows and functions in PostgreSQL, and messages between nodes. Backups and exports have versions of
+ * their own. Decision 0080 explains how to change it.
  */
-export const FORMAT = 18;
+export const FORMAT = 19;
 /** The oldest format that this release reads and writes. It is at most the `FORMAT` of the previous release. */
-export const OLDEST_FORMAT = 18;
+export const OLDEST_FORMAT = 19;
 
 /** The formats that a release supports, both ends included. */
 export type FormatRange = { readonly oldest: number; readonly newest: number };

@@ -14,7 +14,6 @@ import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
 import { wallMs } from '../../host/clock.ts';
 import type { HttpAddress } from '../../host/http-address.ts';
 import { counted, truncated } from '../../util/format.ts';
-import { FORMAT } from '../../wire/format.ts';
 import { bytesToText, textToBytes } from '../../wire/key-bytes.ts';
 import { KEY_LIMIT_BYTES } from '../http/headers.ts';
 import { LIMITS } from '../http/limits.ts';
@@ -58,7 +57,7 @@ export async function* backUpEtcd(address: HttpAddress, warn: Warn): AsyncGenera
       warn(
         `etcd's users (${users.join(', ')}) and roles are not copied; Actorum admits clients by certificate`,
       );
-    const header = { version: FORMAT, cluster: 'etcd', index: Number(revision), time: wallMs() };
+    const header = { cluster: 'etcd', index: Number(revision), time: wallMs() };
     for await (const text of formatBackup(header, readRecords(etcd, revision))) yield Buffer.from(text);
     const { revision: latest } = await etcd.measure();
     if (latest > revision)

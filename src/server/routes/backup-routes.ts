@@ -4,12 +4,12 @@ import { parseJson } from '../../../machines/json.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
 import { pause, wallMs, yieldToEventLoop } from '../../host/clock.ts';
 import { chooseUnusedIndex } from '../../replica/raft/restore-status.ts';
-import { type ClusterFormat, describeWriter, isSupported } from '../../wire/format.ts';
 import { isCount, isFields, nestsTooDeep } from '../../wire/values.ts';
 import { BackupAbortedError, type BackupStore } from '../actors/backup-store.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { failure } from '../http/route-helpers.ts';
 import { HttpError, malformed, unavailable } from '../util/http-error.ts';
+import { BACKUP_VERSION, explainUnreadable } from '../wire/backup.ts';
 import { isRestoreOperation } from '../wire/state-items.ts';
 import { formatAbort, formatBackup } from './backup-file.ts';
 
@@ -32,7 +32,7 @@ const MAX_PART_BYTES = 15 * 1024 * 1024;
 /** A restore takes many requests. The audit log also has its start, which blocks all other clients. */
 const RESTORE_ACTIONS = { load: 'restore.start', end: 'restore', abort: 'restore.abort' } as const;
 
-export function addBackupRoutes(routes: RouteContext, store: BackupStore, format: ClusterFormat): void {
+export function addBackupRoutes(routes: RouteContext, store: BackupStore): void {
   const { authorize } = routes;
   const open = { admin: 0, other: 0 };
   const classifyClient = (request: FastifyRequest) => {
@@ -97,7 +97,7 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore, format
     {
       POST: (request) => {
         const text = typeof request.body === 'string' ? request.body : '';
-        const op = parseRestore(text, format);
+        const op = parseRestore(text);
         const applied = store.restore(op, text.length).then(({ outcome, index }) => {
           if (outcome.type === 'error') throw failure(outcome);
           return { index };
@@ -111,24 +111,14 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore, format
   );
 }
 
-function parseRestore(text: string, format: ClusterFormat): RestoreOperation {
+function parseRestore(text: string): RestoreOperation {
   const body: unknown = nestsTooDeep(text) ? null : parseJson(text);
-  const { id, action, part, records, parts, index, version = format.current } = isFields(body) ? body : {};
-  checkVersion(Number(version), format);
+  const { id, action, part, records, parts, index, version = BACKUP_VERSION } = isFields(body) ? body : {};
+  const problem = explainUnreadable(Number(version));
+  if (problem !== null) throw malformed(problem);
   const floor = isCount(index) ? chooseUnusedIndex(index, wallMs()) : null;
   const fields = action === 'load' ? { part, records } : action === 'end' ? { parts, floor } : {};
   const op = { type: 'restore', id, action, ...fields };
   if (isRestoreOperation(op)) return op;
   throw malformed('the body is not a valid part of a backup; use "actorum restore"');
-}
-
-/** The records of a backup are stored as they are, so each member must be able to read them. */
-function checkVersion(version: number, { supported, current }: ClusterFormat): void {
-  if (!isSupported(version, supported))
-    throw malformed(`the backup was written by ${describeWriter(version)}; run that version on the nodes`);
-  // The client retries, because a new cluster raises its format within a second.
-  if (version > current)
-    throw unavailable(
-      `the backup has format ${version}, and the cluster still writes format ${current}; upgrade all nodes first`,
-    );
 }

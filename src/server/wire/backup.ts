@@ -4,6 +4,26 @@ import type { Json } from '../../../machines/json.ts';
 import type { Encoding } from '../../../machines/keys/values.ts';
 
 /**
+ * The version of the backups that this release writes. It does not follow the cluster format, although it began as that
+ * number. Decision 0080 explains how to change it.
+ */
+export const BACKUP_VERSION = 18;
+/** This never rises: every later release restores these backups. */
+export const OLDEST_BACKUP_VERSION = 18;
+
+/** Returns why a backup of this version cannot be restored, and what to do; null if it can. */
+export function explainUnreadable(version: number): string | null {
+  if (!Number.isInteger(version)) return 'the backup has no valid version';
+  if (version > BACKUP_VERSION)
+    return `the backup has version ${version}, and this release reads up to ${BACKUP_VERSION}; upgrade actorum on the nodes and for this command`;
+  if (version >= OLDEST_BACKUP_VERSION) return null;
+  return (
+    `the backup has version ${version}, and this release reads ${OLDEST_BACKUP_VERSION} or later; restore it with the ` +
+    'build that wrote it, and copy the keys and actors from there (docs/upgrades.md#backups-and-exports)'
+  );
+}
+
+/**
  * A line of a backup. It names no item of a store, so the layout of the state can change without it. Indexes, such as
  * those of timers, are derived from these records.
  */

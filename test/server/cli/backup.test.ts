@@ -7,7 +7,6 @@ import { chooseUnusedIndex } from '../../../src/replica/raft/restore-status.ts';
 import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';
 import { type EmbeddedNode, startNode } from '../../../src/server/index.ts';
 import { formatBackup } from '../../../src/server/routes/backup-file.ts';
-import { FORMAT } from '../../../src/wire/format.ts';
 
 /** The keys under which `call` was started. It ends, and timers fire, only in the restored cluster. */
 const calls: string[] = [];
@@ -194,8 +193,7 @@ it('refuses a corrupt file, and removes what it has loaded before a malformed re
   await expect(restoreCommand([target.url, corrupt])).rejects.toMatchObject({ name: 'UsageError' });
   let malformed = '';
   const records = [`{"key":"a","value":"${'x'.repeat(300_000)}","index":1}`, '{"key":"b"}'];
-  for await (const piece of formatBackup({ version: FORMAT, cluster: 'c', index: 9, time: 0 }, [records]))
-    malformed += piece;
+  for await (const piece of formatBackup({ cluster: 'c', index: 9, time: 0 }, [records])) malformed += piece;
   const older =
     '{"format":"actorum-backup","version":1,"index":9}\n{"key":"a","value":1,"index":1}\n{"keys":1}\n';
   for (const [text, problem] of [
@@ -206,7 +204,7 @@ it('refuses a corrupt file, and removes what it has loaded before a malformed re
     [whole + whole, 'is corrupt'],
     ['{}\n', 'not an Actorum backup'],
     ['', 'is empty'],
-    [older, 'was written by an earlier version of actorum'],
+    [older, 'restore it with the build that wrote it'],
     [malformed, 'nothing is restored'],
   ] as const) {
     errors = '';

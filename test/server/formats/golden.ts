@@ -20,11 +20,20 @@ export const SCHEMA = 'golden';
 
 /** The formats that this release supports. Each has its fixtures. */
 export function listFormats(): number[] {
-  return Array.from({ length: FORMAT - OLDEST_FORMAT + 1 }, (_, index) => OLDEST_FORMAT + index);
+  return listVersions(OLDEST_FORMAT, FORMAT);
+}
+
+export function listVersions(oldest: number, newest: number): number[] {
+  return Array.from({ length: newest - oldest + 1 }, (_, index) => oldest + index);
 }
 
 export function goldenPath(format: number, file = ''): string {
   return join('test/server/formats/golden', String(format), file);
+}
+
+/** A backup or an export. Unlike the fixtures of a format, these files are never replaced. */
+export function archivePath(kind: 'backup' | 'export', version: number): string {
+  return join('test/server/formats/archive', `${kind}-${version}.${kind === 'backup' ? 'jsonl' : 'txt'}`);
 }
 
 export function readManifest(format: number): Manifest {

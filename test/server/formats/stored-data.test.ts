@@ -10,17 +10,20 @@ import { directoryStorage } from '../../../src/replica/open-disk.ts';
 import { restoreCommand } from '../../../src/server/cli/backup.ts';
 import type { NodeOptions } from '../../../src/server/index.ts';
 import { BackupReader } from '../../../src/server/routes/backup-file.ts';
+import { BACKUP_VERSION, OLDEST_BACKUP_VERSION } from '../../../src/server/wire/backup.ts';
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { FORMAT } from '../../../src/wire/format.ts';
 import { runCommand } from '../../support/command.ts';
 import { hasPostgres, newSchema } from '../../support/postgres.ts';
 import { makeFolder } from '../conflict-nodes.ts';
 import {
+  archivePath,
   type GoldenNode,
   goldenPath,
   hashFiles,
   IDEMPOTENT,
   listFormats,
+  listVersions,
   SCHEMA,
   startGoldenNode,
 } from './golden.ts';
@@ -84,8 +87,6 @@ async function expectKeys({ ask }: GoldenNode): Promise<void> {
 }
 
 describe.each(listFormats())('data of format %i', (format) => {
-  const backup = goldenPath(format, 'backup.jsonl');
-
   it.each(['raft-log', 'raft-checkpoint'])('works from the directory %s', async (name) => {
     const node = await start({ dataDir: unpack(format, name), actors });
     await expectKeys(node);
@@ -101,7 +102,19 @@ describe.each(listFormats())('data of format %i', (format) => {
     await expect(ask('GET', '/kv/deleted')).rejects.toThrow('404');
   });
 
-  it('works from a backup', async () => {
+  it.skipIf(!hasPostgres)('works from a PostgreSQL dump', async () => {
+    const { options } = await loadDump(
+      format,
+      `update ${SCHEMA}.requests set expires_at = now() + interval '1 day'`,
+    );
+    await expectActors(await start(options));
+  });
+});
+
+describe.each(listVersions(OLDEST_BACKUP_VERSION, BACKUP_VERSION))('a backup of version %i', (version) => {
+  const backup = archivePath('backup', version);
+
+  it('works on Raft', async () => {
     const node = await start({ dataDir: makeFolder(), actors });
     expect(await runCommand(restoreCommand, [node.url, backup])).toMatchObject({ status: 0 });
     await expectKeys(node);
@@ -125,13 +138,28 @@ describe.each(listFormats())('data of format %i', (format) => {
     expect(await node.get('t', 'job')).toMatchObject({ value: 'late' });
   });
 
-  it.skipIf(!hasPostgres)('works from a PostgreSQL dump', async () => {
-    const { options } = await loadDump(
-      format,
-      `update ${SCHEMA}.requests set expires_at = now() + interval '1 day'`,
-    );
-    await expectActors(await start(options));
+  it.skipIf(!hasPostgres)('works on PostgreSQL', async () => {
+    const { server, storeSchema } = await newSchema();
+    const node = await start({ store: server.url, storeSchema, actors });
+    expect(await runCommand(restoreCommand, [node.url, backup, '--without-keys'])).toMatchObject({
+      status: 0,
+    });
+    await expectActors(node);
   });
+});
+
+it.each([
+  [BACKUP_VERSION + 1, 'upgrade actorum on the nodes'],
+  [OLDEST_BACKUP_VERSION - 1, 'restore it with the build that wrote it'],
+])('the command and the node refuse a backup of version %i', async (version, advice) => {
+  const { url, ask } = await start({ dataDir: makeFolder() });
+  const file = join(makeFolder(), 'backup.jsonl');
+  const text = readFileSync(archivePath('backup', BACKUP_VERSION), 'utf8');
+  writeFileSync(file, text.replace(`"version":${BACKUP_VERSION}`, `"version":${version}`));
+  expect((await runCommand(restoreCommand, [url, file])).stderr).toContain(advice);
+  const part = { id: 'other', action: 'load', version, part: 0, records: [] };
+  await expect(ask('POST', '/restore', part)).rejects.toThrow(advice);
+  expect(await ask('GET', '/kv')).toMatchObject({ items: [] });
 });
 
 /** Makes all records except the superblocks unreadable, as a newer format may. */
@@ -167,17 +195,6 @@ describe('data of a newer format is refused and left unchanged', () => {
     await expect(directoryStorage(dataDir, workload, () => {})).rejects.toThrow(refusal);
     await runCommand(inspectDataCommand, [dataDir]);
     expect(hashFiles(dataDir)).toEqual(before);
-  });
-
-  it('in a backup, by the command and by the node', async () => {
-    const { url, ask } = await start({ dataDir: makeFolder(), actors });
-    const file = join(makeFolder(), 'backup.jsonl');
-    const text = readFileSync(goldenPath(FORMAT, 'backup.jsonl'), 'utf8');
-    writeFileSync(file, text.replace(`"version":${FORMAT}`, `"version":${FORMAT + 1}`));
-    expect((await runCommand(restoreCommand, [url, file])).stderr).toContain(refusal);
-    const part = { id: 'next', action: 'load', version: FORMAT + 1, part: 0, records: [] };
-    await expect(ask('POST', '/restore', part)).rejects.toThrow(refusal);
-    expect(await ask('GET', '/kv')).toMatchObject({ items: [] });
   });
 
   it.skipIf(!hasPostgres)('in PostgreSQL', async () => {

@@ -195,11 +195,7 @@ it('refuses a snapshot that does not fit, with its path', async () => {
     ['snapshot/actorum', { version: '2' }, 'snapshot/actorum/version'],
     ['snapshot/actorum', { values: { places: [], unset: [], tagged: '?' } }, 'snapshot/actorum/values'],
     // Format 16 had another encoding, which is also JSON.
-    [
-      'snapshot/actorum',
-      { values: { places: [], unset: [], text: '[[]]' } },
-      'snapshot/actorum/values/tagged',
-    ],
+    ['snapshot/actorum', { values: { places: [], unset: [] } }, 'snapshot/actorum/values/tagged'],
     ['snapshot/historyValue/ticket.parked', []],
     ['snapshot/historyValue/ticket.working.last/0', { id: 'ticket.parked' }],
     ['snapshot/children/tally/src', 'bill'],

@@ -38,7 +38,7 @@ export const EXACT_VALUES_SCHEMA = v.object({
    * `places` lists them too.
    */
   unset: v.array(v.tuple([v.number(), v.array(v.string())])),
-  /** The list of the values at those places. An export has no format number, so another encoding needs another name. */
+  /** The list of the values at those places. */
   tagged: v.string(),
 });
 type ExactValues = v.InferOutput<typeof EXACT_VALUES_SCHEMA>;

@@ -14,6 +14,9 @@ type Fields = { [name: string]: unknown };
 type ChildSlot = string | number;
 type ChildLists = { readonly listed: [slot: string, Actor][]; readonly unlisted: Actor[] };
 
+/** The version of the exports that this release writes. Every later release imports them (decision 0080). */
+export const EXPORT_VERSION = 1;
+
 /** The maximum size of an import. */
 export const MAX_IMPORT_BYTES = 128 * 1024 * 1024;
 /** An import may add the field `promises` to an export. */
@@ -66,7 +69,11 @@ class Exporter {
     const snapshot = this.#persist(live.root);
     const timers = [...live.timers.map((timer) => this.#persistTimer(timer)), ...this.#listFiredTimers()];
     const values = listExactValues(live.types.codec, { snapshot, timers }, this.#refs);
-    if (values !== undefined) snapshot.actorum = { ...(snapshot.actorum as Fields), values };
+    snapshot.actorum = omitUndefined({
+      exportVersion: EXPORT_VERSION,
+      ...(snapshot.actorum as Fields),
+      values,
+    });
     return richText({ snapshot, timers });
   }
 

@@ -9,6 +9,7 @@ import { describeError, Unstorable } from '../model/values.ts';
 import type { Actor, Snapshot } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import { applyExactValues, EXACT_VALUES_SCHEMA } from './exact-values.ts';
+import { EXPORT_VERSION } from './export.ts';
 import type { LiveActor } from './live-actor.ts';
 import { checkValue, markLost, restore, startStateWork } from './restore.ts';
 import { save } from './save.ts';
@@ -42,6 +43,12 @@ const BODY_SCHEMA = v.strictObject(
   },
   'the fields are snapshot, timers and promises',
 );
+/** XState's own snapshots have no version. */
+const VERSIONED_SCHEMA = v.object({
+  snapshot: v.object({
+    actorum: v.object({ exportVersion: v.optional(v.unknown()), values: v.optional(OBJECT_SCHEMA) }),
+  }),
+});
 const STATUS_SCHEMA = v.object({ status: v.picklist(['active', 'done', 'error', 'stopped']) });
 const CHILDREN_SCHEMA = v.object({
   children: v.optional(OBJECT_SCHEMA, {}),
@@ -195,6 +202,7 @@ class Importer {
   /** Returns the open promises that must fail. */
   build(body: unknown): readonly Actor[] {
     const live = this.#live;
+    checkExportVersion(body);
     const { snapshot, promises } = parse(BODY_SCHEMA, body, []);
     if (snapshot.status !== 'active' && snapshot.status !== 'done')
       throw new SnapshotMismatch(
@@ -482,6 +490,22 @@ class Importer {
     if (dueMs !== null)
       live.scheduleAt(actor, target, event, { dueMs, id, ...(isShadowed && { isShadowed }) });
   }
+}
+
+/** This precedes all other checks, which could only name some field that another version lacks. */
+function checkExportVersion(body: unknown): void {
+  if (!v.is(VERSIONED_SCHEMA, body)) return;
+  const { exportVersion = EXPORT_VERSION, values } = body.snapshot.actorum;
+  if (exportVersion !== EXPORT_VERSION)
+    throw new SnapshotMismatch(
+      ['snapshot', 'actorum', 'exportVersion'],
+      `it is ${JSON.stringify(exportVersion)}, and this release reads up to ${EXPORT_VERSION}; upgrade actorum on the nodes`,
+    );
+  if (values !== undefined && 'text' in values)
+    throw new SnapshotMismatch(
+      ['snapshot', 'actorum', 'values'],
+      'it is older than version 1 of exports; delete this field, and import the rest, with the values that the snapshot shows (docs/upgrades.md#backups-and-exports)',
+    );
 }
 
 function parse<Schema extends v.GenericSchema>(

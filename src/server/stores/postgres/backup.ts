@@ -40,7 +40,7 @@ export function backupStore(database: Database, worker: Pick<Worker, 'requireLea
       await database
         .transaction('repeatable read, read only', IDLE_MS.backup, async (query) => {
           type Header = Parameters<typeof send>[0];
-          const text = 'select version, cluster, $schema.highest_index() as index from $schema.store';
+          const text = 'select cluster, $schema.highest_index() as index from $schema.store';
           const [header] = await underLease(query, session.id)<Header>(text);
           await send(header!, readPages(query));
         })

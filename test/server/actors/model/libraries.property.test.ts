@@ -171,7 +171,10 @@ describe('the documented entry', () => {
       },
       { requiredKeys: [] },
     );
-    const values = fc.oneof(fc.tuple(times, options).map(([ms, given]) => DateTime.fromMillis(ms, given)), fc.string().map((text) => DateTime.fromISO(text)));
+    const values = fc.oneof(
+      fc.tuple(times, options).map(([ms, given]) => DateTime.fromMillis(ms, given)),
+      fc.string().map((text) => DateTime.fromISO(text)),
+    );
     expectKept(readEntry('luxon'), values, (at) => [
       [at.toISO(), at.zone?.type, at.locale, at.invalidReason, at.invalidExplanation],
       at.plus({ months: 5 }).startOf('week', { useLocaleWeeks: true }).toFormat('DDDD t ZZ'),
