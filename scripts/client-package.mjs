@@ -42,6 +42,10 @@ const options = {
   platform: 'neutral',
   external: Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }),
   plugins: [checkedXState],
+  // The few functions of valibot that the client uses are bundled.
+  footer: {
+    js: `/*! Includes parts of valibot.\n${readFileSync('node_modules/valibot/LICENSE.md', 'utf8')}*/`,
+  },
   target: 'es2022',
   logLevel: 'warning',
 };

@@ -3,11 +3,10 @@ import type { Repair } from '../../machines/durable/requests.ts';
 import type { ActorState } from './actor.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
-import { CALL_OPTIONS, checkOptionNames, PAGE_OPTIONS } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
-import { type PageOptions, pagesOf, partOf, read, textOf } from './reads.ts';
+import { encodeParameter, type PageOptions, pagesOf, read, textOf } from './reads.ts';
 import type { Request } from './request.ts';
-import { inBrief } from './request-failed.ts';
+import { checkArguments } from './signatures.ts';
 import type { ActorSnapshot } from './snapshots.ts';
 import {
   type BulkResult,
@@ -19,26 +18,26 @@ import {
 import type { StatePath } from './wire/machine-types.ts';
 import { bodyOf } from './wire/rich-json.ts';
 
-/** Selects actors by their stored state. An actor must match all the given conditions. */
+/** Selects actors by their stored state. An actor must match all the given conditions, none of which may be undefined. */
 export type ActorFilter<M extends AnyStateMachine = AnyStateMachine> = {
   /** An active state, such as `paid`, or `shipping.packed` for a nested state. */
-  readonly state?: StatePath<M> | undefined;
+  readonly state?: StatePath<M>;
   /** Use `error` for suspended actors. */
-  readonly status?: ActorSnapshot['status'] | undefined;
+  readonly status?: ActorSnapshot['status'];
   /** The `version` of the machine that last saved the actor; an empty string for an unversioned machine. */
-  readonly version?: string | undefined;
+  readonly version?: string;
   /**
    * The minimum time in the current state, in milliseconds or as a string such as `2h`. Results are then sorted oldest
    * first.
    */
-  readonly olderThan?: number | string | undefined;
+  readonly olderThan?: number | string;
   /** Selects active actors that are retrying a failed invocation. */
-  readonly retrying?: true | undefined;
+  readonly retrying?: true;
   /**
    * Values of `meta.indexes` fields, such as `{ customer: 'c-7' }`, compared as strings. While one of these indexes is
    * being built after a deploy, the call fails with status 503.
    */
-  readonly where?: Fields | undefined;
+  readonly where?: Fields;
 };
 
 export type ActorListOptions<M extends AnyStateMachine = AnyStateMachine> = ActorFilter<M> & PageOptions;
@@ -71,20 +70,13 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
   readonly #connection: Connection;
   readonly #target: Pick<Request, 'key' | 'path'>;
   readonly #filter: { readonly [parameter: string]: string | undefined };
-  readonly #options: PageOptions;
+  readonly #options: ActorListOptions;
 
   constructor(connection: Connection, type: string, given: ActorListOptions) {
     const { where = {}, ...options } = given;
-    const known: readonly string[] = [...PAGE_OPTIONS, ...FILTER_NAMES];
-    const unknown = Object.keys(options).find((name) => !known.includes(name));
-    // A misspelled condition would select too many actors.
-    if (unknown !== undefined)
-      throw new TypeError(
-        `there is no option "${unknown}": the filters are ${FILTER_NAMES.join(', ')}, where`,
-      );
     const texts = FILTER_NAMES.map((name) => [name, given[name]?.toString()]);
     const filter = { ...Object.fromEntries(texts), ...toParameters(where) };
-    const target = { key: type, path: `/actors/${partOf('type', type)}` };
+    const target = { key: type, path: `/actors/${encodeURIComponent(type)}` };
     super(async function* () {
       const pages = pagesOf<ListedActor<M>>(connection, { type: 'actors', ...target }, filter, options);
       for await (const { items } of pages) yield* items;
@@ -92,11 +84,12 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     this.#connection = connection;
     this.#target = target;
     this.#filter = filter;
-    this.#options = options;
+    this.#options = { ...given };
   }
 
   /** Counts the matching actors, using an index. Ignores `after` and `limit`. */
-  async count(): Promise<ActorCount<M>> {
+  async count(...[argument]: never[]): Promise<ActorCount<M>> {
+    checkArguments('actors.count', { argument });
     const { key, path } = this.#target;
     const request = {
       type: 'count',
@@ -174,7 +167,7 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
   }
 
   async #change(action: Repair | 'delete', state: object, options: BulkOptions): Promise<BulkResult> {
-    checkOptionNames(action, options, ['all', 'onProgress', ...CALL_OPTIONS]);
+    checkArguments(`actors.${action}`, { filter: this.#options, state, options });
     const { all, onProgress, ...call } = options;
     const { key, path } = this.#target;
     const content = bodyOf({ ...state, action }, 'state');
@@ -209,13 +202,6 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
 
 function toParameters(where: Fields): { readonly [parameter: string]: string } {
   return Object.fromEntries(
-    Object.entries(where).map(([name, value]) => {
-      // A missing value must not select every actor, or those with the text "undefined".
-      if (value !== null && !['string', 'number', 'boolean'].includes(typeof value))
-        throw new TypeError(
-          `where.${name} is ${inBrief(value)}; it takes a string, a number, a boolean or null`,
-        );
-      return [`where.${encodeURIComponent(name)}`, String(value)];
-    }),
+    Object.entries(where).map(([name, value]) => [`where.${encodeParameter(name)}`, String(value)]),
   );
 }

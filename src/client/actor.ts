@@ -6,27 +6,18 @@ import { abortable, aborts } from '../util/abort.ts';
 import { ACCEPTED_STREAM, type Followed, followActor, type Listeners } from './actor-streams.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';
-import {
-  CALL_OPTIONS,
-  CHANGE_OPTIONS,
-  checkCondition,
-  checkOptionNames,
-  LONGEST_DEADLINE_MS,
-  PAGE_OPTIONS,
-  READ_OPTIONS,
-  WATCH_OPTIONS,
-} from './options.ts';
+import { LONGEST_DEADLINE_MS } from './options.ts';
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
-import { pagesOf, partOf, type ReadOptions, read, type WatchOptions } from './reads.ts';
+import { pagesOf, type ReadOptions, read, type WatchOptions } from './reads.ts';
 import { ClusterActorRef, type Emission, listen } from './ref.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
+import { checkArguments } from './signatures.ts';
 import { ActorSnapshot, ExplainedSnapshot, HistoryStep } from './snapshots.ts';
 import { follow } from './stream.ts';
 import { AT_ONCE, type Demand, Watch } from './watch.ts';
 import {
   buildCreateBody,
-  CREATE_FIELDS,
   type CreateArguments,
   type CreateFields,
   type ExportedActor,
@@ -37,7 +28,7 @@ import { deriveBase, expandSnapshot } from './wire/snapshot-deltas.ts';
 
 export type SendOptions = ChangeOptions & {
   /** Sends the event only if the actor has not changed since this snapshot. Otherwise the call fails with status 412. */
-  readonly ifUnchanged?: { readonly index: number } | undefined;
+  readonly ifUnchanged?: { readonly index: number };
 };
 
 /** The new state for `replace`. Omitted fields keep their current values. */
@@ -67,8 +58,6 @@ export type RefOptions<M extends AnyStateMachine = AnyStateMachine> = CallOption
   readonly replay?: boolean | undefined;
 };
 
-const SEND_OPTIONS = ['ifUnchanged', ...CHANGE_OPTIONS];
-
 type Target = Pick<Request, 'key' | 'path'> & {
   readonly actor: { readonly type: string; readonly id: string };
 };
@@ -87,8 +76,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   #sent: Promise<unknown> | null = null;
 
   constructor(connection: Connection, type: string, id: string, options: WatchOptions) {
-    checkOptionNames('actor', options, WATCH_OPTIONS);
-    const path = `/actors/${partOf('type', type)}/${partOf('id', id)}`;
+    const path = `/actors/${encodeURIComponent(type)}/${encodeURIComponent(id)}`;
     const target = { key: `${type}/${id}`, path, actor: { type, id } };
     const observe = (demand: Demand, listeners: Listeners = {}) =>
       snapshotsOf<M>(connection, target, options.since, demand, listeners).pipe(
@@ -115,7 +103,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 404 if the actor does not exist and is not created
    */
   async ref(options: RefOptions<M> = {}): Promise<ClusterActorRef<M>> {
-    checkOptionNames('ref', options, ['input', 'create', 'replay', ...CALL_OPTIONS]);
+    checkArguments('actor.ref', { options });
     const { input, create, replay, ...call } = options;
     const [connection, target] = [this.#connection, this.#target];
     const read = () => readActor<M>(connection, target, { ...call, consistency: 'linearizable' });
@@ -162,6 +150,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws TypeError if the event has a value that cannot be sent, such as a function
    */
   async send(event: EventFrom<M>, options: SendOptions = {}): Promise<ActorSnapshot<M>> {
+    checkArguments('actor.send', { event, options });
     return await this.#change('send', 'POST', bodyOf(event, 'event'), options);
   }
 
@@ -174,11 +163,11 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 409 if the actor exists, and 400 if the snapshot does not match the machine
    */
   async create(...[options = {}]: CreateArguments<M, ChangeOptions>): Promise<ActorSnapshot<M>> {
+    checkArguments('actor.create', { options });
     return await this.#create(options);
   }
 
   async #create(options: ChangeOptions & CreateFields): Promise<ActorSnapshot<M>> {
-    checkOptionNames('create', options, [...CREATE_FIELDS, ...CHANGE_OPTIONS]);
     const { input, snapshot, timers, promises, ...call } = options;
     const body = buildCreateBody(options);
     return await this.#change('create', 'PUT', bodyOf(body, ''), call);
@@ -193,7 +182,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * if (exported) createActor(order, { snapshot: exported.snapshot }).start();
    */
   async export(options: CallOptions = {}): Promise<ExportedActor | undefined> {
-    checkOptionNames('export', options, CALL_OPTIONS);
+    checkArguments('actor.export', { options });
     const request = { type: 'export', key: this.#target.key, path: `${this.#target.path}/export` };
     const { status, body } = await read(this.#connection, request, options);
     if (status === 404) return undefined;
@@ -239,11 +228,8 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * Fires a timer early: the one whose `key` is `timer`, or by default the next one.
    * @throws RequestFailed with status 409 if it has no such timer, or is not active
    */
-  async fire({
-    timer,
-    ...options
-  }: SendOptions & { readonly timer?: string } = {}): Promise<ActorSnapshot<M>> {
-    return await this.#repair('fire', { timer }, options);
+  async fire(options: SendOptions & { readonly timer?: string } = {}): Promise<ActorSnapshot<M>> {
+    return await this.#repair('fire', { timer: options?.timer }, options);
   }
 
   /**
@@ -259,6 +245,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   #repair(type: Repair, state: object, options: SendOptions): Promise<ActorSnapshot<M>> {
+    checkArguments(`actor.${type}`, { state, options });
     return this.#change(type, 'POST', bodyOf(state, 'state'), options, `/${type}`);
   }
 
@@ -270,7 +257,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * @throws RequestFailed with status 404 if the actor does not exist
    */
   history(given: HistoryOptions = {}): List<HistoryStep<M>> {
-    checkOptionNames('history', given, PAGE_OPTIONS);
+    checkArguments('actor.history', { options: given });
     const { after, ...options } = given;
     const connection = this.#connection;
     const request = { type: 'history', key: this.#target.key, path: `${this.#target.path}/history` };
@@ -285,6 +272,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * Deletes the actor and its history, if it exists, and cancels its timers and invocations. The id can then be reused.
    */
   async delete(options: SendOptions = {}): Promise<void> {
+    checkArguments('actor.delete', { options });
     await this.#change('delete', 'DELETE', {}, options);
   }
 
@@ -301,9 +289,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     options: SendOptions,
     suffix = '',
   ): Promise<ActorSnapshot<M>> {
-    checkOptionNames(type, options, SEND_OPTIONS);
     const { ifUnchanged } = options;
-    checkCondition(ifUnchanged, 'snapshot');
     const { key, path } = this.#target;
     const condition = ifUnchanged && {
       headers: { ...content.headers, 'if-match': `"${ifUnchanged.index}"` },
@@ -328,7 +314,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
 
   /** Fetches the current snapshot, or undefined if the actor does not exist. Unlike in XState, this is asynchronous. */
   async getSnapshot(options: ReadOptions = {}): Promise<ExplainedSnapshot<M> | undefined> {
-    checkOptionNames('getSnapshot', options, READ_OPTIONS);
+    checkArguments('actor.getSnapshot', { options });
     const { key, path } = this.#target;
     const { status, body } = await read(this.#connection, { key, path, type: 'getSnapshot' }, options);
     return status === 404 ? undefined : new ExplainedSnapshot<M>(body as never);

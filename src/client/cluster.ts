@@ -4,27 +4,18 @@ import { aborts } from '../util/abort.ts';
 import { ClusterActor } from './actor.ts';
 import { ActorList, type ActorListOptions } from './actor-list.ts';
 import type { Connection } from './connection.ts';
-import { KeyWatch, type KeyWatchOptions, parseTarget, type Synced, type WatchEntry } from './key-watch.ts';
+import { KeyWatch, type KeyWatchOptions, type Synced, type WatchEntry } from './key-watch.ts';
 import { Lease, type LeaseOptions } from './lease.ts';
 import { List } from './list.ts';
 import { acquire, type Lock, type LockOptions } from './lock.ts';
-import {
-  CALL_OPTIONS,
-  CHANGE_OPTIONS,
-  checkCondition,
-  checkName,
-  checkOptionNames,
-  PAGE_OPTIONS,
-  READ_OPTIONS,
-  WATCH_OPTIONS,
-} from './options.ts';
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import type { Entry, ListOptions, ReadOptions, Target, WatchOptions } from './reads.ts';
 import { entriesOf, getEntry, pathOf, textOf, toEntry } from './reads.ts';
 import { RequestFailed } from './request-failed.ts';
 import type { Reply } from './responses.ts';
 import { listSiblings, readSiblings, type Siblings } from './siblings.ts';
-import { encodeValue, type Transaction, type TransactionResult, transact } from './transaction.ts';
+import { checkArguments, checkResult } from './signatures.ts';
+import { type Transaction, type TransactionResult, transact } from './transaction.ts';
 import { Watch } from './watch.ts';
 import type { IdOf, MachineOf, Machines } from './wire/machine-types.ts';
 
@@ -33,7 +24,7 @@ export type WriteOptions = ChangeOptions & {
    * Writes only if the key has not changed since `get`, `list`, `watch` or `put` returned this entry. Otherwise the
    * call fails with status 412.
    */
-  readonly ifUnchanged?: Pick<Entry<unknown>, 'value' | 'index'> | undefined;
+  readonly ifUnchanged?: Pick<Entry<unknown>, 'value' | 'index'>;
   /**
    * Conflict store in `vv` mode only: a causal context from `siblings`, `get` or `put`. The write replaces the values
    * that it covers, and other values remain as siblings. Without a context, `put` adds a sibling and `delete` fails.
@@ -43,19 +34,21 @@ export type WriteOptions = ChangeOptions & {
 
 export type PutOptions = WriteOptions & {
   /** Writes only if the key does not exist. Otherwise the operation fails with status 412. */
-  readonly ifAbsent?: boolean | undefined;
+  readonly ifAbsent?: boolean;
   /**
    * The `id` of a lease. The key is deleted when the lease ends. If it has already ended, the call fails with status
    * 404.
    */
-  readonly lease?: string | undefined;
+  readonly lease?: string;
 };
 
-const WRITE_OPTIONS = ['ifUnchanged', 'context', ...CHANGE_OPTIONS];
-const PUT_OPTIONS = ['ifAbsent', 'lease', ...WRITE_OPTIONS];
-const LIST_OPTIONS = ['prefix', ...PAGE_OPTIONS];
+/** The function of `update` or `merge` returns this to delete the key. */
+export const DELETE: unique symbol = Symbol.for('actorum.delete');
 
-/** A client for a cluster's keys and actors. Created by `connect`. */
+/**
+ * A client for a cluster's keys and actors. Created by `connect`. Each method throws a `TypeError` for an argument that it
+ * cannot use, before it sends anything.
+ */
 export class Cluster<A extends Machines = Machines> {
   readonly #connection: Connection;
 
@@ -79,7 +72,7 @@ export class Cluster<A extends Machines = Machines> {
    * @throws RequestFailed with status 409 if the key has several values in the conflict store
    */
   async get<T = unknown>(key: string, options: ReadOptions = {}): Promise<Entry<T | undefined>> {
-    checkOptionNames('get', options, READ_OPTIONS);
+    checkArguments('get', { key, options });
     return (await getEntry<T>(this.#connection, key, options)).entry;
   }
 
@@ -92,24 +85,16 @@ export class Cluster<A extends Machines = Machines> {
    * await cluster.put('greeting', 'good morning', { ifUnchanged: entry });
    * @returns the new entry
    * @throws RequestFailed with status 412 if the condition does not hold
-   * @throws TypeError if the value is undefined, or contains a map, a set or a number that is not finite
-   * @throws TypeError if `ifUnchanged` is not an entry, or is combined with `ifAbsent`
+   * @throws TypeError if JSON would lose a part of the value, such as a map, a promise or NaN
+   * @throws TypeError if `ifUnchanged` is not an entry of this key, or is combined with `ifAbsent`
    */
   async put<T>(key: string, value: T, options: PutOptions = {}): Promise<Entry<T>> {
-    checkOptionNames('put', options, PUT_OPTIONS);
-    const body = encodeValue(key, value);
-    if (options.ifAbsent && options.ifUnchanged !== undefined)
-      throw new TypeError(
-        'options "ifAbsent" and "ifUnchanged" are both given: a put has only one condition',
-      );
+    checkArguments('put', { key, value, options });
+    const body = JSON.stringify(value);
     const condition = options.ifAbsent ? { value: undefined, index: 0 } : options.ifUnchanged;
     const headers = buildHeaders(condition, options.context);
     const { lease } = options;
     const isAlone = lease !== undefined;
-    if (isAlone && typeof lease !== 'string')
-      throw new TypeError(
-        'option "lease" is not a string: pass the id of a lease, as in { lease: lease.id }',
-      );
     const path = isAlone ? pathOf(key) + textOf({ lease }) : pathOf(key);
     const request = { type: 'put', key, method: 'PUT', path, headers, body, isAlone } as const;
     return { key, value, ...readStamp(await perform(this.#connection, request, options)) };
@@ -120,7 +105,7 @@ export class Cluster<A extends Machines = Machines> {
    * @throws RequestFailed with status 412 if the condition does not hold
    */
   async delete(key: string, options: WriteOptions = {}): Promise<Entry<undefined>> {
-    checkOptionNames('delete', options, WRITE_OPTIONS);
+    checkArguments('delete', { key, options });
     const headers = buildHeaders(options.ifUnchanged, options.context);
     const request = { type: 'delete', key, method: 'DELETE', path: pathOf(key), headers } as const;
     const reply = await perform(this.#connection, request, options);
@@ -138,7 +123,7 @@ export class Cluster<A extends Machines = Machines> {
     prefix: string,
     options: ChangeOptions = {},
   ): Promise<{ readonly deleted: number; readonly index: number }> {
-    checkOptionNames('deletePrefix', options, CHANGE_OPTIONS);
+    checkArguments('deletePrefix', { prefix, options });
     const path = `/kv${textOf({ prefix })}`;
     const request = { type: 'deletePrefix', key: prefix, method: 'DELETE', path, isAlone: true } as const;
     return (await perform(this.#connection, request, options)).body as { deleted: number; index: number };
@@ -160,7 +145,7 @@ export class Cluster<A extends Machines = Machines> {
     transaction: Transaction,
     options: ChangeOptions & ReadOptions = {},
   ): Promise<TransactionResult<T>> {
-    checkOptionNames('transaction', options, ['consistency', ...CHANGE_OPTIONS]);
+    checkArguments('transaction', { transaction, options });
     return await transact(this.#connection, transaction, options);
   }
 
@@ -172,7 +157,7 @@ export class Cluster<A extends Machines = Machines> {
    * await cluster.put('services/api-1', { port: 8080 }, { lease: lease.id });
    */
   async lease(options: LeaseOptions = {}): Promise<Lease> {
-    checkOptionNames('lease', options, ['ttlMs', 'keepAlive', ...CHANGE_OPTIONS]);
+    checkArguments('lease', { options });
     return await Lease.grant(this.#connection, options);
   }
 
@@ -185,8 +170,7 @@ export class Cluster<A extends Machines = Machines> {
    * @throws RequestFailed if `signal` cancels the wait, or the cluster is unreachable
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    checkName('name of the lock', name);
-    checkOptionNames('lock', options, ['ttlMs', 'signal']);
+    checkArguments('lock', { name, options });
     return await acquire(this.#connection, name, options);
   }
 
@@ -200,7 +184,7 @@ export class Cluster<A extends Machines = Machines> {
    * @throws RequestFailed with status 400 on any other cluster
    */
   async siblings<T = unknown>(key: string, options: CallOptions = {}): Promise<Siblings<T>> {
-    checkOptionNames('siblings', options, CALL_OPTIONS);
+    checkArguments('siblings', { key, options });
     return await readSiblings(this.#connection, key, options);
   }
 
@@ -209,7 +193,7 @@ export class Cluster<A extends Machines = Machines> {
    * @see {@link Cluster.siblings}
    */
   listSiblings<T = unknown>(options: ListOptions = {}): List<Siblings<T>> {
-    checkOptionNames('listSiblings', options, LIST_OPTIONS);
+    checkArguments('listSiblings', { options });
     return new List(() => listSiblings<T>(this.#connection, options));
   }
 
@@ -218,18 +202,19 @@ export class Cluster<A extends Machines = Machines> {
    *
    * @example
    * await cluster.merge<string[]>('cart', (carts) => [...new Set(carts.flat())]);
-   * @param combine called once, even for one value or none. It returns the new value; undefined deletes the values
+   * @param combine called once, even for one value or none. It returns the new value, or `DELETE`
    * @throws RequestFailed as `siblings` and `put` do
    */
   async merge<T>(
     key: string,
-    combine: (values: readonly T[]) => T | undefined | Promise<T | undefined>,
+    combine: (values: readonly T[]) => T | typeof DELETE | Promise<T | typeof DELETE>,
     options: CallOptions = {},
   ): Promise<Entry<T | undefined>> {
-    checkOptionNames('merge', options, CALL_OPTIONS);
+    checkArguments('merge', { key, combine, options });
     const { values, context } = await this.siblings<T>(key, options);
     const value = await combine(values);
-    if (value === undefined) return this.delete(key, { ...options, context });
+    if (value === DELETE) return this.delete(key, { ...options, context });
+    checkResult('merge', { 'combine()': value });
     return this.put(key, value, { ...options, context });
   }
 
@@ -239,14 +224,15 @@ export class Cluster<A extends Machines = Machines> {
    *
    * @example
    * await cluster.update<number>('visits', (visits = 0) => visits + 1);
-   * @param change returns the new value; undefined deletes the key
+   * @param change returns the new value, or `DELETE`. It may be async
+   * @throws TypeError if `change` returns nothing, as one that only modifies its argument does
    */
   async update<T>(
     key: string,
-    change: (value: T | undefined) => T | undefined,
+    change: (value: T | undefined) => T | typeof DELETE | Promise<T | typeof DELETE>,
     options: CallOptions = {},
   ): Promise<Entry<T | undefined>> {
-    checkOptionNames('update', options, CALL_OPTIONS);
+    checkArguments('update', { key, change, options });
     for (;;) {
       const entry = await this.get<T>(key, { ...options, consistency: 'linearizable' });
       if (this.#connection.mode !== null) {
@@ -255,9 +241,10 @@ export class Cluster<A extends Machines = Machines> {
           'update needs conditional writes, which the conflict store does not have; use merge in mode vv, or put',
         );
       }
-      const value = change(entry.value);
+      const value = await change(entry.value);
+      if (value !== DELETE) checkResult('update', { 'change()': value });
       try {
-        if (value !== undefined) return await this.put(key, value, { ...options, ifUnchanged: entry });
+        if (value !== DELETE) return await this.put(key, value, { ...options, ifUnchanged: entry });
         if (entry.value === undefined) return entry;
         return await this.delete(key, { ...options, ifUnchanged: entry });
       } catch (error) {
@@ -275,7 +262,7 @@ export class Cluster<A extends Machines = Machines> {
    * for await (const { key, value } of cluster.list<User>({ prefix: 'users/' })) … // page by page, for many
    */
   list<T = unknown>(options: ListOptions = {}): List<Entry<T>> {
-    checkOptionNames('list', options, LIST_OPTIONS);
+    checkArguments('list', { options });
     const connection = this.#connection;
     return new List(async function* () {
       for await (const { items } of entriesOf<T>(connection, options))
@@ -306,8 +293,9 @@ export class Cluster<A extends Machines = Machines> {
     target: Target,
     options: KeyWatchOptions & { readonly markSynced?: true } = {},
   ): Watch<WatchEntry<T> | Synced> {
-    const keys = parseTarget(target);
-    checkOptionNames('watch', options, [...WATCH_OPTIONS, 'markSynced']);
+    checkArguments('watch', { target, options });
+    // The caller may reuse its object before it subscribes.
+    const keys = typeof target === 'string' ? target : { ...target };
     const connection = this.#connection;
     const { since, markSynced = false } = options;
     return new Watch((demand) =>
@@ -344,6 +332,7 @@ export class Cluster<A extends Machines = Machines> {
     options?: WatchOptions,
   ): ClusterActor<MachineOf<A, T>>;
   actor(type: string, id: string, options: WatchOptions = {}): ClusterActor {
+    checkArguments('actor', { type, id, options });
     return new ClusterActor(this.#connection, type, id, options);
   }
 
@@ -364,6 +353,7 @@ export class Cluster<A extends Machines = Machines> {
     options?: ActorListOptions<MachineOf<A, T>>,
   ): ActorList<MachineOf<A, T>>;
   actors(type: string, options: ActorListOptions = {}): ActorList {
+    checkArguments('actors', { type, options });
     return new ActorList(this.#connection, type, options);
   }
 
@@ -375,10 +365,9 @@ export class Cluster<A extends Machines = Machines> {
 
 /** The condition and the context of a change, as headers. */
 function buildHeaders(
-  entry: WriteOptions['ifUnchanged'],
+  entry: WriteOptions['ifUnchanged'] | undefined,
   context: string | undefined,
 ): Record<string, string> {
-  checkCondition(entry, 'entry');
   const headers: Record<string, string> = {};
   if (context !== undefined) headers['actorum-context'] = context;
   if (entry === undefined) return headers;

@@ -1,7 +1,7 @@
 import { Cluster } from './cluster.ts';
 import { Connection } from './connection.ts';
 import { type ConnectOptions, settingsOf } from './options.ts';
-import { inBrief } from './request-failed.ts';
+import { checkArguments } from './signatures.ts';
 import type { Machines } from './wire/machine-types.ts';
 
 /**
@@ -18,14 +18,14 @@ import type { Machines } from './wire/machine-types.ts';
  *
  * @typeParam A the machines by their actor types, such as `{ order: typeof order }`. `actor` and `actors` check calls with it
  * @param urls some or all nodes; by default the node on this machine, or the server of the page in a browser
- * @throws TypeError or RangeError that names the wrong URL or option
+ * @throws TypeError that names the wrong URL or option
  */
 export function connect<A extends Machines = Machines>(
   urls: string | readonly string[] = homeUrl(),
   options: ConnectOptions = {},
 ): Cluster<A> {
   const given = [urls].flat();
-  if (given.length === 0) throw new RangeError('the list of URLs is empty: a client needs at least one node');
+  checkArguments('connect', { urls: given, options });
   return new Cluster(new Connection([...new Set(given.map(baseOf))], settingsOf(options)));
 }
 
@@ -36,14 +36,5 @@ function homeUrl(): string {
 
 /** The URL without a slash at its end. */
 function baseOf(url: string): string {
-  const parsed = URL.canParse(url) ? new URL(url) : null;
-  if (parsed === null || !/^https?:$/.test(parsed.protocol)) {
-    throw new TypeError(`${inBrief(url)} is not the URL of a node: write it like "http://127.0.0.1:7070"`);
-  }
-  if (parsed.username !== '' || parsed.search !== '' || parsed.hash !== '') {
-    throw new TypeError(
-      `the URL ${inBrief(url)} may have only a host, a port and a path; pass a token with the "token" option`,
-    );
-  }
-  return parsed.href.replace(/\/+$/, '');
+  return new URL(url).href.replace(/\/+$/, '');
 }

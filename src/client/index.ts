@@ -18,6 +18,7 @@ export type {
   ListedActor,
 } from './actor-list.ts';
 export type { Cluster, PutOptions, WriteOptions } from './cluster.ts';
+export { DELETE } from './cluster.ts';
 export { connect } from './connect.ts';
 export type { KeyWatchOptions, Synced, WatchEntry } from './key-watch.ts';
 export type { Lease, LeaseOptions } from './lease.ts';

@@ -14,7 +14,7 @@ import { fromJson } from '../../machines/json.ts';
 import { abortable } from '../util/abort.ts';
 import type { Connection } from './connection.ts';
 import { type Entry, entriesOf, getEntry, pathOf, type Target, textOf } from './reads.ts';
-import { inBrief, RequestFailed } from './request-failed.ts';
+import { RequestFailed } from './request-failed.ts';
 import { follow } from './stream.ts';
 import type { Demand } from './watch.ts';
 
@@ -38,21 +38,8 @@ export type KeyWatchOptions = {
 };
 
 /** A cursor is `INDEX`, `INDEX:KEY` among the initial values at that index, or `INDEX+COUNT` within the next transaction. */
-const CURSOR = /^(\d+)(?::(.+)|\+(\d+))?$/s;
+export const CURSOR = /^(\d+)(?::(.+)|\+(\d+))?$/s;
 const RELIST_PAUSE_MS = 200;
-
-/**
- * Validates the target of a watch, and copies it, because the caller may reuse its object before it subscribes.
- * @throws TypeError for a target such as `{ key }` or `{ prefix: undefined }`, which would select all keys
- */
-export function parseTarget(target: Target): Target {
-  if (typeof target === 'string') return target;
-  const prefix = target?.prefix;
-  if (typeof prefix === 'string' && Object.keys(target).every((name) => name === 'prefix')) return { prefix };
-  throw new TypeError(
-    `the target of watch is ${inBrief(target)}: pass a key as a string, or only a prefix, as in { prefix: 'users/' }`,
-  );
-}
 
 /** One subscription to a key or a prefix. */
 export class KeyWatch<T> {
@@ -90,10 +77,6 @@ export class KeyWatch<T> {
   /** What follows a cursor. A gap is an error here, because the keys that the subscriber knows are unknown. */
   resume(since: string | number): Observable<WatchEntry<T> | Synced> {
     const [, index, after, skipped = 0] = CURSOR.exec(String(since)) ?? [];
-    if (index === undefined)
-      throw new RangeError(
-        `option "since" is ${inBrief(since)}: it must be the cursor of an entry, or an index`,
-      );
     this.#index = Number(index);
     if (after === undefined) return concat([this.#markSynced(String(since))], this.#follow(Number(skipped)));
     return concat(

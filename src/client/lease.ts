@@ -1,10 +1,11 @@
 import type { Connection } from './connection.ts';
-import { CALL_OPTIONS, checkOptionNames, LONGEST_DEADLINE_MS } from './options.ts';
+import { LONGEST_DEADLINE_MS } from './options.ts';
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import type { Reply } from './responses.ts';
+import { checkArguments } from './signatures.ts';
 
 export type LeaseOptions = ChangeOptions & {
   /** How long the lease lasts after its latest renewal, in milliseconds: at least 2,000, and 10,000 by default. */
@@ -68,7 +69,7 @@ export class Lease {
    * @throws RequestFailed with status 404 if the lease has ended
    */
   async renew(options: CallOptions = {}): Promise<void> {
-    checkOptionNames('renew', options, CALL_OPTIONS);
+    checkArguments('renew', { options });
     const sentMs = nowMs();
     try {
       await this.#call(
@@ -84,7 +85,7 @@ export class Lease {
 
   /** Revokes the lease and deletes its keys. Succeeds even if the lease has already ended. */
   async revoke(options: CallOptions = {}): Promise<void> {
-    checkOptionNames('revoke', options, CALL_OPTIONS);
+    checkArguments('revoke', { options });
     this.#end('was revoked');
     await this.#call({ type: 'revoke', method: 'DELETE', path: `/leases/${this.id}` }, options).catch(
       (error) => {

@@ -2,10 +2,9 @@ import { escapeKey } from '../../machines/json.ts';
 import { aborts } from '../util/abort.ts';
 import type { Exchanged } from './batches.ts';
 import type { Connection } from './connection.ts';
-import { checkDeadline } from './options.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
-import { inBrief, RequestFailed } from './request-failed.ts';
+import { RequestFailed } from './request-failed.ts';
 import { classify, type Failure, MODE, networkFailure, type Reply } from './responses.ts';
 
 export type CallOptions = {
@@ -98,7 +97,7 @@ export async function perform(
   turn: Promise<unknown> | null = null,
 ): Promise<Reply> {
   const { nodes, options, closed, batches } = connection;
-  const deadlineMs = checkDeadline(call.deadlineMs ?? options.deadlineMs);
+  const deadlineMs = call.deadlineMs ?? options.deadlineMs;
   let named: ReturnType<Connection['named']> | undefined;
   const { idempotencyKey } = call;
   let request = idempotencyKey === undefined ? given : addKey(given, idempotencyKey);
@@ -187,12 +186,7 @@ export async function perform(
   );
 }
 
-/** @throws TypeError if the key is no text, or is empty */
 function addKey(request: Request, key: string): Request {
-  if (typeof key !== 'string' || key === '')
-    throw new TypeError(
-      `option "idempotencyKey" is ${inBrief(key)}: it must be a string of 1 to 255 characters`,
-    );
   return { ...request, headers: { ...request.headers, 'idempotency-key': escapeKey(key) } };
 }
 

@@ -1,8 +1,8 @@
 import type { Connection } from './connection.ts';
-import { type Consistency, checkConsistency, checkName } from './options.ts';
+import type { Consistency } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import type { Request } from './request.ts';
-import { inBrief, RequestFailed } from './request-failed.ts';
+import { RequestFailed } from './request-failed.ts';
 import { INDEX, type Reply } from './responses.ts';
 
 /** A key with its value. */
@@ -32,7 +32,7 @@ export type PageOptions = ReadOptions & {
 
 export type ListOptions = PageOptions & {
   /** Returns only keys with this prefix. */
-  readonly prefix?: string | undefined;
+  readonly prefix?: string;
 };
 
 export type WatchOptions = {
@@ -58,7 +58,7 @@ export function read(
 /** A session read carries the session token; a linearizable read has no header. */
 export function consistencyHeaders(connection: Connection, options: ReadOptions): Record<string, string> {
   const { consistency = connection.options.consistency } = options;
-  return checkConsistency(consistency) === 'session' ? { [INDEX]: String(connection.index) } : {};
+  return consistency === 'session' ? { [INDEX]: String(connection.index) } : {};
 }
 
 /** A key, and the index at which it was read. */
@@ -145,17 +145,7 @@ export function entriesOf<T>(
 }
 
 export function pathOf(key: string): string {
-  return `/kv/${partOf('key', key)}`;
-}
-
-/** A name as a part of a path. @param what what the error calls the name */
-export function partOf(what: string, name: string): string {
-  checkName(what, name);
-  // Browsers and Node remove these two from any path, also when they are encoded.
-  if (name === '' || name === '.' || name === '..' || /\p{Surrogate}/u.test(name)) {
-    throw new RangeError(`the ${what} ${inBrief(name)} cannot be part of a URL: choose another one`);
-  }
-  return encodeURIComponent(name);
+  return `/kv/${encodeURIComponent(key)}`;
 }
 
 type Query = { readonly [name: string]: string | undefined };

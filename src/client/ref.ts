@@ -11,6 +11,7 @@ import type {
 import type { Listeners } from './actor-streams.ts';
 import { LONGEST_DEADLINE_MS } from './options.ts';
 import type { CallOptions } from './perform.ts';
+import { checkArguments } from './signatures.ts';
 import { ActorSnapshot } from './snapshots.ts';
 import type { ProgressMark } from './wire/progress.ts';
 
@@ -64,6 +65,7 @@ export function listen<M extends AnyStateMachine>(
   type: string,
   handle: (event: never, mark?: ProgressMark) => void,
 ): Unsubscribable {
+  checkArguments('on', { type, handle });
   const subscription = emissions.subscribe(({ event, mark }) => {
     if (type !== '*' && event.type !== type) return;
     // As in XState, the event of a step is the only argument.
@@ -211,14 +213,17 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
   ): Unsubscribable => listen(this.#emitted, type, handle);
 
   /** Registers a listener that is called whenever `send` fails. */
-  readonly onRefused = (handle: (refused: RefusedEvent<M>) => void): Unsubscribable =>
-    detached(this.#refusals.subscribe(handle));
+  readonly onRefused = (handle: (refused: RefusedEvent<M>) => void): Unsubscribable => {
+    checkArguments('onRefused', { handle });
+    return detached(this.#refusals.subscribe(handle));
+  };
 
   /** Selects a part of the snapshot. Subscribers are notified only when that part changes. */
   select<T>(
     selector: (snapshot: RefSnapshot<M>) => T,
     isEqual: (a: T, b: T) => boolean = Object.is,
   ): Readable<T> {
+    checkArguments('select', { selector, isEqual });
     const get = () => selector(this.#snapshot);
     const subscribe = (listener: Listener<T>) => {
       let last = get();

@@ -1,7 +1,6 @@
 import type { Connection } from './connection.ts';
 import { type ChangeOptions, perform } from './perform.ts';
 import { consistencyHeaders, type Entry, type ReadOptions } from './reads.ts';
-import { inBrief } from './request-failed.ts';
 
 export type Keys = { readonly key: string } | { readonly prefix: string };
 
@@ -63,11 +62,9 @@ export async function transact<T>(
   options: ChangeOptions & ReadOptions,
 ): Promise<TransactionResult<T>> {
   const { compare = [], success = [], failure = [] } = transaction;
-  const parts = [...compare, ...success, ...failure];
-  for (const part of parts) if ('value' in part) encodeValue(nameOf(part), part.value);
   const request = {
     type: 'transaction',
-    key: nameOf(parts[0] ?? { key: '' }),
+    key: nameOf(compare[0] ?? success[0] ?? failure[0] ?? { key: '' }),
     method: 'POST',
     path: '/txn',
     headers: consistencyHeaders(connection, options),
@@ -79,20 +76,4 @@ export async function transact<T>(
 
 function nameOf(keys: Keys): string {
   return 'key' in keys ? keys.key : keys.prefix;
-}
-
-/** A value as JSON. @throws TypeError if JSON would lose a part of it */
-export function encodeValue(key: string, value: unknown): string {
-  const refuse = (verb: string, what: unknown) =>
-    new TypeError(`the value of key ${inBrief(key)} ${verb} ${String(what)}, which JSON cannot represent`);
-  const body = JSON.stringify(value) as string | undefined;
-  if (body === undefined) throw refuse('is', value);
-  // JSON.stringify writes maps and sets as {}, and NaN and Infinity as null. Only then is the slower check needed.
-  if (!/\{\}|null/.test(body)) return body;
-  return JSON.stringify(value, (_name, part: unknown) => {
-    const verb = Object.is(part, value) ? 'is' : 'contains';
-    if (part instanceof Map || part instanceof Set) throw refuse(verb, `a ${part.constructor.name}`);
-    if (typeof part === 'number' && !Number.isFinite(part)) throw refuse(verb, part);
-    return part;
-  });
 }

@@ -1,7 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import * as v from 'valibot';
 import type { EventFromLogic } from 'xstate';
 import { fromJson } from '../../machines/json.ts';
-import { checkOptionNames } from '../client/options.ts';
+import { conditions, createChecker, fields, settings } from '../client/argument-checks.ts';
+import { COUNT, CREATION, EVENT, IDEMPOTENCY_KEY, NAME, STATE } from '../client/signatures.ts';
 import { ActorSnapshot } from '../client/snapshots.ts';
 import type { CreateArguments, MachineOf, Machines } from '../client/wire/machine-types.ts';
 import { buildCreateBody } from '../client/wire/machine-types.ts';
@@ -12,7 +14,7 @@ import type { Issue } from './actors/model/schemas.ts';
 import type { Replacement } from './actors/step/restore.ts';
 import type { HttpServer } from './app.ts';
 import type { Caller } from './http/disclosure.ts';
-import { parseIdempotencyKey, parseIndex } from './http/headers.ts';
+import { parseIdempotencyKey } from './http/headers.ts';
 import { createFetch } from './http/web-fetch.ts';
 import { loadPolyfills } from './load-machines.ts';
 import { type ActorCall, callActor } from './routes/actor-calls.ts';
@@ -72,8 +74,8 @@ export type Repair<A extends Machines> = <T extends keyof A & string>(
 ) => Promise<ActorSnapshot<MachineOf<A, T>>>;
 
 /**
- * A running node. Each call is routed to the node that owns the actor, and rejects with `ActorCallFailed` on failure.
- * Events and inputs are validated against the machine's schemas. The `authorize` hook is not called.
+ * A running node. Each call is routed to the node that owns the actor, and rejects with `ActorCallFailed` on failure,
+ * or with a `TypeError` for an argument that it cannot use. Events and inputs are validated against the machine's schemas. The `authorize` hook is not called.
  */
 export type EmbeddedNode<A extends Machines = Machines> = {
   readonly id: string;
@@ -131,6 +133,25 @@ export type EmbeddedNode<A extends Machines = Machines> = {
   stop(): Promise<void>;
 };
 
+const OPTIONS = { ...settings({ idempotencyKey: IDEMPOTENCY_KEY }), ...conditions({ ifIndex: COUNT }) };
+const takes = (entries: v.ObjectEntries = {}, options: v.GenericSchema = fields(OPTIONS)) =>
+  v.object({ type: NAME, id: NAME, ...entries, options });
+const CREATE_OPTIONS = fields({ input: CREATION.input!, ...OPTIONS });
+const IMPORT_OPTIONS = fields({ ...CREATION, ...OPTIONS });
+
+const checkArguments = createChecker({
+  send: takes({ event: EVENT }),
+  create: takes(
+    {},
+    v.lazy((options) => ('snapshot' in Object(options) ? IMPORT_OPTIONS : CREATE_OPTIONS)),
+  ),
+  replace: takes({ state: STATE }),
+  retry: takes(),
+  pause: takes(),
+  resume: takes(),
+  delete: takes(),
+});
+
 type Server = Pick<HttpServer, 'actors' | 'handle'>;
 
 /** Builds the methods of an `EmbeddedNode`. `getServer` runs on each call, as a restart replaces the server. */
@@ -145,20 +166,36 @@ export function bindCalls(
   const handle: HttpServer['handle'] = (request, response) =>
     void withServer((server) => server.handle(request, response));
   const fetch = createFetch(handle);
-  const change = async (given: ActorCall, options?: CallOptions) =>
-    withServer(({ actors }) => track(call(actors, given, options)));
+  type Method = Parameters<typeof checkArguments>[0];
+  type Given = { readonly type: string; readonly id: string; readonly options: CallOptions } & Record<
+    string,
+    unknown
+  >;
+  const change = async (method: Method, given: Given, toCall: () => Omit<ActorCall, 'actor' | 'id'>) => {
+    checkArguments(method, given);
+    const checked = { ...toCall(), actor: String(given.type), id: String(given.id) } as ActorCall;
+    return withServer(({ actors }) => track(call(actors, checked, given.options)));
+  };
+  const repair =
+    (method: 'retry' | 'pause' | 'resume'): Repair<Machines> =>
+    (type, id, options = {}) =>
+      change(method, { type, id, options }, () => ({ type: method }));
   return {
-    send: (actor, id, event, options) => change({ type: 'send', actor, id, event }, options),
-    create: (actor, id, ...[options = {}]) =>
-      'snapshot' in options
-        ? change({ type: 'import', actor, id, state: buildCreateBody(options) }, options)
-        : change({ type: 'create', actor, id, ...('input' in options && { input: options.input }) }, options),
-    retry: (actor, id, options) => change({ type: 'retry', actor, id }, options),
-    pause: (actor, id, options) => change({ type: 'pause', actor, id }, options),
-    resume: (actor, id, options) => change({ type: 'resume', actor, id }, options),
-    replace: (actor, id, state, options) => change({ type: 'replace', actor, id, state }, options),
-    delete: (actor, id, options) =>
-      change({ type: 'remove', actor, id }, options).then(({ index }) => ({ index })),
+    send: (type, id, event, options = {}) =>
+      change('send', { type, id, event, options }, () => ({ type: 'send', event })),
+    create: (type, id, ...[options = {}]) =>
+      change('create', { type, id, options }, () =>
+        'snapshot' in options
+          ? { type: 'import', state: buildCreateBody(options) }
+          : { type: 'create', ...('input' in options && { input: options.input }) },
+      ),
+    retry: repair('retry'),
+    pause: repair('pause'),
+    resume: repair('resume'),
+    replace: (type, id, state, options = {}) =>
+      change('replace', { type, id, state, options }, () => ({ type: 'replace', state })),
+    delete: (type, id, options = {}) =>
+      change('delete', { type, id, options }, () => ({ type: 'remove' })).then(({ index }) => ({ index })),
     handler: (prefix = '') => mountHandler(handle, prefix),
     fetch: async (request) => withServer(() => fetch(request)),
   };
@@ -209,24 +246,13 @@ function mountHandler(handle: HttpServer['handle'], given: string): ReturnType<E
   };
 }
 
-const OWN_OPTIONS: { readonly [type in ActorCall['type']]?: readonly string[] } = {
-  create: ['input'],
-  import: ['snapshot', 'timers', 'promises'],
-};
-
-async function call(
-  service: ActorService,
-  given: ActorCall,
-  options: CallOptions = {},
-): Promise<ActorSnapshot> {
-  const known = ['idempotencyKey', 'ifIndex', ...(OWN_OPTIONS[given.type] ?? [])];
-  checkOptionNames(given.type === 'remove' ? 'delete' : given.type, options, known);
+async function call(service: ActorService, given: ActorCall, options: CallOptions): Promise<ActorSnapshot> {
   const { idempotencyKey, ifIndex } = options;
   const { body } = await callAsApplication(service, (caller) =>
     callActor(caller, {
       ...given,
       ...(idempotencyKey === undefined ? {} : { idempotencyKey: parseIdempotencyKey(idempotencyKey) }),
-      ...(ifIndex === undefined ? {} : { ifIndex: parseIndex(String(ifIndex), 'ifIndex') ?? 0 }),
+      ...(ifIndex === undefined ? {} : { ifIndex }),
     }),
   );
   return new ActorSnapshot(fromJson(body));

@@ -142,7 +142,7 @@ test('an unknown actor type is rejected with the list of known types', async () 
   await expect(actor.getSnapshot()).rejects.toThrow(text);
   await expect(actor.send({ type: 'PAY' })).rejects.toThrow(text);
   await expect(firstValueFrom(actor)).rejects.toThrow(text);
-  expect(() => cluster.actor('order', '..')).toThrow('the id ".." cannot be part of a URL');
+  expect(() => cluster.actor('order', '..')).toThrow('id is ".."; it must be able to be part of a URL');
 });
 
 test('the types of an actor are inferred from its machine', () => {

@@ -30,7 +30,7 @@ test.each(Array.from({ length: 3 * MORE }, (_, i) => i))(
         }
         lastValue += 1;
         const value = lastValue;
-        const options = prng.chance(0.5) ? { ifUnchanged: entry } : {};
+        const options = prng.chance(0.5) && entry !== undefined ? { ifUnchanged: entry } : {};
         outcomes.set(value, await cluster.put(key, value, options).then(({ index }) => index, appliedBy));
       }
     };

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { connect, RequestFailed } from '../../src/client/index.ts';
+import { connect, DELETE, RequestFailed } from '../../src/client/index.ts';
 import { FakeCluster, settled, virtualTime } from './fake-cluster.ts';
 
 let nodes: FakeCluster;
@@ -64,7 +64,7 @@ describe('the operations', () => {
     const add = (count = 0) => count + 1;
     await settled(Promise.all([1, 2, 3, 4].map(() => cluster.update<number>('visits', add))));
     expect(nodes.at('visits').value).toBe(4);
-    await settled(cluster.update('visits', () => undefined));
+    await settled(cluster.update('visits', () => DELETE));
     expect(nodes.at('visits').value).toBeUndefined();
   });
 
@@ -85,56 +85,32 @@ describe('the operations', () => {
   });
 
   test.each([
-    [() => connect('n1:7070'), '"n1:7070" is not the URL of a node: write it like "http://127.0.0.1:7070"'],
-    [() => connect('http://a:b@n1'), 'the URL "http://a:b@n1" may have only a host'],
-    [() => connect([]), 'the list of URLs is empty'],
-    [() => client({ timeoutMs: 0 }), 'option "timeoutMs" is 0'],
     [
-      () => client({ consistency: 'strong' }),
-      'option "consistency" is "strong": it must be "linearizable" or "session"',
+      () => connect('n1:7070'),
+      'urls.0 is "n1:7070"; it must be the URL of a node, such as "http://127.0.0.1:7070"',
     ],
-    [() => client().put('x', undefined), 'the value of key "x" is undefined, which JSON cannot represent'],
-    [() => client().put('x', 1 / 0), 'the value of key "x" is Infinity, which JSON cannot represent'],
-    [() => client().put('x', { cart: new Set(['tea']) }), 'the value of key "x" contains a Set'],
-    [() => client().put('x', [null, Number.NaN]), 'the value of key "x" contains NaN'],
-    [() => client({ index: '41' }), 'option "index" is the text "41"'],
-    [() => client().get('..'), 'the key ".." cannot be part of a URL'],
-    [() => client().put(undefined as never, 1), 'the key is undefined: it must be a string'],
-    [() => client().actor('cart', { id: 1 } as never), 'the id is an object: it must be a string'],
-    [() => client().watch({ key: 'x' } as never), 'the target of watch is {"key":"x"}'],
-    [() => client().watch({ prefix: undefined as never }), 'the target of watch is {}'],
-    [() => client().watch({ prefix: 'a', since: 1 } as never), 'or only a prefix'],
-    [() => client().watch(17 as never), 'the target of watch is 17'],
-    [() => client().watch(17n as never), 'the target of watch is 17n'],
-    [() => client().watch(Number.NaN as never), 'the target of watch is NaN'],
-    [() => client().watch({ prefix: 1n } as never), 'is an object that JSON cannot represent: pass a key'],
-    [() => client().watch(undefined as never), 'the target of watch is undefined'],
-    [() => client().lock(null as never), 'the name of the lock is null: it must be a string'],
-    [() => client().put('x', 1, { lease: { id: '1' } as never }), 'as in { lease: lease.id }'],
-    [() => client().put('x', 1, { ifUnchanged: 3 as never }), '"ifUnchanged" is 3: pass the whole entry'],
-    [() => client().put('x', 1, { ifUnchanged: { index: 3 } as never }), '"ifUnchanged" is {"index":3}'],
-    [() => client().delete('x', { ifUnchanged: Promise.resolve() as never }), '"ifUnchanged" is a promise'],
+    [() => connect('http://a:b@n1'), 'it must be only a host, a port and a path'],
+    [() => connect([]), 'urls is an empty list'],
+    [() => client({ timeoutMs: 0 }), 'options.timeoutMs is 0'],
+    [() => client({ consistency: 'strong' }), 'is "strong"; it must be one of "linearizable", "session"'],
+    [
+      () => client().put('x', { cart: new Set(['tea']) }),
+      'put: value.cart is an instance of Set, which JSON cannot represent',
+    ],
+    [() => client().put('x', [null, Number.NaN]), 'value.1 is NaN'],
+    [() => client().get('..'), 'key is ".."; it must be able to be part of a URL'],
+    [() => client().watch({ key: 'x' } as never), 'target.prefix is missing'],
+    [() => client().put('x', 1, { lease: { id: '1' } as never }), 'as in lease.id'],
+    [
+      () => client().put('x', 1, { ifUnchanged: { index: 3 } as never }),
+      'is {index}; it must be the whole entry',
+    ],
     [
       () => client().put('x', 1, { ifAbsent: true, ifUnchanged: { value: 0, index: 3 } }),
       'only one condition',
     ],
-    [
-      () =>
-        client()
-          .actor('cart', 'a')
-          .delete({ ifUnchanged: null as never }),
-      'is null: pass the whole snapshot',
-    ],
-    [
-      () =>
-        client()
-          .actor('cart', 'a')
-          .send({ type: 'ADD' }, { ifUnchanged: 0 as never }),
-      '"ifUnchanged" is 0',
-    ],
-    [() => client().get('x', { consistency: 'sesion' as never }), 'option "consistency" is "sesion"'],
-    [() => client().transaction({}, { consistency: 'sesion' as never }), 'option "consistency" is "sesion"'],
-    [() => client().get('x', { deadlineMs: 3_600_000 }), 'option "deadlineMs" is 3600000'],
+    [() => client().get('x', { consistency: 'sesion' as never }), 'options.consistency is "sesion"'],
+    [() => client().get('x', { deadlineMs: 3_600_000 }), 'options.deadlineMs is 3600000'],
   ])('wrong use is explained: %s', async (use, text) => {
     await expect(async () => use()).rejects.toThrow(text);
     expect(nodes.asked).toEqual([]);

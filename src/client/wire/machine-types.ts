@@ -113,14 +113,14 @@ export type ImportedActor = {
 };
 
 /** The options of `create` that form the body of its request. */
-export const CREATE_FIELDS = ['input', 'snapshot', 'timers', 'promises'] as const;
+const CREATE_FIELDS = ['input', 'snapshot', 'timers', 'promises'] as const;
 export type CreateFields = { readonly [field in (typeof CREATE_FIELDS)[number]]?: unknown };
 
-/** Selects those options. An undefined `snapshot` becomes null and is refused, because a fresh start would run actions. */
+/** Selects those options. */
 export function buildCreateBody(options: CreateFields): CreateFields {
   const given = CREATE_FIELDS.filter((field) => options[field] !== undefined).map((field) => [
     field,
     options[field],
   ]);
-  return { ...('snapshot' in options && { snapshot: null }), ...Object.fromEntries(given) };
+  return Object.fromEntries(given);
 }

@@ -148,9 +148,15 @@ export function plainText(
 
 function isPlainKind(value: unknown): boolean {
   if (typeof value !== 'object') return typeof value !== 'function' && typeof value !== 'symbol';
-  return (
-    value === null || Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]'
-  );
+  return value === null || !isEmptiedByJson(value);
+}
+
+/** Reports whether an object has data outside its enumerable fields, as a map or an instance with only private fields has. */
+export function isEmptiedByJson(object: object): boolean {
+  if (Array.isArray(object)) return false;
+  if (Object.prototype.toString.call(object) !== '[object Object]') return true;
+  const prototype = Object.getPrototypeOf(object);
+  return prototype !== null && Object.getPrototypeOf(prototype) !== null && Object.keys(object).length === 0;
 }
 
 /** Adds `$types` to the JSON of an object, if there are any. `withoutTypes` removes the field without parsing. */

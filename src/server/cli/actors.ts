@@ -212,6 +212,7 @@ function sessionOf(given: Options): Session {
   const { via, olderThan } = given;
   if (via === undefined)
     throw new UsageError('--via is missing', 'pass the address of a node, such as http://127.0.0.1:7070');
+  if (given.state === '') throw new UsageError('--state is empty', 'name a state, such as paid');
   // "30" would mean milliseconds, and select nearly all actors.
   if (olderThan !== undefined && (durationOf(olderThan) === null || !/[a-z]/i.test(`${olderThan}`)))
     throw new UsageError(`--older-than is "${olderThan}"`, `it takes ${DURATIONS.replace(/^.*?, or /, '')}`);
@@ -227,7 +228,7 @@ function sessionOf(given: Options): Session {
   const connection = new Connection([address.url], settingsOf(settings));
   return {
     given,
-    filter: { ...pickFilters(given), where: parseWhere(given.where) },
+    filter: { ...pickFilters(given), ...(given.where && { where: parseWhere(given.where) }) },
     address,
     connection,
     cluster: new Cluster(connection),
@@ -238,7 +239,7 @@ function sessionOf(given: Options): Session {
   };
 }
 
-function parseWhere(conditions: readonly string[] = []): ActorFilter['where'] {
+function parseWhere(conditions: readonly string[]): NonNullable<ActorFilter['where']> {
   const where = new Map<string, string>();
   for (const condition of conditions) {
     const [, name, text = ''] = /^([^=]+)=(.*)$/s.exec(condition) ?? [];
@@ -406,7 +407,7 @@ async function repairAll(session: Session, name: Change, type: string): Promise<
       'add an id, a filter such as --status suspended, or --all',
     );
   const state = name === 'replace' ? stateOf(given) : null;
-  const actors = cluster.actors(type, { ...filter, limit });
+  const actors = cluster.actors(type, { ...filter, ...(limit !== undefined && { limit }) });
   const total = Math.min(limit, (await actors.count()).count);
   const progress = new Progress();
   let result: BulkResult = { changed: 0, refused: [] };
@@ -437,7 +438,7 @@ async function migrate(session: Session, only?: string, id?: string): Promise<bo
   if (only !== undefined && id !== undefined) return repairOne(session, 'migrate', only, id);
   const { cluster, given, filter, print } = session;
   const lists = (only === undefined ? await typesOf(session) : [only]).map((type) =>
-    cluster.actors(type, { ...filter, limit: given.limit }),
+    cluster.actors(type, { ...filter, ...(given.limit !== undefined && { limit: given.limit }) }),
   );
   let total = 0;
   for (const list of lists) total += (await list.count()).count;

@@ -3,7 +3,7 @@ import { decodeRow, type EncodedRow } from '../../../machines/durable/encoding.t
 import { Progress } from '../../cli/terminal.ts';
 import { ActorList, type ListedActor } from '../../client/actor-list.ts';
 import type { Connection } from '../../client/connection.ts';
-import { pagesOf, partOf } from '../../client/reads.ts';
+import { pagesOf } from '../../client/reads.ts';
 import { wallMs } from '../../host/clock.ts';
 import { counted, formatNumber } from '../../util/format.ts';
 import type { Sandbox } from '../actors/executor/ports.ts';
@@ -84,7 +84,7 @@ export async function checkActors(
     for await (const { items } of pagesOf<OutboxMessage>(connection, outbox, {}, all))
       check.takeMessages(items);
     for (const { type } of kept) {
-      const request = { type: 'actors', key: type, path: `/actors/${partOf('type', type)}` };
+      const request = { type: 'actors', key: type, path: `/actors/${encodeURIComponent(type)}` };
       for await (const { items } of pagesOf<ListedRow>(connection, request, { stored: 'true' }, all)) {
         check.take(type, items);
         progress.show(() => `checked ${formatNumber(check.checked)} of ${actors(sumOf(kept))}`);

@@ -192,13 +192,13 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   {
     name: 'independent-client',
     comment:
-      'the client is a library for other programs: it needs only rxjs, xstate, the session chart and a few shared definitions',
+      'the client is a library for other programs: it needs only rxjs, valibot, xstate, the session chart and a few shared definitions',
     from: { path: CLIENT },
     to: {
       pathNot: [
         ...CLIENT,
         '^machines/(json|durable/requests|session/session\\.machine)\\.ts$',
-        packages('rxjs', 'xstate'),
+        packages('rxjs', 'valibot', 'xstate'),
       ],
     },
   },

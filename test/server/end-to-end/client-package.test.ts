@@ -127,8 +127,10 @@ it('can be bundled for a browser, with nothing but its declared packages', async
   });
   expect(warnings).toEqual([]);
   expect(Object.values(metafile.outputs).flatMap(({ imports }) => imports)).toEqual([]);
-  // esbuild names the source of each part in a comment.
-  expect(readFileSync(join(modules, 'actorum-client/index.js'), 'utf8')).not.toContain('node_modules');
+  // esbuild names the source of each part in a comment. Only valibot is bundled, with its license.
+  const code = readFileSync(join(modules, 'actorum-client/index.js'), 'utf8');
+  expect(code).not.toMatch(/node_modules\/(?!valibot\/)/);
+  expect(code).toContain('Includes parts of valibot');
 });
 
 it('can be required where ES modules cannot, as in Jest, and is a single copy elsewhere', async () => {

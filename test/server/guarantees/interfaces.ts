@@ -142,7 +142,8 @@ function openClient({ http }: Urls, deadlineMs: number): Session {
   const client = connect(http, { deadlineMs, timeoutMs: deadlineMs });
   onTestFinished(() => client.close());
   return {
-    put: async (key, value, lease) => (await client.put(key, value, { lease })).index,
+    put: async (key, value, lease) =>
+      (await client.put(key, value, lease === undefined ? {} : { lease })).index,
     async swap(key, index, value) {
       const condition = index === 0 ? { ifAbsent: true } : { ifUnchanged: { index, value: null } };
       const change = value === undefined ? client.delete(key, condition) : client.put(key, value, condition);

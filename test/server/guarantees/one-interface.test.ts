@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
+import { DELETE } from '../../../src/client/cluster.ts';
 import { type ConnectOptions, connect } from '../../../src/client/index.ts';
 import { sleepActive } from '../../../src/host/clock.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -73,7 +74,7 @@ describe('the client', () => {
         return fetch(url, init);
       },
     });
-    await client.update<number>('stock', (count = 0) => (count > 1 ? count - 1 : undefined));
+    await client.update<number>('stock', (count = 0) => (count > 1 ? count - 1 : DELETE));
     expect((await rival.get('stock')).value).toBe(4);
   });
 

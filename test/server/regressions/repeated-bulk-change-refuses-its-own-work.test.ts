@@ -37,7 +37,7 @@ it('counts the actors that an earlier copy of the request has replaced', async (
 it('a retry that has read its actor again gets the original response', async () => {
   const actor = (await startJobs()).client.actor('job', 'j0');
   const replace = async (value: string) =>
-    actor.replace({ value }, { ifUnchanged: (await actor.getSnapshot()) ?? undefined, idempotencyKey: 'k' });
+    actor.replace({ value }, { ifUnchanged: (await actor.getSnapshot())!, idempotencyKey: 'k' });
   const { index } = await replace('waiting');
   expect((await replace('waiting')).index).toBe(index);
   await expect(replace('open')).rejects.toMatchObject({ status: 409 });

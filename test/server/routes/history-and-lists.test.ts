@@ -240,7 +240,8 @@ it('lists and counts what a read of each actor shows, after random operations', 
           filter.olderThan !== '1 day',
       );
       if (filter.olderThan === 0) expected.sort((a, b) => a.since - b.since);
-      const list = client.actors('light', filter);
+      const given = Object.entries(filter).filter(([, value]) => value !== undefined);
+      const list = client.actors('light', Object.fromEntries(given));
       expect(expected).toMatchObject(await list);
       const { count, groups } = await list.count();
       expect(count).toBe(expected.length);

@@ -216,9 +216,9 @@ it('refuses a snapshot that does not fit, with its path', async () => {
     const { status, body } = await ask('PUT', '/actors/ticket/a', given);
     expect([status, body.path?.join('/')], body.text).toEqual([400, reported]);
   }
-  await expect(client.actor('ticket', 'a').create({ snapshot: undefined as never })).rejects.toMatchObject({
-    status: 400,
-  });
+  await expect(client.actor('ticket', 'a').create({ snapshot: undefined as never })).rejects.toThrow(
+    'options.snapshot is undefined',
+  );
   expect((await ask('PUT', '/actors/ticket/a', good)).status).toBe(201);
 });
 

@@ -189,9 +189,7 @@ it('lists and counts the actors that retry an invocation, until it ends', async 
   const listRetrying = async () => idsOf((await ask('GET', '/actors/job?retrying=true')).body);
   await expect.poll(listRetrying, PATIENT).toEqual(['b']);
   expect(await client.actors('job', { retrying: true })).toMatchObject([{ id: 'b' }]);
-  await expect(client.actors('job', { retrying: false as never }).delete()).rejects.toThrow(
-    'takes only true',
-  );
+  expect(() => client.actors('job', { retrying: false as never })).toThrow('it must be true');
   const listed = await runCommand(actorsCommand, [
     'list',
     'job',

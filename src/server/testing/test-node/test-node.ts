@@ -1,5 +1,7 @@
+import * as v from 'valibot';
 import { fromJson } from '../../../../machines/json.ts';
-import { checkOptionNames } from '../../../client/options.ts';
+import { createChecker, fields } from '../../../client/argument-checks.ts';
+import { NAME } from '../../../client/signatures.ts';
 import { ExplainedSnapshot } from '../../../client/snapshots.ts';
 import type { MachineOf, Machines } from '../../../client/wire/machine-types.ts';
 import { createLogger } from '../../../host/log.ts';
@@ -69,10 +71,19 @@ export type TestNode<A extends Machines = Machines> = Omit<EmbeddedNode<A>, 'url
 
 const PROMISE_WAIT_MS = 1000;
 
+/** The values of these options are checked where they are parsed. */
+const optionsNamed = (...names: string[]) =>
+  v.object({ options: fields(v.entriesFromList(names, v.optional(v.unknown()))) });
+const checkArguments = createChecker({
+  startTestNode: optionsNamed('actors', 'now', 'promiseWaitMs', ...SHARED),
+  restart: optionsNamed('outage', 'actors'),
+  get: v.object({ type: NAME, id: NAME }),
+});
+
 /** @see startTestNode */
 export async function openTestNode(given: TestNodeOptions, time: VirtualTime): Promise<TestNode> {
+  checkArguments('startTestNode', { options: given });
   const { actors, now: _, promiseWaitMs = PROMISE_WAIT_MS, ...shared } = given;
-  checkOptionNames('startTestNode', given, ['actors', 'now', 'promiseWaitMs', ...SHARED]);
   const waitMs = parseDuration(promiseWaitMs, 'promiseWaitMs');
   const options = await explainUsageErrors(async () => checkOptions(shared));
   const node = new VirtualNode(time, options, createLogger(options.logLevel));
@@ -94,9 +105,10 @@ export async function openTestNode(given: TestNodeOptions, time: VirtualTime): P
     id: options.id,
     now: time.nowMs,
     async get(type, id) {
+      checkArguments('get', { type, id });
       await time.settle();
       const { text } = await callAsApplication(node.http.actors, async (caller) =>
-        readActor(await admit(caller, 'read', type, id), null),
+        readActor(await admit(caller, 'read', type, String(id)), null),
       );
       return text === null ? undefined : new ExplainedSnapshot(fromJson(text));
     },
@@ -111,7 +123,7 @@ export async function openTestNode(given: TestNodeOptions, time: VirtualTime): P
       }),
     restart: (restart = {}) =>
       turns.run('restart', async () => {
-        checkOptionNames('restart', restart, ['outage', 'actors']);
+        checkArguments('restart', { options: restart });
         const endMs = time.nowMs() + parseDuration(restart.outage ?? 0, 'outage');
         if (restart.actors !== undefined) types = await buildTypes(restart.actors);
         await node.kill();

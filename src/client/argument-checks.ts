@@ -1,0 +1,62 @@
+import * as v from 'valibot';
+import { inBrief } from './request-failed.ts';
+
+/** Checks the arguments of a public method against their declaration, because JavaScript callers have no compiler. */
+
+/** A schema whose message completes the sentence "it must be …". */
+export function rule(expected: string, test: (value: never) => boolean): v.GenericSchema {
+  return v.custom(test as (value: unknown) => boolean, expected);
+}
+
+/** An object literal, from any realm. A map, a promise or an instance would look like an object without fields. */
+export const PLAIN_OBJECT = rule('a plain object', (value: unknown) => {
+  if (typeof value !== 'object' || value === null) return false;
+  const prototype = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+});
+
+/** A plain object that has no other fields than these. A misspelled condition would otherwise be ignored. */
+export function fields(entries: v.ObjectEntries): v.GenericSchema {
+  return v.pipe(PLAIN_OBJECT, v.strictObject(entries, Object.keys(entries).join(', ')) as v.GenericSchema);
+}
+
+/** Options that may be undefined, which selects their default. */
+export function settings(schemas: { readonly [name: string]: v.GenericSchema }): v.ObjectEntries {
+  return Object.fromEntries(Object.entries(schemas).map(([name, schema]) => [name, v.optional(schema)]));
+}
+
+/** Options that may be left out, but not undefined. Without one, a call would affect more than its caller expects. */
+export function conditions(schemas: { readonly [name: string]: v.GenericSchema }): v.ObjectEntries {
+  return Object.fromEntries(Object.entries(schemas).map(([name, schema]) => [name, v.exactOptional(schema)]));
+}
+
+/**
+ * Returns a function that checks the arguments of a call, which it takes by their names.
+ * That function throws a `TypeError` with the method, the argument, its value and what is allowed.
+ */
+export function createChecker<Method extends string>(
+  signatures: Record<Method, v.GenericSchema>,
+): (method: Method, given: { readonly [argument: string]: unknown }) => void {
+  return (method, given) => {
+    const [issue] = v.safeParse(signatures[method], given, { abortEarly: true }).issues ?? [];
+    if (issue !== undefined) throw new TypeError(`${method}: ${explain(issue)}`);
+  };
+}
+
+function explain({ type, path, input, expected, message }: v.GenericIssue): string {
+  const names = path?.map(({ key }) => String(key)) ?? [];
+  if (type === 'raw_check') return names.join('.') + message;
+  if (type !== 'strict_object') return `${names.join('.')} is ${describe(input)}; it must be ${message}`;
+  if (expected !== 'never') return `${names.join('.')} is missing`;
+  return `there is no option "${names.pop()}" in ${names.join('.')}; it takes ${message}`;
+}
+
+/** Names a value for an error. It shows no value within an object, which may be a secret. */
+export function describe(value: unknown): string {
+  if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`;
+  if (typeof value !== 'object' || value === null) return inBrief(value);
+  if (Array.isArray(value)) return value.length === 0 ? 'an empty list' : 'a list';
+  if (typeof (value as PromiseLike<unknown>).then === 'function') return 'a promise';
+  if (!v.is(PLAIN_OBJECT, value)) return `an instance of ${(value as object).constructor?.name || 'a class'}`;
+  return `{${Object.keys(value).slice(0, 6).join(', ')}}`;
+}

@@ -1,0 +1,400 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { inspect } from 'node:util';
+import fc from 'fast-check';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { assign, createMachine } from 'xstate';
+import { type Cluster, connect, DELETE, type Lease, RequestFailed } from '../../src/client/index.ts';
+import { type EmbeddedNode, startNode } from '../../src/server/index.ts';
+import { MORE } from '../support/more.ts';
+import { ignoreStalls } from '../support/stalls.ts';
+
+/**
+ * Replaces each argument and each option of each method by values of other types, against a real node. The call must throw
+ * a `TypeError` that names the place, and send nothing. Otherwise it must send what an equivalent valid call sends.
+ */
+
+ignoreStalls();
+
+type Loose = ReturnType<typeof JSON.parse>;
+type Path = readonly string[];
+/** The object, its method, and valid arguments by their names. */
+type Call = readonly [target: string, method: string, valid: Loose];
+
+const order = createMachine({
+  id: 'order',
+  meta: { indexes: { customer: () => 'ann' } },
+  context: {},
+  initial: 'open',
+  on: { NOTE: { actions: assign({ note: ({ event }) => event.note }) } },
+  states: { open: {} },
+});
+
+const { signal } = new AbortController();
+const CALL = { signal, deadlineMs: 60_000 };
+const CHANGE = { idempotencyKey: 'once', ...CALL };
+const PAGE = { after: 'a', limit: 5, consistency: 'session', ...CALL };
+const SEND = { ifUnchanged: { index: 1 }, ...CHANGE };
+const BULK = { all: false, onProgress() {}, ...CALL };
+const FILTER = {
+  state: 'open',
+  status: 'active',
+  version: '',
+  olderThan: '30d',
+  retrying: true,
+  where: { customer: 'bob' },
+};
+const STATE = { value: 'open', context: {} };
+const ENTRY = { key: 'k', value: 1, index: 1 };
+const REPAIRS = ['retry', 'pause', 'resume', 'migrate', 'discard', 'delete'];
+const EMBEDDED = { type: 'order', id: 'o' };
+const EMBEDDED_OPTIONS = { idempotencyKey: 'once', ifIndex: 1 };
+
+const CALLS: readonly Call[] = [
+  [
+    'module',
+    'connect',
+    {
+      urls: 'http://a',
+      options: {
+        token: 't',
+        headers: {},
+        credentials: 'omit',
+        batch: true,
+        consistency: 'session',
+        deadlineMs: 9,
+        timeoutMs: 9,
+        index: 0,
+        fetch,
+      },
+    },
+  ],
+  ['cluster', 'get', { key: 'k', options: { consistency: 'session', ...CALL } }],
+  [
+    'cluster',
+    'put',
+    { key: 'k', value: 1, options: { ifAbsent: true, lease: '1', context: 'c', ...CHANGE } },
+  ],
+  ['cluster', 'put', { key: 'k', value: 1, options: { ifUnchanged: ENTRY } }],
+  ['cluster', 'delete', { key: 'k', options: { ifUnchanged: ENTRY, context: 'c', ...CHANGE } }],
+  ['cluster', 'deletePrefix', { prefix: 'p/', options: CHANGE }],
+  [
+    'cluster',
+    'transaction',
+    {
+      transaction: {
+        compare: [
+          { key: 'k', index: 1, operator: '=' },
+          { prefix: 'p/', version: 1 },
+          { key: 'k', created: 1 },
+        ],
+        success: [
+          { type: 'put', key: 'k', value: 1, lease: '1' },
+          { type: 'delete', prefix: 'p/' },
+        ],
+        failure: [{ type: 'get', prefix: 'p/', limit: 1, contenders: false }],
+      },
+      options: { consistency: 'session', ...CHANGE },
+    },
+  ],
+  ['cluster', 'update', { key: 'missing', change: () => DELETE, options: CALL }],
+  ['cluster', 'merge', { key: 'k', combine: () => 1, options: CALL }],
+  ['cluster', 'siblings', { key: 'k', options: CALL }],
+  ['cluster', 'list', { options: { prefix: 'p/', ...PAGE } }],
+  ['cluster', 'listSiblings', { options: { prefix: 'p/', ...PAGE } }],
+  ['cluster', 'watch', { target: { prefix: 'p/' }, options: { since: 1, markSynced: true, signal } }],
+  ['cluster', 'lease', { options: { ttlMs: 1, keepAlive: false, ...CHANGE } }],
+  ['cluster', 'lock', { name: 'l', options: { ttlMs: 1, signal: AbortSignal.abort() } }],
+  ['cluster', 'actor', { type: 'order', id: 'o', options: { since: 1, signal } }],
+  ['cluster', 'actors', { type: 'order', options: { ...FILTER, ...PAGE } }],
+  ['lease', 'renew', { options: CALL }],
+  ['lease', 'revoke', { options: CALL }],
+  ['actor', 'send', { event: { type: 'NOTE' }, options: SEND }],
+  ['actor', 'create', { options: { snapshot: {}, timers: [], promises: 'fail', ...CHANGE } }],
+  ['actor', 'replace', { state: STATE, options: SEND }],
+  ['actor', 'fire', { options: { timer: 't', ...SEND } }],
+  ...REPAIRS.map((method): Call => ['actor', method, { options: SEND }]),
+  ['actor', 'getSnapshot', { options: { consistency: 'session', ...CALL } }],
+  ['actor', 'history', { options: { ...PAGE, after: 1 } }],
+  ['actor', 'export', { options: CALL }],
+  ['actor', 'ref', { options: { create: false, replay: true, ...CALL } }],
+  ['actor', 'on', { type: 'paid', handle() {} }],
+  ['actors', 'count', { argument: undefined }],
+  ['actors', 'replace', { state: STATE, options: BULK }],
+  ...[...REPAIRS, 'fire'].map((method): Call => ['actors', method, { options: BULK }]),
+  ['node', 'send', { ...EMBEDDED, event: { type: 'NOTE' }, options: EMBEDDED_OPTIONS }],
+  ['node', 'create', { ...EMBEDDED, options: { snapshot: {}, ...EMBEDDED_OPTIONS } }],
+  ['node', 'replace', { ...EMBEDDED, state: STATE, options: EMBEDDED_OPTIONS }],
+  ...['retry', 'pause', 'resume', 'delete'].map(
+    (method): Call => ['node', method, { ...EMBEDDED, options: EMBEDDED_OPTIONS }],
+  ),
+];
+
+/** The places at which a value of a second type is valid. */
+const ALSO_VALID: readonly (readonly [place: RegExp, kinds: RegExp])[] = [
+  [/urls$/, /Array|Undefined/],
+  [/token$/, /Function/],
+  [/olderThan$/, /Number/],
+  [/^watch (target|options.since)$/, /String/],
+  [/where.customer$/, /Number|Boolean|Null/],
+  [/success.0.lease$/, /Null/],
+  [/state.value$/, /Object/],
+  // The node checks these against the machine.
+  [/state.context$|snapshot$/, /^(?!Undefined|Null|Boolean|Number|BigInt|String|Symbol|Function)/],
+  // Another test covers values, and a condition needs only the index of an entry.
+  [/^(put|transaction) .*value$|ifUnchanged.(key|value)$/, /./],
+];
+const NAMES = /^(key|type|id|name)$/;
+/** Leaving one of these out widens a call, so undefined must not stand for that. */
+const CONDITIONS =
+  /^(if[A-Z]|lease|prefix|timer$|snapshot|compare|operator|contenders|customer|state|status|version|olderThan|retrying|where)/;
+
+class Hidden {
+  readonly #secret = 1;
+  read = () => this.#secret;
+}
+const SLIPS = [
+  ...[
+    undefined,
+    null,
+    true,
+    0,
+    7,
+    Number.NaN,
+    7n,
+    'false',
+    '',
+    '\ud800',
+    Symbol('s'),
+    () => 1,
+    [],
+    [undefined],
+    {},
+  ],
+  ...[
+    Promise.resolve(1),
+    new Map([['a', 1]]),
+    new Set([1]),
+    new URLSearchParams('a=1'),
+    new Error('no'),
+    /a/,
+  ],
+  ...[
+    new ArrayBuffer(1),
+    new Uint8Array(1),
+    new Date(Number.NaN),
+    new Hidden(),
+    new (class {})(),
+    new WeakMap(),
+    signal,
+  ],
+];
+const anything = fc.anything({
+  maxDepth: 2,
+  withBigInt: true,
+  withMap: true,
+  withSet: true,
+  withTypedArray: true,
+  withSparseArray: true,
+});
+
+const dataDir = mkdtempSync(join(tmpdir(), 'actorum-arguments-'));
+let node: EmbeddedNode;
+let cluster: Cluster;
+let lease: Lease;
+const sharedLog: string[] = [];
+
+beforeAll(async () => {
+  const addresses = { http: '127.0.0.1:0', listen: '127.0.0.1:0' };
+  node = await startNode({
+    ...addresses,
+    dataDir,
+    actors: { order },
+    logLevel: 'error',
+    stepTimeoutMs: 30_000,
+  });
+  cluster = connectRecording(sharedLog);
+  lease = await cluster.lease({ keepAlive: false });
+});
+afterAll(async () => {
+  cluster.close();
+  await node.stop();
+  rmSync(dataDir, { recursive: true });
+});
+
+function connectRecording(log: string[]): Cluster {
+  return connect(node.url, {
+    deadlineMs: 60_000,
+    timeoutMs: 60_000,
+    fetch(url, init) {
+      const { 'if-match': index, 'if-none-match': absence } = init!.headers as Loose;
+      log.push(`${init!.method} ${url} ${index} ${absence} ${init!.body}`);
+      return fetch(url, init);
+    },
+  });
+}
+
+function listTargets(cluster: Cluster): Loose {
+  const actors = cluster.actors('order', { olderThan: '30d' });
+  return { module: { connect }, cluster, lease, node, actor: cluster.actor('order', 'o'), actors };
+}
+
+function kindOf(value: unknown): string {
+  if (typeof value === 'function') return 'Function';
+  const tag = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  return tag === 'Object' && Object.getPrototypeOf(value) !== Object.prototype ? 'Instance' : tag;
+}
+
+function listPaths(valid: Loose): Path[] {
+  if (!/Object|Array/.test(kindOf(valid))) return [];
+  return Object.keys(valid).flatMap((name) => [
+    [name],
+    ...listPaths(valid[name]).map((path) => [name, ...path]),
+  ]);
+}
+
+/** Copies arguments with another value at a path, or without that field. */
+function replace(valid: Loose, [name, ...rest]: Path, ...value: [] | [unknown]): Loose {
+  const copy = Array.isArray(valid) ? [...valid] : { ...valid };
+  if (rest.length > 0) copy[name!] = replace(valid[name!], rest, ...value);
+  else if (value.length > 0) copy[name!] = value[0];
+  else delete copy[name!];
+  return copy;
+}
+
+/** A client that has sent nothing. A lock or a ref sends further requests later, which must not count for another call. */
+let idle: ReturnType<typeof openClient> | undefined;
+
+function openClient() {
+  const log: string[] = [];
+  const client = connectRecording(log);
+  return { client, targets: listTargets(client), log };
+}
+
+/** Returns the first request of a call, and its error unless the node has refused it. */
+async function attempt([target, method]: Call, given: Loose) {
+  const { client, targets, log: ownLog } = idle ?? openClient();
+  idle = undefined;
+  const log = target === 'lease' ? sharedLog : ownLog;
+  log.length = 0;
+  try {
+    const result = await targets[target][method](...Object.values(given));
+    await result?.release?.();
+    return { sent: log[0], error: null };
+  } catch (error) {
+    if (error instanceof TypeError && log.length === 0) idle = { client, targets, log: ownLog };
+    const isRefusal = error instanceof RequestFailed || (error as Error).name === 'ActorCallFailed';
+    return { sent: log[0], error: isRefusal ? null : (error as Error) };
+  } finally {
+    if (idle === undefined) client.close();
+  }
+}
+
+async function checkSlip(call: Call, path: Path, slip: unknown): Promise<void> {
+  const [target, method, valid] = call;
+  const [place, name, kind] = [`${method} ${path.join('.')}`, path.at(-1)!, kindOf(slip)];
+  if (kind === kindOf(path.reduce((part, step) => part[step], valid))) return;
+  if (ALSO_VALID.some(([places, kinds]) => places.test(place) && kinds.test(kind))) return;
+  const { sent, error } = await attempt(call, replace(valid, path, slip));
+  const fail = (problem: string) => expect.fail(`${target}.${place} = ${inspect(slip)} ${problem}`);
+  if (error !== null) {
+    // A snapshot, an entry and an event are each refused as a whole.
+    const named = path.join('.').replace(/(ifUnchanged|event)\..*/, '$1');
+    if (!(error instanceof TypeError) || !error.message.includes(named)) fail(`throws ${error.stack}`);
+    if (sent !== undefined) fail(`sends ${sent}`);
+    return;
+  }
+  const isDefault = slip === undefined && !CONDITIONS.test(name) && /options|limit/.test(place);
+  const isName = path.length === 1 && NAMES.test(name) && /Number|BigInt/.test(kind);
+  if (!isDefault && !isName) fail('is accepted');
+  const equivalent = await attempt(call, isName ? replace(valid, path, String(slip)) : replace(valid, path));
+  if (sent !== equivalent.sent) fail(`sends ${sent} instead of ${equivalent.sent}`);
+}
+
+it('covers every method, with arguments that are valid', async () => {
+  for (const [name, target] of Object.entries<Loose>(listTargets(cluster)).filter(
+    ([name]) => !/module|node/.test(name),
+  )) {
+    const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(target)).filter(
+      (method) => typeof target[method] === 'function' && method !== 'constructor' && method !== 'close',
+    );
+    expect(new Set(CALLS.flatMap(([owner, method]) => (owner === name ? [method] : [])))).toEqual(
+      new Set(methods),
+    );
+  }
+  for (const call of CALLS) expect((await attempt(call, call[2])).error).toBeNull();
+});
+
+it('an argument of another type is refused by name, or means what a valid one means', async () => {
+  const property = fc.asyncProperty(anything, async (slip) => {
+    for (const call of CALLS) for (const path of listPaths(call[2])) await checkSlip(call, path, slip);
+  });
+  await fc.assert(property, {
+    examples: SLIPS.map((slip) => [slip]),
+    numRuns: SLIPS.length + 10 * MORE,
+    endOnFailure: true,
+  });
+});
+
+it('a value is stored with all that it holds, or refused', async () => {
+  const writes: ((value: Loose) => Promise<unknown>)[] = [
+    (value) => cluster.put('v', value),
+    (value) => cluster.update('v', async () => value),
+    (value) => cluster.transaction({ success: [{ type: 'put', key: 'v', value }] }),
+  ];
+  const property = fc.asyncProperty(anything, async (slip) => {
+    const values = [slip, [slip], { a: slip, b: 1 }];
+    for (const [write, value] of writes.flatMap((one) => values.map((part) => [one, part] as const))) {
+      sharedLog.length = 0;
+      const error = await write(value).then(
+        () => null,
+        (thrown) => thrown,
+      );
+      if (error === null)
+        expect([(await cluster.get('v')).value]).toEqual([withoutNegativeZero(await value)]);
+      else
+        expect([String(error), ...sharedLog.filter((one) => !one.startsWith('GET'))]).toEqual([
+          expect.stringMatching(/^TypeError: .*(value|change\(\))/),
+        ]);
+    }
+  });
+  await fc.assert(property, { examples: SLIPS.map((slip) => [slip]), numRuns: SLIPS.length + 10 * MORE });
+});
+
+function withoutNegativeZero(value: Loose): unknown {
+  if (Array.isArray(value)) return value.map(withoutNegativeZero);
+  if (kindOf(value) !== 'Object') return value === 0 ? 0 : value;
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, withoutNegativeZero(field)]));
+}
+
+it('update deletes a key only when its function returns DELETE', async () => {
+  await cluster.put('account', { cents: 5 });
+  const inPlace = (account: Loose): Loose => void Object.assign(account, { cents: 6 });
+  await expect(cluster.update('account', inPlace)).rejects.toThrow('change() is undefined');
+  expect((await cluster.get('account')).value).toEqual({ cents: 5 });
+  await cluster.update('account', async () => DELETE);
+  expect((await cluster.get('account')).value).toBeUndefined();
+});
+
+it.each<[string, () => unknown]>([
+  ['is an entry of "b"', () => cluster.put('a', 1, { ifUnchanged: { ...ENTRY, key: 'b' } as never })],
+  ['no option "ifUnchange"', () => cluster.delete('a', { ifUnchange: ENTRY } as never)],
+  ['target.prefix is "\\ud800"', () => cluster.watch({ prefix: '\ud800' })],
+  ['no option "key" in target', () => cluster.watch({ prefix: 'a', key: undefined } as never)],
+  ['filter.where is {}', () => cluster.actors('order', { state: 'open', where: {} }).delete()],
+  ['filter.limit is undefined', () => cluster.actors('order', { state: 'open', limit: undefined }).delete()],
+  ['event.note is a', () => cluster.actor('order', 'o').send({ type: 'NOTE', note: new (class {})() })],
+  ['value is circular', () => cluster.put('a', ((list: unknown[]) => list.push(list) && list)([]))],
+])('a well-typed but unusable argument throws: %s', async (text, call) => {
+  await expect(async () => call()).rejects.toMatchObject({
+    name: 'TypeError',
+    message: expect.stringContaining(text),
+  });
+});
+
+it('the entry of a missing key is a condition, also after JSON has omitted its value', async () => {
+  const ifUnchanged = JSON.parse(JSON.stringify(await cluster.get('new')));
+  await cluster.put('new', 1, { ifUnchanged });
+  await expect(cluster.put('new', 2, { ifUnchanged })).rejects.toMatchObject({ status: 412 });
+});
