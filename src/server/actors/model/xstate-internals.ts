@@ -96,6 +96,7 @@ type System = {
   /** XState's original `get`. */
   findOwn: System['get'];
   _set(systemId: string, actor: Actor): void;
+  _unregister(actor: Actor): void;
   _relay: SystemHost['relay'];
   _sendInspectionEvent(event: InspectionEvent): void;
 };
@@ -327,6 +328,13 @@ export function link(actor: Actor, systemId: string | undefined, isSynced: boole
 /** Marks an actor as stopped. Only for actors that were never started. */
 export function markEnded(actor: Actor): void {
   actor._processingStatus = STOPPED;
+}
+
+/** Stops a child, unless it has ended, and frees its `systemId`. */
+export function stop(child: Actor): void {
+  if (child._processingStatus === STOPPED) return;
+  child.system._unregister(child);
+  child._stop();
 }
 
 /** Puts an event in an actor's mailbox. The actor processes it synchronously unless it is already processing one. */

@@ -323,7 +323,8 @@ class Importer {
       place,
     ];
     const { snapshot, src, systemId, syncSnapshot, actorum: extraFields } = parse(CHILD_SCHEMA, given, path);
-    const { id = String(place), isRunning = parent.isRunning } = extraFields;
+    const { id = String(place) } = extraFields;
+    const isRunning = parent.isRunning && extraFields.isRunning !== false;
     const parentMachine = xstate.machineOf(parent.logic);
     const logic =
       parentMachine === null || extraFields.isUnread ? null : live.types.findLogic(parentMachine, src);

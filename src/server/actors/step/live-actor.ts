@@ -179,6 +179,8 @@ export class LiveActor implements xstate.SystemHost, Refs {
   readonly #context: StepContext;
   /** The refs to descendants, loaded or not, by key. */
   #refs: Map<string, Actor> | null = null;
+  /** The children that this copy has created, by their parents. Those of the root are left out. */
+  #newChildren: Map<Actor, Actor[]> | null = null;
   #onRef: ((child: Actor) => void) | null = null;
   #delayedEvents: Map<Actor, DelayedEvents> | null = null;
   /** The number of children that this step has started or stopped. */
@@ -409,6 +411,11 @@ export class LiveActor implements xstate.SystemHost, Refs {
       this.#createKey(`${this.name}/${id}/`, (candidate) => this.findActor(candidate) !== undefined);
     xstate.identify(child, id, key);
     this.adopt(this.#addRef(child), child.logic);
+    const parent = xstate.parentOf(child)!;
+    if (parent === this.root) return;
+    this.#newChildren ??= new Map();
+    if (!this.#newChildren.has(parent)) this.#newChildren.set(parent, []);
+    this.#newChildren.get(parent)!.push(child);
   }
 
   onStopChild(): void {
@@ -593,15 +600,40 @@ export class LiveActor implements xstate.SystemHost, Refs {
     const recordNotification = (kind: LiveActor['notifications'][number][1], value?: unknown) => {
       if (this.phase === 'stepping') this.notifications.push([actor, kind, value]);
     };
+    const onEnd = (kind: 'error' | 'complete', error?: unknown) => {
+      if (this.phase === 'stepping' && actor !== this.root) this.#stopChildrenOf(actor);
+      recordNotification(kind, error);
+    };
     actor.subscribe({
       next: (snapshot) => recordNotification('next', snapshot),
-      error: (error) => recordNotification('error', error),
-      complete: () => recordNotification('complete'),
+      error: (error) => onEnd('error', error),
+      complete: () => onEnd('complete'),
     });
     actor.on('*', (event) => {
       if (actor === this.root) this.#recordEmitted(event);
       recordNotification('emit', event);
     });
+  }
+
+  /**
+   * Stops the children that an ended machine has left running. XState stops none if the machine has failed, and never
+   * one whose place in `snapshot.children` a later child has taken.
+   */
+  #stopChildrenOf(parent: Actor): void {
+    if (xstate.machineOf(parent.logic) === null) return;
+    const stored = (this.stored?.index.childrenOf(parent.sessionId) ?? []).filter(
+      ({ hasEnded }) => !hasEnded,
+    );
+    const children = [
+      ...stored.map((record) => this.findStored(record)),
+      ...(this.#newChildren?.get(parent) ?? []),
+    ];
+    for (const child of children) {
+      const wasRunning = xstate.isRunning(child);
+      this.runAs('runtime', () => xstate.stop(child));
+      // A child that has never started notifies no subscriber of its end.
+      if (!wasRunning) this.#stopChildrenOf(child);
+    }
   }
 
   #recordEmitted(event: AnyEventObject): void {

@@ -155,6 +155,7 @@ export class Replay {
     // The owner also counts the attempts of steps in idempotency records.
     if (cause.type !== 'attempt' && cause.type !== 'suspend') this.#checkRequest(change, index);
     if (row != null) this.#checkKeys(actor, index, before, row);
+    if (row != null) checkOrphans(actor, index, row);
     for (const id of taken) this.#take(id, index, before !== null && emitted === undefined);
     this.counts.kept += kept.length;
     for (const id of kept) {
@@ -374,6 +375,21 @@ export class Replay {
       }
     }
   }
+}
+
+/**
+ * No child runs on after its machine has ended.
+ * @throws Finding
+ */
+function checkOrphans(actor: string, index: number, row: ActorRow): void {
+  const running = parseDetails(row).children?.filter(({ hasEnded }) => !hasEnded) ?? [];
+  const keys = new Set(running.map(({ key }) => key));
+  const orphan = running.find(({ parent }) =>
+    parent === undefined ? restingStateOf(row) === 'done' : !keys.has(parent),
+  );
+  if (orphan === undefined) return;
+  const text = `the child ${orphan.id} of ${actor} still runs at index ${index}, although its machine has ended`;
+  throw new Finding('orphaned-child', actor, text);
 }
 
 /**

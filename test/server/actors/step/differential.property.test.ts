@@ -92,7 +92,22 @@ class Stock {
         this.timers[this.timers.push({ dueMs: wallMs() + ms, fire }) - 1],
       clearTimeout: (timer: unknown) => this.#clear(timer),
     };
-    this.actor = x.createActor(machine, { input: { id: 'a' }, clock });
+    const children = new Map<unknown, Ref[]>();
+    // XState leaves some children of an ended machine running. A durable actor stops them.
+    const stopChildren = (parent: Ref) => {
+      for (const child of children.get(parent) ?? []) {
+        if (child._processingStatus === 0) stopChildren(child);
+        Reflect.get(child.system, '_unregister')(child);
+        Reflect.get(child, '_stop').call(child);
+      }
+    };
+    const inspect = ({ type, actorRef }: newest.InspectionEvent) => {
+      const child = actorRef as Ref;
+      if (type !== '@xstate.actor' || child._parent === undefined) return;
+      children.set(child._parent, [...(children.get(child._parent) ?? []), child]);
+      child.subscribe({ error: () => stopChildren(child), complete: () => stopChildren(child) });
+    };
+    this.actor = x.createActor(machine, { input: { id: 'a' }, clock, inspect });
     const system = this.actor.system as unknown as {
       _relay(source: Ref, target: Ref, event: newest.EventObject): void;
     };

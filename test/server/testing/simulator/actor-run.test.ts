@@ -10,7 +10,7 @@ import { Tape } from '../../../runtime/accelerate/tape.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
 import { EVENTS, randomSystem, World } from '../../actors/random-system.ts';
 import notes from '../../support/long-context.ts';
-import { simulateActors } from '../scenario/simulate.ts';
+import { CALM, simulateActors } from '../scenario/simulate.ts';
 
 const seeds = (count: number) => Array.from({ length: count * MORE }, (_, i) => i + 1);
 
@@ -155,6 +155,30 @@ it('timers keep their order with the events of other actors', () => {
   };
   for (const seed of seeds(1))
     expect(simulateActors(scenario, seed, options).failure, `seed ${seed}`).toBeNull();
+});
+
+it('no invocation outlives a child machine that fails', () => {
+  const fail = () => {
+    throw new Error('bad job');
+  };
+  const job = xstate.setup({ actors: { call: xstate.fromPromise(async () => {}) } }).createMachine({
+    invoke: [{ src: 'call' }, { src: xstate.fromCallback(() => {}) }],
+    on: { FAIL: { actions: xstate.assign(fail) } },
+  });
+  const boss = xstate.setup({ actors: { job } }).createMachine({
+    id: 'boss',
+    initial: 'working',
+    states: {
+      working: {
+        invoke: { id: 'job', src: 'job', onError: { target: 'working', reenter: true } },
+        on: { FAIL: { actions: xstate.sendTo('job', { type: 'FAIL' }) } },
+      },
+    },
+  });
+  const options = { actors: { boss }, events: { boss: [{ type: 'FAIL' }] } };
+  const scenario = new Scenario(options, { failures: [], alwaysThrows: false });
+  const { failure, verdict } = simulateActors(scenario, 1, { ...CALM, nemesis: 'kill:leader@0.5' });
+  expect([failure, verdict.details.unseen]).toEqual([null, []]);
 });
 
 it('random machines with children pass under every fault', () => {
