@@ -11,7 +11,7 @@ import { openSandbox } from '../actors/executor/sandbox.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';
 import { nameOf, splitName } from '../actors/model/record.ts';
 import { createIdleContext } from '../actors/step/live-actor.ts';
-import { explainUnknown, type Shown, show } from '../actors/step/step.ts';
+import { explainUnknown, type Fault, type Shown, show } from '../actors/step/step.ts';
 import { loadMachines } from '../load-machines.ts';
 import { actors } from './actor-texts.ts';
 
@@ -42,13 +42,13 @@ export type UpgradeReport = {
   readonly unknownEvents: readonly Group[];
   /** The types that the cluster runs and the code lacks, with the number of their actors. */
   readonly missingTypes: readonly { readonly type: string; readonly count: number }[];
-  /** The check has ended early, because too many actors have passed the deadline. */
+  /** The check has ended early, because a migration has not returned, or too many have passed the deadline. */
   readonly isCutOff: boolean;
 };
 
 /** Further reasons share one group for each type and version. */
 const MAX_GROUPS = 30;
-/** A migration that never returns would take days for a million actors. */
+/** A slow migration would take days for a million actors. */
 const MAX_OVERDUE = 20;
 
 /** @throws UsageError where a node would refuse to start with these modules */
@@ -152,18 +152,26 @@ class Check {
     const sandbox = this.#sandbox;
     const context = this.#context;
     const problems: Pick<Shown, 'fault' | 'dropped' | 'unknown'>[] = [];
-    while (problems.length < page.length && !this.isCutOff) {
-      const fault = sandbox.limit(() => {
-        for (const { id, stored } of page.slice(problems.length)) {
-          const actor = nameOf(type, id);
-          problems.push(
-            sandbox.as({ actor, id: 0 }, () => show(this.#types, actor, decodeRow(stored), context)),
-          );
-        }
-      });
-      if (fault === null) continue;
-      problems.push({ fault: `its migration is too slow: ${fault.reason}` });
+    const addOverdue = ({ reason }: Fault) => {
+      problems.push({ fault: `its migration is too slow: ${reason}` });
       this.#overdue += 1;
+    };
+    const interruption = sandbox.limit(() => {
+      for (const { id, stored } of page) {
+        if (this.isCutOff) return;
+        const actor = nameOf(type, id);
+        const shown = sandbox.as({ actor, id: 0 }, () =>
+          show(this.#types, actor, decodeRow(stored), context),
+        );
+        const overrun = sandbox.findOverrun?.();
+        if (overrun) addOverdue(overrun);
+        else problems.push(shown);
+      }
+    });
+    if (interruption !== null) {
+      addOverdue(interruption);
+      // No later result of this process could be trusted.
+      this.#overdue = MAX_OVERDUE;
     }
     this.checked += problems.length;
     for (const [index, { fault, dropped = [], unknown = [] }] of problems.entries()) {
@@ -238,8 +246,7 @@ export function upgradeText(
     lines.push(`${type}, ${counted(count, 'pending event')}: ${reason}`, `  ${ids.join(', ')}`);
   for (const { type, count } of missingTypes)
     lines.push(`${type}, ${actors(count)}: the cluster runs this type, but ${code} does not export it`);
-  if (isCutOff)
-    lines.push(`The check stopped early because ${MAX_OVERDUE} actors exceeded the step timeout.`);
+  if (isCutOff) lines.push('The check stopped early because migrations exceeded the step timeout.');
   const verdict =
     incompatible === 0
       ? `${code} is compatible with all stored actors: ${formatNumber(checked)} checked.`

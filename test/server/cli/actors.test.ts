@@ -136,7 +136,7 @@ it('check-upgrade groups the incompatible actors, and neither changes nor invoke
   const { urls, client, directory, ask } = await ownNodes({ job, old: job, unused: job });
   const create = (id: string, input: object) => client.actor('job', id).create({ input });
   await Promise.all(Array.from({ length: 120 }, (_, size) => create(`j${size}`, { size })));
-  await Promise.all([create('loop', { loops: true }), create('paused', { isOdd: true })]);
+  await Promise.all([create('stuck', { loops: true }), create('paused', { isOdd: true })]);
   await client.actor('job', 'paused').pause();
   await client.actor('old', 'o').create();
   const { index } = (await ask('GET', '/actors/job')).body;
@@ -169,6 +169,8 @@ it('check-upgrade groups the incompatible actors, and neither changes nor invoke
     1,
     {
       checked: 123,
+      // Nothing runs after an interruption.
+      isCutOff: true,
       incompatible: 103,
       missingTypes: [
         { type: 'old', count: 1 },
@@ -176,8 +178,8 @@ it('check-upgrade groups the incompatible actors, and neither changes nor invoke
       ],
       groups: [
         { count: 100, ids: ['j100', 'j101'], reason: expect.stringContaining('the size 100 is too large') },
-        { ids: ['loop'], reason: expect.stringContaining('deadline of 1000 ms') },
         { ids: ['paused'], reason: expect.stringContaining('context.odd') },
+        { ids: ['stuck'], reason: expect.stringContaining('deadline of 1000 ms') },
       ],
     },
   ]);

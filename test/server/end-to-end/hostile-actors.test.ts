@@ -8,19 +8,20 @@ import { leaderOf, ServedCluster } from '../served-cluster.ts';
 /** No code of the user causes an election, a lost lease or the exit of a node. These are real nodes with executors. */
 
 const ACTORS = ['--actors', 'test/server/support/hostile.ts', '--actors', 'test/server/support/bystander.ts'];
-const TIMEOUTS = ['--step-timeout-ms', '2000', '--executor-timeout-ms', '6000'];
+const TIMEOUTS = ['--step-timeout-ms', '1000', '--executor-timeout-ms', '6000'];
 const PATIENCE = { timeout: 100_000, interval: 150 };
 const HELD = 'it blocked the thread for 6000 ms';
+const LATE = 'it has not returned within its deadline of 1000 ms';
 const KILLED = 'it was ended by SIGKILL';
 
 /** Each offence with the reason of the suspension, the function on top of its stack, and the restarts that it costs. */
 const OFFENCES = [
-  ['step-loop', 'it has not returned within its deadline of 2000 ms', 'loop', 0],
+  ['step-loop', LATE, 'loop', 1],
   ['step-exit', 'a step must not call process.exit', 'exit', 0],
   ['promise-loop', HELD, 'loop', 1],
   ['promise-exit', 'it has called process.exit(3)', 'exit', 1],
   ['promise-meddle', 'it has meddled', null, 0],
-  ['step-native', HELD, null, 1],
+  ['step-native', LATE, null, 1],
   ['callback-flood', 'its invocations must send fewer', null, 0],
   ...soakOnly(
     ['promise-signal', KILLED, null, 3] as const,

@@ -63,11 +63,10 @@ it("every kind of failure is logged with the actor's type and id", async () => {
     child: { invoke: { src: createMachine({ after: { 1: { actions: fail } } }) } },
     cleanup: { invoke: { src: fromCallback(() => fail) }, after: { 1: 'idle' } },
   };
-  const names = Object.keys(states);
+  const names = Object.keys(states).filter((name) => name !== 'blocking');
   const on = {
-    ...Object.fromEntries(names.map((name) => [name, name])),
+    ...Object.fromEntries(Object.keys(states).map((name) => [name, name])),
     event: { actions: fail },
-    deadline: { guard: spin },
     tell: { actions: sendTo(({ system }) => system.get('job/message'), { type: 'event' }) },
   };
   const meta = { sources: { slow: { timeoutMs: 1 } } };
@@ -86,11 +85,11 @@ it("every kind of failure is logged with the actor's type and id", async () => {
 
   const node = await start({ job }, options);
   for (const id of ['message', 'unreadable']) await node.create('job', id);
-  for (const type of [...names, 'event', 'deadline', 'tell'])
-    await node.send('job', type, { type }).catch(() => {});
-  await expect
-    .poll(() => logged().sort(), PATIENCE)
-    .toEqual([...names, 'event', 'deadline', 'message'].sort());
+  for (const type of [...names, 'event', 'tell']) await node.send('job', type, { type }).catch(() => {});
+  await expect.poll(() => logged().sort(), PATIENCE).toEqual([...names, 'event', 'message'].sort());
+  // This comes last, because the node runs no actors after it.
+  await node.send('job', 'blocking', { type: 'blocking' });
+  await expect.poll(logged, PATIENCE).toContain('blocking');
   await stopAll();
   const changed = await start({ job: createMachine({ initial: 'other', states: { other: {} } }) }, options);
   for (let reads = 0; reads < 2; reads += 1) await textOf(changed, '/actors/job/unreadable');

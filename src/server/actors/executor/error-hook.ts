@@ -20,12 +20,15 @@ export function scheduleErrorHook(
   error: unknown,
   where: ErrorOrigin,
   warn: (text: string) => void,
+  onInterruption: () => void,
 ): void {
   if (onError === undefined) return;
   const call = () => callErrorHook(onError, error, where, warn);
   const callWithDeadline = () => {
     const fault = sandbox.limit(() => void sandbox.as({ actor: '', id: 0 }, call));
-    if (fault !== null) warn(`the onError hook has failed: ${fault.reason}`);
+    if (fault === null) return;
+    warn(`the onError hook has failed: ${fault.reason}`);
+    onInterruption();
   };
   defer(() => sandbox.isolate(callWithDeadline));
 }

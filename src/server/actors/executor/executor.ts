@@ -262,6 +262,7 @@ export class Executor {
     for (const report of reports) {
       if (report.type === 'notice') emit(this.notices, report);
       else if (report.type === 'return') this.#completeCall(report.id, report);
+      else if (report.type === 'interrupted') this.fail(describeInterruption(report.actor));
       else if (this.#isRunning) this.#owner?.receive(report);
     }
   }
@@ -303,7 +304,18 @@ export class Executor {
 function describeCulprit(culprit: Ending['suspect']): string {
   if (culprit === null) return '';
   if (culprit === 'module') return ' because of code that belongs to no actor';
-  return ` because of ${culprit.actor === '' ? 'a schema, a migration or the authorize hook' : formatName(culprit.actor)}`;
+  return ` because of ${describeCode(culprit.actor)}`;
+}
+
+function describeCode(actor: string): string {
+  return actor === '' ? 'a schema, a migration or a hook' : formatName(actor);
+}
+
+function describeInterruption(actor: string): string {
+  return (
+    `${describeCode(actor)} did not return and was interrupted, which may have left any state of this process half changed, so this node runs no more actors; ` +
+    'restart the program, and give `actors` as a path, so that machines run in a process that can be replaced'
+  );
 }
 
 /** Describes the exit of an executor that stopped at the node's request. */

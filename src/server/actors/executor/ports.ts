@@ -47,11 +47,14 @@ export type OnError = (error: unknown, where: ErrorOrigin) => unknown;
 /** Runs user code under a deadline, and tracks which actor the code belongs to. See `sandbox.ts`. */
 export type Sandbox = {
   /**
-   * Runs a function, and interrupts it if any `as` call inside it exceeds `timeoutMs` (default: the step timeout).
-   * Warning: an interruption skips all `catch` and `finally` blocks.
+   * Runs a function, and stops it by force if an `as` call inside it exceeds `limitMs` (default: twice the step timeout).
+   * An executor process is killed then. Elsewhere the function is interrupted, which skips all `catch` and `finally`
+   * blocks. Any state of the process may then be half changed, so the caller must trust no later result of user code.
    * @returns the reason for the interruption, or null if there was none
    */
-  limit(run: () => void, timeoutMs?: number): Fault | null;
+  limit(run: () => void, limitMs?: number): Fault | null;
+  /** Returns the fault of the latest `as` call if it has passed the step timeout, and otherwise null. */
+  readonly findOverrun?: () => Fault | null;
   /** Runs a function outside of the async context of its caller. */
   isolate(run: () => void): void;
   /** Calls user code on behalf of `task`. Its errors and hangs, even after an `await`, are blamed on the task. */

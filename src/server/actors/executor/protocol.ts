@@ -148,5 +148,7 @@ export type Report =
       readonly actor?: string;
       readonly text: string;
     }
+  /** The last report of an executor in the node's process that had to interrupt user code. See `Sandbox.limit`. */
+  | { readonly type: 'interrupted'; readonly actor: string }
   /** The response to a `call` command. */
   | ({ readonly type: 'return'; readonly id: number } & CallResult<unknown>);

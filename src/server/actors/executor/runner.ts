@@ -91,7 +91,7 @@ export class Runner {
     const wasFlushDue = this.#isFlushDue;
     this.#isFlushDue = true;
     this.#host.sandbox.isolate(() => {
-      for (const command of commands) this.#handleCommand(command);
+      for (const command of commands) if (!this.#isClosed) this.#handleCommand(command);
     });
     this.#isFlushDue = wasFlushDue;
     this.#flush();
@@ -123,9 +123,16 @@ export class Runner {
   }
 
   #reportError(error: unknown, where: ErrorOrigin): void {
-    scheduleErrorHook(this.#host, error, where, (text) =>
-      this.#report({ type: 'notice', kind: 'failed actor', text }),
-    );
+    const warn = (text: string) => this.#report({ type: 'notice', kind: 'failed actor', text });
+    scheduleErrorHook(this.#host, error, where, warn, () => this.#halt(''));
+  }
+
+  /** Sends the results from before an interruption, and ends the runner. Later results could be wrong. */
+  #halt(actor: string): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    const reports = [...this.#takeNotices(), ...this.#reports.splice(0)];
+    this.#host.send([...reports, { type: 'interrupted', actor }]);
   }
 
   #follow({ name, isInvoking, step: id }: Extract<Command, { type: 'follow' }>): void {
@@ -138,10 +145,12 @@ export class Runner {
     const { sandbox, tracer, nowMs, wallMs } = this.#host;
     const reports = sequences.map((): StepReport[] => []);
     const beganMs = nowMs();
+    let runningActor = '';
     let failRunningStep: ((fault: Fault) => unknown) | undefined;
     const runSequence = (sequence: StepSequence, sequenceReports: StepReport[]) => {
       const sliceStartMs = nowMs();
       let { row } = sequence;
+      runningActor = sequence.name;
       /**
        * The idempotency keys of the external events that this sequence has applied. The node does not know them yet.
        */
@@ -159,8 +168,12 @@ export class Runner {
         const run = (fault: Fault | null) =>
           this.#runStep(sequence, before, { ...order, fault }, showsEvents, group);
         failRunningStep = (fault) => {
-          if (openGroup !== undefined) this.#abandonGroup(openGroup);
-          else sequenceReports.push({ ...run(fault), durationMs: nowMs() - beganMs });
+          if (openGroup === undefined)
+            return sequenceReports.push({ ...run(fault), durationMs: nowMs() - beganMs });
+          // The earlier results of the group cannot run again in this process.
+          this.#abandonGroup(openGroup);
+          const reason = `${formatName(sequence.name)} fails: ${fault.reason}`;
+          return this.#report({ ...fault, type: 'fault', name: sequence.name, reason, source: 'actor' });
         };
         const report = sandbox.as({ actor: sequence.name, id: order.id }, () => run(order.fault));
         if (report.kind === 'merged') {
@@ -191,6 +204,7 @@ export class Runner {
       failRunningStep?.(fault);
     }
     this.#report({ type: 'steps', sequences: reports });
+    if (fault !== null) this.#halt(runningActor);
   }
 
   /** Returns the group in which a step may share its save: the open one, a new one, or none. */
@@ -330,7 +344,10 @@ export class Runner {
       const fault = sandbox.limit(() => {
         value = sandbox.as({ actor: '', id }, () => handler?.(argument as never));
       });
-      if (fault !== null) return fail(fault.reason);
+      const overrun = fault ?? sandbox.findOverrun?.();
+      if (overrun) fail(overrun.reason);
+      if (fault !== null) this.#halt('');
+      if (overrun) return void Promise.resolve(value).catch(() => {});
     } catch (error) {
       return fail(error);
     }
@@ -347,6 +364,7 @@ export class Runner {
       token,
       group,
       chargeTo: sandbox.chargeTo,
+      findOverrun: sandbox.findOverrun,
       log: this.#log,
       sendLater: this.#sendLater,
     };
@@ -404,7 +422,7 @@ export class Runner {
     const reason = `${formatName(name)} has more than ${MAX_QUEUED_EVENTS} queued events; its invocations must send fewer`;
     kept.push({ type: 'fault', name, reason, source: from === null ? 'actor' : { key: from } });
     if (from !== null) this.#attempts.mute(name, from);
-    // A timeout can interrupt the sender at any point. So free the events last, when no report refers to them.
+    // The sender can be interrupted at any point. So free the events last, when no report refers to them.
     this.#reports = kept;
     this.#flushSoon();
     for (const eventId of droppedIds) this.#release(eventId);
@@ -471,7 +489,8 @@ export class Runner {
   #runTasks(): void {
     const { sandbox, nowMs, invocationTimeoutMs: ms } = this.#host;
     const endMs = nowMs() + ACTOR_SLICE_MS;
-    let sequenceReports = 0;
+    let count = 0;
+    let interrupted = null as string | null;
     for (const { actor, run } of this.#tasks) {
       const call = () => sandbox.as({ actor, id: 0 }, run);
       sandbox.isolate(() => {
@@ -479,11 +498,13 @@ export class Runner {
         if (fault == null) return;
         const reason = `${formatName(actor)} fails: it blocked the thread for ${ms} ms; split long computations with await`;
         this.#report({ type: 'fault', name: actor, reason, stack: fault.stack, source: 'invocations' });
+        interrupted = actor;
       });
-      sequenceReports += 1;
-      if (nowMs() > endMs) break;
+      count += 1;
+      if (interrupted !== null || nowMs() > endMs) break;
     }
-    if (sequenceReports > 0) this.#tasks = this.#tasks.slice(sequenceReports);
+    if (count > 0) this.#tasks = this.#tasks.slice(count);
+    if (interrupted !== null) this.#halt(interrupted);
   }
 }
 

@@ -10,7 +10,7 @@ import type { Task } from '../../../../machines/durable/executor.machine.ts';
 import { builtModuleFile } from '../../../host/package.ts';
 import { hideCredentials } from '../model/error-fields.ts';
 import type { Sandbox } from './ports.ts';
-import { LIMITED_SCRIPT, RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
+import { describeOverrun, LIMITED_SCRIPT, STOP_FACTOR, TaskBoard } from './task-board.ts';
 import type { WatchdogData } from './watchdog.ts';
 
 /** The directory that contains this package's code: `dist/` or `src/`. */
@@ -18,8 +18,6 @@ const PACKAGE_DIRECTORY = dirname(fileURLToPath(import.meta.url)).replace(
   /(?<=[/\\]src)[/\\]server[/\\]actors[/\\]executor$/,
   '',
 );
-
-const RUNTIME_REASON = `loading it, saving it, or starting and stopping its children has taken more than ${RUNTIME_TIMEOUT_MS} ms; start fewer children per step, and check its getters and meta.classes for endless loops`;
 
 export type SandboxOptions = {
   readonly stepTimeoutMs: number;
@@ -51,7 +49,7 @@ const mainGlobal = runInThisContext('globalThis') as object;
 
 /** Shared memory that tells the watchdog thread what this thread is running. There is one per process. */
 export const board = new TaskBoard();
-let watchdog: { takeStack(): string | undefined } | null = null;
+let watchdog: { readStack(): string | undefined } | null = null;
 
 /** Returns the task (an actor's step or invocation, or a call) that the running code belongs to, even after `await`. */
 export function currentTask(): Task | undefined {
@@ -59,7 +57,7 @@ export function currentTask(): Task | undefined {
 }
 
 /**
- * Starts the watchdog thread, which interrupts steps that run too long. Does nothing if the watchdog is already
+ * Starts the watchdog thread, which enforces the deadlines. Does nothing if the watchdog is already
  * running, if this is not the main thread, or if a bundler has left out the watchdog's file.
  * @param supervision the sockets to the node and the executor timeout. Set only in an executor process
  */
@@ -70,27 +68,34 @@ export function startWatchdog(supervision: WatchdogData['supervision'] = null): 
   const { port1, port2: stacks } = new MessageChannel();
   const workerData: WatchdogData = { memory: board.memory, stacks, supervision };
   new Worker(file, { workerData, transferList: [stacks], execArgv: [], env: {} }).unref();
-  watchdog = { takeStack: () => receiveMessageOnPort(port1)?.message };
+  let latest: string | undefined;
+  watchdog = {
+    readStack() {
+      for (let next = receiveMessageOnPort(port1); next; next = receiveMessageOnPort(port1))
+        latest = next.message;
+      return latest;
+    },
+  };
 }
 
 /**
  * Creates the production sandbox for user code. It protects against bugs, not against malicious code.
  *
- * Steps run inside `Runtime.evaluate` of an inspector session that opens no port. When the watchdog terminates a step,
- * V8 unwinds only to that call, so the process survives. If there is no watchdog, the `timeout` option of
- * `Runtime.evaluate` enforces the deadline. It also counts time spent at a breakpoint.
+ * Steps run inside `Runtime.evaluate` of an inspector session that opens no port. Outside an executor process, the
+ * watchdog terminates a step that does not return, and V8 unwinds only to that call. If there is no watchdog, the
+ * `timeout` option of `Runtime.evaluate` does that. It counts wall time, also at a breakpoint.
  */
 export function openSandbox(options: SandboxOptions): Sandbox & { close(): void } {
   const { stepTimeoutMs, warn, onSwitch } = options;
   const session = new Session();
-  const reason = `it has not returned within its deadline of ${stepTimeoutMs} ms; move long work into a promise`;
+  const stepLimitMs = STOP_FACTOR * stepTimeoutMs;
   session.connect();
   if (!(ENTRY_GLOBAL in mainGlobal)) Object.defineProperty(mainGlobal, ENTRY_GLOBAL, { value: {} });
   const entry = Reflect.get(mainGlobal, ENTRY_GLOBAL) as { run: (() => void) | null };
   if (openSandboxes.size === 0) process.on('uncaughtException', onUncaught);
   openSandboxes.add(options);
   return {
-    limit(limited, timeoutMs = stepTimeoutMs) {
+    limit(limited, limitMs = stepLimitMs) {
       startWatchdog();
       let completion = null as { readonly errors: readonly unknown[] } | null;
       const run = () => {
@@ -107,14 +112,14 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
       entry.run = run;
       const { exit } = process;
       process.exit = refuseExit;
-      board.stepTimeoutMs = timeoutMs;
+      board.limitMs = limitMs;
       // This runs synchronously: `post` returns only after the function has finished or been interrupted.
       session.post('Runtime.evaluate', {
         expression: `${ENTRY_GLOBAL}.run() //# sourceURL=${LIMITED_SCRIPT}`,
         silent: true,
-        ...(watchdog === null && { timeout: timeoutMs }),
+        ...(watchdog === null && { timeout: limitMs }),
       });
-      board.stepTimeoutMs = 0;
+      board.limitMs = 0;
       process.exit = exit;
       entry.run = null;
       if (completion?.errors.length) throw completion.errors[0];
@@ -124,8 +129,10 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
       taskStorage.enterWith(undefined);
       board.endTask();
       onSwitch?.(null);
-      return { reason: isRuntimeWork ? RUNTIME_REASON : reason, stack: watchdog?.takeStack() };
+      return { reason: describeOverrun(limitMs, isRuntimeWork), stack: watchdog?.readStack() };
     },
+    findOverrun: () =>
+      board.isLate ? { reason: describeOverrun(stepLimitMs, false), stack: watchdog?.readStack() } : null,
     // Use a fresh `AsyncResource` per call, because `enterWith` and interruptions leave stale context on a resource.
     isolate: (run) => outsideOfRequests(() => new AsyncResource('actorum').runInAsyncScope(run)),
     as(task, call) {

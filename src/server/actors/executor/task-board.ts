@@ -1,10 +1,13 @@
 const TASK_NUMBER = 0;
-const STEP_TIMEOUT = 1;
+const TASK_LIMIT = 1;
 const LOOP_TURNS = 2;
 const LABEL_BYTES = 3;
 const HEAP_FULL = 4;
 const RUNTIME_WORK = 5;
-const HEADER_BYTES = 24;
+const LATE_TASK = 6;
+const HEADER_BYTES = 28;
+/** Replaces the number of a task for whose sake the watchdog kills the process. */
+const CONDEMNED = -1;
 /** The space for the label of a task. It must fit an actor's name, and an actor id has at most 1 KiB. */
 const MAX_LABEL_BYTES = 4096;
 
@@ -13,6 +16,19 @@ const MAX_LABEL_BYTES = 4096;
  * user's getters and codecs run there.
  */
 export const RUNTIME_TIMEOUT_MS = 10_000;
+
+/**
+ * A step that passes its deadline fails when it returns. It is stopped by force only after this many times its timeout,
+ * because that costs the process.
+ */
+export const STOP_FACTOR = 2;
+
+/** Says why a task has failed that the watchdog has found late, or has stopped. */
+export function describeOverrun(limitMs: number, isRuntimeWork: boolean): string {
+  return isRuntimeWork
+    ? `loading it, saving it, or starting and stopping its children has taken more than ${RUNTIME_TIMEOUT_MS} ms; start fewer children per step, and check its getters and meta.classes for endless loops`
+    : `it has not returned within its deadline of ${limitMs / STOP_FACTOR} ms; move long work into a promise`;
+}
 
 /** The name of the script that runs limited code. A termination unwinds the stack up to its frame. */
 export const LIMITED_SCRIPT = 'actorum:limited';
@@ -41,9 +57,25 @@ export class TaskBoard {
     Atomics.store(this.#header, TASK_NUMBER, this.#lastTaskNumber);
   }
 
+  /** Never returns if the task is condemned, so that the node gets no result of a task that it then blames. */
   endTask(): void {
-    Atomics.store(this.#header, TASK_NUMBER, 0);
+    if (Atomics.exchange(this.#header, TASK_NUMBER, 0) === CONDEMNED)
+      Atomics.wait(this.#header, TASK_NUMBER, 0);
     this.isRuntimeWork = false;
+  }
+
+  /** Prevents a task from ending. Returns false if it has ended already. */
+  condemn(taskNumber: number): boolean {
+    return Atomics.compareExchange(this.#header, TASK_NUMBER, taskNumber, CONDEMNED) === taskNumber;
+  }
+
+  markLate(taskNumber: number): void {
+    Atomics.store(this.#header, LATE_TASK, taskNumber);
+  }
+
+  /** Whether the latest task of this thread has passed its deadline. */
+  get isLate(): boolean {
+    return this.#lastTaskNumber > 0 && Atomics.load(this.#header, LATE_TASK) === this.#lastTaskNumber;
   }
 
   /** Whether the running task is loading or saving its actor. That time does not count against its deadline. */
@@ -55,13 +87,13 @@ export class TaskBoard {
     Atomics.store(this.#header, RUNTIME_WORK, Number(isRuntimeWork));
   }
 
-  /** The time limit of the running task; 0 if it must not be interrupted. */
-  get stepTimeoutMs(): number {
-    return Atomics.load(this.#header, STEP_TIMEOUT);
+  /** The time after which the running task is stopped by force; 0 if it has no limit of its own. */
+  get limitMs(): number {
+    return Atomics.load(this.#header, TASK_LIMIT);
   }
 
-  set stepTimeoutMs(ms: number) {
-    Atomics.store(this.#header, STEP_TIMEOUT, ms);
+  set limitMs(ms: number) {
+    Atomics.store(this.#header, TASK_LIMIT, ms);
   }
 
   /** A counter that changes while the event loop makes progress. It is 0 until the user's modules have loaded. */

@@ -2,18 +2,20 @@ import type { Debugger } from 'node:inspector';
 import { Session } from 'node:inspector/promises';
 import { Socket } from 'node:net';
 import { type MessagePort, workerData } from 'node:worker_threads';
-import { monotonicMs, sleep, sleepActive } from '../../../host/clock.ts';
-import { LIMITED_SCRIPT, RUNTIME_TIMEOUT_MS, TaskBoard } from './task-board.ts';
+import { sleep, sleepActive } from '../../../host/clock.ts';
+import { MainThreadClock } from '../../../host/thread-clock.ts';
+import { describeOverrun, LIMITED_SCRIPT, RUNTIME_TIMEOUT_MS, STOP_FACTOR, TaskBoard } from './task-board.ts';
 
 /**
- * The start-up data of the watchdog thread. The watchdog interrupts steps that pass their deadline. In an executor
- * process it also responds to the node's pings, and kills the process if one task blocks the main thread for too long,
- * or if the node stops pinging.
+ * The start-up data of the watchdog thread. The watchdog marks steps that pass their deadline, and stops those that do
+ * not return: it kills an executor process, and interrupts the step in any other process. In an executor process it also
+ * responds to the node's pings, and kills the process if another task blocks the main thread for too long, or if the node
+ * stops pinging. A task is charged only for the time in which it uses a CPU or is blocked.
  */
 
 export type WatchdogData = {
   readonly memory: SharedArrayBuffer;
-  /** The port on which the watchdog posts the stack trace of each interrupted step. */
+  /** The port on which the watchdog posts the stack trace of each late or interrupted step. */
   readonly stacks: MessagePort;
   /** The sockets to the node, and how long a task may block the main thread. Null if this is no executor process. */
   readonly supervision: {
@@ -48,7 +50,7 @@ const pings = supervision && new Socket({ fd: supervision.pingsFd });
 const responses = supervision && new Socket({ fd: supervision.responsesFd });
 
 /** The running step, and how long user code and the runtime have worked in it. */
-let step = { number: 0, userMs: 0, runtimeMs: 0 };
+let step = { number: 0, userMs: 0, runtimeMs: 0, isLate: false };
 /** How long each task has blocked the main thread in the current event loop iteration, keyed by task label. */
 const blockedMsByLabel = new Map<string, number>();
 /** The label of the task that the watchdog saw running most recently. */
@@ -116,7 +118,7 @@ function formatStack(frames: readonly Debugger.CallFrame[], urls: ReadonlyMap<st
     const place = `${urls.get(scriptId) || '<anonymous>'}:${lineNumber + 1}:${columnNumber + 1}`;
     return `    at ${functionName === '' ? place : `${functionName} (${place})`}`;
   });
-  return ['Interrupted', ...lines].join('\n');
+  return ['Deadline', ...lines].join('\n');
 }
 
 /** Reports whether `ms` has crossed half of `limitMs` in this tick. The watchdog then checks for a breakpoint. */
@@ -124,21 +126,38 @@ function passesHalf(ms: number, elapsedMs: number, limitMs: number): boolean {
   return ms >= limitMs / 2 && ms - elapsedMs < limitMs / 2;
 }
 
-function watchStep(elapsedMs: number): void {
-  const { taskNumber: number, stepTimeoutMs, isRuntimeWork } = board;
-  if (number !== step.number) step = { number, userMs: 0, runtimeMs: 0 };
-  if (number === 0 || stepTimeoutMs === 0) return;
-  const account = isRuntimeWork ? 'runtimeMs' : 'userMs';
-  const limitMs = isRuntimeWork ? Math.max(RUNTIME_TIMEOUT_MS, stepTimeoutMs) : stepTimeoutMs;
-  step[account] += elapsedMs;
-  if (step[account] < limitMs) {
-    if (passesHalf(step[account], elapsedMs, limitMs)) void attachDebugger();
-    return;
-  }
-  // Interrupting the step would fail it. Let it run again in a new process, which has free memory.
-  if (board.isHeapFull)
+function watchStep(busyMs: number): void {
+  const { taskNumber: number, limitMs, isRuntimeWork } = board;
+  if (number !== step.number) step = { number, userMs: 0, runtimeMs: 0, isLate: false };
+  if (number <= 0 || limitMs === 0) return;
+  step[isRuntimeWork ? 'runtimeMs' : 'userMs'] += busyMs;
+  const runtimeLimitMs = Math.max(RUNTIME_TIMEOUT_MS, limitMs);
+  const isLate = step.userMs >= limitMs / STOP_FACTOR;
+  const mustStop = () => step.userMs >= limitMs || step.runtimeMs >= runtimeLimitMs;
+  // The step would fail. Let it run again in a new process, which has free memory.
+  if ((isLate || mustStop()) && board.isHeapFull)
     return reportAndKill({ reason: 'a step is late', label: board.label, isHeapFull: true });
-  void attachDebugger((stack, isLimited) => {
+  if (mustStop()) {
+    if (supervision === null) return void interruptStep(number);
+    const reason = describeOverrun(limitMs, step.userMs < limitMs);
+    return void endProcess(board.label, reason, () => mustStop() && board.condemn(number));
+  }
+  if (isLate && !step.isLate) void markLate(number);
+  else if (isRuntimeWork && passesHalf(step.runtimeMs, busyMs, runtimeLimitMs)) void attachDebugger();
+}
+
+function markLate(number: number): Promise<void> {
+  return attachDebugger((stack) => {
+    if (board.taskNumber !== number) return false;
+    stacks.postMessage(stack);
+    step.isLate = true;
+    board.markLate(number);
+    return false;
+  });
+}
+
+function interruptStep(number: number): Promise<void> {
+  return attachDebugger((stack, isLimited) => {
     // The main thread is paused now, so the step cannot end between this check and the termination.
     // A step that was just terminated is still on the board, and a second termination would hit its caller.
     if (board.taskNumber !== number || !isLimited) return false;
@@ -148,18 +167,20 @@ function watchStep(elapsedMs: number): void {
 }
 
 /** Kills the executor if one task blocks the event loop too long. Tasks are timed separately. */
-function watchThread(elapsedMs: number, timeoutMs: number): void {
+function watchThread(busyMs: number, timeoutMs: number): void {
   if (board.loopTurns !== loopTurns) blockedMsByLabel.clear();
   loopTurns = board.loopTurns;
   if (loopTurns === 0) return;
-  // `watchStep` limits the runtime's work within a step.
-  if (board.isRuntimeWork && board.stepTimeoutMs > 0 && step.runtimeMs < RUNTIME_TIMEOUT_MS) return;
+  // `watchStep` limits this task.
+  if (board.limitMs > 0 && board.taskNumber !== 0) return;
   const { label } = board;
-  const addedMs = elapsedMs + takeGap(label);
+  const addedMs = busyMs + takeGap(label);
   const ms = (blockedMsByLabel.get(label) ?? 0) + addedMs;
   blockedMsByLabel.set(label, ms);
   if (passesHalf(ms, addedMs, timeoutMs)) void attachDebugger();
-  if (ms >= timeoutMs) void endBlockedProcess(label, timeoutMs);
+  if (ms < timeoutMs) return;
+  const reason = `it blocked the thread for ${timeoutMs} ms; split long computations with await, or raise the executor timeout`;
+  void endProcess(label, reason, () => blockedMsByLabel.has(label));
 }
 
 /**
@@ -174,7 +195,8 @@ function takeGap(label: string): number {
   return gapMs;
 }
 
-async function endBlockedProcess(label: string, timeoutMs: number): Promise<void> {
+/** Tries to get the stack trace of a task, and then kills the executor if the task is still at fault. */
+async function endProcess(label: string, reason: string, isAtFault: () => boolean): Promise<void> {
   if (isEnding) return;
   isEnding = true;
   let stack: string | undefined;
@@ -186,8 +208,7 @@ async function endBlockedProcess(label: string, timeoutMs: number): Promise<void
     stackCaptured.then(() => (stack === undefined ? sleep(DEBUGGER_RESPONSE_MS) : undefined)),
     sleepActive(DEBUGGER_RESPONSE_MS).then(() => (hasResponded ? sleepActive(STACK_TRACE_MS) : undefined)),
   ]);
-  isEnding = blockedMsByLabel.has(label);
-  const reason = `it blocked the thread for ${timeoutMs} ms; split long computations with await, or raise the executor timeout`;
+  isEnding = isAtFault();
   if (isEnding) reportAndKill({ reason, stack, label, isHeapFull: board.isHeapFull });
 }
 
@@ -214,13 +235,13 @@ pings?.on('data', () => {
 });
 for (const socket of [pings, responses]) socket?.on('close', killProcess).on('error', killProcess);
 
+const clock = new MainThreadClock(TICK_MS);
 for (;;) {
-  const beganMs = monotonicMs();
   await sleep(TICK_MS);
-  // Cap the elapsed time, so that a task is not charged for time in which the whole process was not running.
-  const elapsedMs = isAttaching ? 0 : Math.min(monotonicMs() - beganMs, 2 * TICK_MS);
-  watchStep(elapsedMs);
+  const { elapsedMs, busyMs } = clock.read();
+  if (isAttaching) continue;
+  watchStep(busyMs);
   if (supervision === null) continue;
-  watchThread(elapsedMs, supervision.timeoutMs);
+  watchThread(busyMs, supervision.timeoutMs);
   watchNode(elapsedMs, Math.max(supervision.timeoutMs, MIN_SILENCE_MS));
 }

@@ -123,6 +123,9 @@ export class Invocations {
    * tick's quota (`RECOVERY_RATE.starts`), so recovery slows down when the store is slow.
    */
   readonly #resuming = new Set<OpenInvocation>();
+  /** The open promises that an executor has lost, and those among them that more than one has. */
+  readonly #lostPromises = new WeakSet<OpenInvocation>();
+  #repeatedPromises: OpenInvocation[] = [];
   #probationWeight = 0;
   #isTicking = false;
   #isStopping = false;
@@ -141,6 +144,14 @@ export class Invocations {
   /** Reports whether the actor has invocations that this owner runs or will run. */
   has(name: string): boolean {
     return this.#actors.has(name);
+  }
+
+  /** Whether a promise that more than one executor has lost still has no committed result. */
+  hasRepeatedPromise(): boolean {
+    const isOver = ({ actor, child }: OpenInvocation) => !actor.open.has(child.key);
+    while (this.#repeatedPromises.length > 0 && isOver(this.#repeatedPromises.at(-1)!))
+      this.#repeatedPromises.pop();
+    return this.#repeatedPromises.length > 0;
   }
 
   get hasUnsaved(): boolean {
@@ -273,7 +284,9 @@ export class Invocations {
         ageMs: nowMs - beganMs,
       }));
     const culprit = this.#crashPolicy.onCrash(ending, lost);
+    this.#repeatedPromises = started.filter((open) => this.#lostPromises.has(open));
     for (const open of started) {
+      if (open.source.isPromise) this.#lostPromises.add(open);
       this.#endAttempt(open);
       // If a step caused the crash, only that step fails. The actor may stay active, so restart its invocations too.
       if (open.actor.name === culprit?.actor && culprit.id === 0) continue;

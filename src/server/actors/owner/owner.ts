@@ -149,6 +149,7 @@ export class Owner {
       attempts: this.#attempts,
       epochOf,
       isInvoking: (name) => this.#invocations.has(name),
+      hasRepeatedPromise: () => this.#invocations.hasRepeatedPromise(),
       freeTimerQuota: (name) => this.#timers.freeQuota(name),
       takenOverMs: () => this.#takenOverMs,
       complete: (job, cause, result) => this.#complete(job, cause, result),

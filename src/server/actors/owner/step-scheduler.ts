@@ -17,6 +17,7 @@ import { applyEdit, type Edit, formatName, isInspection, step } from '../step/st
 import type { StepAttempts } from './attempts.ts';
 import { BackPressure } from './back-pressure.ts';
 import type { Flow } from './fair-queue.ts';
+import { Offenders } from './offenders.ts';
 import type { Outbox } from './outbox.ts';
 import type { OwnerHost } from './ports.ts';
 import type { Job, JobQueue, LoadedActor } from './queue.ts';
@@ -28,6 +29,8 @@ type StepSchedulerHost = OwnerHost & {
   epochOf(name: string): string;
   /** Reports whether this owner already knows the actor's invocations. */
   isInvoking(name: string): boolean;
+  /** @see Invocations.hasRepeatedPromise */
+  hasRepeatedPromise(): boolean;
   /** @see TimerPoller.freeQuota */
   freeTimerQuota(name: string): void;
   /** Returns the wall-clock time at which this process last took over actors from another owner. */
@@ -65,6 +68,7 @@ const SWEEP_MS = 125;
 export class StepScheduler {
   readonly #host: StepSchedulerHost;
   readonly #backPressure: BackPressure;
+  readonly #offenders: Offenders;
   #batch: readonly RunningSequence[] | null = null;
   /** The highest job id at the previous run of `#sweep`. Jobs up to this id have waited for at least `SWEEP_MS`. */
   #sweptId = 0;
@@ -75,6 +79,7 @@ export class StepScheduler {
   constructor(host: StepSchedulerHost) {
     this.#host = host;
     this.#backPressure = new BackPressure(host);
+    this.#offenders = new Offenders(host);
   }
 
   /** Whether any job is ready for `run`. */
@@ -146,7 +151,10 @@ export class StepScheduler {
     );
     this.#batch = null;
     this.#lostId = executor.createId();
-    if (crashedJob !== undefined) crashedJob.fault = { reason: ending.reason, stack: ending.stack };
+    if (crashedJob !== undefined) {
+      crashedJob.fault = { reason: ending.reason, stack: ending.stack };
+      this.#offenders.add(crashedJob);
+    }
     for (const { actor } of batch) actor.running = 0;
     for (const actor of queue.waiting)
       this.#removeJobs(actor, (job) =>
@@ -271,7 +279,8 @@ export class StepScheduler {
     if (!EVENT_CAUSES.includes(first.cause.type) || followsTimer(job)) return false;
     if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversSequence(first))
       return false;
-    if (request !== undefined && request.storedResult !== null) return false;
+    if (request !== undefined && (request.storedResult !== null || this.#offenders.holdsBack(job)))
+      return false;
     if (cause.type === 'message')
       return !this.#host.outbox.isHolding(actor.name) && !this.#host.outbox.awaitsRetry(cause.message);
     if (cause.type === 'send') return request?.ifIndex === undefined;
@@ -292,6 +301,11 @@ export class StepScheduler {
         actor.queue.shift();
         complete(job, cause, result);
         continue;
+      }
+      if (this.#offenders.holdsBack(job)) {
+        // `#sweep` schedules the actor again.
+        actor.isScheduled = false;
+        return null;
       }
       const key = attempts.has(job) ? null : this.#findRepeatKey(job, cause as JobCause);
       // Record no attempt while the disk is full. The step cannot start, so a restart must not count as its crash.

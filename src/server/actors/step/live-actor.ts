@@ -52,6 +52,10 @@ export type StepContext = {
   readonly group?: SaveGroup | undefined;
   /** Charges the time from now on to an account, and returns the previous one. Omitted where steps have no deadline. */
   readonly chargeTo?: ((account: TimeAccount) => TimeAccount) | undefined;
+  /** Returns a fault if the step has passed its deadline. Omitted where steps have none. */
+  readonly findOverrun?:
+    | (() => { readonly reason: string; readonly stack?: string | undefined } | null)
+    | undefined;
   /** Receives the output of XState's `log` action. */
   log(name: string, text: string): void;
   /**

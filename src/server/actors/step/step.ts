@@ -319,8 +319,13 @@ function runMachine(
   resting: Resting,
   cause: Cause,
   context: StepContext,
-  fault: Fault | null,
+  givenFault: Fault | null,
 ): MachineRun {
+  let fault = givenFault;
+  const checkDeadline = () => {
+    fault = context.findOverrun?.() ?? null;
+    if (fault !== null) throw new Error(fault.reason);
+  };
   const unsaved = context.group?.live;
   const instances: LiveActor[] = unsaved ? [unsaved] : [];
   const createInstance = (instanceContext: StepContext) =>
@@ -339,6 +344,7 @@ function runMachine(
       if (cause.type === 'message') first.deriveKeysFrom('creation', cause.message.id);
       if (cause.type === 'import') importActor(first, cause.state);
       else first.create(resolveInput(first, cause));
+      checkDeadline();
       row = isCreation(cause) ? saveIndexed(first) : save(first);
     }
     if (!isCreation(cause)) {
@@ -358,6 +364,7 @@ function runMachine(
       const staysPaused = (cause.type === 'replace' || cause.type === 'migrate') && resting === 'paused';
       if (isResumed) live.restartInvocations(staysPaused ? 0 : 1);
       isIgnored = !(delivery?.run() ?? (isResumed || mustStoreStep(cause, upgrade.hasChanged, hasStarted)));
+      checkDeadline();
       // The sender of an external event cannot get a refusal, and would never repeat the event.
       if (isIgnored && cause.type === 'message' && cause.message.isExternal) {
         const reason = `the state ${JSON.stringify(snapshotOf(live.root).value)} does not accept ${event?.type}`;

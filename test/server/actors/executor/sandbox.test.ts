@@ -128,3 +128,12 @@ it('charges a new step to user code, even if time was last charged to the runtim
     console.log(sandbox.as(task, () => sandbox.chargeTo('user')))`;
   expect(run(false, code)).toEqual([0, 'user\n']);
 });
+
+it('lets a late step return, and interrupts only one that takes twice as long', () => {
+  const code = `
+    const late = sandbox.limit(() => sandbox.as(task, function dawdle() { while (sandbox.findOverrun() === null); }), 4000);
+    console.log(late, sandbox.findOverrun().stack.includes('at dawdle'));
+    sandbox.limit(() => sandbox.as(task, () => {}));
+    console.log(sandbox.findOverrun())`;
+  expect(run(false, code)).toEqual([0, 'null true\nnull\n']);
+});

@@ -264,7 +264,7 @@ describe('results that wait for a large actor', () => {
     expect(result).toEqual({ status: 'error', items: range(5), history: range(6), saved: range(6) });
   });
 
-  it('are kept if the step of a later result is interrupted', async () => {
+  it('are not saved if the step of a later result is interrupted, and the actor is suspended', async () => {
     let isLate = false;
     const sandbox: Sandbox = {
       ...NO_SANDBOX,
@@ -288,7 +288,7 @@ describe('results that wait for a large actor', () => {
       },
       { sandbox },
     );
-    expect(result).toMatchObject({ status: 'error', items: range(5) });
+    expect(result).toMatchObject({ status: 'error', items: [] });
   });
 });
 
