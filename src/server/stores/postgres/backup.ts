@@ -1,3 +1,4 @@
+import { interval } from 'rxjs';
 import type { StoredStep } from '../../../../machines/durable/changes.ts';
 import { encodeRow, encodeStep } from '../../../../machines/durable/encoding.ts';
 import { fromJson } from '../../../../machines/json.ts';
@@ -42,7 +43,9 @@ export function backupStore(database: Database, worker: Pick<Worker, 'requireLea
           type Header = Parameters<typeof send>[0];
           const text = 'select cluster, $schema.highest_index() as index from $schema.store';
           const [header] = await underLease(query, session.id)<Header>(text);
-          await send(header!, readPages(query));
+          // A slow client may need longer for a page than the transaction may be idle. A failure shows at the next page.
+          const keepAlive = interval(IDLE_MS.backup / 3).subscribe(() => query('select').catch(() => {}));
+          await send(header!, readPages(query)).finally(() => keepAlive.unsubscribe());
         })
         .catch(asUnavailable);
     },

@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import { context, createContextKey, ROOT_CONTEXT } from '@opentelemetry/api';
 import pg from 'pg';
 import { fromJson } from '../../../../machines/json.ts';
@@ -13,6 +14,12 @@ import { MIGRATIONS } from './schema.ts';
 import { enforce } from './security.ts';
 import { parseUrl } from './url.ts';
 
+class StatementTimeout extends Error {
+  constructor(ms: number) {
+    super(`it has not responded within ${ms} ms`);
+  }
+}
+
 /** The error thrown when a SQL statement or a connection attempt fails. */
 export class DatabaseFailure extends Error {
   override readonly name = 'DatabaseFailure';
@@ -20,6 +27,8 @@ export class DatabaseFailure extends Error {
   readonly code: string;
   /** True if the statement is known to have had no effect. If false, it may have been committed. */
   readonly isDefinite: boolean;
+  /** True if the worker has stopped waiting for the statement. */
+  readonly isTimeout: boolean;
 
   constructor(error: unknown, wasSent: boolean) {
     const { message, code = '', errors } = error as Error & { code?: string; errors?: Error[] };
@@ -29,6 +38,7 @@ export class DatabaseFailure extends Error {
         : message || errors?.[0]?.message || code,
     );
     this.code = code;
+    this.isTimeout = error instanceof StatementTimeout;
     // The outcome is unknown after an OS error (E...), a connection loss or shutdown (SQLSTATE classes 08 and 57), or
     // an internal server error (58 and XX), because any of these can occur during the commit.
     this.isDefinite = !wasSent || (/^[\dA-Z]{5}$/.test(code) && !/^(E|08|57|58|XX)/.test(code));
@@ -45,23 +55,25 @@ export class DatabaseAway extends UsageError {}
 
 /**
  * Runs a SQL statement, after replacing `$schema` with the schema name.
+ * @param patience multiplies the timeout of `Database.query`
  * @throws DatabaseFailure
  */
-export type Query = <Row>(text: string, values?: readonly unknown[]) => Promise<Row[]>;
+export type Query = <Row>(text: string, values?: readonly unknown[], patience?: number) => Promise<Row[]>;
 
 /** Wraps `query` so that a statement fails unless it runs on the server that granted this session's lease. */
 export function underLease(query: Query, session: string): Query {
-  return (text, values = []) =>
-    query(`select * from (${text}) found where $schema.is_serving($${values.length + 1})`, [
-      ...values,
-      session,
-    ]);
+  return (text, values = [], patience) =>
+    query(
+      `select * from (${text}) found where $schema.is_serving($${values.length + 1})`,
+      [...values, session],
+      patience,
+    );
 }
 
 export type DatabaseOptions = {
   readonly store: string | PostgresPool;
   readonly schema: string;
-  /** The timeout for `Database.query`, which runs lease renewals, actor loads and commits. */
+  /** How long the server may be silent in `Database.query`, which runs lease renewals, actor loads and commits. */
   readonly timeoutMs: number;
   /** The user-facing name of the `store` option, for use in error messages. */
   readonly option: string;
@@ -98,6 +110,8 @@ const UNTRACED = ROOT_CONTEXT.setValue(
   true,
 );
 const READ_MS = 30_000;
+/** Overrides the `query_timeout` of an application's pool, which would end a result that is still arriving. */
+const NO_TIMEOUT_MS = 2 ** 31 - 1;
 const OLDEST_SERVER = 13;
 
 /**
@@ -175,10 +189,12 @@ export class Database {
   }
 
   /** Runs a latency-critical SQL statement (a lease renewal, an actor load or a commit) with a short timeout. */
-  readonly query: Query = async <Row>(text: string, values?: readonly unknown[]) => {
+  readonly query: Query = async <Row>(text: string, values?: readonly unknown[], patience = 1) => {
     const [{ timeoutMs }, beganMs] = [this.#options, monotonicMs()];
     try {
-      const rows = await this.#with('owner', timeoutMs, (query) => query<Row>(text, values));
+      const rows = await this.#with('owner', Math.ceil(patience * timeoutMs), (query) =>
+        query<Row>(text, values),
+      );
       this.#timeoutFailure = null;
       return rows;
     } catch (error) {
@@ -201,14 +217,20 @@ export class Database {
         });
 
   /** Calls a SQL function of the schema, and returns its scalar result. */
-  async call<T>(name: string, ...values: readonly unknown[]): Promise<T> {
-    const [row] = await this.query<{ value: T }>(`select ${formatCall(name, values)} as value`, values);
+  call<T>(name: string, ...values: readonly unknown[]): Promise<T> {
+    return this.callPatiently(1, name, values);
+  }
+
+  /** Like `call`, with `patience` times the timeout. */
+  async callPatiently<T>(patience: number, name: string, values: readonly unknown[]): Promise<T> {
+    const text = `select ${formatCall(name, values)} as value`;
+    const [row] = await this.query<{ value: T }>(text, values, patience);
     return row!.value;
   }
 
   /** Calls a set-returning SQL function of the schema, and returns its rows. */
-  rows<Row>(name: string, values: readonly unknown[], query = this.query): Promise<Row[]> {
-    return query<Row>(`select * from ${formatCall(name, values)}`, values);
+  rows<Row>(name: string, values: readonly unknown[], query = this.query, patience = 1): Promise<Row[]> {
+    return query<Row>(`select * from ${formatCall(name, values)}`, values, patience);
   }
 
   /**
@@ -286,7 +308,7 @@ export class Database {
    * so each connection would otherwise have to time out separately.
    */
   #onTimeout(): void {
-    this.#timeoutFailure = new DatabaseFailure(buildTimeout(this.#options.timeoutMs), false);
+    this.#timeoutFailure = new DatabaseFailure(new StatementTimeout(this.#options.timeoutMs), false);
     this.#timeouts += 1;
     for (const [destroy, use] of this.#busy) if (use === 'reads') destroy();
   }
@@ -361,16 +383,14 @@ export class Database {
     this.#busy.set(destroy, use);
     const query: Query = async (statement, values = []) => {
       const text = statement.replaceAll('$schema', `"${this.#options.schema}"`);
-      const config = { text, values: values as unknown[], types: TYPES, query_timeout: timeoutMs };
+      const config = { text, values: values as unknown[], types: TYPES, query_timeout: NO_TIMEOUT_MS };
       try {
-        const { rows } = await (use === 'transactions'
-          ? client.query(config)
-          : queryReadCommitted(client, config));
+        const result = use === 'transactions' ? client.query(config) : queryReadCommitted(client, config);
+        const { rows } = await failOnSilence(client, timeoutMs, result);
         if (unconfirmed !== null) throw unconfirmed;
         return rows;
       } catch (error) {
-        const isTimeout = (error as Error).message === 'Query read timeout';
-        throw new DatabaseFailure(isTimeout ? buildTimeout(timeoutMs) : error, true);
+        throw new DatabaseFailure(error, true);
       }
     };
     try {
@@ -493,8 +513,18 @@ function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
   });
 }
 
-function buildTimeout(ms: number): Error {
-  return new Error(`it has not responded within ${ms} ms`);
+/** Fails once the server has sent nothing for `ms`. A long result may take any time, as long as it keeps arriving. */
+function failOnSilence<T>(client: pg.PoolClient, ms: number, result: Promise<T>): Promise<T> {
+  const socket = (client as unknown as pg.Client).connection.stream as Socket;
+  const timers = new NamedTimers();
+  return new Promise<T>((resolve, reject) => {
+    const watch = (bytesRead: number) =>
+      timers.set('silence', ms, () =>
+        socket.bytesRead === bytesRead ? reject(new StatementTimeout(ms)) : watch(socket.bytesRead),
+      );
+    watch(socket.bytesRead);
+    result.then(resolve, reject).finally(() => timers.clearAll());
+  });
 }
 
 /** Returns the code of a driver error, or its message if it has no code. */

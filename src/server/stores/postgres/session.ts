@@ -15,6 +15,8 @@ export type SessionHost = {
 const CLOSED = Symbol('closed');
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 200;
+/** With the default lease, a statement gets up to 13 minutes. That carries the largest commit at 32 kB/s. */
+const MAX_PATIENCE = 256;
 
 /**
  * The worker's side of a session. A session is a lease in the database, and a worker owns partitions only while it
@@ -83,15 +85,26 @@ export class Session {
   }
 
   /**
-   * Retries a SQL statement with exponential backoff until it succeeds. The session is lost if the statement keeps
-   * failing for a full lease duration. Must be called inside `run`.
+   * Retries a SQL statement with exponential backoff until it succeeds. Must be called inside `run`.
+   *
+   * The session is lost if the statement gets errors for a full lease duration. A timeout does not end it, because the
+   * renewals show whether the database is there. It doubles the `patience` of the next attempt instead.
    */
-  async retry<T>(statement: () => Promise<T>, onFailure?: (failure: DatabaseFailure) => void): Promise<T> {
-    const endMs = monotonicMs() + this.#host.leaseMs;
+  async retry<T>(
+    statement: (patience: number) => Promise<T>,
+    onFailure?: (failure: DatabaseFailure) => void,
+  ): Promise<T> {
+    const { leaseMs } = this.#host;
+    let [endMs, patience] = [monotonicMs() + leaseMs, 1];
+    const noteFailure = (failure: DatabaseFailure) => {
+      if (failure.isTimeout)
+        [endMs, patience] = [monotonicMs() + leaseMs, Math.min(MAX_PATIENCE, 2 * patience)];
+      onFailure?.(failure);
+    };
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs)) {
-      const result = await this.attempt(statement, onFailure);
+      const result = await this.attempt(() => statement(patience), noteFailure);
       if (result !== undefined) return result;
-      if (monotonicMs() > endMs) this.#lose(`a statement has failed for ${this.#host.leaseMs} ms`);
+      if (monotonicMs() > endMs) this.#lose(`a statement has failed for ${leaseMs} ms`);
       await pause(pauseMs);
       if (this.isClosed) throw CLOSED;
     }
@@ -102,13 +115,13 @@ export class Session {
    * or false means that the database has ended the session, so the session is lost.
    */
   async callAndRenew<T>(
-    call: () => Promise<T | null | false>,
+    call: (patience: number) => Promise<T | null | false>,
     onFailure?: (failure: DatabaseFailure) => void,
   ): Promise<T> {
     let sentMs = 0;
-    const result = await this.retry(() => {
+    const result = await this.retry((patience) => {
       sentMs = monotonicMs();
-      return call();
+      return call(patience);
     }, onFailure);
     if (result === null || result === false) return this.refused();
     this.#extend(sentMs);
@@ -119,19 +132,26 @@ export class Session {
    * Commits the writes with indexes in the range (`confirmedIndex`, `latest`].
    * @param doubt an output parameter: `isInDoubt` is set to true if the commit may have taken effect. The caller can
    * still read it after the session is lost
+   * @param leastPatience the multiple of the timeout that a commit of this size is expected to need
    */
   async commit(
     latest: number,
     claims: readonly Claim[],
     lists: readonly unknown[],
     doubt: { isInDoubt: boolean },
+    leastPatience = 1,
   ): Promise<void> {
     const fence = [this.id, this.#host.leaseMs, this.confirmedIndex, latest, ...splitClaims(claims)];
     let wasInDoubt = false;
     await this.callAndRenew(
-      async () => {
+      async (patience) => {
         doubt.isInDoubt = true;
-        const isCommitted = await this.database.call<boolean>('commit_changes', ...fence, ...lists);
+        const values = [...fence, ...lists];
+        const isCommitted = await this.database.callPatiently<boolean>(
+          leastPatience * patience,
+          'commit_changes',
+          values,
+        );
         if (!isCommitted) doubt.isInDoubt = wasInDoubt;
         return isCommitted;
       },

@@ -30,6 +30,7 @@ import {
   Writes,
 } from './rows.ts';
 import type { Session } from './session.ts';
+import type { StatementSize } from './statement-size.ts';
 
 /** The callbacks that a `PostgresStore` needs from the worker that created it. */
 export type StoreHost = {
@@ -38,6 +39,8 @@ export type StoreHost = {
   /** Called after a commit that added outbox messages for partitions that this worker does not own. */
   onSent(partitions: ReadonlySet<number>): void;
   isFull(name: string): boolean;
+  /** They outlive the session, so that the next one does not repeat a statement that was too large. */
+  readonly sizes: { readonly reads: StatementSize; readonly commits: StatementSize };
 };
 
 type Partition = {
@@ -65,6 +68,8 @@ type Load = {
   readonly name: string;
   readonly entry: Entry;
   readonly idempotencyKey: IdempotencyKey | null;
+  /** Undefined until the idempotency key has been looked up. */
+  storedResult: Loaded['storedResult'] | undefined;
   done(loaded: Loaded): void;
 };
 
@@ -106,7 +111,9 @@ type Batch = {
   isInDoubt: boolean;
 };
 
-const BATCH = { changes: 2000, bytes: 4 * 1024 * 1024 } as const;
+const MAX_BATCH_CHANGES = 2000;
+/** A commit gets one timeout for each so many times the size of a statement, and at least one. */
+const SIZES_PER_TIMEOUT = 3;
 const MAX_LOADS = 500;
 const MAX_CLIENTS = 10_000;
 /**
@@ -252,7 +259,8 @@ export class PostgresStore implements ActorStore {
     const idempotencyKey = key === null || this.#isNew(key, name, entry) ? null : key;
     if (entry.stored !== undefined && idempotencyKey === null && this.#loads.length === 0)
       return done(toLoaded(entry, null));
-    if (this.#loads.push({ name, entry, idempotencyKey, done }) === 1)
+    const storedResult = idempotencyKey === null ? null : undefined;
+    if (this.#loads.push({ name, entry, idempotencyKey, storedResult, done }) === 1)
       afterThisTurn(() => this.#session.run(() => this.#loadAll()));
   }
 
@@ -374,15 +382,21 @@ export class PostgresStore implements ActorStore {
   /** Serves all queued outbox reads with one query. Reads that do not fit in its result are queued again. */
   async #readMessages(): Promise<void> {
     const reads = this.#messageReads.splice(0);
-    const rows = await this.#rows<{ messages: string }>('read_messages', [
-      ...this.#takeMarks(),
-      reads.map(({ to }) => toText(to)),
-      reads.map(({ isDeadLetter }) => isDeadLetter),
-      reads.map(({ after }) => after && toText(after)),
-      reads.map(({ to }) => this.#partitions.get(partitionOf(to))?.epoch ?? -1),
-      reads.map(({ limit }) => limit),
-      reads.map(({ characters }) => characters),
-    ]);
+    const marks = this.#takeMarks();
+    const rows = await this.#readSized<{ messages: string }>(
+      'read_messages',
+      ({ messages }) => messages.length,
+      (bytes) => [
+        ...marks,
+        reads.map(({ to }) => toText(to)),
+        reads.map(({ isDeadLetter }) => isDeadLetter),
+        reads.map(({ after }) => after && toText(after)),
+        reads.map(({ to }) => this.#partitions.get(partitionOf(to))?.epoch ?? -1),
+        reads.map(({ limit }) => limit),
+        reads.map(({ characters }) => Math.min(characters, bytes)),
+        bytes,
+      ],
+    );
     for (const [position, read] of reads.entries()) {
       const row = rows[position];
       if (row === undefined) this.readMessages(read, read.done);
@@ -458,7 +472,24 @@ export class PostgresStore implements ActorStore {
   }
 
   #rows<Row>(name: string, values: readonly unknown[]): Promise<Row[]> {
-    return this.#session.retry(() => this.#session.database.rows<Row>(name, values, this.#session.query));
+    const { database, query } = this.#session;
+    return this.#session.retry((patience) => database.rows<Row>(name, values, query, patience));
+  }
+
+  /** Like `#rows`, for a SQL function that stops after a number of bytes. Each attempt gets the current size. */
+  #readSized<Row>(
+    name: string,
+    lengthOf: (row: Row) => number,
+    valuesFor: (bytes: number) => readonly unknown[],
+  ): Promise<Row[]> {
+    const { database, query } = this.#session;
+    const size = this.#host.sizes.reads;
+    return this.#session.retry((patience) =>
+      size.measure(
+        () => database.rows<Row>(name, valuesFor(size.bytes), query, patience),
+        (rows) => rows.reduce((sum, row) => sum + lengthOf(row), 0),
+      ),
+    );
   }
 
   #serialize(work: () => Promise<void>): void {
@@ -467,7 +498,10 @@ export class PostgresStore implements ActorStore {
 
   #getOpenBatch(index: number): Batch {
     const last = this.#batches.at(-1);
-    const isFull = last === undefined || last.changes.length >= BATCH.changes || last.bytes >= BATCH.bytes;
+    const isFull =
+      last === undefined ||
+      last.changes.length >= MAX_BATCH_CHANGES ||
+      last.bytes >= this.#host.sizes.commits.bytes;
     if (!isFull && last.firstIndex + last.changes.length === index) return last;
     const batch: Batch = {
       writes: new Writes(),
@@ -484,14 +518,21 @@ export class PostgresStore implements ActorStore {
   }
 
   async #flush(batch: Batch): Promise<void> {
-    const { changes, callbacks, firstIndex } = batch;
+    const { changes, callbacks, firstIndex, bytes } = batch;
     batch.bytes = Number.POSITIVE_INFINITY;
     const claims = [...batch.partitions].map(({ number, epoch }) => [number, epoch] as const);
     // Actor counts in the `summaries` table are sharded to avoid lock contention. As the shard number, use one of this
     // session's partition numbers, so that no other session writes to the same rows.
     const [shard = 0] = this.#partitions.keys();
     const beganMs = monotonicMs();
-    await this.#session.commit(firstIndex + changes.length - 1, claims, batch.writes.lists(shard), batch);
+    const size = this.#host.sizes.commits;
+    // A batch cannot be split, because an earlier attempt may still commit it. So a large one gets more time.
+    const patience = Math.max(1, bytes / size.bytes / SIZES_PER_TIMEOUT);
+    const latest = firstIndex + changes.length - 1;
+    await size.measure(
+      () => this.#session.commit(latest, claims, batch.writes.lists(shard), batch, patience),
+      () => bytes,
+    );
     const ms = monotonicMs() - beganMs;
     this.#batches.shift();
     const receivers = new Set<number>();
@@ -521,12 +562,18 @@ export class PostgresStore implements ActorStore {
   async #loadAll(): Promise<void> {
     while (this.#loads.length > 0) {
       const loads = this.#loads.slice(0, MAX_LOADS);
-      const [results] = await Promise.all([this.#readStoredResults(loads), this.#readRows(loads)]);
-      for (const load of loads) load.done(toLoaded(load.entry, results.get(load) ?? null));
-      this.#loads = this.#loads.slice(loads.length);
+      await Promise.all([this.#readStoredResults(loads), this.#readRows(loads)]);
+      let count = 0;
+      for (const { entry, storedResult, done } of loads) {
+        if (entry.stored === undefined || storedResult === undefined) break;
+        done(toLoaded(entry, storedResult));
+        count += 1;
+      }
+      this.#loads = this.#loads.slice(count);
     }
   }
 
+  /** Reads as many of the missing rows as fit in one statement. */
   async #readRows(loads: readonly Load[]): Promise<void> {
     const missing = new Map(
       loads.flatMap(({ name, entry }) => (entry.stored === undefined ? [[toText(name), entry]] : [])),
@@ -536,28 +583,31 @@ export class PostgresStore implements ActorStore {
       | LoadedColumns
       | { readonly name: string; readonly listing: null }
     );
-    const rows = await this.#rows<Row>('load_actors', [[...missing.keys()]]);
+    const lengthOf = (row: Row) =>
+      row.listing === null ? 0 : (row.view?.length ?? 0) + (row.details?.length ?? 0);
+    const rows = await this.#readSized('load_actors', lengthOf, (bytes) => [[...missing.keys()], bytes]);
     for (const row of rows) {
       const entry = missing.get(row.name)!;
       entry.stored = row.listing === null ? null : decodeActor(row);
       entry.keys = row.has_keys ? null : [];
     }
-    if (rows.length < missing.size) return this.#readRows(loads);
   }
 
-  async #readStoredResults(loads: readonly Load[]): Promise<ReadonlyMap<Load, Loaded['storedResult']>> {
-    const keyed = loads.filter(
-      (load): load is Load & { idempotencyKey: IdempotencyKey } => load.idempotencyKey !== null,
+  /** Looks up as many of the idempotency keys as fit in one statement. */
+  async #readStoredResults(loads: readonly Load[]): Promise<void> {
+    const unread = loads.filter(({ storedResult }) => storedResult === undefined);
+    if (unread.length === 0) return;
+    const keys = unread.map(({ idempotencyKey }) => idempotencyKey!);
+    const rows = await this.#readSized<FoundRequest>(
+      'load_requests',
+      ({ outcome, view }) => (outcome?.length ?? 0) + (view?.length ?? 0),
+      (bytes) => [
+        keys.map(({ clientId }) => encodeClientId(clientId).key),
+        keys.map(({ number }) => number),
+        bytes,
+      ],
     );
-    const results = new Map<Load, Loaded['storedResult']>();
-    while (keyed.length > 0) {
-      const rows = await this.#rows<FoundRequest>('load_requests', [
-        keyed.map(({ idempotencyKey }) => encodeClientId(idempotencyKey.clientId).key),
-        keyed.map(({ idempotencyKey }) => idempotencyKey.number),
-      ]);
-      for (const row of rows) results.set(keyed.shift()!, decodeStoredResult(row));
-    }
-    return results;
+    for (const [position, row] of rows.entries()) unread[position]!.storedResult = decodeStoredResult(row);
   }
 }
 

@@ -24,7 +24,8 @@ import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { DatabaseClock } from './database-clock.ts';
 import { PARTITIONS, partitionOf } from './rows.ts';
 import { Session, splitClaims } from './session.ts';
-import { PostgresStore } from './store.ts';
+import { StatementSize } from './statement-size.ts';
+import { PostgresStore, type StoreHost } from './store.ts';
 import { startSweeping } from './sweeper.ts';
 
 /**
@@ -136,6 +137,7 @@ export class Worker {
   readonly clock = new DatabaseClock();
   readonly #code: Code;
   readonly #options: WorkerOptions;
+  readonly #sizes: StoreHost['sizes'];
   readonly #chart = new ChartActor('ownership', stepper);
   readonly #timers = new NamedTimers();
   readonly #stopped = new ReplaySubject<void>(1);
@@ -168,6 +170,8 @@ export class Worker {
   constructor(options: WorkerOptions) {
     this.#options = options;
     this.#code = describeCode(options.types);
+    const targetMs = options.leaseMs / RENEWALS_PER_LEASE;
+    this.#sizes = { reads: new StatementSize(targetMs), commits: new StatementSize(targetMs) };
     listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
     this.#chart.start(undefined);
   }
@@ -471,6 +475,7 @@ export class Worker {
       },
       onSent: (partitions) => this.events.next({ type: 'sent', partitions }),
       isFull: (name) => this.#fullMailboxes.has(name),
+      sizes: this.#sizes,
     });
     const host = {
       ...this.#options,

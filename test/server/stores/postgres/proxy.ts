@@ -13,6 +13,8 @@ export class DatabaseProxy {
   onCommit: () => 'pass' | 'cut' | 'drop' | 'hold' = () => 'pass';
   /** The delay of each response of the database. */
   latencyMs = 0;
+  /** The bytes per millisecond that each connection carries towards the database, and from it. */
+  bandwidth = { up: Number.POSITIVE_INFINITY, down: Number.POSITIVE_INFINITY };
   /** Called with each chunk that a worker sends. */
   onRequest: (chunk: Buffer) => void = () => {};
   #stalledUntilMs = 0;
@@ -70,11 +72,13 @@ export class DatabaseProxy {
     server.on('data', (chunk) => {
       const delayMs = Math.max(this.latencyMs, this.#stalledUntilMs - performance.now());
       passed = Promise.all([passed, delayMs > 0 && setTimeout(delayMs)]).then(() => client.write(chunk));
+      throttle(server, chunk.length / this.bandwidth.down);
     });
     server.on('close', () => passed.then(() => client.destroy()));
     client.on('close', () => kept ?? server.end());
     client.on('data', (chunk: Buffer) => {
       this.onRequest(chunk);
+      throttle(client, chunk.length / this.bandwidth.up);
       if (kept !== null) return void kept.push(chunk);
       const harm = chunk.includes('commit_changes') ? this.onCommit() : 'pass';
       if (harm === 'pass' || harm === 'cut') server.write(chunk);
@@ -85,4 +89,11 @@ export class DatabaseProxy {
       this.#held.push(async () => server.destroyed || once(server.end(Buffer.concat(chunks)), 'close'));
     });
   }
+}
+
+/** Stops reading from a socket for the time that its latest chunk takes on the link. */
+function throttle(socket: Socket, ms: number): void {
+  if (ms < 1) return;
+  socket.pause();
+  void setTimeout(ms).then(() => socket.resume());
 }

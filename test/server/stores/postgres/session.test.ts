@@ -5,6 +5,7 @@ import { monotonicMs } from '../../../../src/host/clock.ts';
 import type { Database } from '../../../../src/server/stores/postgres/database.ts';
 import { partitionOf } from '../../../../src/server/stores/postgres/rows.ts';
 import { Session } from '../../../../src/server/stores/postgres/session.ts';
+import { StatementSize } from '../../../../src/server/stores/postgres/statement-size.ts';
 import { PostgresStore } from '../../../../src/server/stores/postgres/store.ts';
 
 /** The store of a session on a scripted database, for orders of events that a real one seldom shows. */
@@ -26,7 +27,7 @@ function scripted(read: () => Promise<unknown[]>) {
   const lookups: unknown[] = [];
   const database = {
     read,
-    call: () => new Promise((resolve) => commits.push(() => resolve(true))),
+    callPatiently: () => new Promise((resolve) => commits.push(() => resolve(true))),
     async rows(name: string, [keys, numbers]: [unknown[], unknown[]]) {
       if (name === 'load_requests') {
         lookups.push(...numbers);
@@ -43,7 +44,8 @@ function scripted(read: () => Promise<unknown[]>) {
     onStatement() {},
   });
   onTestFinished(() => session.close());
-  const store = new PostgresStore(session, { onCommit() {}, onSent() {}, isFull: () => false });
+  const sizes = { reads: new StatementSize(1e6), commits: new StatementSize(1e6) };
+  const store = new PostgresStore(session, { onCommit() {}, onSent() {}, isFull: () => false, sizes });
   store.adopt([[partitionOf('a/b'), 1]]);
   return { store, commits, lookups };
 }

@@ -524,7 +524,7 @@ end $$;
 -- Loads actors by name, and stops early at a size limit. A missing actor has null columns. has_keys is true if the
 -- actor has idempotency records for keys that callers chose. The result lists its columns, because using the table's
 -- row type would make a call wait for a lock before lock_timeout applies.
-create function load_actors(names text[]) returns table (
+create function load_actors(names text[], most_bytes int default 4000000) returns table (
   name text, has_keys boolean, index bigint, born bigint, first_step bigint, next_step bigint, since_ms bigint,
   due_ms numeric, needs_recovery boolean, summary text, view text, details text, listing text, long_view json, long_details json
 ) language plpgsql stable $settings set extra_float_digits = 3 as $$
@@ -544,7 +544,7 @@ begin
   loop
     return next;
     bytes := bytes + coalesce(octet_length(view) + octet_length(details) + octet_length(listing), 0);
-    exit when bytes >= 4000000;
+    exit when bytes >= most_bytes;
   end loop;
 end $$;
 
@@ -557,7 +557,7 @@ end $$;
 
 -- Looks up idempotency records, with one row for each request, and stops early at a size limit. outcome is null if there
 -- is no record. view is set if it was too large for the record, and the history still has it.
-create function load_requests(keys text[], numbers bigint[])
+create function load_requests(keys text[], numbers bigint[], most_bytes int default 4000000)
 returns table (index bigint, hash bigint, outcome text, view text, is_acknowledged boolean) language plpgsql stable $settings as $$
 declare
   bytes int := 0;
@@ -576,7 +576,7 @@ begin
   loop
     return next;
     bytes := bytes + coalesce(octet_length(outcome), 0) + coalesce(octet_length(view), 0);
-    exit when bytes >= 4000000;
+    exit when bytes >= most_bytes;
   end loop;
 end $$;
 
@@ -653,7 +653,7 @@ end $$;
 -- Reads the messages of several receivers, as one JSON array each. Stops early at a size limit.
 create function read_messages(
   known text[], known_epochs bigint[], names text[], dead_letters boolean[], after_ids text[], epochs bigint[],
-  limits int[], lengths int[]
+  limits int[], lengths int[], most_bytes int default 4000000
 ) returns table (messages text) language plpgsql $settings as $$
 declare
   bytes int := 0;
@@ -664,7 +664,7 @@ begin
       select oldest_messages(names[i], dead_letters[i], after_ids[i], epochs[i], limits[i], lengths[i])), ',') || ']';
     return next;
     bytes := bytes + octet_length(messages);
-    exit when bytes >= 4000000;
+    exit when bytes >= most_bytes;
   end loop;
 end $$;
 
