@@ -17,6 +17,8 @@ export type ClientRequest = {
   readonly op: ClientOperation;
   /** The length of the request in bytes. */
   readonly bytes: number;
+  /** By how much the client's deadline precedes the node's. An actor's step starts only if the client still waits. */
+  readonly earlierMs?: number | undefined;
 };
 
 /** The outcome of a client's request. */

@@ -188,7 +188,10 @@ export type OwnerRequest = {
   readonly origin: Origin;
   readonly number: number;
   readonly op: ActorOperation;
-  /** How long the request had waited at its origin when it was forwarded, in whole milliseconds. */
+  /**
+   * How much of a node's time limit the request had used up when it was forwarded, in whole milliseconds: by waiting at
+   * its origin, or because its client waits less.
+   */
   readonly ageMs: number;
 };
 

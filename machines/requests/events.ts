@@ -10,7 +10,7 @@ import type {
 import type { Incarnation } from '../raft/events.ts';
 
 /** A request that only the leader can serve, from a client, an operator or a session read. */
-export type Submission = Pick<ClientRequest, 'client' | 'msgId' | 'bytes'> & {
+export type Submission = Pick<ClientRequest, 'client' | 'msgId' | 'bytes' | 'earlierMs'> & {
   readonly op: LoggedOperation | UnloggedOperation | ActorOperation | AdminOperation;
   /** The number of the session read that is waiting for the outcome; null if the client itself is. */
   readonly reader: number | null;

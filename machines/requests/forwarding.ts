@@ -66,7 +66,9 @@ export function requestMessages(
       else if (isForOwner(op)) {
         const message = messages.at(-1)!;
         message.actors ??= [];
-        const ageMs = Math.floor((batch.forwardedMs ?? batch.sinceMs) - batch.sinceMs);
+        const ageMs = Math.floor(
+          (batch.forwardedMs ?? batch.sinceMs) - batch.sinceMs + (request.earlierMs ?? 0),
+        );
         message.actors.push({ origin: actorOrigin, number, op, ageMs });
       } else if (isLarge(request)) reads.push({ origin, number, op, bytes });
       else reads.push({ origin, number, op });

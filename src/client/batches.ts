@@ -1,4 +1,5 @@
-import type { Json } from '../../machines/json.ts';
+import { type Json, parseJson } from '../../machines/json.ts';
+import { type Attempt, Attempts, type Send } from './attempts.ts';
 import type { ClusterNode } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
 import type { Request } from './request.ts';
@@ -7,6 +8,22 @@ import { type RawResponse, toRawResponse } from './responses.ts';
 /** The response to one attempt, or the error of `fetch`. */
 export type Exchanged = RawResponse | { readonly error: unknown };
 
+/** A call that waits for its response. */
+export type Exchange = {
+  /** Gives up on the response. */
+  cancel(): void;
+  /** @see Attempt */
+  heardAtMs(): number;
+};
+
+/** The response to one call of a batch. Only a streamed one has a position. */
+type Item = {
+  readonly position?: number;
+  readonly status: number;
+  readonly headers?: Record<string, string>;
+  readonly body?: Json;
+};
+
 type Call = {
   readonly node: ClusterNode;
   readonly request: Request;
@@ -14,6 +31,7 @@ type Call = {
   done: ((result: Exchanged) => void) | null;
   /** Ends the HTTP request that carries the call, if no other call needs it. */
   leave: (() => void) | null;
+  attempt: Attempt | null;
 };
 
 /** While so many HTTP requests are open, further calls wait for the end of one, but at most for `LINGER_MS`. */
@@ -26,37 +44,44 @@ const MAX_LENGTH = 160_000;
 const CALL_LENGTH = 60;
 /** The client sends no batch for so long after a proxy has refused one. */
 const REFUSED_MS = 60_000;
+/** A longer response is read in chunks, each of which shows that the node is there. */
+const SHORT_BYTES = 16 * 1024;
 
 /**
  * Sends concurrent calls in few HTTP requests, through `POST /batch`. A single call goes as the request that it is, and
  * at once. An HTTP request costs the client and the node more than the write that it carries.
  */
 export class Batches {
-  readonly #send: (node: ClusterNode, request: Request, signal: AbortSignal) => Promise<Response>;
+  readonly #send: Send;
+  readonly #attempts: Attempts;
   #waiting: Call[] = [];
   #open = 0;
   #isDue = false;
   #stopLingering: (() => void) | null = null;
   #refusedUntilMs = 0;
 
-  constructor(send: (node: ClusterNode, request: Request, signal: AbortSignal) => Promise<Response>) {
+  constructor(send: Send, timeoutMs: number) {
     this.#send = send;
+    this.#attempts = new Attempts(send, timeoutMs);
   }
 
   /**
    * Sends a request to one node, once.
    * @param mayShare whether it may be part of a batch
-   * @returns a function that gives up on the response
    */
-  exchange(node: ClusterNode, request: Request, mayShare: boolean, done: Call['done']): () => void {
-    const call: Call = { node, request, done, leave: null };
+  exchange(node: ClusterNode, request: Request, mayShare: boolean, done: Call['done']): Exchange {
+    const call: Call = { node, request, done, leave: null, attempt: null };
     if (mayShare && lengthOf(call) < MAX_LENGTH / 4) {
       this.#waiting.push(call);
       this.#schedule();
     } else void this.#transmit([call]);
-    return () => {
-      call.done = null;
-      call.leave?.();
+    return {
+      cancel() {
+        if (call.done === null) return;
+        call.done = null;
+        call.leave?.();
+      },
+      heardAtMs: () => call.attempt?.heardAtMs ?? Number.NEGATIVE_INFINITY,
     };
   }
 
@@ -89,28 +114,77 @@ export class Batches {
   };
 
   async #transmit(calls: readonly Call[]): Promise<void> {
-    const [{ node, request }] = calls as [Call];
+    const [{ node, request: first }] = calls as [Call];
     const controller = new AbortController();
-    let wanted = calls.length;
-    const leave = () => --wanted === 0 && controller.abort();
-    for (const call of calls) call.leave = leave;
+    const attempt = this.#attempts.begin(node);
+    const request = calls.length > 1 ? batchOf(calls) : first;
+    const headers = { ...request.headers, 'actorum-attempt': attempt.id };
+    const leave = () => {
+      if (calls.some(({ done }) => done !== null)) return;
+      this.#attempts.end(attempt);
+      controller.abort();
+    };
+    for (const call of calls) Object.assign(call, { leave, attempt });
     let result: Exchanged;
     this.#open += 1;
     try {
-      const response = await this.#send(node, calls.length > 1 ? batchOf(calls) : request, controller.signal);
-      result = toRawResponse(response, await response.text());
+      const response = await this.#send(node, { ...request, headers }, controller.signal);
+      result = await readResponse(response, attempt, calls);
     } catch (error) {
       result = { error };
     }
+    this.#attempts.end(attempt);
     this.#open -= 1;
     const results = calls.length > 1 ? resultsIn(result, calls.length) : [result];
     if (results === null) this.#refusedUntilMs = nowMs() + REFUSED_MS;
     for (const [position, call] of calls.entries()) {
-      if (results !== null) call.done?.(results[position]!);
+      if (results !== null) finish(call, results[position]!);
       else if (call.done !== null) void this.#transmit([call]);
     }
     if (this.#waiting.length > 0) this.#schedule();
   }
+}
+
+function finish(call: Call, result: Exchanged): void {
+  const { done } = call;
+  call.done = null;
+  done?.(result);
+}
+
+/** Reads a response. The calls of a streamed batch finish one by one, and the result is for those that are missing. */
+async function readResponse(
+  response: Response,
+  attempt: Attempt,
+  calls: readonly Call[],
+): Promise<Exchanged> {
+  const { status, headers } = response;
+  const isStreamed =
+    calls.length > 1 && status === 200 && headers.get('content-type')?.startsWith('application/jsonl');
+  let text = '';
+  const take = (chunk: string) => {
+    attempt.heardAtMs = nowMs();
+    text += chunk;
+    if (!isStreamed || !chunk.includes('\n')) return;
+    const lines = text.split('\n');
+    text = lines.pop()!;
+    for (const line of lines) {
+      const item = parseJson(line) as Item | undefined;
+      const call = calls[item?.position ?? -1];
+      if (call !== undefined) finish(call, toResponse(item!));
+    }
+  };
+  const isShort = Number(headers.get('content-length') ?? SHORT_BYTES) < SHORT_BYTES;
+  // The `fetch` of React Native has no streams.
+  const reader = isShort ? undefined : response.body?.getReader();
+  if (reader === undefined) take(await response.text());
+  else {
+    const decoder = new TextDecoder();
+    for (let next = await reader.read(); !next.done; next = await reader.read())
+      take(decoder.decode(next.value, { stream: true }));
+  }
+  return isStreamed
+    ? { error: new Error('the batch has ended without its response') }
+    : toRawResponse(response, text);
 }
 
 function lengthOf({ request: { path, body = '' } }: Call): number {
@@ -126,11 +200,14 @@ function batchOf(calls: readonly Call[]): Request {
 function resultsIn(result: Exchanged, count: number): readonly Exchanged[] | null {
   if ('error' in result || result.status >= 500 || result.status === 429) return Array(count).fill(result);
   if (result.status !== 200 || !Array.isArray(result.body) || result.body.length !== count) return null;
-  type Item = { readonly status: number; readonly headers?: Record<string, string>; readonly body?: Json };
-  return (result.body as readonly Item[]).map((item) => ({
+  return (result.body as readonly Item[]).map(toResponse);
+}
+
+function toResponse(item: Item): RawResponse {
+  return {
     status: item?.status,
     header: (name) => item?.headers?.[name] ?? null,
     body: item?.body,
     text: '',
-  }));
+  };
 }

@@ -16,7 +16,7 @@ export class Connection {
   readonly urls: readonly string[];
   readonly options: Settings;
   readonly nodes: Nodes;
-  readonly batches = new Batches((node, request, signal) => this.send(node, request, signal));
+  readonly batches: Batches;
   /** Called when the client is closed. A set costs less for each call than a listener of `closed`. */
   readonly onClose = new Set<() => void>();
   /** The mode of the conflict store, once a response has named it. Null for other stores. */
@@ -37,6 +37,10 @@ export class Connection {
     this.urls = urls;
     this.nodes = new Nodes(urls);
     this.options = options;
+    this.batches = new Batches(
+      (node, request, signal) => this.send(node, request, signal),
+      options.timeoutMs,
+    );
     this.#shown.subscribe((event) => this.session.send(event));
     this.saw(options.index);
   }

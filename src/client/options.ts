@@ -23,7 +23,7 @@ export type ConnectOptions = {
    * because the cluster deduplicates retried writes for an hour.
    */
   readonly deadlineMs?: number | undefined;
-  /** How long to wait for a node before trying another one, in milliseconds; 1000 by default. */
+  /** How long a node may show no sign of working on a request before another one is tried, in milliseconds; 1000 by default. */
   readonly timeoutMs?: number | undefined;
   /** The `index` of another client, to continue its session. */
   readonly index?: number | undefined;

@@ -1,8 +1,8 @@
 import { escapeKey } from '../../machines/json.ts';
 import { aborts } from '../util/abort.ts';
-import type { Exchanged } from './batches.ts';
+import type { Exchange, Exchanged } from './batches.ts';
 import type { Connection } from './connection.ts';
-import { after, nowMs } from './platform.ts';
+import { after, nowMs, randomBits } from './platform.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import { classify, type Failure, MODE, networkFailure, type Reply } from './responses.ts';
@@ -25,6 +25,11 @@ export type ChangeOptions = CallOptions & {
 
 /** The timeout of an attempt doubles up to this. Nodes wait no longer for a request to arrive. */
 const LONGEST_TIMEOUT_MS = 30_000;
+/**
+ * After an overload, a call waits as long as the node has asked, and up to `mostFactor` times as long after further ones.
+ * It is not repeated with less than `leastLeftMs`, in which it could only be refused again, or end as unknown.
+ */
+const OVERLOAD = { mostFactor: 4, leastLeftMs: 500 } as const;
 
 /** The time of one operation. It ends at the deadline, with the signal, or with the client. */
 class Lifetime {
@@ -47,18 +52,19 @@ class Lifetime {
     this.#giveUp?.();
   };
 
+  get leftMs(): number {
+    return Math.max(0, Math.ceil(this.#endMs - nowMs()));
+  }
+
   /**
-   * Waits for a result, at most for `ms` and while the operation lasts. Resolves with undefined without one.
-   * @param start may return a function that cancels its work
+   * Waits for a result while the operation lasts, but gives up after a silence of `ms`. Resolves with undefined then.
+   * @param start may return the exchange that brings the result
    */
-  wait<T>(
-    ms: number,
-    start?: (done: (result: T) => void) => (() => void) | undefined,
-  ): Promise<T | undefined> {
+  wait<T>(ms: number, start?: (done: (result: T) => void) => Exchange | undefined): Promise<T | undefined> {
     return new Promise((resolve) => {
       if (this.isOver) return resolve(undefined);
       const giveUp = () => {
-        cancel?.();
+        exchange?.cancel();
         done(undefined);
       };
       const done = (result: T | undefined) => {
@@ -66,10 +72,18 @@ class Lifetime {
         if (this.#giveUp === giveUp) this.#giveUp = null;
         resolve(result);
       };
-      const leftMs = Math.ceil(this.#endMs - nowMs());
-      const stopTimer = leftMs <= ms ? after(Math.max(0, leftMs), this.#end) : after(ms, giveUp);
+      const setTimer = (waitMs: number) => {
+        const { leftMs } = this;
+        return leftMs <= waitMs ? after(leftMs, this.#end) : after(waitMs, checkSilence);
+      };
+      const checkSilence = () => {
+        const restMs = Math.floor((exchange?.heardAtMs() ?? Number.NEGATIVE_INFINITY) + ms - nowMs());
+        if (restMs > 0) stopTimer = setTimer(restMs);
+        else giveUp();
+      };
+      let stopTimer = setTimer(ms);
       this.#giveUp = giveUp;
-      const cancel = start?.(done);
+      const exchange = start?.(done);
     });
   }
 
@@ -103,7 +117,7 @@ export async function perform(
   let request = idempotencyKey === undefined ? given : addKey(given, idempotencyKey);
   const lifetime = new Lifetime(connection, deadlineMs, call.signal);
   let { timeoutMs } = options;
-  let [attempts, mayBeApplied] = [0, false];
+  let [attempts, overloads, mayBeApplied] = [0, 0, false];
   let last: { readonly node: string; readonly failure: Failure } | undefined;
   let why = 'the previous request has not completed yet';
   try {
@@ -122,11 +136,11 @@ export async function perform(
       }
       attempts += 1;
       const seen = connection.index;
-      // A repetition goes alone, in case that another call of its batch was the slow one.
-      const mayShare = attempts === 1 && options.batch && !request.isAlone;
+      // A repetition goes alone, in case that another call of its batch has caused the failure.
+      const mayShare = attempts === overloads + 1 && options.batch && !request.isAlone;
       const isUnrepeatable = request.method !== 'GET' && named === undefined && idempotencyKey === undefined;
       const response = await lifetime.wait<Exchanged>(isUnrepeatable ? deadlineMs : timeoutMs, (done) =>
-        batches.exchange(node, request, mayShare, done),
+        batches.exchange(node, addTimeout(request, lifetime.leftMs), mayShare, done),
       );
       if (response !== undefined && 'header' in response && response.header(MODE) !== null) {
         connection.mode = response.header(MODE);
@@ -153,7 +167,7 @@ export async function perform(
           : 'error' in response
             ? networkFailure(request, response.error)
             : classify(request, response, seen);
-      if ('index' in result || !result.isTransient) nodes.noteResponse(node);
+      if ('index' in result || !result.isTransient || result.isOverloaded) nodes.noteResponse(node);
       else nodes.failed(node, startedAtMs, result.pauseMs);
       if ('index' in result) {
         connection.saw(result.index);
@@ -170,6 +184,7 @@ export async function perform(
       last = { node: node.url, failure: isFinal ? { ...result, isTransient: false } : result };
       // The request may be large, or the connection slow.
       if (response === undefined && timeoutMs < LONGEST_TIMEOUT_MS) timeoutMs *= 2;
+      if (result.isOverloaded && !(await backOff(lifetime, result, overloads++))) break;
     }
   } finally {
     lifetime.close();
@@ -184,6 +199,25 @@ export async function perform(
     last?.failure.isTransient === false ? last.failure.reason : ended,
     call.signal?.aborted ? { cause: call.signal.reason } : undefined,
   );
+}
+
+/** Waits after an overload. Returns false at once if too little time would be left for another attempt. */
+async function backOff(
+  lifetime: Lifetime,
+  { pauseMs = 0 }: Failure,
+  earlierOverloads: number,
+): Promise<boolean> {
+  const jitter = 1 + (randomBits() % 1000) / 2000;
+  const waitMs = Math.ceil(pauseMs * Math.min(OVERLOAD.mostFactor, 2 ** earlierOverloads) * jitter);
+  if (lifetime.leftMs - waitMs < OVERLOAD.leastLeftMs) return false;
+  await lifetime.wait(waitMs);
+  return true;
+}
+
+/** Tells the node how long the caller of a write still waits. */
+function addTimeout(request: Request, leftMs: number): Request {
+  if (request.method === 'GET') return request;
+  return { ...request, headers: { ...request.headers, 'actorum-timeout-ms': String(leftMs) } };
 }
 
 function addKey(request: Request, key: string): Request {

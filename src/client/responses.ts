@@ -48,6 +48,8 @@ export type Failure = {
   readonly isTransient: boolean;
   /** How long the node asks the client to wait. */
   readonly pauseMs?: number;
+  /** The queue for this kind of request is too long. Other nodes share it, and other requests may pass. */
+  readonly isOverloaded?: boolean;
   /** Why an actor does not take an event. */
   readonly refusal?: Refusal;
 };
@@ -96,7 +98,7 @@ export function classify(request: Request, response: RawResponse, seen: number):
  * response comes from a proxy, which may have passed the request on, and may have a route again soon.
  */
 export function refusal(request: Request, { status, header, body }: RawResponse): Failure {
-  const { text, applied, value, accepts, issues, filling } = (body ?? {}) as {
+  const { text, applied, value, accepts, issues, filling, overloaded } = (body ?? {}) as {
     readonly [name: string]: Json;
   };
   const isFromNode = applied === false || applied === 'unknown';
@@ -116,6 +118,7 @@ export function refusal(request: Request, { status, header, body }: RawResponse)
     reason: `${status}${typeof text === 'string' ? ` ${text.replace(/\.$/, '')}` : ''}`,
     // No other node has an index that is being filled, and the fill can take minutes.
     isTransient: TRANSIENT_STATUSES.has(status) && filling === undefined,
+    ...(overloaded === true ? { isOverloaded: true } : {}),
     ...(Array.isArray(accepts) ? { refusal: { value, accepts: accepts as string[] } } : {}),
     ...(Array.isArray(issues) ? { refusal: { issues: issues as never } } : {}),
   };

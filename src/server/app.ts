@@ -26,6 +26,7 @@ import { AuditLog } from './http/audit-log.ts';
 import type { Hook } from './http/authorization.ts';
 import { ByteBudget } from './http/byte-budget.ts';
 import { NO_CREDENTIALS, type NodeCredentials } from './http/credential-files.ts';
+import { trackRequests } from './http/deadlines.ts';
 import { callExecutor } from './http/executor-calls.ts';
 import { HEADER_LIMIT_BYTES, wantsEvents } from './http/headers.ts';
 import { IdleConnections } from './http/idle-connections.ts';
@@ -102,6 +103,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
 
   const app = createApp(limits, credentials);
   const openResponses = limitClients(app, limits, access, options.budget);
+  trackRequests(app);
   const admit = createLoadCheck(limits, openResponses);
   const toHttpError = createErrorConverter(requestLog, auditLog);
   app.addHook('onRequest', (request, reply, done) => {
@@ -271,7 +273,7 @@ function createErrorConverter(requestLog: RequestLog, { denials }: AuditLog) {
         : convertFrameworkError(error as FastifyError, request.routeOptions.bodyLimit);
     const reason = failure.status === 500 ? ((error as Error).stack ?? String(error)) : failure.message;
     // Do not log failed health probes. Load balancers repeat them constantly, and leader changes are logged anyway.
-    const isProbe = request.url === '/ready' || request.url === '/health';
+    const isProbe = /^\/(?:ready|health)(?:\?|$)/.test(request.url);
     // A joining node asks for its promotion until it has caught up, and logs the refusal itself.
     const isDeferredChange =
       failure.status === 503 && request.method === 'POST' && request.url === '/members';

@@ -227,7 +227,16 @@ export async function callAsApplication<T>(
   run: (caller: Caller) => Promise<T>,
 ): Promise<T> {
   try {
-    return await run({ actors, ask: null, openCursors: null, isRich: true, headers: null, audit: null });
+    const deadlineMs = Number.POSITIVE_INFINITY;
+    return await run({
+      actors,
+      ask: null,
+      openCursors: null,
+      isRich: true,
+      headers: null,
+      audit: null,
+      deadlineMs,
+    });
   } catch (error) {
     throw error instanceof HttpError ? new ActorCallFailed(error) : error;
   }

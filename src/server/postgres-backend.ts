@@ -264,9 +264,9 @@ function createBackend(parts: Parts): OpenBackend {
         hasOtherCode: worker.hasOtherCode,
         watchProgress: router.progress.watch,
         secret: () => database.secret,
-        request(op) {
+        request(op, _bytes, timeoutMs) {
           worker.witness(op.ifIndex);
-          return router.request(op);
+          return router.request(op, timeoutMs);
         },
         read(type, id, seen) {
           worker.witness(seen);

@@ -91,7 +91,7 @@ function createActorService(node: ServedNode, streams: ChangeStreams): ActorServ
   return {
     types: actors.types,
     executor: node.executor,
-    request: (op, bytes) => node.request(op, bytes),
+    request: (op, bytes, timeoutMs) => node.request(op, bytes, timeoutMs),
     async read(actor, id, seen) {
       if (seen !== null) await awaitReadable(node, seen);
       // The local read returns null if the actor must first be migrated to another version of its machine. Only the

@@ -254,7 +254,16 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
         this.#readResponses.push({ client, msgId, outcome, index: null });
       } else {
         invariant(isLeaders(op), 'a node accepts only operations of its workload', () => op.type);
-        submissions.push({ client, msgId, op, bytes, reader: null, sinceMs: nowMs, minIndex: 0 });
+        submissions.push({
+          client,
+          msgId,
+          op,
+          bytes,
+          earlierMs: request.earlierMs,
+          reader: null,
+          sinceMs: nowMs,
+          minIndex: 0,
+        });
       }
     }
     if (submissions.length > 0) this.requests.submit(submissions, nowMs);

@@ -31,8 +31,12 @@ export type ActorService = {
   hasElsewhere?(type: string): Promise<boolean>;
   /** Reports whether another process runs a different machine for this actor type, as in a rolling deploy. */
   hasOtherCode?(type: string): boolean;
-  /** Executes a write on the process that owns the actor. Never rejects: errors are returned in the result. */
-  request(op: ActorOperation, bytes: number): Promise<StoreResponse>;
+  /**
+   * Executes a write on the process that owns the actor. Never rejects: errors are returned in the result.
+   * @param timeoutMs the time that the caller has left, or Infinity if it has no deadline. Without it, the request is
+   * admitted even under overload
+   */
+  request(op: ActorOperation, bytes: number, timeoutMs?: number): Promise<StoreResponse>;
   /** Reads an actor. The outcome is `read_actor_ok` or an error. The returned index can be passed to `watch`. */
   read(type: string, id: string, seen: number | null): Promise<StoreResponse>;
   /** Reads an actor's stored row, which is null if it does not exist. The read is linearizable. */

@@ -47,6 +47,8 @@ type Input<T> = { readonly requests: AsyncIterable<T>; decode(request: T): Messa
 export type Caller = {
   /** It has sent the metadata `hasleader: true`. */
   readonly requiresLeader: boolean;
+  /** The time until its deadline, in milliseconds; Infinity without one. */
+  timeoutMs(): number;
   socket(): Socket | undefined;
   isClosed(): boolean;
   /** Calls back when the response was sent, or the client has gone. */
@@ -113,7 +115,7 @@ export class Calls {
   }
 
   #serveAudited(method: UnaryMethod, caller: Caller, request: Message): Promise<Served> {
-    const served = method.serve(this.member, request);
+    const served = method.serve(this.member, request, caller.timeoutMs());
     if (listRangeDeletions(request).length === 0) return served;
     const client = identifyClient(caller.socket());
     const record = (response?: Response) => {

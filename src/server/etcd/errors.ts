@@ -47,6 +47,7 @@ export function toRpcError(outcome: StoreResponse['outcome']): RpcError {
   if (reason === 'tooLarge' || reason === 'noRoomToDelete')
     return new RpcError(status.RESOURCE_EXHAUSTED, text);
   if (reason !== undefined) return etcdError(reason);
+  if (outcome.isBusy) return etcdError('tooManyRequests');
   return code === ERROR.timeout ? etcdError('timeout') : new RpcError(status.UNAVAILABLE, text);
 }
 

@@ -79,6 +79,7 @@ async function route(
   const { rpc } = method;
   const caller: Caller = {
     requiresLeader: request.headers['grpc-metadata-hasleader'] === 'true',
+    timeoutMs: () => Number.POSITIVE_INFINITY,
     socket: () => request.socket,
     isClosed: () => request.socket.destroyed,
     onClose: (listener) => response.once('close', listener),

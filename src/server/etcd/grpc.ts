@@ -8,6 +8,7 @@ import {
   type ServerInterceptor,
   status,
 } from '@grpc/grpc-js';
+import { wallMs } from '../../host/clock.ts';
 import type { ByteBudget } from '../http/byte-budget.ts';
 import type { Caller, Calls } from './calls.ts';
 import { limitCancellations, UNLIMITED_RESETS } from './cancellations.ts';
@@ -116,6 +117,10 @@ class GrpcCall implements Caller, Output, AsyncIterableIterator<Buffer> {
         this.#resolveNext(NO_MORE_REQUESTS);
       },
     });
+  }
+
+  timeoutMs(): number {
+    return Number(this.#call.getDeadline()) - wallMs();
   }
 
   socket(): Socket | undefined {

@@ -84,12 +84,17 @@ export class Member {
     return this.#barrier;
   }
 
-  /** Sends an operation to the leader. @throws RpcError */
+  /**
+   * Sends an operation to the leader.
+   * @param timeoutMs see `ActorService.request`
+   * @throws RpcError
+   */
   async request<Op extends KeyOperation>(
     op: Op,
     bytes = 0,
+    timeoutMs?: number,
   ): Promise<{ readonly outcome: Success<Op>; readonly index: number }> {
-    const { outcome, index } = await this.node.request(op, bytes + ENVELOPE_BYTES);
+    const { outcome, index } = await this.node.request(op, bytes + ENVELOPE_BYTES, timeoutMs);
     this.#reportedIndex = Math.max(this.#reportedIndex, index ?? 0);
     if (outcome.type !== 'error' && index !== null) return { outcome: outcome as Success<Op>, index };
     const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;
@@ -119,8 +124,13 @@ export class Member {
    * @param select the part of the result that the client has asked for
    * @throws RpcError, as the work does
    */
-  async transact(transaction: Transaction, isSerializable: boolean, select: Select): Promise<Sliced<Buffer>> {
-    if (!isReadOnly(transaction)) return this.#encode(await this.#commit(transaction), select);
+  async transact(
+    transaction: Transaction,
+    isSerializable: boolean,
+    select: Select,
+    timeoutMs?: number,
+  ): Promise<Sliced<Buffer>> {
+    if (!isReadOnly(transaction)) return this.#encode(await this.#commit(transaction, timeoutMs), select);
     await this.awaitReadable(isSerializable);
     return unlessRestoring(this.node, this.#query(transaction, select));
   }
@@ -134,8 +144,8 @@ export class Member {
     return result;
   }
 
-  async #commit(transaction: Transaction): Promise<TransactionResult> {
-    const { outcome } = await this.request(transaction, estimateSize(transaction as Json));
+  async #commit(transaction: Transaction, timeoutMs?: number): Promise<TransactionResult> {
+    const { outcome } = await this.request(transaction, estimateSize(transaction as Json), timeoutMs);
     return fromJson(outcome.result) as TransactionResult;
   }
 

@@ -28,6 +28,7 @@ const MAX_RENEWALS = 256;
 type Unary<I extends DescMessage, O extends DescMessage> = (
   member: Member,
   request: MessageShape<I>,
+  timeoutMs: number,
 ) => Promise<Init<O> | Sliced<Buffer>>;
 type Streaming<I extends DescMessage, O extends DescMessage> = (
   member: Member,
@@ -112,37 +113,37 @@ export const METHODS = [
   lasting(pb.Health.method.watch, null, watchHealth),
 ];
 
-function runStep(member: Member, step: Step, isSerializable = false) {
-  return member.transact(transactionOf(step), isSerializable, ({ results }) => results[0]!);
+function runStep(member: Member, step: Step, timeoutMs: number, isSerializable = false) {
+  return member.transact(transactionOf(step), isSerializable, ({ results }) => results[0]!, timeoutMs);
 }
 
-function range(member: Member, request: pb.RangeRequest) {
-  return runStep(member, toRead(request), request.serializable);
+function range(member: Member, request: pb.RangeRequest, timeoutMs: number) {
+  return runStep(member, toRead(request), timeoutMs, request.serializable);
 }
 
-async function put(member: Member, request: pb.PutRequest) {
+async function put(member: Member, request: pb.PutRequest, timeoutMs: number) {
   const step = toPut(request);
   const { key, content, lease } = step;
   // If both the lease and the key are missing, etcd reports the lease here, but the key within a transaction.
   if (content === 'keep' && request.lease !== 0n)
     await member.request({ type: 'read_lease', id: String(request.lease) });
-  if (content === 'keep' || lease === 'keep' || step.returnsPrevious) return runStep(member, step);
+  if (content === 'keep' || lease === 'keep' || step.returnsPrevious) return runStep(member, step, timeoutMs);
   // A plain write costs each node less than a transaction.
   const { value, encoding } = content;
   const op = { type: 'write', key: bytesToText(key), value, encoding, lease } as const;
-  const { index } = await member.request(op, key.length + lengthOf(value));
+  const { index } = await member.request(op, key.length + lengthOf(value), timeoutMs);
   return encodeResult(member.header(index), { type: 'put', revision: index, previous: null });
 }
 
-function deleteRange(member: Member, request: pb.DeleteRangeRequest) {
-  return runStep(member, toDelete(request));
+function deleteRange(member: Member, request: pb.DeleteRangeRequest, timeoutMs: number) {
+  return runStep(member, toDelete(request), timeoutMs);
 }
 
-function transact(member: Member, request: pb.TxnRequest) {
+function transact(member: Member, request: pb.TxnRequest, timeoutMs: number) {
   const ops = [...request.success, ...request.failure].map((op) => op.request);
   const isSerializable =
     ops.length > 0 && ops.every((op) => op.case === 'requestRange' && op.value.serializable);
-  return member.transact(toTransaction(request), isSerializable, (result) => result);
+  return member.transact(toTransaction(request), isSerializable, (result) => result, timeoutMs);
 }
 
 async function compact(member: Member, { revision }: pb.CompactionRequest) {

@@ -95,6 +95,8 @@ export const QUERIES = {
 export const HEADERS = {
   'Idempotency-Key':
     'The change is applied once, however often it arrives within a day or `meta.idempotencyRetention`. A refusal leaves the key unused',
+  'Actorum-Timeout-Ms':
+    'How long the client still waits. A change that would take longer is refused with 429',
   'If-Match': 'Only if the latest change has this ETag',
   'If-None-Match': '`*`: only if it does not exist',
   'Actorum-Index': 'Any node that has applied this index may respond',
@@ -102,7 +104,7 @@ export const HEADERS = {
     'The `context` of a response about this key. The change replaces the versions that it has seen',
 } as const;
 
-const CHANGE = ['Idempotency-Key', 'If-Match', 'If-None-Match'] as const;
+const CHANGE = ['Idempotency-Key', 'Actorum-Timeout-Ms', 'If-Match', 'If-None-Match'] as const;
 const READ = ['Actorum-Index'] as const;
 
 const STATE_VALUE = { type: ['string', 'object', 'null'] };
@@ -289,7 +291,7 @@ export const OPERATIONS: Operations = {
       id: 'changeActors',
       summary: 'Repairs or deletes a page of actors',
       query: QUERIES.bulk,
-      headers: ['Idempotency-Key'],
+      headers: ['Idempotency-Key', 'Actorum-Timeout-Ms'],
       body: fields({ action: { enum: [...REPAIR_NAMES, 'delete'] } }, REPLACEMENT),
       response: fields(
         {
@@ -373,7 +375,7 @@ export const OPERATIONS: Operations = {
       id: 'deletePrefix',
       summary: 'Atomically deletes all keys with a prefix',
       query: ['prefix'],
-      headers: ['Idempotency-Key'],
+      headers: ['Idempotency-Key', 'Actorum-Timeout-Ms'],
       response: fields({ deleted: INDEX, index: INDEX }),
     },
   ],
@@ -403,7 +405,7 @@ export const OPERATIONS: Operations = {
     {
       id: 'grantLease',
       summary: 'Grants a lease',
-      headers: ['Idempotency-Key'],
+      headers: ['Idempotency-Key', 'Actorum-Timeout-Ms'],
       body: fields({ ttlMs: INDEX }),
       response: fields(LEASE),
     },
@@ -421,7 +423,7 @@ export const OPERATIONS: Operations = {
     {
       id: 'revokeLease',
       summary: 'Revokes a lease and deletes its keys',
-      headers: ['Idempotency-Key'],
+      headers: ['Idempotency-Key', 'Actorum-Timeout-Ms'],
       response: WRITTEN,
     },
   ],

@@ -2,6 +2,7 @@ import type { AnyEventObject } from 'xstate';
 import { type ActorRequest, STATUSES } from '../../../machines/durable/requests.ts';
 import { canonical, fromJson, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import { type ActorOperation, ERROR, isPlainKey } from '../../../machines/operations.ts';
+import { monotonicMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import { hash } from '../../util/hash.ts';
 import { isFields } from '../../wire/values.ts';
@@ -107,9 +108,10 @@ function buildOperation(call: ActorCall, field: string, text: string | null): Ac
 }
 
 /** Runs an operation on the store. All but events and plain creations go to the audit log. @throws HttpError */
-function submit({ actors, headers, audit }: Caller, op: ActorOperation, payloadBytes: number) {
+function submit({ actors, headers, audit, deadlineMs }: Caller, op: ActorOperation, payloadBytes: number) {
+  const timeoutMs = deadlineMs === undefined ? undefined : deadlineMs - monotonicMs();
   const response = traceRequest(op, headers, (traced) =>
-    actors.request(traced, payloadBytes + ENVELOPE_BYTES),
+    actors.request(traced, payloadBytes + ENVELOPE_BYTES, timeoutMs),
   );
   const applied = response.then(({ outcome, index }) => {
     if (index === null || outcome.type === 'error') throw failure(outcome);

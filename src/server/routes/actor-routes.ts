@@ -16,6 +16,7 @@ import { MAX_IMPORT_BYTES } from '../actors/step/export.ts';
 import { formatHistoryItem } from '../actors/step/history.ts';
 import { isCurrent } from '../actors/step/step.ts';
 import { Cursors } from '../http/cursors.ts';
+import { parseDeadline } from '../http/deadlines.ts';
 import { type Caller, unlessForbidden } from '../http/disclosure.ts';
 import {
   etag,
@@ -64,6 +65,7 @@ export function addActorRoutes(routes: RouteContext): void {
       openCursors: ask && ((name) => cursors.open(request.raw, name)),
       isRich: request.headers.accept?.includes(RICH_JSON) === true,
       headers: request.headers,
+      deadlineMs: parseDeadline(request),
       audit: (entry, operation) => routes.audit(request, entry, operation),
     };
   };
@@ -425,7 +427,7 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   // Delete and replace cannot be undone, so they skip an actor that has changed since it was listed.
   const isConditional = isFiltered && (type === 'remove' || type === 'replace');
   const results = await callAll(
-    { ...caller, openCursors: null, isRich: false, headers: null },
+    { ...caller, openCursors: null, isRich: false, headers: null, deadlineMs: undefined },
     page.map(({ id, index }) =>
       buildRepair(type, { actor, id, ...(isConditional && { ifIndex: index }), ...repetition }, fields),
     ),

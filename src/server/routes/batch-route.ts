@@ -1,9 +1,11 @@
+import type { OutgoingHttpHeaders } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type JsonText, jsonList, jsonObject, parseJson, toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
-import { yieldToEventLoop } from '../../host/clock.ts';
+import { NamedTimers, yieldToEventLoop } from '../../host/clock.ts';
 import { isFields, nestsTooDeep } from '../../wire/values.ts';
+import type { OpenResponses } from '../http/open-responses.ts';
 import { addClientResource, type Handler, type Method, type RouteContext } from '../http/route-context.ts';
 import { HttpError, malformed } from '../util/http-error.ts';
 
@@ -18,6 +20,8 @@ export const MAX_CALLS = 256;
  * and the client must retry them individually.
  */
 const MAX_LENGTH = 8 * 1024 * 1024;
+/** A batch with `Actorum-Attempt` that takes longer is streamed, so that no call waits for a slow one. */
+const STREAM_AFTER_MS = 100;
 /** The maximum number of concurrent actor reads in one batch. This bounds memory, because one actor can be 12 MB. */
 const ACTOR_READS = 16;
 /** The headers that each call in a batch may set. All others, such as credentials, come from the batch request. */
@@ -28,6 +32,7 @@ export const CALL_HEADERS: readonly string[] = [
   'if-none-match',
   'actorum-index',
   'actorum-context',
+  'actorum-timeout-ms',
   'content-type',
   'traceparent',
 ];
@@ -35,6 +40,7 @@ const METHODS: readonly unknown[] = ['GET', 'PUT', 'POST', 'DELETE'] satisfies M
 /** Matches the path of one key or actor. Like `HEADER` below, it accepts only characters that are valid in HTTP. */
 const PATH = /^\/(?:kv|actors\/([^/]+))\/[!-~]*$/;
 const HEADER = /^[\t -~\x80-\xff]*$/;
+const JSON_LINES = 'application/jsonl';
 const NO_QUERY = Object.freeze({});
 
 export type BatchPorts = {
@@ -116,11 +122,42 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
     };
     const { openResponses } = routes;
     const uncount = openResponses.countCalls(reply.raw, calls.length);
-    const responses = await Promise.all(calls.map(carryOut)).finally(uncount);
-    reply.type('application/json; charset=utf-8');
-    return jsonList(responses);
+    return respond(openResponses, request, reply, calls.map(carryOut)).finally(uncount);
   };
   addClientResource(routes, '/batch', { POST }, { POST: 'read' });
+}
+
+/** Responds with the list of all responses, or streams each as a line with its position. */
+async function respond(
+  openResponses: OpenResponses,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  pending: readonly Promise<JsonText>[],
+): Promise<JsonText | FastifyReply> {
+  const all = Promise.all(pending);
+  const timers = new NamedTimers();
+  const isSlow = await new Promise<boolean>((resolve, reject) => {
+    all.then(() => resolve(false), reject);
+    if ('actorum-attempt' in request.headers) timers.set('stream', STREAM_AFTER_MS, () => resolve(true));
+  });
+  timers.clearAll();
+  // A response would end the accounting of a request that still waits for its authorization.
+  if (!isSlow || openResponses.isAnonymous(request.raw)) {
+    reply.type('application/json; charset=utf-8');
+    return jsonList(await all);
+  }
+  const { raw } = reply;
+  // The second header tells nginx not to buffer the response.
+  reply.type(JSON_LINES).header('x-accel-buffering', 'no').hijack();
+  raw.writeHead(200, reply.getHeaders() as OutgoingHttpHeaders);
+  const write = (response: JsonText, position: number) => {
+    if (raw.destroyed) return;
+    raw.write(`{"position":${position},${response.slice(1).replaceAll('\n', ' ')}\n`);
+    openResponses.reserve(raw, raw.writableLength);
+  };
+  await Promise.all(pending.map(async (response, position) => write(await response, position)));
+  raw.end();
+  return reply;
 }
 
 function throwTooLong(): never {

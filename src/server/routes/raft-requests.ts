@@ -2,9 +2,11 @@ import type { FastifyRequest } from 'fastify';
 import { listSteps, type Transaction } from '../../../machines/keys/transactions.ts';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
+import { monotonicMs } from '../../host/clock.ts';
 import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
+import { parseDeadline } from '../http/deadlines.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
 import { describeStall } from '../stores/raft/health.ts';
@@ -35,7 +37,12 @@ export async function commit(
   const key = given && scopeToTarget(isChecked ? scopeNumberedKey(target, given) : given, target);
   const length = typeof request.body === 'string' ? request.body.length : 0;
   const bytes = op.type === 'txn' ? weigh(op, key) : length;
-  const { outcome, index } = await node.request(withConditions(op, null, key), bytes + ENVELOPE_BYTES);
+  const timeoutMs = parseDeadline(request) - monotonicMs();
+  const { outcome, index } = await node.request(
+    withConditions(op, null, key),
+    bytes + ENVELOPE_BYTES,
+    timeoutMs,
+  );
   if (index === null || outcome.type === 'error') throw failure(outcome);
   return { outcome, index };
 }

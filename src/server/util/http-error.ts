@@ -80,6 +80,7 @@ export function operationFailed({
   readonly refusal?: object;
   readonly isBusy?: true;
 }): HttpError {
-  if (code === ERROR.temporarilyUnavailable) return unavailable(text, isBusy ? 429 : 503);
+  if (code === ERROR.temporarilyUnavailable)
+    return isBusy ? new HttpError(429, code, text, RETRY, { overloaded: true }) : unavailable(text);
   return new HttpError(STATUS[code] ?? (isDefinite(code) ? 409 : 504), code, text, {}, refusal);
 }

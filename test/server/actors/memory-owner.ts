@@ -130,7 +130,7 @@ export class MemoryOwner {
     await this.settle();
   }
 
-  /** Begins a request, whose step must start within `withinMs`. The list gets its response. */
+  /** Begins a request whose caller waits for `withinMs`. The list gets its response. */
   begin(
     name: string,
     op: object,

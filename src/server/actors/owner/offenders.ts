@@ -1,4 +1,5 @@
 import { explainEvent, splitName } from '../model/record.ts';
+import { fromJson } from '../../../../machines/json.ts';
 import { formatName } from '../step/step.ts';
 import type { OwnerHost } from './ports.ts';
 import type { Job } from './queue.ts';
@@ -60,6 +61,6 @@ export class Offenders {
 /** Returns the kind of a request, such as `order PAY`, or null if the job is none. */
 function classify({ actor, cause, request }: Job): string | null {
   if (request === undefined || cause.type === 'message') return null;
-  const action = cause.type === 'send' ? JSON.parse(explainEvent(cause.event)).type : cause.type;
+  const action = cause.type === 'send' ? fromJson(explainEvent(cause.event)).type : cause.type;
   return `${splitName(actor.name)[0]} ${action}`;
 }

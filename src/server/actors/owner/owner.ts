@@ -60,6 +60,11 @@ type PendingWrite = {
 /** Backpressure limits: no new steps run while the uncommitted writes reach either this count or this total size. */
 const MAX_PENDING = 10_000;
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
+/**
+ * A step must start this long before its request's deadline: `leastMs`, plus twice the recent peak of the time from the
+ * start of a step to its commit. That peak halves every `halfLifeMs`.
+ */
+const RESERVE = { leastMs: 400, halfLifeMs: 2000 } as const;
 /** For this long after a takeover, messages from earlier epochs count as possibly started by the previous owner. */
 const TAKEOVER_MS = 5000;
 
@@ -97,6 +102,8 @@ export class Owner {
   readonly #notices: Notice[] = [];
   /** The wall-clock time at which this owner last took over actors from another process. */
   #takenOverMs: number;
+  /** @see RESERVE */
+  #peakLatency = { ms: 0, atMs: 0 };
   #isWorking = false;
 
   constructor(store: ActorStore, ownerHost: OwnerHost) {
@@ -201,7 +208,7 @@ export class Owner {
    * Executes a client request. A retry with the same idempotency key returns the original response and has no effect.
    * @param idempotencyKey null if the request will never be retried
    * @param reply called after the commit. It is never called if this owner is closed first
-   * @param startByMs the request is rejected if its step has not started by this wall-clock time
+   * @param deadlineMs the wall-clock time until which the caller waits. A step that would end later does not start
    * @param refusalKey a key that all forwarded duplicates of this request share. A rejection is stored under this key,
    * so that no late duplicate is applied, while the caller can still reuse its own `idempotencyKey`
    */
@@ -209,10 +216,23 @@ export class Owner {
     op: ActorOperation,
     idempotencyKey: IdempotencyKey | null,
     reply: Reply,
-    startByMs = Number.POSITIVE_INFINITY,
+    deadlineMs = Number.POSITIVE_INFINITY,
     refusalKey: IdempotencyKey | null = null,
   ): void {
-    this.#deduplicator.admit(op, idempotencyKey, reply, startByMs, refusalKey);
+    const nowMs = this.#host.wallMs();
+    // With half of its time to start, a request always passes an idle owner, however slow the latest commit was.
+    const reserveMs = Math.min((deadlineMs - nowMs) / 2, RESERVE.leastMs + 2 * this.#peakLatencyAt(nowMs));
+    this.#deduplicator.admit(op, idempotencyKey, reply, deadlineMs - reserveMs, refusalKey);
+  }
+
+  #peakLatencyAt(nowMs: number): number {
+    const { ms, atMs } = this.#peakLatency;
+    return ms * 2 ** (-Math.max(0, nowMs - atMs) / RESERVE.halfLifeMs);
+  }
+
+  #noteLatency({ timeMs }: StepReport): void {
+    const atMs = this.#host.wallMs();
+    if (atMs - timeMs > this.#peakLatencyAt(atMs)) this.#peakLatency = { ms: atMs - timeMs, atMs };
   }
 
   /**
@@ -495,6 +515,7 @@ export class Owner {
       if (row?.dueMs != null) this.#timers.pollAt(row.dueMs);
       if (row !== null && emitted !== undefined) this.#traceStep(completed, row, emitted);
     }
+    if (request !== undefined) this.#noteLatency(result);
     if (request?.storedResult === null)
       request.reply(outcomeWithoutStep(cause, result) ?? outcomeOf(change), index);
     else if (request !== undefined) respondToRetry(request, before, index);

@@ -40,9 +40,6 @@ export type OwnerHost = {
   observer(): ((step: ActorStep) => void) | null;
 };
 
-/** A request's step must start within this fraction of the client's timeout. The rest is reserved for the commit. */
-export const START_SHARE = 0.9;
-
 /**
  * The default time that a graceful shutdown waits for running promises, in milliseconds. Docker kills a container ten
  * seconds after SIGTERM, and the handover, open connections and the executor's exit can each take another second.

@@ -13,10 +13,10 @@ import type { StoreResponse } from '../../actors/actor-service.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { Reply } from '../../actors/owner/idempotency.ts';
 import type { Owner } from '../../actors/owner/owner.ts';
-import { START_SHARE } from '../../actors/owner/ports.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
 import { scopeToTarget } from '../../wire/idempotency.ts';
 import { ForwardedRequests } from '../forwarded-requests.ts';
+import { LoadShedder } from '../load-shedder.ts';
 import { ProgressRelay } from '../progress-relay.ts';
 import type { Database } from './database.ts';
 import { partitionOf } from './rows.ts';
@@ -28,7 +28,8 @@ type Message =
       readonly type: 'request';
       readonly number: number;
       readonly op: ActorOperation;
-      readonly startWithinMs: number;
+      /** The time that the caller has left. */
+      readonly timeoutMs: number;
       readonly forwardKey: IdempotencyKey;
     }
   | { readonly type: 'answer'; readonly number: number; readonly outcome: Outcome; readonly index: number }
@@ -48,6 +49,8 @@ type Call = {
   /** The idempotency key that all resends of this request share. Null until the request is first forwarded. */
   forwardKey: IdempotencyKey | null;
   readonly endMs: number;
+  /** The time until which the caller waits. It is never after `endMs`. */
+  readonly deadlineMs: number;
   readonly resolve: (response: StoreResponse) => void;
   /** The worker process that the request was last sent to, or null while the actor has no reachable owner. */
   at: string | null;
@@ -88,6 +91,7 @@ export class Router {
   readonly #calls = new TransientMap<number, Call>();
   /** Maps each pending request that another worker has forwarded here to the name of its target actor. */
   readonly #served = new TransientMap<{ readonly from: string; readonly number: number }, string>();
+  readonly #shedder = new LoadShedder(monotonicMs, REQUEST_MS);
   readonly #copies = new ForwardedRequests();
   /** The name of the worker process that owns each partition, indexed by partition number. */
   #routes: readonly (string | undefined)[] = [];
@@ -114,20 +118,22 @@ export class Router {
     return this.topology.sessions.some((one) => one.process === process);
   }
 
-  /** Executes a write on the worker that owns the actor. Never rejects: errors are returned in the result. */
-  request(op: ActorOperation): Promise<StoreResponse> {
-    return new Promise((resolve) => {
-      const [number, name, endMs] = [
-        ++this.#latestNumber,
-        nameOf(op.actor, op.id),
-        monotonicMs() + REQUEST_MS,
-      ];
+  /** @see ActorService.request */
+  request(op: ActorOperation, timeoutMs?: number): Promise<StoreResponse> {
+    return new Promise((respond) => {
+      const name = nameOf(op.actor, op.id);
+      const server = this.#routes[partitionOf(name)];
+      const resolve =
+        timeoutMs === undefined ? respond : this.#shedder.admit(op, 0, timeoutMs, respond, server);
+      if (resolve === null) return;
+      const [number, nowMs] = [++this.#latestNumber, monotonicMs()];
       const call: Call = {
         number,
         name,
         op,
         forwardKey: null,
-        endMs,
+        endMs: nowMs + REQUEST_MS,
+        deadlineMs: nowMs + Math.min(REQUEST_MS, timeoutMs ?? REQUEST_MS),
         resolve,
         at: null,
         sentMs: 0,
@@ -160,13 +166,13 @@ export class Router {
   #dispatch(call: Call): void {
     const { number, name, op } = call;
     const { owner } = this.#worker;
-    const startWithinMs = call.endMs - (1 - START_SHARE) * REQUEST_MS - monotonicMs();
+    const timeoutMs = call.deadlineMs - monotonicMs();
     if (owner !== null && this.#worker.holds(name)) {
       call.at = this.#own;
       call.copies += 1;
       call.receivers.add(this.#own);
       const reply: Reply = (outcome, index) => this.#end(number, outcome, index);
-      return submit(owner, op, call.forwardKey, reply, startWithinMs);
+      return submit(owner, op, call.forwardKey, reply, timeoutMs);
     }
     const to = this.#routes[partitionOf(name)];
     call.at = to !== undefined && this.#connected.has(to) ? to : null;
@@ -176,13 +182,10 @@ export class Router {
     call.sentMs = monotonicMs();
     call.copies += 1;
     call.receivers.add(call.at);
-    this.#send(call.at, { type: 'request', number, op, startWithinMs, forwardKey: call.forwardKey });
+    this.#send(call.at, { type: 'request', number, op, timeoutMs, forwardKey: call.forwardKey });
   }
 
-  #serve(
-    from: string,
-    { number, op, startWithinMs, forwardKey }: Extract<Message, { type: 'request' }>,
-  ): void {
+  #serve(from: string, { number, op, timeoutMs, forwardKey }: Extract<Message, { type: 'request' }>): void {
     const name = nameOf(op.actor, op.id);
     const { owner } = this.#worker;
     if (owner === null || !this.#worker.holds(name)) return this.#send(from, { type: 'moved', number });
@@ -194,7 +197,7 @@ export class Router {
     });
     if (reply === null) return;
     this.#served.set(request, name);
-    submit(owner, op, forwardKey, reply, startWithinMs);
+    submit(owner, op, forwardKey, reply, timeoutMs);
   }
 
   #onResponse({ number, outcome, index }: Extract<Message, { type: 'answer' }>): void {
@@ -338,8 +341,8 @@ function submit(
   op: ActorOperation,
   forwardKey: IdempotencyKey | null,
   reply: Reply,
-  startWithinMs: number,
+  timeoutMs: number,
 ): void {
   const key = op.idempotencyKey && scopeToTarget(op.idempotencyKey, nameOf(op.actor, op.id));
-  owner.request(op, key ?? forwardKey, reply, wallMs() + startWithinMs, forwardKey);
+  owner.request(op, key ?? forwardKey, reply, wallMs() + timeoutMs, forwardKey);
 }

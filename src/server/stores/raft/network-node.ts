@@ -409,12 +409,17 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return this.#compactor.compact();
   }
 
-  request(op: ClientOperation, bytes: number): Promise<StoreResponse> {
-    return new Promise((resolve) => this.serve(op, bytes, resolve));
+  request(op: ClientOperation, bytes: number, timeoutMs?: number): Promise<StoreResponse> {
+    return new Promise((resolve) => this.serve(op, bytes, resolve, timeoutMs));
   }
 
   /** The same as `request`, with a callback. */
-  serve(op: ClientOperation, requestBytes: number, respond: (response: StoreResponse) => void): void {
+  serve(
+    op: ClientOperation,
+    requestBytes: number,
+    respond: (response: StoreResponse) => void,
+    timeoutMs?: number,
+  ): void {
     for (const tracer of this.#wire.tracers) tracer.heard(CLIENT, this.id, op);
     const done = (response: StoreResponse) => {
       for (const tracer of this.#wire.tracers) tracer.sent(this.id, CLIENT, response.outcome);
@@ -426,7 +431,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     }
     const bytes = requestBytes + this.#estimateResult(op);
     const ask = (onResponse: typeof respond) =>
-      this.ask(op, bytes, (response) => onResponse(this.#softenRefusal(response)));
+      this.ask(op, bytes, (response) => onResponse(this.#softenRefusal(response)), timeoutMs);
     if (canGrow(op)) this.#gate.admit(op, bytes, ask, done);
     else ask(done);
   }

@@ -24,6 +24,7 @@ import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { type OwnerHost, STOP_TIMEOUT_MS } from '../../actors/owner/ports.ts';
 import { unavailable } from '../../util/http-error.ts';
+import { LoadShedder } from '../load-shedder.ts';
 import { ClockSkew } from './clock-skew.ts';
 import type { KeyStore } from './keys/key-store.ts';
 import { LeaseTimer } from './lease-timer.ts';
@@ -117,6 +118,7 @@ export class ClusterNode implements NodeCore {
   readonly #durable: RaftActors;
   readonly #skew: ClockSkew;
   readonly #stepDown: StepDown;
+  readonly #shedder: LoadShedder;
   readonly #open = new TransientMap<number, (response: StoreResponse) => void>();
   /** The client requests that are queued for the next batch. */
   #requests: ClientRequest[] = [];
@@ -165,6 +167,7 @@ export class ClusterNode implements NodeCore {
     if (this.#member.replica.kind !== 'raft') throw new Error('durable actors need a log');
     const replica = this.#member.replica as ServedReplica;
     this.replica = replica;
+    this.#shedder = new LoadShedder(ports.nowMs, replica.requests.deadlineMs);
     const observe = (step: ActorStep) => emit(streams.steps, step);
     const observer = () => (streams.steps.observed ? observe : null);
     const lacksSpace = () => this.lacksSpace();
@@ -259,20 +262,31 @@ export class ClusterNode implements NodeCore {
     return this.status().role === 'leader' ? 0 : this.#skew.ms;
   }
 
-  /** Submits an operation to the cluster. Calls `done` exactly once, with the outcome or an error. */
-  ask(op: ClientOperation, bytes: number, done: (response: StoreResponse) => void): void {
+  /**
+   * Submits an operation to the cluster. Calls `done` exactly once, with the outcome or an error.
+   * @param timeoutMs see `ActorService.request`
+   */
+  ask(op: ClientOperation, bytes: number, done: (response: StoreResponse) => void, timeoutMs?: number): void {
     if (op.type === 'renew_leases')
-      renewLeases(op.ids, (part, next) => this.#submitOne(part, bytes, next), done);
-    else this.#submitOne(op, bytes, done);
+      return renewLeases(op.ids, (part, next) => this.#submitOne(part, bytes, next), done);
+    if (timeoutMs === undefined) return this.#submitOne(op, bytes, done);
+    const respond = this.#shedder.admit(op, bytes, timeoutMs, done);
+    if (respond !== null)
+      this.#submitOne(op, bytes, respond, Math.max(0, this.replica.requests.deadlineMs - timeoutMs));
   }
 
-  #submitOne(op: ClientOperation, bytes: number, done: (response: StoreResponse) => void): void {
+  #submitOne(
+    op: ClientOperation,
+    bytes: number,
+    done: (response: StoreResponse) => void,
+    earlierMs = 0,
+  ): void {
     if (this.failure !== null) return done(this.#refusal());
     if (this.replica.stateMachine.isRestoring && !DURING_RESTORE.has(op.type))
       return done({ outcome: RESTORING_ERROR, index: null });
     this.#lastId += 1;
     this.#open.set(this.#lastId, done);
-    this.submit([{ client: CLIENT, msgId: this.#lastId, op, bytes }]);
+    this.submit([{ client: CLIENT, msgId: this.#lastId, op, bytes, earlierMs }]);
   }
 
   submit(requests: readonly ClientRequest[]): void {

@@ -18,7 +18,7 @@ import { advance, SLICE_COST, type Sliced } from '../../../util/sliced.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
 import { Owner } from '../../actors/owner/owner.ts';
-import { type Backlog, MAX_SKEW_MS, type OwnerHost, START_SHARE } from '../../actors/owner/ports.ts';
+import { type Backlog, MAX_SKEW_MS, type OwnerHost } from '../../actors/owner/ports.ts';
 import {
   ABSENT,
   buildReadOutcome,
@@ -54,8 +54,8 @@ type RaftHost = OwnerHost & {
   hasTrustedClock(): boolean;
 };
 
-/** A request for an actor, and the deadline for starting its step, on the monotonic clock. */
-type TimedRequest = { readonly request: OwnerRequest; readonly startByMs: number };
+/** A request for an actor, and the time until which its caller waits, on the monotonic clock. */
+type TimedRequest = { readonly request: OwnerRequest; readonly deadlineMs: number };
 
 /** Tells the owner of actors that need recovery, and of stored messages. */
 type Report = Parameters<ActorStore['scan']>[0];
@@ -116,8 +116,8 @@ export class RaftActors implements ActorHooks {
     listen(streams.applied, () => this.#reportResults());
     listen(replica.ownerRequests, ({ term, requests }) => {
       if (term !== this.#ledTerm) return;
-      const endMs = host.nowMs() + START_SHARE * replica.requests.deadlineMs;
-      const timed = requests.map((request) => ({ request, startByMs: endMs - request.ageMs }));
+      const endMs = host.nowMs() + replica.requests.deadlineMs;
+      const timed = requests.map((request) => ({ request, deadlineMs: endMs - request.ageMs }));
       if (this.#ownership !== null && this.#takeover === null) this.#submit(this.#ownership, timed);
       else if (this.#early.length < MAX_EARLY) this.#early.push(...timed);
     });
@@ -318,7 +318,7 @@ export class RaftActors implements ActorHooks {
 
   #submit({ owner, requests }: Ownership, timed: readonly TimedRequest[]): void {
     const toWallMs = this.#host.wallMs() - this.#host.nowMs();
-    for (const { request, startByMs } of timed) {
+    for (const { request, deadlineMs } of timed) {
       const { origin, number, op } = request;
       const forwarded = { sender: `${origin.node} ${origin.incarnation}`, number, floor: origin.floor };
       const reply = requests.admit(forwarded, (outcome, index) =>
@@ -327,7 +327,7 @@ export class RaftActors implements ActorHooks {
       if (reply === null) continue;
       const forwardKey = buildForwardKey(request);
       const key = op.idempotencyKey && scopeToTarget(op.idempotencyKey, nameOf(op.actor, op.id));
-      owner.request(op, key ?? forwardKey, reply, startByMs + toWallMs, forwardKey);
+      owner.request(op, key ?? forwardKey, reply, deadlineMs + toWallMs, forwardKey);
     }
   }
 

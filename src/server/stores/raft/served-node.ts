@@ -66,7 +66,7 @@ export type ServedNode = {
   /** The number of client requests in flight. */
   readonly openRequests: number;
   /** Executes an operation on the cluster. The promise never rejects: errors are returned as part of the result. */
-  request(op: ClientOperation, bytes: number): Promise<StoreResponse>;
+  request(op: ClientOperation, bytes: number, timeoutMs?: number): Promise<StoreResponse>;
   /** Resolves to true once this node has applied log index `index`, or to false after `timeoutMs`. */
   reaches(index: number, timeoutMs: number): Promise<boolean>;
   /** This node's own copy of the keys. Call `awaitReadable` before reading it, and change it only through `request`. */

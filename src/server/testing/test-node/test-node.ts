@@ -93,6 +93,7 @@ export async function openTestNode(given: TestNodeOptions, time: VirtualTime): P
   const getServer = () => {
     const { http } = node;
     const request: typeof http.actors.request = async (op, bytes) => {
+      // Virtual time says nothing about load, so no call is refused for it.
       const response = http.actors.request(op, bytes);
       // After a loop, no turn runs until a call settles the time again.
       if (time.hasFoundLoop) await time.settle();

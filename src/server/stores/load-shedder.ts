@@ -1,0 +1,174 @@
+import { type ClientOperation, ERROR, isForOwner } from '../../../machines/operations.ts';
+import { LARGE_BYTES } from '../../../machines/requests/context.ts';
+import { TransientMap } from '../../util/transient-map.ts';
+import type { StoreResponse } from '../actors/actor-service.ts';
+
+/** A request is admitted if it is expected to wait for at most this share of its time. The rest is for errors. */
+const WAIT_SHARE = 0.7;
+/** The expectation counts only once the oldest request has waited for this share of the allowed wait. */
+const EVIDENCE_SHARE = 0.2;
+/**
+ * For callers without a deadline, as in CoDel (Nichols and Jacobson 2012, "Controlling Queue Delay"): a burst may cause
+ * any delay, but a queue that has stood for `intervalMs` is held at `targetMs`.
+ */
+const STANDING = { intervalMs: 2000, targetMs: 1000 } as const;
+/** A queue stays under control for this long after its latest refusal or timeout. */
+const MEMORY_MS = 5000;
+/** The service time is a mean over about the latest `meanMs` of contention, and needs at least `leastMs` of it. */
+const SAMPLES = { meanMs: 2000, leastMs: 200 } as const;
+
+type Respond = (response: StoreResponse) => void;
+/** An admitted request, in a list in the order of arrival. */
+type Ticket = { readonly arrivedMs: number; readonly target: string; isOpen: boolean; next: Ticket | null };
+
+/**
+ * Refuses a write at once if it would probably miss its deadline. See decision 0110.
+ *
+ * It runs on the node that the client has called, before the request goes anywhere, so a refusal is definite and costs
+ * no commit. By Little's law, the node's own open requests and their rate of completion give the wait, wherever the
+ * bottleneck is.
+ */
+export class LoadShedder {
+  readonly #queues = new TransientMap<string, Queue>();
+  readonly #nowMs: () => number;
+  readonly #longestMs: number;
+
+  /** @param longestMs the node's own time limit for a request */
+  constructor(nowMs: () => number, longestMs: number) {
+    this.#nowMs = nowMs;
+    this.#longestMs = longestMs;
+  }
+
+  /**
+   * Returns the function that takes the response to a request, or null if the request was refused through `respond`.
+   * @param timeoutMs the time that the caller has left; Infinity if it has no deadline
+   * @param server the process that will serve the request, if there are several
+   */
+  admit(
+    op: ClientOperation,
+    bytes: number,
+    timeoutMs: number,
+    respond: Respond,
+    server = '',
+  ): Respond | null {
+    const kind = classify(op, bytes);
+    if (kind === null) return respond;
+    const name = `${server} ${kind}`;
+    const target = isForOwner(op) ? op.id : '';
+    const queue = this.#queues.get(name) ?? new Queue();
+    const limitMs = WAIT_SHARE * Math.min(timeoutMs, this.#longestMs);
+    const nowMs = this.#nowMs();
+    if (!queue.admits(target, limitMs, timeoutMs !== Number.POSITIVE_INFINITY, nowMs)) {
+      const text = `overloaded: this request would wait too long behind other ${kind}; retry later, or reduce the rate`;
+      respond({
+        outcome: { type: 'error', code: ERROR.temporarilyUnavailable, text, isBusy: true },
+        index: null,
+      });
+      return null;
+    }
+    this.#queues.set(name, queue);
+    const ticket = queue.add(target, nowMs);
+    return (response) => {
+      const { outcome } = response;
+      const endMs = this.#nowMs();
+      queue.remove(ticket, outcome.type === 'error' ? outcome.code : null, endMs);
+      if (queue.isCalm(endMs)) this.#queues.delete(name);
+      respond(response);
+    };
+  }
+}
+
+/** Names the queue in which an operation waits. Null for those that must pass, because they stop work or keep a lease. */
+function classify(op: ClientOperation, bytes: number): string | null {
+  if (isForOwner(op))
+    return op.type === 'pause' || op.type === 'remove' || op.type === 'discard'
+      ? null
+      : `${op.type} requests for the type ${op.actor}`;
+  if (op.type === 'lease') return null;
+  return bytes >= LARGE_BYTES ? 'large writes' : 'writes';
+}
+
+/** The open requests of one kind. Their targets take turns, as the actors of one type do in the executor. */
+class Queue {
+  #oldest: Ticket | null = null;
+  #newest: Ticket | null = null;
+  #size = 0;
+  readonly #countsByTarget = new TransientMap<string, number>();
+  #servedAtMs = Number.NEGATIVE_INFINITY;
+  #sampledAtMs = 0;
+  /** Decaying sums of the time between two successive responses, and of their number. */
+  #busyMs = 0;
+  #served = 0;
+  #congestedUntilMs = Number.NEGATIVE_INFINITY;
+  #standingUntilMs = Number.NEGATIVE_INFINITY;
+
+  isCalm(nowMs: number): boolean {
+    return this.#size === 0 && nowMs >= this.#congestedUntilMs;
+  }
+
+  #estimateWaitMs(target: string): number {
+    if (this.#busyMs < SAMPLES.leastMs || this.#size === 0) return 0;
+    const own = this.#countsByTarget.get(target) ?? 0;
+    const otherTargets = this.#countsByTarget.size - Math.sign(own);
+    // Each other target gets a turn before each own request. Later arrivals take the place of those that have none left.
+    const ahead = own + Math.min((own + 1) * otherTargets, 2 * (this.#size - own));
+    return (ahead * this.#busyMs) / this.#served;
+  }
+
+  admits(target: string, limitMs: number, hasDeadline: boolean, nowMs: number): boolean {
+    // A queue that does not move waits for a leader or a lease. That is no overload.
+    const isMoving = this.#oldest !== null && this.#servedAtMs > this.#oldest.arrivedMs;
+    const delayMs = isMoving ? nowMs - this.#oldest!.arrivedMs : 0;
+    const isStanding = !hasDeadline && (delayMs >= STANDING.intervalMs || nowMs < this.#standingUntilMs);
+    // With few callers, the time between responses is latency. A burst would be served far faster than it suggests.
+    const isCongested = delayMs >= EVIDENCE_SHARE * limitMs || nowMs < this.#congestedUntilMs;
+    if (!isCongested || this.#estimateWaitMs(target) <= (isStanding ? STANDING.targetMs : limitMs))
+      return true;
+    this.#congestedUntilMs = nowMs + MEMORY_MS;
+    if (isStanding) this.#standingUntilMs = nowMs + STANDING.intervalMs;
+    return false;
+  }
+
+  add(target: string, nowMs: number): Ticket {
+    const ticket: Ticket = { arrivedMs: nowMs, target, isOpen: true, next: null };
+    if (this.#oldest === null) this.#oldest = ticket;
+    else this.#newest!.next = ticket;
+    this.#newest = ticket;
+    this.#size += 1;
+    this.#countsByTarget.set(target, (this.#countsByTarget.get(target) ?? 0) + 1);
+    return ticket;
+  }
+
+  /** @param code that of the response, if it is an error */
+  remove(ticket: Ticket, code: number | null, nowMs: number): void {
+    const { target, arrivedMs } = ticket;
+    const count = this.#countsByTarget.get(target)! - 1;
+    if (count === 0) this.#countsByTarget.delete(target);
+    else this.#countsByTarget.set(target, count);
+    this.#size -= 1;
+    ticket.isOpen = false;
+    while (this.#oldest?.isOpen === false) this.#oldest = this.#oldest.next;
+    if (code === ERROR.timeout) return this.#noteTimeout(arrivedMs, nowMs);
+    if (code === ERROR.temporarilyUnavailable) return;
+    if (arrivedMs <= this.#servedAtMs) this.#sample(1, nowMs);
+    this.#servedAtMs = nowMs;
+    this.#sampledAtMs = nowMs;
+    // A pessimistic estimate admits too few requests to be corrected by samples.
+    if (this.#size === 0)
+      this.#busyMs = Math.min(this.#busyMs, this.#served * Math.max(1, nowMs - arrivedMs));
+  }
+
+  /** The work of a request that has timed out may still be queued. If it blocks all others, ever fewer are admitted. */
+  #noteTimeout(arrivedMs: number, nowMs: number): void {
+    this.#congestedUntilMs = nowMs + MEMORY_MS;
+    if (this.#servedAtMs < arrivedMs && this.#busyMs >= SAMPLES.leastMs) this.#sample(0, nowMs);
+  }
+
+  #sample(served: number, nowMs: number): void {
+    const gapMs = nowMs - this.#sampledAtMs;
+    const decay = Math.exp(-gapMs / SAMPLES.meanMs);
+    this.#busyMs = decay * this.#busyMs + gapMs;
+    this.#served = decay * this.#served + served;
+    this.#sampledAtMs = nowMs;
+  }
+}
