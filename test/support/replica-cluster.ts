@@ -51,6 +51,9 @@ export class ReplicaCluster {
   /** The log lines of all nodes. */
   readonly notices: string[] = [];
   networkFaults: NetworkFaults = CALM;
+  /** The bytes per millisecond that each link carries, one message after the other. */
+  bandwidth = Number.POSITIVE_INFINITY;
+  readonly #idleAtMs = new Map<string, number>();
   /** Links that drop all messages, by sender and receiver: `n1 n2`. */
   readonly cut = new Set<string>();
   /** Called with every message when it is sent. */
@@ -258,8 +261,12 @@ export class ReplicaCluster {
     const delay = this.#prng.chance(held)
       ? this.#prng.between(delayMs[1], heldMs)
       : this.#prng.between(...delayMs);
-    this.schedule.after(delay, () => {
-      if (!this.cut.has(`${sent.src} ${sent.dest}`)) this.deliver(sent);
+    const link = `${sent.src} ${sent.dest}`;
+    const { nowMs } = this.schedule;
+    const idleAtMs = Math.max(nowMs, this.#idleAtMs.get(link) ?? 0) + sent.text.length / this.bandwidth;
+    this.#idleAtMs.set(link, idleAtMs);
+    this.schedule.after(delay + (idleAtMs - nowMs), () => {
+      if (!this.cut.has(link)) this.deliver(sent);
     });
   }
 

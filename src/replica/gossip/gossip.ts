@@ -28,6 +28,8 @@ const stepper = createStepper(gossipMachine);
 
 /** A peer is unreachable if it has sent nothing for this long, or for two reply timeouts if that is longer. */
 const UNREACHABLE_AFTER_MS = 5000;
+/** With a reply timeout of a second, a full message then fits through a link of 8 kB/s. */
+const MAX_PATIENCE = 32;
 /** How long a node that has just started waits for the first message of a peer. */
 const FIRST_CONTACT_TIMEOUT_MS = 1500;
 
@@ -96,6 +98,10 @@ type Peer = {
   needsUrgentSync: boolean;
   synced: PeerProgress['synced'];
   size: number;
+  /** The multiple of the reply timeout that this peer gets. It doubles after a late response, until a sync is complete. */
+  patience: number;
+  /** The first request that has timed out with the present patience, if there is one. */
+  timedOut: { readonly round: number; readonly step: number } | null;
 };
 
 /**
@@ -233,6 +239,8 @@ export class Gossip {
       needsUrgentSync: false,
       synced: null,
       size: 0,
+      patience: 1,
+      timedOut: null,
     };
     this.#peers.set(name, peer);
     listen(peer.actor.outlet, (effect) => this.#executeEffect(peer, effect));
@@ -430,6 +438,11 @@ export class Gossip {
     peer.epochView = message.view;
     this.#handleSummary(peer, message);
     const { round, step, cut } = message;
+    // The link is slow, rather than lossy. The next round would send as much again, and be late again.
+    if (round === peer.timedOut?.round && step === peer.timedOut.step + 1)
+      peer.patience = Math.min(MAX_PATIENCE, 2 * peer.patience);
+    if (peer.timedOut !== null && (round > peer.timedOut.round || step > peer.timedOut.step))
+      peer.timedOut = null;
     const { found, received } = this.#compare(message);
     peer.actor.inbox.next({ type: 'step.replied', round, step, response: found, received, cut });
   }
@@ -473,6 +486,7 @@ export class Gossip {
     peer.needsUrgentSync = !sync.isComplete;
     if (!sync.isComplete) return;
     peer.sync = null;
+    peer.patience = 1;
     if (peer.synced !== 'filled') peer.synced = sync.peerSummary.isFilled ? 'filled' : 'unfilled';
     this.clock.advance(sync.peerSummary.clock);
     this.#host.onSync(sync.peerSummary);
@@ -530,14 +544,20 @@ export class Gossip {
       case 'tell':
         return this.#announceTombstones(peer);
       case 'timer.set':
-        return this.#host.timers.set(`gossip ${peer.name} ${effect.timer}`, effect.ms, () => {
-          if (this.#isStopped) return;
-          peer.actor.inbox.next({ type: `${effect.timer}.timeout` });
-          this.#host.endTurn();
-        });
+        return this.#setTimer(peer, effect);
       case 'timer.clear':
         return this.#host.timers.clear(`gossip ${peer.name} ${effect.timer}`);
     }
+  }
+
+  #setTimer(peer: Peer, { timer, ms }: Extract<GossipEffect, { type: 'timer.set' }>): void {
+    this.#host.timers.set(`gossip ${peer.name} ${timer}`, timer === 'reply' ? peer.patience * ms : ms, () => {
+      if (this.#isStopped) return;
+      const { round, step } = peer.actor.snapshot.context;
+      if (timer === 'reply') peer.timedOut ??= { round, step };
+      peer.actor.inbox.next({ type: `${timer}.timeout` });
+      this.#host.endTurn();
+    });
   }
 
   /**
