@@ -12,7 +12,7 @@ export type Assumptions = Pick<ProtocolDefinition, 'network'> & {
 const DISK_FAILURES = ['io-error', 'disk-full', 'stuck-disk'];
 
 /** These let time pass while a message or a node waits. */
-const DELAYS = ['pause', 'reorder', 'late', 'very-late', 'bandwidth', 'slow-disk', 'stuck-disk'];
+const DELAYS = ['pause', 'reorder', 'late', 'very-late', 'bandwidth', 'slow-link', 'slow-disk', 'stuck-disk'];
 
 /**
  * The delays of messages in a simulation of a synchronous network. They are far below the shortest timer, which takes

@@ -215,6 +215,8 @@ export type FaultyCluster = {
   start(node: FaultyNode): void;
   /** Lets a new client read or write the first key at this node, if the workload has keys. Only in the simulator. */
   request?(kind: 'read' | 'write', node: FaultyNode): void;
+  /** Lets this many new clients each make one call of the workload. Only in the simulator. */
+  burst?(count: number): void;
   /** Restarts a node that stopped because its disk failed. */
   revive(node: FaultyNode): void;
   /**

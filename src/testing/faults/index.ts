@@ -10,6 +10,7 @@ import { ioError } from './io-error.ts';
 import { kill } from './kill.ts';
 import { killAll } from './kill-all.ts';
 import { leaderChurn } from './leader-churn.ts';
+import { LOAD_FAULTS } from './load.ts';
 import { lostDisk } from './lost-disk.ts';
 import { rollback, rollingReplacement } from './maintenance.ts';
 import { MEMBER_FAULTS } from './members.ts';
@@ -53,4 +54,4 @@ export const FAULTS: readonly Fault[] = [
   leaderChurn,
 ];
 
-export const ALL_FAULTS: readonly Fault[] = [...FAULTS, ...MEMBER_FAULTS];
+export const ALL_FAULTS: readonly Fault[] = [...FAULTS, ...MEMBER_FAULTS, ...LOAD_FAULTS];

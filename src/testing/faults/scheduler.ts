@@ -15,6 +15,7 @@ import type {
 import { type Injection, isMemberFault, listTargets, type TimedFault } from './grammar.ts';
 import { ALL_FAULTS, FAULTS } from './index.ts';
 import { kill, killOne } from './kill.ts';
+import { isLoadFault } from './load.ts';
 import { partition } from './partition.ts';
 
 export type FaultSchedulerOptions = {
@@ -104,7 +105,8 @@ export class FaultScheduler {
   begin(injections: readonly Injection[]): void {
     const { prng, load } = this.#options;
     const byTurns = injections.filter(({ perSecond }) => perSecond === null);
-    for (const fault of injections.some(isMemberFault) ? ALL_FAULTS : FAULTS) {
+    const usual = injections.some(isMemberFault) ? [...FAULTS, ...MEMBER_FAULTS] : FAULTS;
+    for (const fault of injections.some(isLoadFault) ? ALL_FAULTS : usual) {
       const own = prng.fork();
       for (const injection of injections) {
         if (injection.fault !== fault.name) continue;

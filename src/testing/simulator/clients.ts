@@ -69,7 +69,7 @@ export class Clients {
   readonly late = new Set<string>();
   #probingClients = 0;
   #processes = 0;
-  /** The number of clients that `single` has added. */
+  /** The number of clients that `single` and `burst` have added. */
   singles = 0;
 
   constructor(schedule: Schedule, prng: Prng, network: Network, options: ClientsOptions) {
@@ -218,6 +218,16 @@ export class Clients {
     if (call === undefined) return;
     this.singles += 1;
     this.#perform(`c-${this.singles}`, -1, this.#processes++, call, () => {});
+  }
+
+  /** Lets new clients each make one call of the workload. */
+  burst(count: number): void {
+    const { workload, nodes } = this.#options;
+    for (let made = 0; made < count && workload.script === undefined; made += 1) {
+      this.singles += 1;
+      const client = this.#options.count + nodes.length + this.singles;
+      this.#perform(`c-${this.singles}`, client, this.#processes++, this.drawn.next(client), () => {});
+    }
   }
 
   /**

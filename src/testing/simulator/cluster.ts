@@ -42,6 +42,7 @@ export type ClusterOptions = Pick<HostEnvironment, 'createCore' | 'wireProtocol'
   record(fault: string, nodes: readonly string[], text: string): void;
   /** Lets a new client send one request to this node. */
   request(kind: 'read' | 'write', node: string): void;
+  burst(count: number): void;
 };
 
 /** The longest time until a node whose disk has failed is restarted. */
@@ -263,6 +264,7 @@ export class Cluster {
       crash: (node, outcome) => this.#crash(hostOf(node), outcome),
       start: (node) => this.#start(hostOf(node)),
       request: (kind, { name }) => this.#options.request(kind, name),
+      burst: this.#options.burst,
       revive: (node) => this.#revive(hostOf(node)),
       mayLose: ({ name }) => {
         const { corrupt } = this.memberships;

@@ -15,6 +15,7 @@ import {
   type TimedFault,
 } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
+import { LOAD_FAULTS } from '../faults/load.ts';
 import { MEMBER_FAULTS } from '../faults/members.ts';
 import type { Settings } from '../workloads/workload.ts';
 import { formatMoves, type Move } from './moves.ts';
@@ -211,7 +212,9 @@ export function spareNodes(options: SimulationOptions): string[] {
 
 /** The faults that make sense for a workload. */
 export function faultsFor(workload: Workload, hasActors = false): readonly Fault[] {
-  const faults = FAULTS.filter(({ needsConflictStore }) => workload === 'lww-kv' || !needsConflictStore);
+  const faults = [...FAULTS, ...LOAD_FAULTS].filter(
+    ({ needsConflictStore }) => workload === 'lww-kv' || !needsConflictStore,
+  );
   if (hasLog(workload))
     return hasActors ? faults : [...faults.filter(({ needsActors }) => !needsActors), ...MEMBER_FAULTS];
   // A corrupt disk loses the writes that no other node has yet. Only the checker of lww-kv can leave those out.

@@ -29,6 +29,7 @@ import { Unavailable } from './availability.ts';
 import { Clients, type ClientsOptions, type EndedCall } from './clients.ts';
 import { Cluster, type ClusterWatcher } from './cluster.ts';
 import { Coverage } from './coverage.ts';
+import { GoodputChecker } from './goodput.ts';
 import type { HostEnvironment, SimulatedHost } from './host.ts';
 import { MoveRunner } from './move-runner.ts';
 import type { Move } from './moves.ts';
@@ -93,6 +94,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   /** The node whose code has thrown. */
   #failedNode: string | null = null;
   readonly #moveRunner: MoveRunner;
+  readonly #goodput: GoodputChecker | null;
 
   constructor(
     options: SimulationOptions,
@@ -104,6 +106,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     this.workload = actors?.workload ?? workloadOf(options);
     this.#tracer = records === null ? null : new Tracer(records, () => this.schedule.nowMs);
     this.#observe = observe;
+    this.#goodput = GoodputChecker.of(options);
     const prng = new Prng(options.seed);
     this.prng = prng;
     const { minDelayMs, maxDelayMs, onlyLines = false, workload } = options;
@@ -126,6 +129,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       watcher: this,
       record: (fault, nodes, text) => this.#recordFault(fault, nodes, text),
       request: (kind, node) => this.clients.single(kind, node),
+      burst: (count) => this.clients.burst(count),
     });
     this.clients = new Clients(this.schedule, clientPrng, this.network, {
       workload: this.workload,
@@ -137,7 +141,10 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       maelstrom: options.protocol && {
         timeoutMs: clientTimeoutMs(this.workload, (minDelayMs + maxDelayMs) / 2, hasCrashes(options.nemesis)),
       },
-      onEnd: (ended) => this.onEnd(ended),
+      onEnd: (ended) => {
+        this.#goodput?.onEnd(ended);
+        this.onEnd(ended);
+      },
     });
     this.#moveRunner = new MoveRunner(this, options.seconds * 1000);
   }
@@ -179,9 +186,13 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     this.cluster.start();
     for (const move of moves) this.add(move);
     yield* this.beforeClients();
-    this.clients.run(opsPerSecond / concurrency, seconds * 1000);
+    this.clients.run(opsPerSecond / concurrency, this.#goodput?.untilMs ?? seconds * 1000);
     yield until(seconds * 1000);
     this.cluster.heal();
+    if (this.#goodput !== null) {
+      yield until(this.#goodput.untilMs + this.clients.timeoutMs);
+      this.#goodput.check();
+    }
     yield* this.recover();
   }
 

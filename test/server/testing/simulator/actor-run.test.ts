@@ -56,6 +56,12 @@ it('long contexts are rebuilt from their deltas under faults', () => {
   simulateUntilCovered(notes, 1, options);
 });
 
+it('goodput returns after slow links and bursts', () => {
+  const options = { ...CALM, 'time-limit': '4', rate: '10', nemesis: 'slow-link@0.5,burst:100@0.5' };
+  for (const seed of seeds(1))
+    expect(simulateActors(order, seed, options).failure, `seed ${seed}`).toBeNull();
+});
+
 it('a seed repeats a run', () => {
   expect(simulateActors(order, 3).history).toEqual(simulateActors(order, 3).history);
 });
