@@ -7,12 +7,13 @@ const BENCHMARKS = new Map([
   ['check', 'the model checker beside Spin'],
   ['peers', 'the server beside etcd, DBOS and XState with a row per actor'],
   ['flood', 'a client with a token, while others flood each port of the leader'],
+  ['overload', 'goodput and unknown outcomes beyond the capacity of the server'],
   ['actors', 'the memory, disk and start time of a server with many idle actors'],
 ]);
 
 const HELP = `Usage: npm run bench -- NAME [options]
 
-${[...BENCHMARKS].map(([name, summary]) => `  ${name.padEnd(8)}${summary}`).join('\n')}
+${[...BENCHMARKS].map(([name, summary]) => `  ${name.padEnd(10)}${summary}`).join('\n')}
 `;
 
 // The benchmark reads the remaining arguments.

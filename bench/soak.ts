@@ -16,11 +16,12 @@ Three real nodes with small heaps take --rate orders a second, and charge them a
 --store postgres, they share a temporary database that is 20 ms away.
 
 The first half of the time has kills, deploys that signal all processes, a rollback, short outages, full disks or a
-database crash, a backlog that exceeds the heap, and a restore into a new cluster. Each comes at least once. Then a
-hostile actor type loops, blocks, exits and fills the heap, which must cost no term or lease. The rest has no faults,
-because a restart would hide a leak.
+database crash, a slow link, a burst of orders, a backlog that exceeds the heap, and a restore into a new cluster. Each
+comes at least once. Then a hostile actor type loops, blocks, exits and fills the heap, which must cost no term or lease.
+The rest has no faults, because a restart would hide a leak.
 
-No machine without a bug may be suspended, and all open work must run again within a minute of each fault.
+No machine without a bug may be suspended, and all open work must run again within a minute of each fault. After
+the slow link and the burst, goodput must return within that time, too.
 Run "npm run build" first. The soak needs Linux, with prlimit.
 
 Exit status: 0 all checks hold, 1 one does not, 2 wrong usage.`;
@@ -32,6 +33,10 @@ const SHORTEST_QUIET_MS = 5 * 60_000;
 /** How much the peak of the last third of the quiet time may exceed that of the third before it. */
 const MAX_GROWTH = 1.1;
 const RECOVERY_MS = 60_000;
+/** A burst brings the orders of so many seconds at once. */
+const BURST_S = 30;
+/** Goodput has returned when it reaches this share of its earlier value, or of the offered load, for `windowMs`. */
+const GOODPUT = { share: 0.7, windowMs: 5000 } as const;
 const HEAP_MB = 256;
 /** A restore loses more than one period of the subscriptions. */
 const LOST_MS = 5000;
@@ -91,8 +96,37 @@ async function exceedHeap(): Promise<void> {
   );
 }
 
+/** Returns the orders that are shipped per second. */
+async function measureGoodput(): Promise<number> {
+  const before = shop.counts.shipped;
+  await setTimeout(GOODPUT.windowMs);
+  return (1000 * (shop.counts.shipped - before)) / GOODPUT.windowMs;
+}
+
+/** @throws Error unless goodput returns after `overload` has ended */
+async function expectGoodputAfter(overload: () => Promise<unknown>): Promise<void> {
+  const before = Math.min(rate, await measureGoodput());
+  await overload();
+  const endMs = Date.now() + RECOVERY_MS;
+  for (
+    let goodput = await measureGoodput();
+    goodput < GOODPUT.share * before;
+    goodput = await measureGoodput()
+  )
+    if (Date.now() > endMs)
+      throw new Error(`goodput has fallen from ${before} to ${goodput} orders a second, and stays there`);
+}
+
+async function burst(): Promise<void> {
+  let open = Math.ceil(BURST_S * rate);
+  for (let count = open; count > 0; count -= 1) void shop.order().then(() => open--);
+  await until('the orders of the burst are shipped', () => open === 0);
+}
+
 const FAULTS: readonly Fault[] = [
   ...deployment.faults,
+  ['slow link', () => expectGoodputAfter(() => deployment.slowDownLinks())],
+  ['burst', () => expectGoodputAfter(burst)],
   ['exceed the heap', exceedHeap],
   ['restore', restore],
 ];

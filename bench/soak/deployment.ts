@@ -17,6 +17,9 @@ const DATABASE_LATENCY_MS = 20;
 /** Each outage outlasts a lease and an election timeout. Open work starts again in each pause. */
 const OUTAGES = { count: 6, ms: 4000, pauseMs: 6000 } as const;
 
+/** For `ms`, each connection to the database or between nodes carries only so many bytes per millisecond. */
+const SLOW_LINK = { ms: 30_000, bandwidth: 50 } as const;
+
 export type Fault = readonly [name: string, inject: () => Promise<void>];
 type Database = { readonly server: PostgresServer; readonly link: DatabaseProxy };
 
@@ -34,6 +37,8 @@ export class Deployment {
   readonly #database: Database | null;
   /** The clusters that a restore has replaced. */
   readonly #retired: ServedCluster[] = [];
+  /** On Raft, the proxy through which the other nodes reach each node. */
+  readonly #peerLinks = new Map<string, DatabaseProxy>();
   #version = 1;
 
   private constructor(nodes: ServedCluster, database: Database | null) {
@@ -82,8 +87,34 @@ export class Deployment {
     const options = MODULES.flatMap((file) => ['--actors', file]);
     if (this.#database !== null)
       options.push('--store', this.#database.link.url, '--store-schema', `soak_${this.#retired.length}`);
-    for (const id of ids) this.nodes.run(id, ...options);
+    const members = this.#database === null ? await this.#linkPeers() : null;
+    for (const id of ids)
+      this.nodes.run(
+        id,
+        ...options,
+        ...(members === null ? [] : ['--cluster', members, '--listen', this.nodes.peerAddress(id)]),
+      );
     await Promise.all(ids.map((id) => this.nodes.ready(id)));
+  }
+
+  async slowDownLinks(): Promise<void> {
+    const links = this.#database === null ? [...this.#peerLinks.values()] : [this.#database.link];
+    const limit = (bandwidth: number) => {
+      for (const link of links) link.bandwidth = { up: bandwidth, down: bandwidth };
+    };
+    limit(SLOW_LINK.bandwidth);
+    await setTimeout(SLOW_LINK.ms);
+    limit(Number.POSITIVE_INFINITY);
+  }
+
+  /** Points the proxies at the present nodes, and returns the value of `--cluster`. */
+  async #linkPeers(): Promise<string> {
+    for (const id of IDS) {
+      const link = this.#peerLinks.get(id) ?? (await DatabaseProxy.start(0));
+      link.target = Number(this.nodes.peerAddress(id).split(':')[1]);
+      this.#peerLinks.set(id, link);
+    }
+    return IDS.map((id) => `${id}=${new URL(this.#peerLinks.get(id)!.url).host}`).join();
   }
 
   /** Moves to a new cluster. The old one runs on for `lostMs` after its backup, so the new one repeats that work. */
@@ -101,6 +132,7 @@ export class Deployment {
 
   async end(): Promise<void> {
     await Promise.all([...this.#retired, this.nodes].map((nodes) => nodes.end()));
+    for (const link of this.#peerLinks.values()) link.end();
     this.#database?.server.end();
   }
 

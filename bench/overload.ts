@@ -1,0 +1,193 @@
+// npm run bench -- overload: what the stock client gets from a node that is offered more than it can serve.
+import { spawn } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { type Cluster, connect, RequestFailed } from '../src/client/index.ts';
+import { monotonicMs, sleep } from '../src/host/clock.ts';
+import { numberOption, UsageError } from '../src/util/usage.ts';
+import { ServedCluster } from '../test/server/served-cluster.ts';
+import { hasPostgres, PostgresServer } from '../test/support/postgres.ts';
+import { markdown, parseOptions, progress, runScript } from './script.ts';
+
+const HELP = `Usage: npm run bench -- overload [options]
+
+Starts one node of the build in dist/, and measures its capacity with a closed loop. Then the stock client offers a
+multiple of that in an open loop. The first third of that time is not counted. Afterwards the load falls to half of the
+capacity, and "recovery" is the time until the last call that still fails.
+
+  --only NAME,…         default: all of these
+                          raft        100 actors on Raft. A step sleeps for 20 ms
+                          postgres    the same on PostgreSQL
+                          one-actor   a single actor on Raft
+                          keys        writes of 50 kB
+  --loads N,…           the multiples of the capacity (default 2.5,10)
+  --busy N              run so many busy processes beside the node, also while its capacity is measured (default 0)
+  --seconds N           for each load (default 30)
+  --json                JSON instead of the table
+  -h, --help            this text
+`;
+
+type Call = (client: Cluster, number: number) => Promise<unknown>;
+type Ended = {
+  readonly sentMs: number;
+  readonly endMs: number;
+  readonly end: 'served' | 'refused' | 'unknown';
+};
+type Options = Exclude<ReturnType<typeof readOptions>, 'help'>;
+
+const MODULE = fileURLToPath(new URL('../test/server/support/slow.ts', import.meta.url));
+const EVENT = { type: 'ADD', ms: 20 };
+const VALUE = 'x'.repeat(50_000);
+const CALLERS = 16;
+const CAPACITY_MS = 5000;
+const RECOVERY_MS = 10_000;
+const TICK_MS = 10;
+
+const sendToMany: Call = (client, number) => client.actor('slow', `a${number % 100}`).send(EVENT);
+const SUBJECTS: { readonly [name: string]: Call } = {
+  raft: sendToMany,
+  postgres: sendToMany,
+  'one-actor': (client) => client.actor('slow', 'a').send(EVENT),
+  keys: (client, number) => client.put(`k${number % 100}`, VALUE),
+};
+
+function readOptions(argv: readonly string[]) {
+  const names = Object.keys(SUBJECTS);
+  const given = parseOptions('overload', argv, {
+    only: { type: 'string', default: names.filter((name) => hasPostgres || name !== 'postgres').join() },
+    loads: { type: 'string', default: '2.5,10' },
+    busy: { type: 'string', default: '0' },
+    seconds: { type: 'string', default: '30' },
+  });
+  if (given.help) return 'help' as const;
+  const subjects = given.only.split(',');
+  const unknown = subjects.find((name) => !names.includes(name));
+  if (unknown !== undefined) throw new UsageError(`--only has "${unknown}"`, `it takes ${names.join(', ')}`);
+  return {
+    subjects,
+    loads: given.loads.split(',').map((one) => numberOption('--loads', one, { min: 0.1, max: 100 })),
+    busy: numberOption('--busy', given.busy, { min: 0, max: 64, whole: true }),
+    seconds: numberOption('--seconds', given.seconds, { min: 3, max: 3600 }),
+    repetitions: 1,
+    json: given.json,
+  };
+}
+
+/** Returns the calls per second that a closed loop completes. */
+async function measureCapacity(client: Cluster, call: Call): Promise<number> {
+  const beganMs = monotonicMs();
+  let count = 0;
+  const loop = async () => {
+    while (monotonicMs() < beganMs + CAPACITY_MS) await call(client, count++);
+  };
+  await Promise.all(Array.from({ length: CALLERS }, loop));
+  return (1000 * count) / (monotonicMs() - beganMs);
+}
+
+/** Starts calls at a fixed rate for `ms`, whether or not earlier ones have ended. */
+async function offer(client: Cluster, call: Call, perSecond: number, ms: number): Promise<Promise<Ended>[]> {
+  const calls: Promise<Ended>[] = [];
+  const start = async (): Promise<Ended> => {
+    const sentMs = monotonicMs();
+    const end = await call(client, calls.length).then(
+      () => 'served' as const,
+      (error) => {
+        if (!(error instanceof RequestFailed)) throw error;
+        return error.applied === false ? 'refused' : 'unknown';
+      },
+    );
+    return { sentMs, endMs: monotonicMs(), end };
+  };
+  const beganMs = monotonicMs();
+  for (let passedMs = 0; passedMs < ms; passedMs = monotonicMs() - beganMs) {
+    while (calls.length < (passedMs * perSecond) / 1000) calls.push(start());
+    await sleep(TICK_MS);
+  }
+  return calls;
+}
+
+async function measureLoad(client: Cluster, call: Call, capacity: number, load: number, ms: number) {
+  const fromMs = monotonicMs() + ms / 3;
+  const during = await offer(client, call, load * capacity, ms);
+  const fallenMs = monotonicMs();
+  const after = await Promise.all(await offer(client, call, capacity / 2, RECOVERY_MS));
+  const all = await Promise.all(during);
+  const counted = all.filter(({ sentMs }) => sentMs >= fromMs);
+  const served = all.filter(({ end, endMs }) => end === 'served' && endMs >= fromMs && endMs < fallenMs);
+  const percentOf = (end: Ended['end']) =>
+    (100 * counted.filter((one) => one.end === end).length) / counted.length;
+  return {
+    goodput: (1000 * served.length) / (fallenMs - fromMs) / capacity,
+    refusedPercent: percentOf('refused'),
+    unknownPercent: percentOf('unknown'),
+    recoveryS: ((after.findLast(({ end }) => end !== 'served')?.sentMs ?? fallenMs) - fallenMs) / 1000,
+  };
+}
+
+async function measureSubject(subject: string, { loads, seconds }: Options) {
+  const database = subject === 'postgres' ? await PostgresServer.start() : null;
+  const nodes = await ServedCluster.start(
+    ['n1'],
+    '--actors',
+    MODULE,
+    ...(database ? ['--store', database.url] : []),
+  );
+  const client = connect(nodes.urls);
+  try {
+    const call = SUBJECTS[subject]!;
+    progress(`${subject}: capacity`);
+    // The first measurement warms the node up.
+    await measureCapacity(client, call);
+    const capacity = await measureCapacity(client, call);
+    const rows = [];
+    for (const load of loads) {
+      progress(`${subject}: ${load} times the capacity`);
+      rows.push({
+        subject,
+        capacity,
+        load,
+        ...(await measureLoad(client, call, capacity, load, 1000 * seconds)),
+      });
+    }
+    return rows;
+  } finally {
+    client.close();
+    await nodes.end();
+    database?.end();
+  }
+}
+
+async function repeat(options: Options) {
+  // Each ends with its parent, even if that is killed.
+  const program = 'for (const { ppid } = process; ; process.kill(ppid, 0));';
+  const busy = Array.from({ length: options.busy }, () =>
+    spawn(process.execPath, ['-e', program], { stdio: 'ignore' }),
+  );
+  try {
+    const rows = [];
+    for (const subject of options.subjects) rows.push(...(await measureSubject(subject, options)));
+    return rows;
+  } finally {
+    for (const child of busy) child.kill();
+  }
+}
+
+function tableOf(rows: Readonly<Awaited<ReturnType<typeof repeat>>>): string {
+  return markdown(rows, [
+    ['calls', ({ subject }) => subject],
+    ['capacity, per s', ({ capacity }) => capacity],
+    ['load', ({ load }) => load],
+    ['goodput to capacity', ({ goodput }) => goodput],
+    ['refused, %', ({ refusedPercent }) => refusedPercent],
+    ['unknown, %', ({ unknownPercent }) => unknownPercent],
+    ['recovery, s', ({ recoveryS }) => recoveryS],
+  ]);
+}
+
+runScript({
+  name: 'overload',
+  help: HELP,
+  readOptions,
+  repeat,
+  tableOf,
+  subject: ({ busy }) => `one node beside ${busy} busy processes`,
+});
