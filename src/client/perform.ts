@@ -87,6 +87,15 @@ class Lifetime {
     });
   }
 
+  /**
+   * Waits for `turn`, and ends the operation if that leaves less than `leastLeftMs`. In a long queue, each call would
+   * otherwise be sent just before its deadline, and all would end as unknown.
+   */
+  async awaitTurn(turn: Promise<unknown>, leastLeftMs: number): Promise<void> {
+    await this.wait(Number.POSITIVE_INFINITY, (done) => void turn.then(done));
+    if (this.leftMs < leastLeftMs) this.#end();
+  }
+
   close(): void {
     this.#connection.onClose.delete(this.#end);
     this.#subscription?.unsubscribe();
@@ -121,7 +130,7 @@ export async function perform(
   let last: { readonly node: string; readonly failure: Failure } | undefined;
   let why = 'the previous request has not completed yet';
   try {
-    if (turn !== null) await lifetime.wait(Number.POSITIVE_INFINITY, (done) => void turn.then(done));
+    if (turn !== null) await lifetime.awaitTurn(turn, Math.min(OVERLOAD.leastLeftMs, deadlineMs / 4));
     const needsNumber = given.method !== 'GET' && idempotencyKey === undefined && connection.mode === null;
     // The cluster remembers a limited range of numbers, which other writes would use up while this one waits.
     named = needsNumber ? connection.named(given) : undefined;

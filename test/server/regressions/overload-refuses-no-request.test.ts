@@ -1,7 +1,7 @@
 // An overloaded node queued each request until its deadline, so calls ended as unknown. The client gave each attempt up
 // after a second and repeated it, which added to the load.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type RequestFailed } from '../../../src/client/index.ts';
 import { hasPostgres, newSchema } from '../../support/postgres.ts';
 import { ownNodes } from '../own-nodes.ts';
@@ -98,4 +98,27 @@ it('an overload delays only the refused call, which fails as not applied before 
   expect(failure).toMatchObject({ applied: false, status: 429, attempts: 1, isTransient: true });
   expect(timeouts).toEqual([expect.closeTo(90_000, -4)]);
   await client.put('calm', 1, { deadlineMs: 50_000 });
+});
+
+it('events that queue up in one actor object succeed or are not sent, and keep their order', async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const sent: number[] = [];
+  const client = connect('http://node', {
+    async fetch(_url, init) {
+      sent.push(JSON.parse(String(init?.body)).number);
+      await new Promise((resolve) => setTimeout(resolve, 50));
+      return Response.json({ index: sent.length, status: 'active', value: 'idle', context: {}, emitted: [] });
+    },
+  });
+  const actor = client.actor('slow', 'a');
+  const ends: Promise<unknown>[] = [];
+  for (let number = 0; number < 1000; number += 1) {
+    ends.push(actor.send({ type: 'ADD', number }).then(Boolean, ({ applied }: RequestFailed) => applied));
+    await vi.advanceTimersByTimeAsync(20);
+  }
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(new Set(await Promise.all(ends))).toEqual(new Set([true, false]));
+  expect(sent.length).toBeGreaterThan(400);
+  expect(sent).toEqual(sent.toSorted((a, b) => a - b));
 });
