@@ -6,19 +6,21 @@ import { monotonicMs, sleep } from '../src/host/clock.ts';
 import { numberOption, UsageError } from '../src/util/usage.ts';
 import { ServedCluster } from '../test/server/served-cluster.ts';
 import { hasPostgres, PostgresServer } from '../test/support/postgres.ts';
+import { PeerLinks } from './peer-links.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
 
 const HELP = `Usage: npm run bench -- overload [options]
 
-Starts one node of the build in dist/, and measures its capacity with a closed loop. Then the stock client offers a
+Starts the build in dist/, and measures its capacity with a closed loop. Then the stock client offers a
 multiple of that in an open loop. The first third of that time is not counted. Afterwards the load falls to half of the
 capacity, and "recovery" is the time until the last call that still fails.
 
   --only NAME,…         default: all of these
-                          raft        100 actors on Raft. A step sleeps for 20 ms
+                          raft        100 actors on one Raft node. A step sleeps for 20 ms
                           postgres    the same on PostgreSQL
                           one-actor   a single actor on Raft
-                          keys        writes of 50 kB
+                          keys        writes of 2 kB on three nodes, whose links carry 100 kB/s. Otherwise the client
+                                      would reach its own limit first
   --loads N,…           the multiples of the capacity (default 2.5,10)
   --busy N              run so many busy processes beside the node, also while its capacity is measured (default 0)
   --seconds N           for each load (default 30)
@@ -36,7 +38,10 @@ type Options = Exclude<ReturnType<typeof readOptions>, 'help'>;
 
 const MODULE = fileURLToPath(new URL('../test/server/support/slow.ts', import.meta.url));
 const EVENT = { type: 'ADD', ms: 20 };
-const VALUE = 'x'.repeat(50_000);
+const VALUE = 'x'.repeat(2000);
+const IDS = ['n1', 'n2', 'n3'];
+/** In bytes per millisecond. */
+const BANDWIDTH = 100;
 const CALLERS = 16;
 const CAPACITY_MS = 5000;
 const RECOVERY_MS = 10_000;
@@ -72,12 +77,23 @@ function readOptions(argv: readonly string[]) {
   };
 }
 
+function perform(client: Cluster, call: Call, number: number): Promise<Ended['end']> {
+  return call(client, number).then(
+    () => 'served',
+    (error) => {
+      if (!(error instanceof RequestFailed)) throw error;
+      return error.applied === false ? 'refused' : 'unknown';
+    },
+  );
+}
+
 /** Returns the calls per second that a closed loop completes. */
 async function measureCapacity(client: Cluster, call: Call): Promise<number> {
   const beganMs = monotonicMs();
-  let count = 0;
+  let [started, count] = [0, 0];
   const loop = async () => {
-    while (monotonicMs() < beganMs + CAPACITY_MS) await call(client, count++);
+    while (monotonicMs() < beganMs + CAPACITY_MS)
+      if ((await perform(client, call, started++)) === 'served') count += 1;
   };
   await Promise.all(Array.from({ length: CALLERS }, loop));
   return (1000 * count) / (monotonicMs() - beganMs);
@@ -88,13 +104,7 @@ async function offer(client: Cluster, call: Call, perSecond: number, ms: number)
   const calls: Promise<Ended>[] = [];
   const start = async (): Promise<Ended> => {
     const sentMs = monotonicMs();
-    const end = await call(client, calls.length).then(
-      () => 'served' as const,
-      (error) => {
-        if (!(error instanceof RequestFailed)) throw error;
-        return error.applied === false ? 'refused' : 'unknown';
-      },
-    );
+    const end = await perform(client, call, calls.length);
     return { sentMs, endMs: monotonicMs(), end };
   };
   const beganMs = monotonicMs();
@@ -123,14 +133,26 @@ async function measureLoad(client: Cluster, call: Call, capacity: number, load: 
   };
 }
 
+async function startNodes(subject: string): Promise<{ readonly nodes: ServedCluster; end(): void }> {
+  if (subject !== 'keys') {
+    const database = subject === 'postgres' ? await PostgresServer.start() : null;
+    const nodes = await ServedCluster.start(
+      ['n1'],
+      '--actors',
+      MODULE,
+      ...(database ? ['--store', database.url] : []),
+    );
+    return { nodes, end: () => database?.end() };
+  }
+  const [nodes, links] = [await ServedCluster.plan(IDS), await PeerLinks.start(IDS)];
+  for (const id of IDS) nodes.run(id, ...links.connect(nodes, id));
+  await Promise.all(IDS.map((id) => nodes.ready(id)));
+  links.bandwidth = { up: BANDWIDTH, down: BANDWIDTH };
+  return { nodes, end: () => links.end() };
+}
+
 async function measureSubject(subject: string, { loads, seconds }: Options) {
-  const database = subject === 'postgres' ? await PostgresServer.start() : null;
-  const nodes = await ServedCluster.start(
-    ['n1'],
-    '--actors',
-    MODULE,
-    ...(database ? ['--store', database.url] : []),
-  );
+  const { nodes, end } = await startNodes(subject);
   const client = connect(nodes.urls);
   try {
     const call = SUBJECTS[subject]!;
@@ -152,7 +174,7 @@ async function measureSubject(subject: string, { loads, seconds }: Options) {
   } finally {
     client.close();
     await nodes.end();
-    database?.end();
+    end();
   }
 }
 
@@ -189,5 +211,5 @@ runScript({
   readOptions,
   repeat,
   tableOf,
-  subject: ({ busy }) => `one node beside ${busy} busy processes`,
+  subject: ({ busy }) => `beside ${busy} busy processes`,
 });

@@ -7,6 +7,7 @@ import { leaderOf, ServedCluster } from '../../test/server/served-cluster.ts';
 import { DatabaseProxy } from '../../test/server/stores/postgres/proxy.ts';
 import { listChildren } from '../../test/support/memory.ts';
 import { PostgresServer } from '../../test/support/postgres.ts';
+import { PeerLinks } from '../peer-links.ts';
 
 export const IDS = ['n1', 'n2', 'n3'];
 export const PATIENCE_MS = 180_000;
@@ -37,17 +38,19 @@ export class Deployment {
   readonly #database: Database | null;
   /** The clusters that a restore has replaced. */
   readonly #retired: ServedCluster[] = [];
-  /** On Raft, the proxy through which the other nodes reach each node. */
-  readonly #peerLinks = new Map<string, DatabaseProxy>();
+  /** Null on PostgreSQL. */
+  readonly #peerLinks: PeerLinks | null;
   #version = 1;
 
-  private constructor(nodes: ServedCluster, database: Database | null) {
+  private constructor(nodes: ServedCluster, database: Database | null, peerLinks: PeerLinks | null = null) {
+    this.#peerLinks = peerLinks;
     this.nodes = nodes;
     this.#database = database;
   }
 
   static async plan(store: 'raft' | 'postgres'): Promise<Deployment> {
-    if (store === 'raft') return new Deployment(await ServedCluster.plan(IDS), null);
+    if (store === 'raft')
+      return new Deployment(await ServedCluster.plan(IDS), null, await PeerLinks.start(IDS));
     const server = await PostgresServer.start();
     const link = await DatabaseProxy.start(server.port);
     link.latencyMs = DATABASE_LATENCY_MS;
@@ -87,34 +90,15 @@ export class Deployment {
     const options = MODULES.flatMap((file) => ['--actors', file]);
     if (this.#database !== null)
       options.push('--store', this.#database.link.url, '--store-schema', `soak_${this.#retired.length}`);
-    const members = this.#database === null ? await this.#linkPeers() : null;
-    for (const id of ids)
-      this.nodes.run(
-        id,
-        ...options,
-        ...(members === null ? [] : ['--cluster', members, '--listen', this.nodes.peerAddress(id)]),
-      );
+    for (const id of ids) this.nodes.run(id, ...options, ...(this.#peerLinks?.connect(this.nodes, id) ?? []));
     await Promise.all(ids.map((id) => this.nodes.ready(id)));
   }
 
   async slowDownLinks(): Promise<void> {
-    const links = this.#database === null ? [...this.#peerLinks.values()] : [this.#database.link];
-    const limit = (bandwidth: number) => {
-      for (const link of links) link.bandwidth = { up: bandwidth, down: bandwidth };
-    };
-    limit(SLOW_LINK.bandwidth);
+    const links = this.#peerLinks ?? this.#database!.link;
+    links.bandwidth = { up: SLOW_LINK.bandwidth, down: SLOW_LINK.bandwidth };
     await setTimeout(SLOW_LINK.ms);
-    limit(Number.POSITIVE_INFINITY);
-  }
-
-  /** Points the proxies at the present nodes, and returns the value of `--cluster`. */
-  async #linkPeers(): Promise<string> {
-    for (const id of IDS) {
-      const link = this.#peerLinks.get(id) ?? (await DatabaseProxy.start(0));
-      link.target = Number(this.nodes.peerAddress(id).split(':')[1]);
-      this.#peerLinks.set(id, link);
-    }
-    return IDS.map((id) => `${id}=${new URL(this.#peerLinks.get(id)!.url).host}`).join();
+    links.bandwidth = { up: Number.POSITIVE_INFINITY, down: Number.POSITIVE_INFINITY };
   }
 
   /** Moves to a new cluster. The old one runs on for `lostMs` after its backup, so the new one repeats that work. */
@@ -132,7 +116,7 @@ export class Deployment {
 
   async end(): Promise<void> {
     await Promise.all([...this.#retired, this.nodes].map((nodes) => nodes.end()));
-    for (const link of this.#peerLinks.values()) link.end();
+    this.#peerLinks?.end();
     this.#database?.server.end();
   }
 
