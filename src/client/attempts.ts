@@ -51,8 +51,15 @@ export class Attempts {
   }
 
   #checkAfter(share: number): void {
-    this.#stopChecks = after(Math.ceil(share * this.#timeoutMs), () => {
+    const waitMs = Math.ceil(share * this.#timeoutMs);
+    const dueMs = nowMs() + waitMs;
+    this.#stopChecks = after(waitMs, () => {
       this.#checkAfter(CHECK_SHARE);
+      // While this program was blocked or had no CPU, it could neither ask nor hear.
+      const lateMs = nowMs() - dueMs;
+      if (lateMs > CHECK_SHARE * this.#timeoutMs)
+        for (const attempt of this.#open.values())
+          attempt.heardAtMs = Math.min(nowMs(), attempt.heardAtMs + lateMs);
       const silentSinceMs = nowMs() - SILENCE_SHARE * this.#timeoutMs;
       for (const { node, heardAtMs } of this.#open.values())
         if (heardAtMs <= silentSinceMs && !this.#questions.has(node)) void this.#ask(node);

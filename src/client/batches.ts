@@ -37,6 +37,8 @@ type Call = {
 /** While so many HTTP requests are open, further calls wait for the end of one, but at most for `LINGER_MS`. */
 const MAX_OPEN = 2;
 const LINGER_MS = 4;
+/** With so many HTTP requests open, one more connection for each repetition would overload the client and the node. */
+const CROWDED_OPEN = 16;
 /** The limits of one batch. Nodes take 256 calls and 1 MiB, and a character may need six bytes with its escape. */
 const MAX_CALLS = 256;
 const MAX_LENGTH = 160_000;
@@ -63,6 +65,10 @@ export class Batches {
   constructor(send: Send, timeoutMs: number) {
     this.#send = send;
     this.#attempts = new Attempts(send, timeoutMs);
+  }
+
+  get isCrowded(): boolean {
+    return this.#open >= CROWDED_OPEN;
   }
 
   /**

@@ -145,8 +145,7 @@ export async function perform(
       }
       attempts += 1;
       const seen = connection.index;
-      // A repetition goes alone, in case that another call of its batch has caused the failure.
-      const mayShare = attempts === overloads + 1 && options.batch && !request.isAlone;
+      const mayShare = options.batch && !request.isAlone && !repeatsAlone(last?.failure, batches.isCrowded);
       const isUnrepeatable = request.method !== 'GET' && named === undefined && idempotencyKey === undefined;
       const response = await lifetime.wait<Exchanged>(isUnrepeatable ? deadlineMs : timeoutMs, (done) =>
         batches.exchange(node, addTimeout(request, lifetime.leftMs), mayShare, done),
@@ -210,6 +209,11 @@ export async function perform(
   );
 }
 
+/** A repetition goes alone if another call of its batch may have caused the failure. */
+function repeatsAlone(failure: Failure | undefined, isCrowded: boolean): boolean {
+  return failure !== undefined && !failure.isOverloaded && !(failure.isSilence && isCrowded);
+}
+
 /** Waits after an overload. Returns false at once if too little time would be left for another attempt. */
 async function backOff(
   lifetime: Lifetime,
@@ -234,5 +238,10 @@ function addKey(request: Request, key: string): Request {
 }
 
 function silence(request: Request, reason: string): Failure {
-  return { reason, applied: request.method === 'GET' ? false : 'unknown', isTransient: true };
+  return {
+    reason,
+    applied: request.method === 'GET' ? false : 'unknown',
+    isTransient: true,
+    isSilence: true,
+  };
 }

@@ -50,6 +50,8 @@ export type Failure = {
   readonly pauseMs?: number;
   /** The queue for this kind of request is too long. Other nodes share it, and other requests may pass. */
   readonly isOverloaded?: boolean;
+  /** No response has come in time. */
+  readonly isSilence?: boolean;
   /** Why an actor does not take an event. */
   readonly refusal?: Refusal;
 };

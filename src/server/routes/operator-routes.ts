@@ -32,12 +32,14 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
     routes,
     '/ready',
     {
-      GET: async () => {
+      GET: async ({ query }) => {
         const status = checkHealth();
         if (closing.aborted) throw unavailable('this node is shutting down');
         const problem = node.executor.problem ?? node.actors.obstacle;
         if (problem !== null) throw unavailable(problem);
         if (status.leader === null) throw unavailable('this node knows no leader');
+        // A client asks about its slow attempts. A read would wait behind them, and make it repeat them.
+        if ('client' in (query as object)) return status;
         // Give up after `READY_MS`, because load balancers do not wait long for a readiness probe.
         const readiness = await Promise.race([checkReadiness(node), pause(READY_MS)]);
         if (readiness === undefined) throw unavailable(`the leader has not responded within ${READY_MS} ms`);
