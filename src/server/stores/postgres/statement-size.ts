@@ -2,6 +2,9 @@ import { monotonicMs } from '../../../host/clock.ts';
 
 const BYTES = { least: 32 * 1024, first: 1024 * 1024, most: 4_000_000 } as const;
 
+/** Up to `bytes`, a statement may take `factor` times the target. If latency is the cause, a smaller one only lowers throughput. */
+const SMALL = { bytes: 256 * 1024, factor: 3 } as const;
+
 /**
  * The number of bytes that one statement may carry in one direction. It follows the time that earlier statements took,
  * so that on a slow link none holds up the other work for long. A single row can exceed it.
@@ -25,8 +28,9 @@ export class StatementSize {
     const [ms, bytes] = [monotonicMs() - beganMs, bytesOf(result)];
     // The time of a short statement is latency, and says nothing about the size.
     if (bytes < BYTES.least) return result;
-    const fittingBytes = (bytes * this.#targetMs) / Math.max(1, ms);
-    if (ms > this.#targetMs) this.#resize(Math.min(this.bytes, fittingBytes));
+    const targetBytes = (bytes * this.#targetMs) / Math.max(1, ms);
+    const fittingBytes = Math.max(targetBytes, Math.min(SMALL.bytes, SMALL.factor * targetBytes));
+    if (fittingBytes < bytes) this.#resize(Math.min(this.bytes, fittingBytes));
     else this.#resize(Math.max(this.bytes, Math.min(2 * bytes, fittingBytes)));
     return result;
   }

@@ -14,7 +14,7 @@ it('follows the speed of the link, and shrinks after a failure', async () => {
       () => bytes,
     );
   for (const [bytesPerMs, expected] of [
-    [200, 100_000],
+    [100, 150_000],
     [2000, 1_000_000],
     [100_000, 4_000_000],
   ] as const) {
