@@ -4,7 +4,7 @@ import { monotonicMs } from '../../host/clock.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import { malformed } from '../util/http-error.ts';
 
-/** How a client says how long it waits, and how it learns that the node is still working for it. See decision 0110. */
+/** How a client says how long it waits, and how it learns that the node is still working for it. See decision 0112. */
 
 const ARRIVED_MS = Symbol('arrived');
 type Stamped = IncomingMessage & { [ARRIVED_MS]?: number };

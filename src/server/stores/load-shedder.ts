@@ -22,7 +22,7 @@ type Respond = (response: StoreResponse) => void;
 type Ticket = { readonly arrivedMs: number; readonly target: string; isOpen: boolean; next: Ticket | null };
 
 /**
- * Refuses a write at once if it would probably miss its deadline. See decision 0110.
+ * Refuses a write at once if it would probably miss its deadline. See decision 0112.
  *
  * It runs on the node that the client has called, before the request goes anywhere, so a refusal is definite and costs
  * no commit. By Little's law, the node's own open requests and their rate of completion give the wait, wherever the

@@ -16,6 +16,7 @@ import { type Injection, isMemberFault, listTargets, type TimedFault } from './g
 import { ALL_FAULTS, FAULTS } from './index.ts';
 import { kill, killOne } from './kill.ts';
 import { isLoadFault } from './load.ts';
+import { MEMBER_FAULTS } from './members.ts';
 import { partition } from './partition.ts';
 
 export type FaultSchedulerOptions = {

@@ -1,5 +1,5 @@
-import { explainEvent, splitName } from '../model/record.ts';
 import { fromJson } from '../../../../machines/json.ts';
+import { explainEvent, splitName } from '../model/record.ts';
 import { formatName } from '../step/step.ts';
 import type { OwnerHost } from './ports.ts';
 import type { Job } from './queue.ts';
