@@ -136,11 +136,7 @@ export class ProgressCheck {
 
   *judge(rule: ProgressRule): Waiting<Judgement | Stall> {
     const failure =
-      (yield* this.awaitOperations()) ??
-      (yield* this.#serveEachKind()) ??
-      (yield* this.#hearEachNode()) ??
-      // A probe may have released an operation that had to wait.
-      (yield* this.awaitOperations());
+      (yield* this.awaitOperations()) ?? (yield* this.#serveEachKind()) ?? (yield* this.#hearEachNode());
     if (this.#cluster.isOver()) return outsideAssumption(rule);
     if (failure !== null) return failure;
     const missing = this.#listMissingKinds().map((kind) => `"${kind}"`);
@@ -151,16 +147,15 @@ export class ProgressCheck {
   /**
    * Waits until the client charts have completed their operations, apart from those that must wait. Each completion
    * renews the time limit.
-   * @param isEnough ends the wait early
    */
-  *awaitOperations(isEnough = () => false): Waiting<Stall | null> {
+  *awaitOperations(): Waiting<Stall | null> {
     const cluster = this.#cluster;
     // Where each node serves by itself, a client may belong to one node.
     const listOpen = () =>
       cluster
         .listOpen()
         .filter(({ node }) => cluster.workload.needs !== 'one' || !cluster.away.includes(node));
-    for (let open = listOpen(); open.length > 0 && !isEnough() && !cluster.isOver(); open = listOpen()) {
+    for (let open = listOpen(); open.length > 0 && !cluster.isOver(); open = listOpen()) {
       const isSame = (one: OpenCall, index: number) =>
         one.client === open[index]!.client && one.request === open[index]!.request;
       const hasChanged = () => {
@@ -249,7 +244,8 @@ export class ProgressCheck {
     const hasEnded = () => outcome() !== null || this.#cluster.isOver();
     const isOfChart = () => this.#cluster.listOpen().some((one) => one.client === name);
     while (!hasEnded() && !isOfChart()) yield { ms: PATIENCE_MS, isDone: hasEnded } satisfies Wait;
-    const failure: Stall | null = yield* this.awaitOperations(hasEnded);
+    // The call may have released an operation that had to wait. A further probe could block that one again.
+    const failure: Stall | null = yield* this.awaitOperations();
     return { name, outcome: outcome(), failure };
   }
 

@@ -37,7 +37,7 @@ export class ProbedRun implements ProbedCluster {
   constructor(run: CalmRun, options: ProbedRunOptions) {
     this.#run = run;
     this.#options = options;
-    this.workload = options.workload;
+    this.workload = withLegalExcuses(options.workload);
     this.clients = options.clients;
     this.servers = options.servers.filter((name) => !run.down.includes(name));
     this.away = run.down;
@@ -111,4 +111,16 @@ export class ProbedRun implements ProbedCluster {
   isUndisturbed({ client }: HistoryEvent): boolean {
     return !this.#options.mayHaveLostReply(client!) && !this.#run.hasLateReply(client!);
   }
+}
+
+/** The search does not check the replies to probes, so a history that they have made illegal must excuse nothing. */
+function withLegalExcuses(workload: ProtocolWorkload): ProtocolWorkload {
+  const { mustWait, check } = workload;
+  if (mustWait === undefined) return workload;
+  return {
+    ...workload,
+    mustWait: (calls, history, mayTakeEffect) =>
+      mustWait(calls, history, mayTakeEffect) &&
+      check(history, { isCancelled: () => false, circumstances: {} }).valid !== false,
+  };
 }
