@@ -320,8 +320,12 @@ export function formatRun(
   } else if (found.calls !== undefined)
     parts.push(['The replies, with the final reads:', ...replies].join('\n      '));
   if (explanation !== undefined) parts.push(explanation);
+  if (property === RECOVERY_RULE && undelivered.some((one) => model.mayLose(one))) parts.push(LOSS_HINT);
   return parts.join('\n\n');
 }
+
+const LOSS_HINT =
+  'This run loses a message. If the protocol leaves retries to the links, set network: { lossy: false }. If it claims no progress, set safetyOnly: true.';
 
 /** An assumption is suggested only if it is known to remove every violation, and not just this run. */
 function describeDuplicate(check: ProtocolCheck, duplicate: Message): string {

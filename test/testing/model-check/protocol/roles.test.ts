@@ -158,6 +158,7 @@ describe('a client chart', () => {
     const text = report(store({ client }), ONE_NODE);
     expect(text).toContain(`may never happen: ${RECOVERY_RULE}`);
     expect(text).toContain('n1  never gets write from c1');
+    expect(text).toContain('set network: { lossy: false }');
     expect(text).toContain('c1 did not complete its "write" within 30 s');
     expect(check(store({ client, network: { lossy: false } }), ONE_NODE).verdict).toBe('holds');
   });
