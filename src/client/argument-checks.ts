@@ -1,5 +1,6 @@
 import * as v from 'valibot';
 import { inBrief } from './request-failed.ts';
+import { isThenable } from './wire/rich-json.ts';
 
 /** Checks the arguments of a public method against their declaration, because JavaScript callers have no compiler. */
 
@@ -56,7 +57,7 @@ export function describe(value: unknown): string {
   if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`;
   if (typeof value !== 'object' || value === null) return inBrief(value);
   if (Array.isArray(value)) return value.length === 0 ? 'an empty list' : 'a list';
-  if (typeof (value as PromiseLike<unknown>).then === 'function') return 'a promise';
+  if (isThenable(value)) return 'a promise';
   if (!v.is(PLAIN_OBJECT, value)) return `an instance of ${(value as object).constructor?.name || 'a class'}`;
   return `{${Object.keys(value).slice(0, 6).join(', ')}}`;
 }

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { describe } from './argument-checks.ts';
-import { isEmptiedByJson } from './wire/rich-json.ts';
+import { isEmptiedByJson, isThenable } from './wire/rich-json.ts';
 
 /** Nodes take less than this, so only a cycle makes a usable value that deep. */
 const MAX_DEPTH = 1000;
@@ -20,6 +20,8 @@ export const JSON_VALUE: v.GenericSchema = v.pipe(
 /** Describes the first part of a value that JSON would empty, omit or refuse, and leaves its place in `path`. */
 function findLoss(given: unknown, path: string[]): string | null {
   if (path.length > MAX_DEPTH) return 'circular';
+  // The promises of some libraries have a `toJSON`, which returns only their status.
+  if (isThenable(given)) return describe(given);
   const toJSON = (given as { readonly toJSON?: unknown } | null | undefined)?.toJSON;
   const value: unknown = typeof toJSON === 'function' ? toJSON.call(given, path.at(-1) ?? '') : given;
   if (value === null)

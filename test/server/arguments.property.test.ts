@@ -154,6 +154,20 @@ class Hidden {
   readonly #secret = 1;
   read = () => this.#secret;
 }
+/** Like a query builder, it has public fields, and gives its value only to `await`. */
+class Query {
+  readonly table = 'accounts';
+  // biome-ignore lint/suspicious/noThenProperty: it stands for the thenables of libraries
+  then(resolve: (value: number) => void): void {
+    resolve(1);
+  }
+}
+/** Like a promise of Bluebird. */
+class SerializablePromise extends Query {
+  toJSON(): object {
+    return { isFulfilled: false };
+  }
+}
 const SLIPS = [
   ...[
     undefined,
@@ -385,6 +399,9 @@ it.each<[string, () => unknown]>([
   ['filter.where is {}', () => cluster.actors('order', { state: 'open', where: {} }).delete()],
   ['filter.limit is undefined', () => cluster.actors('order', { state: 'open', limit: undefined }).delete()],
   ['event.note is a', () => cluster.actor('order', 'o').send({ type: 'NOTE', note: new (class {})() })],
+  ['value is a promise', () => cluster.put('a', new Query())],
+  ['value.b is a promise', () => cluster.put('a', { b: new SerializablePromise() })],
+  ['event.note is a Query', () => cluster.actor('order', 'o').send({ type: 'NOTE', note: new Query() })],
   ['value is circular', () => cluster.put('a', ((list: unknown[]) => list.push(list) && list)([]))],
 ])('a well-typed but unusable argument throws: %s', async (text, call) => {
   await expect(async () => call()).rejects.toMatchObject({

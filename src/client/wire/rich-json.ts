@@ -151,10 +151,15 @@ function isPlainKind(value: unknown): boolean {
   return value === null || !isEmptiedByJson(value);
 }
 
+/** Reports whether `await` would unwrap a value, as it does a promise of any library, or a query builder. */
+export function isThenable(value: unknown): boolean {
+  return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
+}
+
 /** Reports whether an object has data outside its enumerable fields, as a map or an instance with only private fields has. */
 export function isEmptiedByJson(object: object): boolean {
   if (Array.isArray(object)) return false;
-  if (Object.prototype.toString.call(object) !== '[object Object]') return true;
+  if (Object.prototype.toString.call(object) !== '[object Object]' || isThenable(object)) return true;
   const prototype = Object.getPrototypeOf(object);
   return prototype !== null && Object.getPrototypeOf(prototype) !== null && Object.keys(object).length === 0;
 }
