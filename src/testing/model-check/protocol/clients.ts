@@ -63,6 +63,14 @@ export class Histories {
     return calls;
   }
 
+  /** The most calls that a client has begun in any history. */
+  countCalls(client: string): number {
+    let most = 0;
+    for (const { calls } of this.#known.values())
+      most = Math.max(most, calls.filter((call) => call.client === client).length);
+    return most;
+  }
+
   intern(calls: readonly ClientCall[]): History {
     return memoize(this.#known, JSON.stringify(calls), () => {
       // Properties get this list itself.

@@ -42,6 +42,8 @@ export type StageRules = Pick<Stage, 'allows'> &
   Required<Pick<StageOptions, 'timeouts' | 'maxStates'>> & {
     /** Those of this stage and of all earlier ones. */
     readonly requests: ProtocolDefinition['requests'];
+    /** The clients that get requests in this stage, each with the number of its earlier ones. */
+    readonly senders: ReadonlyMap<string, number>;
     readonly crashes: number;
     readonly firstSteps: readonly ProtocolStep[];
     readonly within: ProtocolDefinition['within'];
@@ -58,6 +60,13 @@ export function readStageOptions(
   protocol: ProtocolDefinition,
   nodeCount: number,
 ): StageRules {
+  if (typeof stage !== 'string')
+    throw new UsageError('a stage has no name', 'its first argument is a string');
+  if (typeof options !== 'object' || options === null)
+    throw new UsageError(
+      `the options of the stage "${stage}" are not an object`,
+      'call reach(name, goal, options) or explore(name, options)',
+    );
   const { roles, network, client } = protocol;
   const refuse = (field: string, allowed: string): never => {
     throw new UsageError(`"${field}" of the stage "${stage}" is not valid`, `it takes ${allowed}`);
@@ -105,6 +114,7 @@ export function readStageOptions(
   if (within !== null && typeof within !== 'function') refuse('within', 'a function such as (nodes) => …');
 
   const scripts = listClients(protocol);
+  const senders = new Map<string, number>();
   for (const [name, own] of Object.entries(requests).sort(([a], [b]) => a.localeCompare(b))) {
     if (!CLIENT_NAME.test(name) || !Array.isArray(own) || own.length === 0 || !own.every(isScriptedRequest))
       refuse(
@@ -114,6 +124,7 @@ export function readStageOptions(
     const index = indexOfClient(name);
     if (index > scripts.length)
       refuse('requests', `new clients in their order, so c${scripts.length + 1} before ${name}`);
+    senders.set(name, scripts[index]?.length ?? 0);
     scripts[index] = [...(scripts[index] ?? []), ...own];
   }
 
@@ -136,6 +147,7 @@ export function readStageOptions(
   const timerOwners = timers && resolve('timers', timers);
   return {
     requests: scripts,
+    senders,
     timeouts,
     maxStates,
     within,

@@ -57,7 +57,8 @@ export type SearchPoint = {
   /**
    * Searches all states that the stage allows.
    * @returns the verdict, which says that only this part was searched
-   * @throws Error with the whole run if a property is violated, or if the search is cut off
+   * @throws Error with the whole run if a property is violated, if the search is cut off, or if the stage allows no step or
+   * keeps a client from sending its requests
    */
   explore(name: string, options?: StageOptions): string;
 };
@@ -145,10 +146,11 @@ class StageSearch {
       goal === null
         ? []
         : [
-            always(
-              this.#goalName,
-              (nodes: NodeSnapshots, status: ClusterStatus) => !goal(nodes, this.#toGoalStatus(status)),
-            ),
+            always(this.#goalName, (nodes: NodeSnapshots, status: ClusterStatus) => {
+              const isReached: unknown = goal(nodes, this.#toGoalStatus(status));
+              // The check refuses a promise, which the negation would hide.
+              return isReached instanceof Promise ? (isReached as never) : !isReached;
+            }),
           ];
     this.#check = new ProtocolCheck(
       { ...protocol, within: within ?? protocol.within, properties: [...protocol.properties, ...invariants] },
@@ -172,6 +174,8 @@ class StageSearch {
   explore(): string {
     const conclusion = this.#check.run();
     if (conclusion.type !== 'holds') throw this.#toError(conclusion);
+    const omission = this.#findOmission();
+    if (omission !== null) throw this.#describeProblem(omission);
     const { stages } = this.#prefix;
     const start = stages.length === 0 ? 'the initial state' : `the end of "${stages.at(-1)!.name}"`;
     const part = `only a part was searched: the ${counted(this.#check.progress.states, 'state')} that "${this.#name}" allows from ${start}`;
@@ -179,6 +183,20 @@ class StageSearch {
       limited(values, 'sample', `it tried only ${values}`),
     );
     return `${conclude([held('no node fails'), limited('the search', 'bound', part), ...sampled]).line}.`;
+  }
+
+  /** Why a complete search has not tested what its stage asks for; null if it has. */
+  #findOmission(): string | null {
+    const { model, reactions, progress } = this.#check;
+    const messages = [...reactions.messages.values()];
+    for (const [client, earlierCalls] of this.#rules.senders) {
+      const hasLink = messages.some((one) => one.src === client && this.#rules.allows(one.dest, one));
+      if (!hasLink || model.histories.countCalls(client) <= earlierCalls)
+        return `has not tested the requests of ${client}, because none of them can arrive; "links" must include ${client}, and its earlier requests must get their replies`;
+    }
+    return progress.steps === 0
+      ? 'has tested nothing, because it allows no step; allow more links, timers or requests'
+      : null;
   }
 
   #createStage(reactions: Reactions): Stage {
@@ -237,25 +255,34 @@ class StageSearch {
   }
 
   #toError(conclusion: Conclusion): Error {
-    const check = this.#check;
-    const found = conclusion.type === 'counterexample' ? conclusion.counterexample : null;
-    const prefix = found === null ? this.#prefix : this.#extend(found);
-    const run = this.#replay(check.reactions, prefix)[0]!;
+    if (conclusion.type === 'nondeterminism') return new Error(conclusion.property);
+    if (conclusion.type === 'counterexample') {
+      const { run, headings } = this.#retrace(this.#extend(conclusion.counterexample));
+      return new Error(formatViolation(this.#check, { ...conclusion.counterexample, run }, headings));
+    }
+    const size = counted(this.#check.progress.states, 'state');
+    return this.#describeProblem(
+      conclusion.type === 'cut off'
+        ? `was cut off after ${size}, because ${conclusion.reason}; allow fewer links, timers or timeouts, or raise "maxStates"`
+        : `cannot reach its goal, which holds in none of its ${size}`,
+    );
+  }
+
+  /** An error that shows the run up to this stage. */
+  #describeProblem(problem: string): Error {
+    const { run, headings } = this.#retrace(this.#prefix);
+    const before =
+      headings.length === 0
+        ? ''
+        : `\n\n${formatRun(this.#check, { property: '', run, miss: null }, headings)}`;
+    return new Error(`the stage "${this.#name}" ${problem}${before}`);
+  }
+
+  #retrace(prefix: Prefix) {
     const headings = prefix.stages.map(({ name, steps }, index) => ({
       text: `Stage ${index + 1}: ${name}`,
       steps: steps.length,
     }));
-    if (found !== null) return new Error(formatViolation(check, { ...found, run }, headings));
-    if (conclusion.type === 'nondeterminism') return new Error(conclusion.property);
-    const size = counted(check.progress.states, 'state');
-    const problem =
-      conclusion.type === 'cut off'
-        ? `was cut off after ${size}, because ${conclusion.reason}; allow fewer links, timers or timeouts, or raise "maxStates"`
-        : `cannot reach its goal, which holds in none of its ${size}`;
-    const before =
-      prefix.stages.length === 0
-        ? ''
-        : `\n\n${formatRun(check, { property: '', run, miss: null }, headings)}`;
-    return new Error(`the stage "${this.#name}" ${problem}${before}`);
+    return { run: this.#replay(this.#check.reactions, prefix)[0]!, headings };
   }
 }

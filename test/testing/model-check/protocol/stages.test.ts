@@ -71,6 +71,22 @@ describe.each([{ duplicating: true }, { duplicating: false }, { ordered: true }]
       );
     });
 
+    it('fails if it has not tested what it asks for', () => {
+      const links = [['n1', 'n2', 'n3']];
+      expect(() => copied.explore('a read at n3', { ...readAt('n3'), links })).toThrow(
+        /has not tested the requests of c2, [\s\S]*Stage 1/,
+      );
+      const ignored = { c2: [['n3', { type: 'cas', key: 0, from: 1, to: 2 }]] } as const;
+      const waiting = copied.reach('c2 waits', (_, { history }) => history.length === 2, {
+        requests: ignored,
+        timers: [],
+      });
+      expect(() => waiting.explore('a read at n3', readAt('n3'))).toThrow(
+        'has not tested the requests of c2',
+      );
+      expect(() => copied.explore('idle', { links: [], timers: [] })).toThrow('allows no step');
+    });
+
     it('keeps the messages of closed links for later stages, and fails if a goal cannot be reached', () => {
       const reach = (links: StageOptions['links']) =>
         copied.reach('n3 has it', has('n3'), { links: links!, timers: [] });
@@ -142,6 +158,12 @@ describe('a stage', () => {
     expect(start.explore('ticks', { timers: ['n2'], within: ({ n2 }) => n2!.context.ticks < 9 })).toContain(
       'no violation',
     );
+  });
+
+  it('refuses an async goal, and arguments in the wrong places', () => {
+    expect(() => start.reach('never', (async () => false) as never)).toThrow('returns a promise');
+    expect(() => start.explore({ timers: [] } as never)).toThrow('a stage has no name');
+    expect(() => start.explore('a goal', hasTicked(1) as never)).toThrow('are not an object');
   });
 
   it.each<[object, string]>([
