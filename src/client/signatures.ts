@@ -225,11 +225,16 @@ export const EVENT = rule(
   (event: Fields | null) => isString(event?.type) && Object.hasOwn(event!, 'type'),
 );
 const OBJECT = rule('an object', (value) => typeof value === 'object' && value !== null);
+/** A map or a date can be sent, but as a whole context it would erase every field. */
+const CONTEXT = rule(
+  'an object with the fields of the context',
+  (value) => Object.prototype.toString.call(value) === '[object Object]',
+);
 export const STATE = v.pipe(
   fields(
     conditions({
       value: rule('a state value', (value) => isString(value) || v.is(PLAIN_OBJECT, value)),
-      context: OBJECT,
+      context: CONTEXT,
     }),
   ),
   rule('an object with a value, a context, or both', (state) => Object.keys(state).length > 0),
