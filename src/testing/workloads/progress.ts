@@ -201,11 +201,14 @@ export class ProgressCheck {
       if (!this.#served.has(kind)) this.#detours = 0;
       const isRoundOver = failures.count % servers.length === 0;
       const call = { client: name, node: servers[position]!, request: probe.request };
-      if (outcome === null || (isRoundOver && this.#mustWait([...cluster.listOpen(), call]))) {
+      const isLate = failures.count >= servers.length && cluster.nowMs() >= failures.deadlineMs;
+      // Looking for an excuse is a search through the history, so the rounds in between go without.
+      const mayBeExcused = failures.count === servers.length || isLate;
+      if (outcome === null || (mayBeExcused && this.#mustWait([...cluster.listOpen(), call]))) {
         this.#blocked.add(kind);
         this.#failures.delete(kind);
         this.#client = null;
-      } else if (failures.count >= servers.length && cluster.nowMs() >= failures.deadlineMs)
+      } else if (isLate)
         return { nodes: servers, problem: `served no ${describeKind(probe)} ${describePeriod(cluster)}` };
       else if (isRoundOver) yield pauseAfter(failures.count / servers.length);
     }
