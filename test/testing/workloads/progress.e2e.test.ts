@@ -67,6 +67,16 @@ describe.each(COMMANDS)('%s', (command) => {
   });
 });
 
+it.each([false, true])(
+  'check does not blame a lost reply if the nodes cannot lose one; they exchange messages: %s',
+  async (greets) => {
+    expect(await judge('check', `lockOfTwo(${greets})`)).toMatchObject({ status: 0 });
+    expect(await judge('check', `lockOfTwo(${greets}, { frees: false })`)).toMatchObject(
+      failing('served no "acquire"'),
+    );
+  },
+);
+
 describe.each(['check', 'sim'] as const)('%s keeps each tolerated node away', (command) => {
   it.each([
     ['from a service', 'echo(?, { tolerates: 1 })', /served no "echo".* while n1 was away/],

@@ -71,6 +71,7 @@ export class ProgressChecker {
   #goals: readonly ProtocolProperty[] | undefined;
   /** Whether a verdict has depended on the history, so that equal nodes with another history need their own run. */
   #needsHistory: boolean;
+  #losesReplies = false;
   #spent = 0;
 
   /** One checker for each rule that the protocol claims. */
@@ -168,9 +169,10 @@ export class ProgressChecker {
     const hasCrashed = crashesLeft < this.#model.limits.crashes;
     const probed = this.#workloadChecker.probe(run, {
       clients: this.#createClients(),
-      // Several nodes can lose a reply without any fault that the search counts, as when their leader changes.
       mayHaveLostReply: (client) =>
-        nodes.length > 1 || (hasCrashed && indexOfClient(client) < protocol.requests.length),
+        nodes.length > 1
+          ? hasCrashed || outage.length > 0 || this.#mayLoseWithoutCrash()
+          : hasCrashed && indexOfClient(client) < protocol.requests.length,
     });
     const check = new ProgressCheck(probed);
     const result = probed.play(check.judge(this.rule));
@@ -190,6 +192,16 @@ export class ProgressChecker {
       this.#listPassed(settling),
       outage,
     );
+  }
+
+  /** Nodes that cooperate can lose a reply with a message between them, or when a timeout changes their leader. */
+  #mayLoseWithoutCrash(): boolean {
+    const { reactions, isLossy, limits } = this.#model;
+    const { hasMessages, hasTimers } = reactions.ofNodes;
+    // A run that is repeated for a counterexample must get the same verdict.
+    if (this.#budget.isEnforced)
+      this.#losesReplies = hasMessages && (hasTimers || isLossy || Boolean(limits.losses));
+    return this.#losesReplies;
   }
 
   /** Without a workload, the service of a protocol is to reach its goals. */

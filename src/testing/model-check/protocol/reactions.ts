@@ -96,6 +96,8 @@ export class Reactions {
   readonly states = new Map<string, ProcessState>();
   readonly messages = new Map<string, Message>();
   readonly choices = new Choices<Reaction>();
+  /** Whether a node has sent a message to another one in some step, and whether a node has started a timer. */
+  readonly ofNodes = { hasMessages: false, hasTimers: false };
   /** The outcomes of the steps that make choices. */
   readonly #outcomes = new Map<Decision, readonly Reaction[]>();
   readonly #serial = ++checkCount;
@@ -279,7 +281,12 @@ export class Reactions {
   }
 
   #cacheReaction(reaction: Reaction): void {
-    const { before, input, choices, after } = reaction;
+    const { before, input, choices, after, sent, timers } = reaction;
+    const { nodes } = this.cluster;
+    if (before.process < nodes.length) {
+      this.ofNodes.hasMessages ||= sent.some(({ src, dest }) => dest !== src && nodes.includes(dest));
+      this.ofNodes.hasTimers ||= timers.size > 0;
+    }
     if (after !== before && (after.origin === null || after.depth > before.depth + 1)) {
       after.origin = reaction;
       after.depth = before.depth + 1;

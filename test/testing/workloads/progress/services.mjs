@@ -71,7 +71,7 @@ function createLock({ frees = true, isDeafToRelease = false } = {}) {
 }
 
 /** @param flaws `frees: false` confirms a release without effect, and `isDeafToRelease` ignores it after a while */
-export function lock(hasClientChart, flaws) {
+export function lock(hasClientChart, flaws, { otherRoles, network } = {}) {
   const model = createMachine({
     context: { holder: null },
     on: {
@@ -92,7 +92,8 @@ export function lock(hasClientChart, flaws) {
     ['server', { type: 'release' }],
   ];
   return protocol({
-    roles: { server: { node: createLock(flaws), failures: 'none' } },
+    roles: { server: { node: createLock(flaws), failures: 'none' }, ...otherRoles },
+    ...(network && { network }),
     ...(hasClientChart && { client: retrying }),
     requests: [turn, turn],
     workload: {
@@ -102,6 +103,13 @@ export function lock(hasClientChart, flaws) {
       ],
     },
   });
+}
+
+/** The lock beside a second node, which may greet the server on a reliable network. */
+export function lockOfTwo(greets, flaws) {
+  const node = createMachine({ entry: greets ? send('n1', { type: 'hello' }) : [] });
+  const network = greets ? { lossy: false } : undefined;
+  return lock(false, flaws, { otherRoles: { other: { node, failures: 'none' } }, network });
 }
 
 /** Only the owner of a ticket may finish it, which the model does not know. The server ignores any other attempt. */
