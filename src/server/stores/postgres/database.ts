@@ -515,7 +515,8 @@ function connectWithin(pool: pg.Pool, ms: number): Promise<pg.PoolClient> {
 
 /** Fails once the server has sent nothing for `ms`. A long result may take any time, as long as it keeps arriving. */
 function failOnSilence<T>(client: pg.PoolClient, ms: number, result: Promise<T>): Promise<T> {
-  const socket = (client as unknown as pg.Client).connection.stream as Socket;
+  // A client of `pg.native` has no socket, so its whole result must arrive within `ms`.
+  const socket = ((client as Partial<pg.Client>).connection?.stream ?? { bytesRead: 0 }) as Socket;
   const timers = new NamedTimers();
   return new Promise<T>((resolve, reject) => {
     const watch = (bytesRead: number) =>
