@@ -100,15 +100,23 @@ function createClients(workload: WorkloadOptions, options: ClientsOptions): Clie
     listProbes(client) {
       isProbing = true;
       const context = contextOf(client);
-      const byType = new Map<string, Request>();
+      const kinds = new Map<string, { position: number; request: Request }>();
       for (const item of prng.shuffled([...workload.operations])) {
+        const position = workload.operations.findIndex((other) => isSameItem(other, item)) + 1;
         const before = readings;
         for (let draws = 0; draws < (readings > before ? RANDOM_DRAWS : 1); draws += 1) {
           const request = create(item, context);
-          if (request !== null) byType.set(request.type, request);
+          if (request !== null) kinds.set(`${position} ${request.type}`, { position, request });
         }
       }
-      return [...byType.values()].map((request) => ({ request, operation: toOperation(request) }));
+      // Items that share a type can still be different operations, such as `{ type: 'op', kind: 'put' }`.
+      return [...kinds.values()].map(({ position, request }, _, all) => ({
+        request,
+        operation: toOperation(request),
+        ...(all.some((other) => other.request.type === request.type && other.position < position) && {
+          variant: `from item ${position} of the operations`,
+        }),
+      }));
     },
     next(client) {
       const context = contextOf(client);
@@ -135,6 +143,11 @@ function createClients(workload: WorkloadOptions, options: ClientsOptions): Clie
     },
     finalCalls: () => [],
   };
+}
+
+/** An item may be listed several times, to be drawn more often. */
+function isSameItem(one: unknown, other: unknown): boolean {
+  return typeof one === 'function' ? one === other : JSON.stringify(one) === JSON.stringify(other);
 }
 
 /** @throws UsageError if the user's function throws, or returns no request of the model */

@@ -48,6 +48,11 @@ describe.each(COMMANDS)('%s', (command) => {
     expect(await judge(command, 'tickets(true)')).toMatchObject(failing('n1 served no "finish"'));
   });
 
+  it('requires each of the operations that share a type', async () => {
+    expect(await judge(command, 'sharedType(true)')).toMatchObject({ status: 0 });
+    expect(await judge(command, 'sharedType(false)')).toMatchObject(failing('served no "op" from item 2'));
+  });
+
   it('requires each kind of operation again, unless the protocol claims only safety', async () => {
     expect(await judge(command, 'writeOnce()')).toMatchObject(failing('n1 served no "set"'));
     expect(await judge(command, 'writeOnce({ safetyOnly: true })')).toMatchObject(

@@ -273,3 +273,19 @@ export function counter(field, most) {
     properties: [always('the count is low', ({ n1 }) => n1.context.count < 5)],
   });
 }
+
+/** A register whose operations share one type, and whose server may ignore every `put`. */
+export function sharedType(servesPut) {
+  const create = (takesPut) =>
+    createMachine({
+      on: {
+        op: { guard: ({ event }) => takesPut || event.kind === 'get', actions: reply({ type: 'op_ok' }) },
+      },
+    });
+  const [get, put] = ['get', 'put'].map((kind) => ({ type: 'op', kind }));
+  return protocol({
+    roles: { server: { node: create(servesPut), failures: 'none' } },
+    workload: { model: create(true), operations: [get, put] },
+    requests: [['server', get]],
+  });
+}
