@@ -39,14 +39,15 @@ type Class = abstract new (...args: never[]) => object;
  * `Temporal` object of a polyfill registers all of its classes.
  *
  * @example
- * meta: { classes: { Point, Money: { class: Money, encode: (m) => m.cents, decode: (cents) => new Money(cents) } } }
+ * classes: { Point, Money: { class: Money, encode: (m: Money) => m.cents, decode: (n: number) => new Money(n) } }
  */
 export type StoredClass =
   | Class
-  | { readonly class: Class; encode(value: never): unknown; decode(data: never): object }
+  // `class` is not a `Class`, because the types of a library may hide the constructor, as those of luxon and dayjs do.
+  | { readonly class: { readonly prototype: object }; encode(value: never): unknown; decode(data: never): object }
   | { readonly Instant: Class; readonly PlainDate: Class };
 
-type CustomClass = Extract<StoredClass, { class: Class }>;
+type CustomClass = Extract<StoredClass, { class: object }> & { readonly class: Class };
 
 /** Converts between actor refs and their serializable addresses. */
 export type Refs = {

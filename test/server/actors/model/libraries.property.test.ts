@@ -36,6 +36,13 @@ function readEntry(library: string): Codec {
   return createCodec(new Function(...Object.keys(scope), `return ${entry}`)(...Object.values(scope)));
 }
 
+/** Must compile: a private constructor, and one of the type `Function`. */
+class Hidden {
+  private constructor() {}
+}
+({ class: Hidden, encode: String, decode: Object }) satisfies StoredClass;
+({ class: {}.constructor, encode: String, decode: Object }) satisfies StoredClass;
+
 function storeTwice(codec: Codec, value: unknown): Value {
   const store = (one: unknown) => codec.decode(codec.encode(one, String));
   return store(store(value));
