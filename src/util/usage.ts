@@ -29,6 +29,13 @@ export function inWords(words: readonly string[], last: 'or' | 'and' = 'or'): st
   return words.length < 2 ? words.join() : `${words.slice(0, -1).join(', ')} ${last} ${words.at(-1)}`;
 }
 
+/** @throws UsageError if `options` has a field that is not one of `names` */
+export function refuseUnknownOptions(subject: string, options: object, names: readonly string[]): void {
+  const unknown = Object.keys(options).find((field) => !names.includes(field));
+  if (unknown !== undefined)
+    throw new UsageError(`${subject} has no option "${unknown}"`, `it takes ${inWords(names, 'and')}`);
+}
+
 /**
  * @param listed what the hint lists as allowed, when the caller accepts more than `allowed`
  * @throws UsageError unless `text` is one of `allowed`

@@ -7,7 +7,7 @@ import type {
   RoleSnapshots,
 } from '../../maelstrom/protocol/definition.ts';
 import { listMembers, type RoleMembers, roleOf } from '../../maelstrom/protocol/roles.ts';
-import { inWords, UsageError, withHint } from '../../util/usage.ts';
+import { inWords, refuseUnknownOptions, UsageError, withHint } from '../../util/usage.ts';
 import type { Link } from '../faults/fault.ts';
 import { kill, killed, killForGood } from '../faults/kill.ts';
 import { loss } from '../faults/messages.ts';
@@ -116,6 +116,7 @@ function readOptions(
 ): Required<TestClusterOptions> {
   if (Object(protocol).kind !== 'protocol')
     throw new UsageError('startTestCluster() got no protocol', 'it takes the result of protocol()');
+  refuseUnknownOptions('startTestCluster()', options, ['nodes', 'seed']);
   const { nodes = countNodes(protocol), seed = 1 } = options;
   if (!Number.isInteger(nodes) || nodes < 1)
     throw new UsageError(`"nodes" of startTestCluster() is ${nodes}`, 'it takes a whole number from 1');

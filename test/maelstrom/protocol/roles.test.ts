@@ -154,6 +154,7 @@ describe('a test cluster', () => {
   it('refuses what the protocol does not have or allow', () => {
     expect(() => startTestCluster({ default: counters } as never)).toThrow('got no protocol');
     expect(() => startTestCluster(counters, { nodes: 0 })).toThrow('"nodes" of startTestCluster() is 0');
+    expect(() => startTestCluster(counters, { node: 5 } as never)).toThrow('has no option "node"');
     const cluster = startTestCluster(counters);
     expect(() => cluster.kill('observer')).toThrow('assumes that n1 does not crash');
     expect(() => cluster.partition('n9')).toThrow(

@@ -133,7 +133,7 @@ export class Exploration {
     if (!broken.includes(undefined))
       throw new UsageError(
         `"${broken[0]}" is false at the start`,
-        'make it true for the states that check should explore',
+        'it must return true for the initial state',
       );
     return null;
   }

@@ -8,7 +8,7 @@ import {
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { listMembers, roleOf } from '../../../maelstrom/protocol/roles.ts';
 import { SERVICE_NAMES } from '../../../trace/format.ts';
-import { inWords, UsageError } from '../../../util/usage.ts';
+import { refuseUnknownOptions, UsageError } from '../../../util/usage.ts';
 import type { ProtocolStep } from './counterexample.ts';
 import type { Stage } from './model.ts';
 import { indexOfClient } from './processes.ts';
@@ -71,12 +71,9 @@ export function readStageOptions(
   const refuse = (field: string, allowed: string): never => {
     throw new UsageError(`"${field}" of the stage "${stage}" is not valid`, `it takes ${allowed}`);
   };
-  const unknown = Object.keys(options).find((field) => !OPTION_NAMES.includes(field));
-  if (unknown !== undefined)
-    throw new UsageError(
-      `the stage "${stage}" has no option "${unknown}"`,
-      `it takes ${inWords(OPTION_NAMES, 'and')}`,
-    );
+  if (typeof stage !== 'string')
+    throw new UsageError('a stage has no name', 'pass one as the first argument of reach() and explore()');
+  refuseUnknownOptions(`the stage "${stage}"`, options, OPTION_NAMES);
   const {
     requests = {},
     links,
@@ -110,7 +107,7 @@ export function readStageOptions(
     crashes: Array.isArray(crashes) ? 0 : crashes,
   }))
     if (!(typeof value === 'number' && value >= 0 && value === Math.floor(value)))
-      refuse(field, 'a whole number from 0');
+      refuse(field, `a whole number from 0${field === 'crashes' ? ', or a list of nodes' : ''}`);
   if (within !== null && typeof within !== 'function') refuse('within', 'a function such as (nodes) => …');
 
   const scripts = listClients(protocol);
@@ -132,10 +129,10 @@ export function readStageOptions(
   if (crashed.some((name) => isClient(name) || roleOf(roles, nodes, name).failures === 'none'))
     refuse('crashes', "only nodes that may crash, and so neither a client nor a role with failures: 'none'");
 
-  const groups =
-    typeof links === 'function' || links === undefined
-      ? []
-      : [links].flat().map((group) => resolve('links', group));
+  const lists = typeof links === 'function' || links === undefined ? [] : [links].flat();
+  if (!lists.every(Array.isArray))
+    refuse('links', "a list of groups, such as [['n1', 'n2', 'c1']], or a function of a message");
+  const groups = lists.map((group) => resolve('links', group));
   const delivers = (message: SearchMessage): boolean => {
     const { src, dest, body } = message;
     // A default client has its reply as soon as that is sent.

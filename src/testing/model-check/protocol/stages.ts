@@ -7,7 +7,7 @@ import type {
 } from '../../../maelstrom/protocol/definition.ts';
 import { always } from '../../../maelstrom/protocol/properties.ts';
 import { counted } from '../../../util/format.ts';
-import { UsageError, withHint } from '../../../util/usage.ts';
+import { refuseUnknownOptions, UsageError, withHint } from '../../../util/usage.ts';
 import { countNodes } from '../../workloads/user-protocol.ts';
 import { conclude, held, limited } from '../../workloads/verdict.ts';
 import { type Conclusion, ProtocolCheck } from './check.ts';
@@ -94,6 +94,7 @@ export function startSearch(
   return explainErrors(() => {
     if (Object(protocol).kind !== 'protocol')
       throw new UsageError('startSearch() got no protocol', 'it takes the result of protocol()');
+    refuseUnknownOptions('startSearch()', options, ['nodes']);
     const { nodes = countNodes(protocol) } = options;
     if (!Number.isInteger(nodes) || nodes < 1)
       throw new UsageError(`"nodes" of startSearch() is ${nodes}`, 'it takes a whole number from 1');
@@ -108,8 +109,8 @@ function toPoint(prefix: Prefix): SearchPoint {
       explainErrors(() => {
         if (typeof goal !== 'function')
           throw new UsageError(
-            `the stage "${name}" has no goal`,
-            'it takes a function such as (nodes, { history }) => …',
+            typeof name === 'string' ? `the stage "${name}" has no goal` : 'a stage has no name',
+            'reach() takes a name, and a function such as (nodes, { history }) => …',
           );
         return toPoint(new StageSearch(prefix, name, goal, options).reach());
       }),

@@ -164,11 +164,13 @@ describe('a stage', () => {
     expect(() => start.reach('never', (async () => false) as never)).toThrow('returns a promise');
     expect(() => start.explore({ timers: [] } as never)).toThrow('a stage has no name');
     expect(() => start.explore('a goal', hasTicked(1) as never)).toThrow('are not an object');
+    expect(() => startSearch(ticking, { node: 5 } as never)).toThrow('has no option "node"');
   });
 
   it.each<[object, string]>([
     [{ link: [] }, 'has no option "link"'],
-    [{ links: ['n1', 'n2'] }, '"links" of the stage "bad" is not valid'],
+    [{ links: ['n1', 'n2'] }, '"links" of the stage "bad" is not valid; it takes a list of groups'],
+    [{ crashes: 'n1' }, 'or a list of nodes'],
     [{ timers: ['n9'] }, 'not "n9"'],
     [{ timeouts: -1 }, 'a whole number from 0'],
     [{ requests: { c2: WRITE.c1 } }, 'c1 before c2'],
