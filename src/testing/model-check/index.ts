@@ -1,5 +1,7 @@
 /** The exhaustive check of models and protocols. docs/testing.md explains the method. */
 
+export type { Judgement, Obstacle } from '../workloads/verdict.ts';
+export type { Headline } from '../workloads/workload.ts';
 export { check } from './check.ts';
 export type { Renaming as Symmetry } from './digest.ts';
 export type { ExternalEvent, Model, Outcome, Property, Sent, Witness, World } from './model.ts';

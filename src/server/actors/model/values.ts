@@ -44,7 +44,11 @@ type Class = abstract new (...args: never[]) => object;
 export type StoredClass =
   | Class
   // `class` is not a `Class`, because the types of a library may hide the constructor, as those of luxon and dayjs do.
-  | { readonly class: { readonly prototype: object }; encode(value: never): unknown; decode(data: never): object }
+  | {
+      readonly class: { readonly prototype: object };
+      encode(value: never): unknown;
+      decode(data: never): object;
+    }
   | { readonly Instant: Class; readonly PlainDate: Class };
 
 type CustomClass = Extract<StoredClass, { class: object }> & { readonly class: Class };
