@@ -71,8 +71,6 @@ export function readStageOptions(
   const refuse = (field: string, allowed: string): never => {
     throw new UsageError(`"${field}" of the stage "${stage}" is not valid`, `it takes ${allowed}`);
   };
-  if (typeof stage !== 'string')
-    throw new UsageError('a stage has no name', 'pass one as the first argument of reach() and explore()');
   refuseUnknownOptions(`the stage "${stage}"`, options, OPTION_NAMES);
   const {
     requests = {},
@@ -137,7 +135,10 @@ export function readStageOptions(
     const { src, dest, body } = message;
     // A default client has its reply as soon as that is sent.
     if (links === undefined || (client === null && isClient(dest))) return true;
-    if (typeof links === 'function') return links({ src, dest, body });
+    if (typeof links === 'function') {
+      const isOpen: unknown = links({ src, dest, body });
+      return isOpen instanceof Promise ? refuse('links', 'a function that is not async') : Boolean(isOpen);
+    }
     if (src === dest || SERVICE_NAMES.includes(src) || SERVICE_NAMES.includes(dest)) return true;
     return groups.some((group) => group.includes(src) && group.includes(dest));
   };

@@ -171,6 +171,7 @@ describe('a stage', () => {
     [{ link: [] }, 'has no option "link"'],
     [{ links: ['n1', 'n2'] }, '"links" of the stage "bad" is not valid; it takes a list of groups'],
     [{ crashes: 'n1' }, 'or a list of nodes'],
+    [{ requests: WRITE, links: async () => false }, 'a function that is not async'],
     [{ timers: ['n9'] }, 'not "n9"'],
     [{ timeouts: -1 }, 'a whole number from 0'],
     [{ requests: { c2: WRITE.c1 } }, 'c1 before c2'],
