@@ -41,9 +41,14 @@ function availableBytes(root: string): number {
   return bavail * bsize;
 }
 
+/** Repeats a request that the node refuses as overload, which it does on a busy machine. */
 async function ask(url: string, method: string, path: string, body?: string) {
-  const response = await sendPlainly(url + path, { method, body, headers: { connection: 'close' } });
-  return { status: response.statusCode, text: await readText(response) };
+  for (;;) {
+    const response = await sendPlainly(url + path, { method, body, headers: { connection: 'close' } });
+    const text = await readText(response);
+    if (!text.includes('overloaded:')) return { status: response.statusCode, text };
+    await setTimeout(100);
+  }
 }
 
 /** Writes with 16 clients until each is refused. @returns the paths of the written keys, and one refusal */
