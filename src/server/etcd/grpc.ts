@@ -44,7 +44,7 @@ export function createGrpcServer(calls: Calls, sockets: Sockets, budget: ByteBud
     for (const name of methods)
       handlers.set(`/${service}/${name}`, (call) => call.end(unimplemented(name, instead)));
   const intercept: ServerInterceptor = ({ path, requestStream }, call) => {
-    // grpc-js reports only whole messages, and not who has ended a call, so this reads a private field.
+    // grpc-js reports only whole messages, and not which side ended a call, so this reads a private field.
     const { stream } = call as unknown as { readonly stream: ServerHttp2Stream };
     limitCancellations(stream);
     const onRequest = countRequests(budget, stream, requestStream);
