@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { calculator } from '../support/calculator.ts';
 
@@ -25,22 +25,30 @@ async function start(actors: NodeOptions['actors'], stepTimeoutMs: number) {
     return { ...JSON.parse(await response.text()), status: response.status };
   };
   const send = (id: string, event: object) => ask(`/actors/calculator/${id}`, event);
-  return { ask, send };
+  // A step is charged for its CPU time, so on a busy machine the request can time out before the step is stopped.
+  const hang = () =>
+    expect
+      .poll(async () => (await send('a', { type: 'HANG' })).text, PATIENCE)
+      .toMatch(/its deadline of 300 ms|may or may not have happened/);
+  return { ask, send, hang };
 }
 
 it('other actors run in a new executor after a step that does not return', async () => {
-  const { send } = await start(MODULE, 300);
-  await expect
-    .poll(() => send('a', { type: 'HANG' }), PATIENCE)
-    .toMatchObject({ text: expect.stringContaining('its deadline of 300 ms') });
-  await expect.poll(() => send('b', { type: 'ROUND' }), PATIENCE).toMatchObject({ status: 200 });
-  expect(await send('b', { type: 'ROUND' })).toMatchObject({ context: { result: '0.33' } });
+  const { send, hang } = await start(MODULE, 300);
+  const round = () => vi.waitUntil(async () => (await send('b', { type: 'ROUND' })).context, PATIENCE);
+  const before = await round();
+  await hang();
+  const after = await round();
+  expect(after.result).toBe('0.33');
+  expect(after.pid).not.toBe(before.pid);
 });
 
 it('a node with machine objects runs no actors after a step that does not return', async () => {
-  const { ask, send } = await start({ calculator }, 300);
-  expect((await send('a', { type: 'HANG' })).text).toContain('its deadline of 300 ms');
-  expect(await ask('/health')).toMatchObject({ status: 503, text: expect.stringContaining('calculator a') });
+  const { ask, send, hang } = await start({ calculator }, 300);
+  await hang();
+  await expect
+    .poll(() => ask('/health'), PATIENCE)
+    .toMatchObject({ status: 503, text: expect.stringContaining('calculator a') });
   expect(await send('b', { type: 'ROUND' })).toMatchObject({ status: 503 });
 });
 

@@ -70,6 +70,8 @@ export class StepScheduler {
   readonly #backPressure: BackPressure;
   readonly #offenders: Offenders;
   #batch: readonly RunningSequence[] | null = null;
+  /** The wall-clock time at which the latest batch was sent. */
+  #batchBeganMs = 0;
   /** The highest job id at the previous run of `#sweep`. Jobs up to this id have waited for at least `SWEEP_MS`. */
   #sweptId = 0;
   #isSweepDue = false;
@@ -95,7 +97,8 @@ export class StepScheduler {
 
   /** Runs the jobs that need no user code. If the executor is idle, also sends it the steps of up to `limit` actors. */
   run(limit: number): void {
-    const { queue, executor, observer, timers } = this.#host;
+    const { queue, executor, observer, timers, wallMs } = this.#host;
+    if (executor.isRunning) this.#offenders.noteRecovery();
     for (const actor of queue.takeArrivals())
       if (this.#advance(actor) !== null) queue.enqueueForExecutor(actor);
     if (!this.#isSweepDue && !queue.isIdle) {
@@ -106,6 +109,7 @@ export class StepScheduler {
     const batch = this.#buildBatch(queue.nextActors(Math.min(limit, BATCH_LIMIT.actors)));
     if (batch.length === 0) return;
     this.#batch = batch;
+    this.#batchBeganMs = wallMs();
     executor.send({
       type: 'run',
       sequences: batch.map(({ sequence }) => sequence),
@@ -153,7 +157,7 @@ export class StepScheduler {
     this.#lostId = executor.createId();
     if (crashedJob !== undefined) {
       crashedJob.fault = { reason: ending.reason, stack: ending.stack };
-      this.#offenders.add(crashedJob);
+      this.#offenders.add(crashedJob, this.#batchBeganMs);
     }
     for (const { actor } of batch) actor.running = 0;
     for (const actor of queue.waiting)
@@ -277,6 +281,8 @@ export class StepScheduler {
     // A step such as `resume` or `import` can make timers overdue, which must fire before the next job. An event sets
     // only future timers, so other jobs may follow it in one sequence.
     if (!EVENT_CAUSES.includes(first.cause.type) || followsTimer(job)) return false;
+    // The next job may end the executor, too, and the report of this fault would be lost with it.
+    if (first.fault !== null) return false;
     if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversSequence(first))
       return false;
     if (request !== undefined && (request.storedResult !== null || this.#offenders.holdsBack(job)))
@@ -406,10 +412,15 @@ export class StepScheduler {
     return cause.type === 'invocation' ? cause.from : null;
   }
 
-  #refuseLate({ actor }: Job): StepResult {
+  #refuseLate(job: Job): StepResult {
+    const { actor } = job;
     const title = formatName(actor.name);
     const code = ERROR.temporarilyUnavailable;
     if (this.#host.lacksSpace?.()) return refuse(code, `a disk is almost full, so ${title} takes no steps`);
+    if (this.#offenders.holdsBack(job)) {
+      const text = `requests like this one to ${title} have repeatedly ended the executor, so they wait for other work; the node's log has the cause`;
+      return refuse(code, text, { isBusy: true });
+    }
     const isFlooded = actor.isSlow || !actor.isScheduled || actor.queue.length * actor.stepMs > SWEEP_MS;
     if (isFlooded)
       return refuse(code, `${title} is receiving events faster than it can process them; reduce the rate`, {

@@ -4,26 +4,29 @@ import type { Task } from '../../../../machines/durable/executor.machine.ts';
 import { NO_SANDBOX, type Sandbox } from '../../../../src/server/actors/executor/ports.ts';
 import { MemoryOwner } from '../memory-owner.ts';
 
-it.each([
+const OFFENDERS = [
   ['one actor', () => 't/a'],
   ['many actors', (round: number) => `t/a${round}`],
-])('a long promise finishes although requests for %s keep ending the executor', async (_, nameOf) => {
+] as const;
+
+/** Starts an owner whose actors end the executor on `HANG`, after a second of its time. */
+function start(call = () => Promise.resolve()) {
   let running: Task | null = null;
-  let attempt = { endMs: Number.POSITIVE_INFINITY, finish() {} };
-  const call = fromPromise(
-    () =>
-      new Promise<void>((finish) => {
-        attempt = { endMs: owner.wallMs + 15_000, finish };
-      }),
-  );
-  const hang = () => owner.endExecutor({ reason: 'it hangs', suspect: running, isCertain: true });
+  let noticesAtEnd = -1;
+  const hang = () => {
+    // Unlike a process, this executor finishes its batch. Its successor starts after a notice.
+    if (noticesAtEnd === owner.notices.length) return;
+    noticesAtEnd = owner.notices.length;
+    owner.wallMs += 1000;
+    owner.endExecutor({ reason: 'it hangs', suspect: running, isCertain: true });
+  };
   const machine = createMachine({
     id: 't',
     initial: 'idle',
     on: { HANG: { actions: hang }, PING: { actions: () => {} } },
     states: {
       idle: { on: { CALL: 'calling' } },
-      calling: { invoke: { src: call, onDone: 'over' } },
+      calling: { invoke: { src: fromPromise(call), onDone: 'over' } },
       over: {},
     },
   });
@@ -35,17 +38,44 @@ it.each([
     },
   };
   const owner: MemoryOwner = new MemoryOwner([machine], { sandbox });
-  const begin = (name: string, type: string) =>
-    owner.begin(name, { type: 'send', event: JSON.stringify({ type }) }, undefined, 500);
-  await owner.send('t/bystander', { type: 'CALL' });
-  for (let round = 0; round < 40 && owner.readActor('t/bystander')?.value !== 'over'; round += 1) {
-    const responses = [begin(nameOf(round), 'HANG'), begin('t/other', 'PING')];
+  const begin = (name: string, type: string, withinMs = 500) =>
+    owner.begin(name, { type: 'send', event: JSON.stringify({ type }) }, undefined, withinMs);
+  return { owner, begin };
+}
+
+it.each(OFFENDERS)(
+  'a backlog of requests for %s that end the executor starves no other',
+  async (_, nameOf) => {
+    const { owner, begin } = start();
+    const other = begin('t/other', 'PING', 5000);
+    const hangs = Array.from({ length: 20 }, (_, round) => begin(nameOf(round), 'HANG', 5000));
+    for (let round = 0; round < 100; round += 1) await owner.advance(100);
+    expect(other).toMatchObject([{ status: 'active' }]);
+    expect(hangs[0]![0]?.text).toContain('it hangs');
+    expect(hangs.at(-1)![0]?.text).toContain('have repeatedly ended the executor');
+  },
+);
+
+it.each(OFFENDERS)(
+  'a long promise finishes although requests for %s keep ending the executor',
+  async (_, nameOf) => {
+    let attempt = { endMs: Number.POSITIVE_INFINITY, finish() {} };
+    const { owner, begin } = start(
+      () =>
+        new Promise<void>((finish) => {
+          attempt = { endMs: owner.wallMs + 15_000, finish };
+        }),
+    );
+    await owner.send('t/bystander', { type: 'CALL' });
+    for (let round = 0; round < 40 && owner.readActor('t/bystander')?.value !== 'over'; round += 1) {
+      const responses = [begin(nameOf(round), 'HANG'), begin('t/other', 'PING')];
+      await owner.run(1000);
+      expect(responses).toMatchObject([[{ text: expect.any(String) }], [{ status: 'active' }]]);
+      if (owner.wallMs >= attempt.endMs) attempt.finish();
+    }
+    expect(owner.readActor('t/bystander')).toMatchObject({ value: 'over' });
+    const response = begin(nameOf(0), 'HANG');
     await owner.run(1000);
-    expect(responses).toMatchObject([[{ text: expect.any(String) }], [{ status: 'active' }]]);
-    if (owner.wallMs >= attempt.endMs) attempt.finish();
-  }
-  expect(owner.readActor('t/bystander')).toMatchObject({ value: 'over' });
-  const response = begin(nameOf(0), 'HANG');
-  await owner.run(1000);
-  expect(response[0]?.text).toContain('it hangs');
-});
+    expect(response[0]?.text).toContain('it hangs');
+  },
+);
