@@ -1,12 +1,15 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { chooseUnusedIndex } from '../../../src/replica/raft/restore-status.ts';
 import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';
 import { type EmbeddedNode, startNode } from '../../../src/server/index.ts';
 import { formatBackup } from '../../../src/server/routes/backup-file.ts';
+import { SOAK } from '../../support/more.ts';
+import { DatabaseProxy } from '../stores/postgres/proxy.ts';
 
 /** The keys under which `call` was started. It ends, and timers fire, only in the restored cluster. */
 const calls: string[] = [];
@@ -173,6 +176,20 @@ it.each([1970, 2025, 2027, 2053, 2200])(
     }
   },
 );
+
+it.runIf(SOAK)('restores over a link that needs 13 s for a part of the largest size', async () => {
+  const target = await start();
+  const proxy = await DatabaseProxy.start(Number(new URL(target.url).port));
+  onTestFinished(() => proxy.end());
+  proxy.bandwidth = { up: 15, down: 15 };
+  const records = Array.from({ length: 450 }, (_, key) =>
+    JSON.stringify({ key: `k${1000 + key}`, value: 'x'.repeat(1000), index: 1 }),
+  );
+  const slow = join(directory, 'slow.jsonl');
+  await writeFile(slow, formatBackup({ cluster: 'c', index: 9, time: 0 }, [records]));
+  expect(await restoreCommand([`http://${new URL(proxy.url).host}`, slow]), errors).toBe(0);
+  expect(await ask(target, '/kv/k1449')).toBe('x'.repeat(1000));
+});
 
 it('refuses a cluster that has a key or an actor', async () => {
   const target = await start();
