@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { finished } from 'node:stream/promises';
 import { setTimeout } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { assign, fromPromise, setup } from 'xstate';
@@ -181,11 +182,12 @@ it('a slow backup ends with its reason before it costs the node its writes', asy
   await expect.poll(() => cluster.log('n1'), PATIENCE).toContain('n1 has ended a backup');
   await writeAll(20);
 
-  const reader = new BackupReader();
-  const readBackup = async () => {
-    for await (const chunk of backup) reader.take(chunk);
-  };
-  await expect(readBackup()).rejects.toThrow(/incomplete: n1 has ended a backup.*read the backup faster/);
+  // An iterator would discard the chunks that are still buffered when the node breaks the connection.
+  const chunks: Buffer[] = [];
+  await expect(finished(backup.on('data', (chunk) => chunks.push(chunk)))).rejects.toThrow('aborted');
+  expect(() => new BackupReader().take(Buffer.concat(chunks))).toThrow(
+    /incomplete: n1 has ended a backup.*read the backup faster/,
+  );
   expect((await ask(url, 'GET', '/backup')).text).toMatch(/\n\{"sha256":"\w+"\}\n$/);
 });
 
