@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { describe } from './argument-checks.ts';
-import { isEmptiedByJson, isThenable } from './wire/rich-json.ts';
+import { hasNamedFields, isEmptiedByJson, isThenable } from './wire/rich-json.ts';
 
 /** Nodes take less than this, so only a cycle makes a usable value that deep. */
 const MAX_DEPTH = 1000;
@@ -29,6 +29,7 @@ function findLoss(given: unknown, path: string[]): string | null {
   if (typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)) return null;
   if (typeof value !== 'object' || isEmptiedByJson(value)) return describe(value);
   const isList = Array.isArray(value);
+  if (isList && hasNamedFields(value)) return 'an array with named fields';
   for (const name of isList ? value.keys() : Object.keys(value)) {
     const part = (value as { readonly [name: string]: unknown })[name];
     if (part === undefined && !isList) continue;

@@ -98,6 +98,14 @@ describe('the operations', () => {
       'put: value.cart is an instance of Set, which JSON cannot represent',
     ],
     [() => client().put('x', [null, Number.NaN]), 'value.1 is NaN'],
+    [() => client().put('x', Object.assign([1], { total: 9 })), 'value is an array with named fields'],
+    [
+      () =>
+        client()
+          .actor('t', 'a')
+          .send({ type: 'GO', rows: Object.assign([1], { total: 9 }) }),
+      'rows is an array with named fields',
+    ],
     [() => client().get('..'), 'key is ".."; it must be able to be part of a URL'],
     [() => client().watch({ key: 'x' } as never), 'target.prefix is missing'],
     [() => client().put('x', 1, { lease: { id: '1' } as never }), 'as in lease.id'],

@@ -113,11 +113,10 @@ export function plainText(
       // In a request, an undefined field counts as missing, as options and schemas expect.
       const kind = kindOf(original, onLoss === undefined || Array.isArray(this));
       if (kind !== undefined) types.push([kind, ...repeats.addPath(pathOf(name))]);
-      else if (onLoss !== undefined && (original !== given || !isPlainKind(given)))
-        onLoss(
-          original === given ? `a ${(given as object).constructor?.name}` : 'an object with toJSON',
-          pathOf(name),
-        );
+      else if (onLoss !== undefined) {
+        const loss = original === given ? describeLoss(given) : 'an object with toJSON';
+        if (loss !== null) onLoss(loss, pathOf(name));
+      }
     }
     if (typeof given === 'bigint' || given instanceof RegExp) return String(given);
     if (typeof given !== 'object' || given === null) return given;
@@ -146,9 +145,19 @@ export function plainText(
   return (text ?? 'null') as JsonText;
 }
 
-function isPlainKind(value: unknown): boolean {
-  if (typeof value !== 'object') return typeof value !== 'function' && typeof value !== 'symbol';
-  return value === null || !isEmptiedByJson(value);
+/** Describes a value of which JSON would lose a part at the outermost level. Null for any other. */
+function describeLoss(value: unknown): string | null {
+  if (Array.isArray(value)) return hasNamedFields(value) ? 'an array with named fields' : null;
+  const isLost =
+    typeof value === 'object'
+      ? value !== null && isEmptiedByJson(value)
+      : typeof value === 'function' || typeof value === 'symbol';
+  return isLost ? `a ${(value as object).constructor?.name}` : null;
+}
+
+/** Reports whether an array has fields besides its items, as the result of `RegExp.exec` has. */
+export function hasNamedFields(array: readonly unknown[]): boolean {
+  return Object.values(array).length > array.reduce((items: number) => items + 1, 0);
 }
 
 /** Reports whether `await` would unwrap a value, as it does a promise of any library, or a query builder. */

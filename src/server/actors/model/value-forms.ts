@@ -57,14 +57,17 @@ export function builtInFormOf(value: object): Form {
   const isSubclass = base === null || Object.getPrototypeOf(base) !== null;
   const form = isSubclass ? undefined : BUILT_IN_FORMS.get(name)?.(value as never);
   if (form === undefined) return refuse(explainUnstorable(value));
-  return (name !== 'String' && refuseField(name, findAddedField(value))) || form;
+  return refuseField(name, findAddedField(value, name === 'String' ? String(value).length : 0)) ?? form;
 }
 
-/** immer 10 freezes a map or a set by giving it methods of its own that throw. They are not data. */
-function findAddedField(container: object): string | undefined {
+/** @param items the number of leading fields that are the content itself, as the characters of a string are */
+function findAddedField(container: object, items: number): string | undefined {
+  // immer 10 freezes a map or a set by giving it methods of its own that throw. They are not data.
   const isFreezingStub = (name: string) =>
     ['set', 'add', 'clear', 'delete'].includes(name) && typeof (container as Fields)[name] === 'function';
-  return Object.keys(container).find((name) => !isFreezingStub(name));
+  return Object.keys(container)
+    .slice(items)
+    .find((name) => !isFreezingStub(name));
 }
 
 function binaryFormOf(value: Binary): Form {

@@ -272,6 +272,7 @@ it.each([
     'context.a cannot be stored: it is an instance of Pool; add the class to meta.classes',
   ],
   [{ a: new (class Cache extends Map {})() }, 'context.a cannot be stored: it is an instance of Cache'],
+  [{ a: Object.assign(Object('ab'), { x: 1 }) }, 'context.a cannot be stored: this String has the field "x"'],
   [{ a: /b/.exec('b') }, 'context.a cannot be stored: this Array has the field "index"'],
   [{ a: Object.assign([1, 2], { '01': 3 }) }, 'context.a cannot be stored: this Array has the field "01"'],
   [{ a: { [Symbol('s')]: 1 } }, 'context.a cannot be stored: it has a symbol as a key'],
