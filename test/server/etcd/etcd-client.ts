@@ -1,5 +1,5 @@
 import { type DescMethod, fromBinary, fromJson, type JsonValue, toBinary, toJson } from '@bufbuild/protobuf';
-import { type ChannelCredentials, Client, credentials, Metadata } from '@grpc/grpc-js';
+import { type CallOptions, type ChannelCredentials, Client, credentials, Metadata } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
 import { grpcPath, METHODS } from '../../../src/server/etcd/methods.ts';
 import { type Answer, askPlainly } from '../plain-request.ts';
@@ -24,9 +24,9 @@ export class EtcdClient {
     onTestFinished(() => this.grpc.close());
   }
 
-  call(path: string, request: object): Promise<Message> {
+  call(path: string, request: object, options: CallOptions = {}): Promise<Message> {
     return new Promise((resolve) => {
-      this.grpc.makeUnaryRequest(...describe(path), request, this.metadata, (error, response) =>
+      this.grpc.makeUnaryRequest(...describe(path), request, this.metadata, options, (error, response) =>
         resolve(error ? { code: error.code, message: error.details } : response),
       );
     });

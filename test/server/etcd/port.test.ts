@@ -10,6 +10,7 @@ import { connect as connectTls } from 'node:tls';
 import { fromBinary, fromJson, toBinary } from '@bufbuild/protobuf';
 import { credentials } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { ERROR } from '../../../machines/operations.ts';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';
@@ -95,6 +96,20 @@ it('shares its keys with HTTP, and a backup keeps their bytes, revisions and lea
   );
   await copy.client.call('lease/revoke', { ID: lease });
   expect((await copy.client.call('kv/range', ALL)).count).toBe('1');
+});
+
+it('gives the deadline of a write to the node, which may refuse it as overload', async () => {
+  const { client, node } = await start();
+  const request = vi.spyOn(node, 'request');
+  node.failures.push({ code: ERROR.temporarilyUnavailable, text: 'overloaded', isBusy: true });
+  expect(await client.call('kv/put', { key }, { deadline: Date.now() + 900_000 })).toMatchObject({
+    message: 'etcdserver: too many requests',
+  });
+  await client.call('kv/put', { key });
+  expect(request.mock.calls.map((call: unknown[]) => call[2])).toEqual([
+    expect.closeTo(900_000, -5),
+    Number.POSITIVE_INFINITY,
+  ]);
 });
 
 describe('streams', () => {
