@@ -7,16 +7,13 @@ import { leader } from './raft.leader.ts';
 /**
  * Raft as a statechart. It follows Ongaro and Ousterhout's paper ("In Search of an Understandable Consensus
  * Algorithm", extended version), with PreVote, CheckQuorum, ReadIndex and leadership transfer from Ongaro's thesis.
- * It differs from the paper in four points:
+ * docs/raft-differences.md lists where it differs from the paper, and why. Three differences shape this chart:
  *
  * - A node handles all events that arrive together as one turn. The leader sends the results at the end
  *   (`turn.ended`), one batch for each follower.
  * - A follower has two states. In `following` it has a live leader, and refuses to vote for others. In `waiting` it
  *   has none.
  * - Each role gets only messages of its own term: see `terms.ts`.
- * - The leader sends entries first to the followers that made the last majority, and to the others a few milliseconds
- *   later (`planAppends`). This saves a quarter of the messages. But if the leader crashes, a follower that lacks the
- *   latest entries cannot win, so the election may take one more timeout.
  */
 export const raftMachine = setup({
   types: {
