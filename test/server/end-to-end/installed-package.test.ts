@@ -172,13 +172,8 @@ describe('the package, installed into an empty project,', () => {
     expect(pages).toEqual(expect.arrayContaining(['README.md', 'docs/actors.md']));
     const broken = pages.flatMap((page) =>
       [...readFileSync(join(own, page), 'utf8').matchAll(/(?:\]\(|(?:src|srcset|href)=")([^)\s"#:]+)[)"#]/g)]
-        // These pages lead to sources and tests, which only the repository has.
-        .filter(
-          ([, link = '']) =>
-            !(
-              /^(docs\/guarantees|(machines\/)?README)\.md$/.test(page) && /^(\.\.\/)?(src|test)\//.test(link)
-            ),
-        )
+        // This page cites dozens of tests, which only the repository has.
+        .filter(([, link = '']) => !(page === 'docs/guarantees.md' && link.startsWith('../test/')))
         .filter(([, link = '']) => !existsSync(join(own, dirname(page), link)))
         .map(([, link]) => `${page}: ${link}`),
     );
