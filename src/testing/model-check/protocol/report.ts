@@ -165,7 +165,7 @@ export function formatResult(check: ProtocolCheck, conclusion: Conclusion, secon
         `${headline} ${cost}`,
         ...growing.map((text) => `  ${text}`),
         ...(conclusion.advice === null ? [] : [`Hint: ${conclusion.advice}.`]),
-        'If a value keeps growing, see "If the check does not finish" in docs/write-a-protocol.md.\n',
+        'If a value keeps growing, see "If the check does not finish" in docs/protocol-reference.md.\n',
         premises,
       ].join('\n');
   }

@@ -3,7 +3,7 @@ import { type Service, TICK_MS } from './random-service.ts';
 import { type Process, replay, type Sent } from './stock-process.ts';
 
 /**
- * The rule of progress as docs/write-a-protocol.md states it, applied to every state of a plain search. It shares no code
+ * The rule of progress as docs/protocol-reference.md states it, applied to every state of a plain search. It shares no code
  * with the checker: it stores whole states, and tries all permutations of a history.
  */
 
