@@ -8,11 +8,20 @@ export type Assumptions = Pick<ProtocolDefinition, 'network'> & {
   readonly roles: readonly Pick<ProtocolRole, 'name' | 'count' | 'failures'>[];
 };
 
-/** These restart a node, and lose the messages whose effects were not on its disk yet. */
-const DISK_FAILURES = ['io-error', 'disk-full', 'stuck-disk'];
-
-/** These let time pass while a message or a node waits. */
-const DELAYS = ['pause', 'reorder', 'late', 'very-late', 'bandwidth', 'slow-link', 'slow-disk', 'stuck-disk'];
+/** What a protocol can rely on, and a fault can break. */
+export type Assumption =
+  /** A node never crashes. Faults spare the nodes of such a role, so no run breaks this one. */
+  | 'crash-free'
+  /** A crashed node does not restart. */
+  | 'crash-stop'
+  /** No message is lost, not even because its effects were not on a disk when that disk failed. */
+  | 'lossless'
+  /** No time passes while a message or a node waits. */
+  | 'synchronous'
+  /** The network is both synchronous and lossless, so a cut link can neither delay nor lose a message. */
+  | 'timely'
+  | 'ordered'
+  | 'duplicate-free';
 
 /**
  * The delays of messages in a simulation of a synchronous network. They are far below the shortest timer, which takes
@@ -20,26 +29,17 @@ const DELAYS = ['pause', 'reorder', 'late', 'very-late', 'bandwidth', 'slow-link
  */
 export const SYNCHRONOUS_DELAY_MS = { least: 0.01, most: 0.05 };
 
-/** The assumption that a fault breaks, as the protocol states it; null if it breaks none. */
-export function findBrokenAssumption(
-  { network, roles }: Assumptions,
-  { fault, parameter }: { readonly fault: string; readonly parameter: unknown },
-): string | null {
-  const isDiskFailure = DISK_FAILURES.includes(fault);
-  const losesMessages = fault === 'loss' || (fault === 'bad-link' && parameter !== 'slow') || isDiskFailure;
-  const isCrashStop = roles.some(({ failures }) => failures === 'crash-stop');
-  if (isCrashStop && (fault === 'kill-all' || isDiskFailure)) return "failures: 'crash-stop'";
-  if (!network.lossy && losesMessages) return 'lossy: false';
-  const delays = DELAYS.includes(fault) || (fault === 'bad-link' && parameter === 'slow');
-  if (network.synchronous && (delays || (fault === 'partition' && !network.lossy)))
-    return 'synchronous: true';
-  if (network.ordered && (fault === 'reorder' || fault === 'duplicate')) return 'ordered: true';
-  return !network.duplicating && fault === 'duplicate' ? 'duplicating: false' : null;
-}
-
-/** Whether a fault ends the process of its node. */
-export function crashesNode(fault: string): boolean {
-  return ['kill', 'kill-all', 'bit-flip', ...DISK_FAILURES].includes(fault);
+/** The assumptions that a protocol makes for its whole cluster, each with the option that states it. */
+export function listAssumptions({ network, roles }: Assumptions): (readonly [Assumption, option: string])[] {
+  const all = [
+    ['crash-stop', "failures: 'crash-stop'", roles.some(({ failures }) => failures === 'crash-stop')],
+    ['lossless', 'lossy: false', !network.lossy],
+    ['synchronous', 'synchronous: true', network.synchronous],
+    ['timely', 'synchronous: true', network.synchronous && !network.lossy],
+    ['ordered', 'ordered: true', network.ordered],
+    ['duplicate-free', 'duplicating: false', !network.duplicating],
+  ] as const;
+  return all.filter(([, , isMade]) => isMade).map(([assumption, option]) => [assumption, option]);
 }
 
 /** What crashes do to the nodes of a protocol in one run. */

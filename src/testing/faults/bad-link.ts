@@ -5,6 +5,8 @@ export const badLink: Fault<'slow' | 'lossy' | null> = {
   name: 'bad-link',
   colour: '#a667d8',
   help: 'one link between two nodes is slow, or loses half of its messages',
+  breaks: (kind) =>
+    kind === null ? ['lossless', 'synchronous'] : [kind === 'slow' ? 'synchronous' : 'lossless'],
   parameter: { words: { slow: 'it is slow', lossy: 'it loses messages' } },
   perSecond: 0.2,
   drawn: { share: 0.25, as: ['@0.2', ':slow@0.5', ':lossy@0.5'] },

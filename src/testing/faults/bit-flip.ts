@@ -9,6 +9,7 @@ export const bitFlip: Fault<null> = {
   name: 'bit-flip',
   colour: '#3f9142',
   help: 'a bit on a disk changes, and the node restarts; it may refuse to start',
+  breaks: () => ['crash-free', 'crash-stop'],
   parameter: null,
   needsSimulator: true,
   perSecond: 0.1,

@@ -5,6 +5,7 @@ export const clockSkew: Fault<number> = {
   name: 'clock-skew',
   colour: '#c2277c',
   help: "a node's wall clock jumps forwards or backwards by up to this much",
+  breaks: () => [],
   parameter: { unit: 'MS', min: 0, max: 1e9, usual: 1000 },
   shiftsClocks: true,
   perSecond: 1,

@@ -15,6 +15,7 @@ export const deploy: Fault<'kill' | null> = {
   name: 'deploy',
   colour: '#2f8f6b',
   help: 'a node hands over and restarts with changed machines, or is rolled back (--actors)',
+  breaks: () => ['crash-free', 'crash-stop'],
   parameter: { words: { kill: 'it is killed instead' } },
   needsLog: true,
   needsActors: true,

@@ -5,6 +5,7 @@ export const diskFull: Fault<null> = {
   name: 'disk-full',
   colour: '#1f7a5c',
   help: 'a disk is temporarily full',
+  breaks: () => ['crash-free', 'crash-stop', 'lossless'],
   parameter: null,
   needsSimulator: true,
   perSecond: 0.1,

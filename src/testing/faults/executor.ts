@@ -8,6 +8,7 @@ export const executorHangs: Fault<null> = {
   name: 'executor-hangs',
   colour: '#8a6d1f',
   help: "the process that runs the leader's machines becomes unresponsive (--actors)",
+  breaks: () => ['synchronous'],
   perSecond: 0.3,
   drawn: { share: 0.4, as: ['@0.2', '@0.6'] },
   inject({ draw }) {
@@ -23,6 +24,7 @@ export const executorDies: Fault<null> = {
   name: 'executor-dies',
   colour: '#a3482f',
   help: "the process that runs the leader's machines is killed (--actors)",
+  breaks: () => [],
   perSecond: 0.5,
   drawn: { share: 0.4, as: ['@0.5', '@3'] },
   inject({ draw }) {

@@ -10,6 +10,7 @@ export const falseMajority: Fault<null> = {
   name: 'false-majority',
   colour: '#2b6e4f',
   help: 'a voter of a new leader loses its disk, and reaches only the old leader',
+  breaks: () => ['crash-free', 'crash-stop', 'synchronous'],
   parameter: null,
   needsSimulator: true,
   needsLog: true,

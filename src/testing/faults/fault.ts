@@ -1,5 +1,5 @@
 import type { Prng } from '../../util/prng.ts';
-import type { NodeFailures } from './assumptions.ts';
+import type { Assumption, NodeFailures } from './assumptions.ts';
 
 /**
  * Something that can go wrong in a cluster. Each fault is one object in one file, and `index.ts` lists them. These
@@ -9,6 +9,8 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   readonly name: string;
   /** One line for the help: what happens. */
   readonly help: string;
+  /** The assumptions of a user's protocol that it breaks. No seed draws it for a protocol that makes one of them. */
+  breaks(parameter: P): readonly Assumption[];
   /** Its colour in all pictures. Dark pages mix it with white. */
   readonly colour: string;
   /** What it does to its nodes while it lasts; absent if they go on running. */

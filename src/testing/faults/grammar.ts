@@ -1,7 +1,7 @@
 import { listMembers, type RoleMembers } from '../../maelstrom/protocol/roles.ts';
 import { Prng } from '../../util/prng.ts';
 import { inWords, numberOption, UsageError } from '../../util/usage.ts';
-import { type Assumptions, crashesNode, NodeFailures } from './assumptions.ts';
+import { type Assumption, type Assumptions, listAssumptions, NodeFailures } from './assumptions.ts';
 import type { Fault, ParameterValue } from './fault.ts';
 import { ALL_FAULTS, FAULTS } from './index.ts';
 import { MEMBER_FAULTS } from './members.ts';
@@ -179,6 +179,22 @@ export function someFault(
     const known = ALL_FAULTS.find(({ name }) => name === fault);
     return known !== undefined && isSo(known, parameter) === true;
   });
+}
+
+function breaksAssumption(injection: Injection, assumption: Assumption): boolean {
+  return someFault([injection], (fault, parameter) => fault.breaks(parameter).includes(assumption));
+}
+
+/** Whether a fault ends the process of its node. */
+export function crashesNode(fault: string): boolean {
+  return breaksAssumption({ fault, parameter: null, perSecond: null }, 'crash-free');
+}
+
+/** The assumption that a fault breaks, as the protocol states it; null if it breaks none. */
+export function findBrokenAssumption(assumptions: Assumptions, injection: Injection): string | null {
+  const [, option = null] =
+    listAssumptions(assumptions).find(([one]) => breaksAssumption(injection, one)) ?? [];
+  return option;
 }
 
 /** Whether a fault is one of `MEMBER_FAULTS`. A run with such a fault simulates the nodes of `actorum serve`. */

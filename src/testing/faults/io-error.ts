@@ -8,6 +8,7 @@ export const ioError: Fault<'sync' | null> = {
   name: 'io-error',
   colour: '#6f8f12',
   help: 'a write to a disk fails; its node stops until it is restarted',
+  breaks: () => ['crash-free', 'crash-stop', 'lossless'],
   parameter: { words: { sync: 'the sync after the write fails' } },
   needsSimulator: true,
   perSecond: 0.1,

@@ -7,6 +7,7 @@ export const killAll: Fault<'torn' | null> = {
   colour: '#7d1a20',
   stops: 'down',
   help: 'all nodes crash at once, as in a power failure',
+  breaks: () => ['crash-free', 'crash-stop'],
   parameter: { words: { torn: TORN } },
   needsDisk: true,
   perSecond: 0.1,

@@ -9,6 +9,8 @@ export const kill: Fault<'leader' | 'sender' | 'torn' | null> = {
   colour: '#c4232b',
   stops: 'down',
   help: 'a node crashes, loses its unsynced writes, and restarts',
+  // With crash-stop failures, `killOne` does not restart the node.
+  breaks: () => ['crash-free'],
   parameter: { words: { leader: 'the leader', sender: 'a node that has just sent a message', torn: TORN } },
   takesTargets: true,
   needsDisk: true,

@@ -23,6 +23,7 @@ export const leaderChurn: Fault<null> = {
   name: 'leader-churn',
   colour: '#8a3f8f',
   help: 'successive leaders are cut off just as they are elected or commit',
+  breaks: () => ['timely'],
   parameter: null,
   needsSimulator: true,
   needsLog: true,

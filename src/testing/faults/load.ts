@@ -10,6 +10,7 @@ const slowLink: Fault<number> = {
   name: 'slow-link',
   colour: '#a667d8',
   help: 'for 2 to 8 s, all links between nodes carry only this many kilobytes per second',
+  breaks: () => ['synchronous'],
   parameter: { unit: 'kB', min: 1, max: 100_000, usual: 5 },
   inject({ nodes, disturb }, kilobytes) {
     const links = nodes.flatMap((a) => nodes.flatMap((b) => (a === b ? [] : [[a.name, b.name] as const])));
@@ -23,6 +24,7 @@ const burst: Fault<number> = {
   name: 'burst',
   colour: '#b5651d',
   help: 'this many further clients each make one call at once',
+  breaks: () => [],
   parameter: { unit: 'clients', min: 1, max: 100_000, usual: 200 },
   needsLog: true,
   inject(cluster, count) {

@@ -6,6 +6,7 @@ export const lostDisk: Fault<'old-copy' | null> = {
   colour: '#3f9142',
   stops: 'down',
   help: 'a node restarts with an empty disk; this never affects a majority at once',
+  breaks: () => ['crash-free', 'crash-stop'],
   parameter: {
     words: { 'old-copy': 'with an old copy of its disk, provided that other nodes have the lost data' },
   },

@@ -10,6 +10,7 @@ export const rollingReplacement: Fault<null> = {
   name: 'replace',
   colour: '#7a8f2f',
   help: 'each node in turn restarts with an empty disk, once the previous one is ready (lww-kv)',
+  breaks: () => ['crash-free', 'crash-stop'],
   drawn: { share: 0.3, as: ['@0.5', '@2'] },
   inject: (cluster) => (cluster.mayMaintain?.() ? replaceNext(cluster, cluster.nodes) : null),
 };
@@ -34,6 +35,7 @@ export const rollback: Fault<null> = {
   name: 'rollback',
   colour: '#2f7a8f',
   help: 'a node restarts from a snapshot of its disk (lww-kv)',
+  breaks: () => ['crash-free', 'crash-stop'],
   drawn: { share: 0.4, as: ['@0.5', '@2'] },
   inject(cluster) {
     const node = cluster.draw();

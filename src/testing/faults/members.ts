@@ -22,6 +22,7 @@ export const frozenMember: MemberFault = {
   name: 'frozen-member',
   colour: '#3d7ea6',
   help: 'the disk of a served node completes no write for up to 25 s, and then continues',
+  breaks: () => ['synchronous'],
   inject(cluster, target) {
     const node = drawMinority(cluster, target);
     const thaw = node?.freezeDisk?.();
@@ -35,6 +36,7 @@ export const removedMember: MemberFault = {
   name: 'removed-member',
   colour: '#6b4f9e',
   help: 'a served node is removed and keeps running; up to 25 s later it is added again',
+  breaks: () => [],
   needsSpares: true,
   inject(cluster, target) {
     const node = drawMinority(cluster, target);
@@ -67,6 +69,7 @@ export const fullMember: MemberFault = {
   name: 'full-member',
   colour: '#8a6d1f',
   help: 'the disk of a served node has only its reserve left, and the node restarts meanwhile',
+  breaks: () => ['crash-free', 'crash-stop'],
   inject(cluster, target) {
     const node = drawMinority(cluster, target);
     if (node === null) return null;

@@ -8,6 +8,7 @@ export const membership: Fault<null> = {
   name: 'membership',
   colour: '#34608f',
   help: 'nodes are added, promoted and removed, including the leader or several at once',
+  breaks: () => [],
   parameter: null,
   needsOwnNodes: true,
   perSecond: 0.5,

@@ -7,6 +7,7 @@ export const loss = ofShare('loss', 0.05, {
   name: 'loss',
   colour: '#b06a00',
   help: 'a fraction of the messages between nodes is dropped',
+  breaks: () => ['lossless'],
   drawn: { share: 0.5, as: [':0.02', ':0.2'] },
 });
 
@@ -15,6 +16,7 @@ export const duplicate = ofShare('duplicate', 0.05, {
   name: 'duplicate',
   colour: '#8a7400',
   help: 'a fraction of the messages is delivered again, up to 500 ms later',
+  breaks: () => ['ordered', 'duplicate-free'],
   drawn: { share: 0.4, as: [':0.02', ':0.2'] },
 });
 
@@ -23,6 +25,7 @@ export const reorder = ofShare('reorder', 0.1, {
   name: 'reorder',
   colour: '#7a5c48',
   help: 'a fraction of the messages is delayed by up to 500 ms, so that later ones overtake them',
+  breaks: () => ['synchronous', 'ordered'],
   drawn: { share: 0.4, as: [':0.02', ':0.2'] },
 });
 
@@ -31,6 +34,7 @@ export const late = ofShare('late', 0.02, {
   name: 'late',
   colour: '#7a5c48',
   help: 'a fraction of the messages arrives 1 to 10 s late, perhaps after a restart of its receiver',
+  breaks: () => ['synchronous'],
   drawn: { share: 0.25, as: [':0.01', ':0.1'] },
 });
 
@@ -39,6 +43,7 @@ export const veryLate = ofShare('veryLate', 0.02, {
   name: 'very-late',
   colour: '#54402f',
   help: 'a fraction of the messages arrives 1 to 3 minutes late; use it with --time-limit 240',
+  breaks: () => ['synchronous'],
   drawn: { share: 0, as: [''] },
   needsSimulator: true,
 });
@@ -48,6 +53,7 @@ export const clientLoss = ofShare('clientLoss', 0.05, {
   name: 'client-loss',
   colour: '#b06a00',
   help: 'a fraction of client requests and responses is dropped',
+  breaks: () => [],
   drawn: { share: 0.25, as: [':0.02', ':0.2'] },
   needsSimulator: true,
 });
@@ -57,6 +63,7 @@ export const bandwidth: Fault<number> = {
   name: 'bandwidth',
   colour: '#a667d8',
   help: 'each link is limited to this many megabytes per second',
+  breaks: () => ['synchronous'],
   parameter: { unit: 'MB', min: 0, max: 100000, usual: 5 },
   needsSimulator: true,
   perSecond: null,

@@ -5,6 +5,7 @@ export const partition: Fault<'one-way' | 'leader' | 'responder' | null> = {
   name: 'partition',
   colour: '#6b4fc4',
   help: 'links between two groups of nodes, or a single link, are cut',
+  breaks: () => ['timely'],
   parameter: {
     words: {
       'one-way': 'in one direction only',

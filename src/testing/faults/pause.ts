@@ -6,6 +6,7 @@ export const pause: Fault<'leader' | null> = {
   colour: '#00788c',
   stops: 'paused',
   help: 'a node freezes, and later receives everything that arrived meanwhile',
+  breaks: () => ['synchronous'],
   parameter: { words: { leader: 'the leader' } },
   takesTargets: true,
   perSecond: 0.2,

@@ -2,7 +2,6 @@ import type { RoleMembers } from '../../maelstrom/protocol/roles.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import { Prng } from '../../util/prng.ts';
 import type { Circumstances } from '../histories/index.ts';
-import { crashesNode } from './assumptions.ts';
 import type {
   Fault,
   FaultBand,
@@ -12,7 +11,7 @@ import type {
   Link,
   WriteOutcome,
 } from './fault.ts';
-import { type Injection, isMemberFault, listTargets, type TimedFault } from './grammar.ts';
+import { crashesNode, type Injection, isMemberFault, listTargets, type TimedFault } from './grammar.ts';
 import { ALL_FAULTS, FAULTS } from './index.ts';
 import { kill, killOne } from './kill.ts';
 import { isLoadFault } from './load.ts';

@@ -13,6 +13,7 @@ export const slowDisk: Fault<'one' | 'leader' | null> = {
   name: 'slow-disk',
   colour: '#4b6a20',
   help: 'disk syncs take up to 500 ms longer for a while',
+  breaks: () => ['synchronous'],
   parameter: {
     words: {
       one: 'a bit longer, for 5 to 15 s',

@@ -10,6 +10,7 @@ export const stuckDisk: Fault<null> = {
   colour: '#2f5d3a',
   stops: 'down',
   help: 'a disk stops completing writes; up to 1.5 s later its node is killed and restarts',
+  breaks: () => ['crash-free', 'crash-stop', 'lossless', 'synchronous'],
   parameter: null,
   needsSimulator: true,
   perSecond: 0.2,

@@ -5,6 +5,7 @@ export const transfer: Fault<null> = {
   name: 'transfer',
   colour: '#5c7fa6',
   help: 'the leader is asked to transfer its leadership to another node',
+  breaks: () => [],
   parameter: null,
   needsOwnNodes: true,
   perSecond: 0.2,

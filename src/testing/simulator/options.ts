@@ -2,10 +2,11 @@ import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, type Workload } from '../../../machines/operations.ts';
 import { Prng } from '../../util/prng.ts';
 import { UsageError } from '../../util/usage.ts';
-import { type Assumptions, findBrokenAssumption, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
+import { type Assumptions, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
 import type { Fault } from '../faults/fault.ts';
 import {
   drawInjections,
+  findBrokenAssumption,
   formatNemesis,
   formatTimedFaults,
   type Injection,

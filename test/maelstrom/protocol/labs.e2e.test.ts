@@ -133,5 +133,6 @@ it('the reference shows the scripted test as it runs', () => {
 it('the guide quotes its example as it runs', () => {
   const blocks = [...readFileSync('docs/write-a-protocol.md', 'utf8').matchAll(/^```ts\n(.*?)^```/gms)];
   expect(blocks).toHaveLength(2);
-  for (const [, block] of blocks) expect(readFileSync('examples/protocols/g-set.ts', 'utf8')).toContain(block);
+  for (const [, block] of blocks)
+    expect(readFileSync('examples/protocols/g-set.ts', 'utf8')).toContain(block);
 });

@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import type { Failures } from '../../../src/maelstrom/protocol/roles.ts';
 import {
   checkTargets,
   drawInjections,
+  findBrokenAssumption,
   formatNemesis,
   readNemesis,
 } from '../../../src/testing/faults/grammar.ts';
@@ -49,5 +51,40 @@ describe('--nemesis', () => {
       for (const { fault } of drawn) met.add(fault);
     }
     expect(met.size).toBe(FAULTS.filter(({ drawn }) => drawn.share > 0).length);
+  });
+});
+
+describe('the faults that break an assumption', () => {
+  const PROTOCOL_FAULTS = readNemesis(
+    'kill,kill-all,pause,partition,loss,duplicate,reorder,late,very-late,bad-link,bad-link:slow,bad-link:lossy,' +
+      'bandwidth,client-loss,slow-disk,io-error,disk-full,stuck-disk,clock-skew,slow-link',
+  );
+  const NETWORK = { lossy: true, duplicating: true, ordered: false, synchronous: false };
+
+  function listBreaking(network: Partial<typeof NETWORK>, failures: Failures = 'crash-recovery'): string {
+    const assumptions = { network: { ...NETWORK, ...network }, roles: [{ name: null, count: 3, failures }] };
+    const breaking = PROTOCOL_FAULTS.filter((fault) => findBrokenAssumption(assumptions, fault) !== null);
+    return formatNemesis(breaking).replace(/:[\d.]+/g, '');
+  }
+
+  it.each([
+    [{}, 'none'],
+    [{ duplicating: false }, 'duplicate'],
+    [{ ordered: true }, 'duplicate,reorder'],
+    [{ lossy: false }, 'loss,bad-link,bad-link:lossy,io-error,disk-full,stuck-disk'],
+    [
+      { synchronous: true },
+      'pause,reorder,late,very-late,bad-link,bad-link:slow,bandwidth,slow-disk,stuck-disk,slow-link',
+    ],
+  ])('of the network %j', (network, faults) => {
+    expect(listBreaking(network)).toBe(faults);
+  });
+
+  it('include a partition if it may neither lose nor delay messages', () => {
+    expect(listBreaking({ synchronous: true, lossy: false })).toContain('partition');
+  });
+
+  it('of crash-stop failures are those that always restart a node', () => {
+    expect(listBreaking({}, 'crash-stop')).toBe('kill-all,io-error,disk-full,stuck-disk');
   });
 });

@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest';
 import { always, type ProtocolDefinition } from '../../../../src/maelstrom/protocol/index.ts';
-import { findBrokenAssumption } from '../../../../src/testing/faults/assumptions.ts';
-import { readNemesis } from '../../../../src/testing/faults/grammar.ts';
+import { findBrokenAssumption, readNemesis } from '../../../../src/testing/faults/grammar.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
 import { drawProtocolOptions } from '../../../../src/testing/simulator/options.ts';
 import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
