@@ -59,41 +59,10 @@ Examples:
 Exit status: 0 valid, 1 not valid, 2 unknown, malformed input or invalid usage.`,
   );
 
-/** The workloads for the models of elle-cli. */
-const OF_MODEL: { readonly [model: string]: string } = {
-  'list-append': 'txn-list-append',
-  'rw-register': 'txn-rw-register',
-  'cas-register': 'lin-kv',
-  set: 'g-set',
-  'set-full': 'g-set',
-  counter: 'pn-counter',
-};
-
-/** The operations, and steps of transactions, that decide the workload. */
-const OF_OPERATION: { readonly [f: string]: string } = {
-  append: 'txn-list-append',
-  w: 'txn-rw-register',
-  echo: 'echo',
-  generate: 'unique-ids',
-  broadcast: 'broadcast',
-  send: 'kafka',
-};
 /** This many first events are searched for the workload, and for an initial value. */
 const SAMPLED_EVENTS = 1000;
-const WITH_REGISTERS = ['lin-kv', 'txn-rw-register', 'txn-read-committed'];
+const WITH_REGISTERS = WORKLOADS.filter(({ recorded }) => recorded?.hasRegisters).map(({ name }) => name);
 const CHECKERS = `verify has checkers for ${WORKLOAD_NAMES.join(', ')}; it has none for other tests of Jepsen, such as bank, long-fork or mutex`;
-
-const UPDATE = ['add', 'read', 'final_read'];
-/** The operations of workloads whose checkers would give a verdict on the history of another workload. */
-const OPERATIONS: { readonly [workload: string]: readonly string[] } = {
-  echo: ['echo'],
-  'unique-ids': ['generate'],
-  broadcast: UPDATE.with(0, 'broadcast'),
-  'g-set': UPDATE,
-  'g-counter': UPDATE,
-  'pn-counter': UPDATE,
-  kafka: ['send', 'poll', 'final_poll', 'commit_offsets', 'list_committed_offsets'],
-};
 
 const MIB = 2 ** 20;
 /** A smaller file is read too quickly for a display of progress. */
@@ -172,8 +141,9 @@ function readOptions(args: readonly string[]) {
       'choose another file, such as report.html',
     );
   const name = given.workload ?? workloadOf(file);
-  if (Object.hasOwn(OF_MODEL, name))
-    throw new UsageError(`-w is "${name}", which is a model of elle-cli`, `write -w ${OF_MODEL[name]}`);
+  const ofModel = WORKLOADS.find(({ recorded }) => recorded?.elleModels?.includes(name));
+  if (ofModel !== undefined)
+    throw new UsageError(`-w is "${name}", which is a model of elle-cli`, `write -w ${ofModel.name}`);
   const workload = WORKLOADS.find((one) => one.name === name);
   if (workload === undefined) throw new UsageError(`-w is "${name}", which has no checker`, CHECKERS);
   const settings = workload.settings?.includes('consistencyModels') ? { consistencyModels } : {};
@@ -217,8 +187,9 @@ function workloadOf(file: string): string {
   // A pipe can be read only once.
   for (const { process, f, value } of history.isPipe() ? [] : history.events()) {
     const steps = f === 'txn' && Array.isArray(value) ? value.filter(Array.isArray) : [];
-    const known = [f, ...steps.map(([name]) => String(name))].find((one) => Object.hasOwn(OF_OPERATION, one));
-    if (known !== undefined && process !== 'nemesis') return OF_OPERATION[known]!;
+    const names = [f, ...steps.map(([name]) => String(name))];
+    const detected = WORKLOADS.find(({ recorded }) => names.some((name) => name === recorded?.detectedBy));
+    if (detected !== undefined && process !== 'nemesis') return detected.name;
     if (process !== 'nemesis') seen.add(f);
     if (history.firstEvents.length === SAMPLED_EVENTS) break;
   }
@@ -257,7 +228,7 @@ function check(history: HistoryFile, options: NonNullable<ReturnType<typeof read
   // Only mode lww of the conflict store replies with timestamps.
   const mode = events.some(({ ts }) => ts !== undefined) ? 'lww' : 'vv';
   const chosen = WORKLOADS.find((one) => one.name === workload.name && one.mode === mode) ?? workload;
-  const hasFinalReads = history.isJepsen && OPERATIONS[workload.name]?.includes('final_read');
+  const hasFinalReads = history.isJepsen && workload.recorded?.operations?.includes('final_read');
   return chosen.check(hasFinalReads ? withFinalRead(events) : events, context);
 }
 
@@ -300,7 +271,7 @@ class HistoryFile {
   }
 
   *events(): Iterable<HistoryEvent> {
-    const allowed = OPERATIONS[this.#workload];
+    const allowed = WORKLOADS.find(({ name }) => name === this.#workload)?.recorded?.operations;
     for (const { event, line, isJepsen } of readHistory(this.#chunks(), this.#file, this.#workload)) {
       if (event.process !== 'nemesis' && allowed?.includes(event.f) === false) {
         const problem = `is ${show(event.f)}; -w ${this.#workload} has ${allowed.join(', ')}. Check the name of the workload: ${CHECKERS}`;

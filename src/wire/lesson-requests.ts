@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import type { Workload } from '../../machines/workloads.ts';
+import type { LessonWorkload, Workload } from '../../machines/workloads.ts';
 import { isStorable, STORABLE } from './values.ts';
 
 /** The schema of each request, by its type. The message of each field's schema completes "must be …". */
@@ -35,4 +35,4 @@ export const LESSON_REQUESTS: { readonly [W in Workload]?: Schemas } = {
   'txn-list-append': transactions('append'),
   'txn-rw-register': transactions('w'),
   'txn-read-committed': transactions('w'),
-};
+} satisfies Record<LessonWorkload, Schemas>;

@@ -1,9 +1,12 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, expectTypeOf, it } from 'vitest';
+import { WORKLOADS, type Workload } from '../../machines/workloads.ts';
 import { checkCommand } from '../../src/cli/check.ts';
 import { simCommand } from '../../src/cli/sim.ts';
+import type { Requests } from '../../src/maelstrom/protocol/messages.ts';
 import { SOLUTIONS } from '../../src/maelstrom/solutions.ts';
+import { WORKLOAD_NAMES } from '../../src/testing/workloads/index.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK } from '../support/more.ts';
 
@@ -39,6 +42,11 @@ it('the first lesson shows its whole solution', () => {
   expect(readFileSync('docs/learn/echo.md', 'utf8')).toContain(
     readFileSync('examples/protocols/echo.ts', 'utf8'),
   );
+});
+
+it('each workload that our node serves has types for its requests, and a checker', () => {
+  expectTypeOf<keyof Requests>().toEqualTypeOf<Workload>();
+  expect(WORKLOADS.filter((name) => !WORKLOAD_NAMES.includes(name))).toEqual([]);
 });
 
 it.each(Object.keys(SOLUTIONS))('our solution of %s passes check with a crash', async (name) => {

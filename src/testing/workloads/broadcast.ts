@@ -7,6 +7,7 @@ export const broadcast: ProtocolWorkload = {
   ...setWorkload('broadcast', 'message', 'messages'),
   name: 'broadcast',
   help: 'every message must reach every node; shows latency and messages per operation',
+  recorded: { operations: ['broadcast', 'read', 'final_read'], detectedBy: 'broadcast' },
   settings: ['topology'],
   setup: (nodes, { topology = 'grid' } = {}) => ({ type: 'topology', topology: topologyOf(topology, nodes) }),
 };

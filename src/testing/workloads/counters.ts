@@ -11,17 +11,22 @@ import { integer } from './replies.ts';
 import type { Mix, ProtocolWorkload } from './workload.ts';
 
 const MAX_DELTA = 4;
+const OPERATIONS = ['add', 'read', 'final_read'];
 
 /** Maelstrom's `g-counter`. It leaves out the negative adds of `pn-counter`, so it has twice as many reads as adds. */
 export const gCounter = counter('g-counter', 'a grow-only counter', 0, { add: 1, read: 2 });
 /** Maelstrom's `pn-counter`. */
-export const pnCounter = counter('pn-counter', 'a counter that grows and shrinks', -5, { add: 1, read: 1 });
+export const pnCounter: ProtocolWorkload = {
+  ...counter('pn-counter', 'a counter that grows and shrinks', -5, { add: 1, read: 1 }),
+  recorded: { operations: OPERATIONS, elleModels: ['counter'] },
+};
 
 function counter(name: string, about: string, leastDelta: number, mix: Mix): ProtocolWorkload {
   return {
     ...MAELSTROM_RULES,
     name,
     help: `${about}; every node must end with the sum`,
+    recorded: { operations: OPERATIONS },
     rule: 'every node ends with the sum',
     replies: {
       add: [{ type: 'add_ok', fields: {} }],

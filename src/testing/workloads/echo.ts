@@ -10,6 +10,7 @@ export const echo: ProtocolWorkload = {
   ...MAELSTROM_RULES,
   name: 'echo',
   help: 'a node sends back what it gets',
+  recorded: { operations: ['echo'], detectedBy: 'echo' },
   rule: 'each echo equals its request',
   replies: {},
   needs: 'one',

@@ -16,6 +16,7 @@ export const gSet: ProtocolWorkload = {
   ...setWorkload('add', 'element', 'value'),
   name: 'g-set',
   help: 'a grow-only set; every element must reach every node',
+  recorded: { operations: ['add', 'read', 'final_read'], elleModels: ['set', 'set-full'] },
 };
 
 /**

@@ -39,6 +39,10 @@ export const kafka: ProtocolWorkload = {
   ...MAELSTROM_RULES,
   name: 'kafka',
   help: 'logs with offsets; no message may be lost, skipped, reordered or duplicated',
+  recorded: {
+    operations: ['send', 'poll', 'final_poll', 'commit_offsets', 'list_committed_offsets'],
+    detectedBy: 'send',
+  },
   rule: 'the logs are consistent',
   replies: {
     send: [{ type: 'send_ok', fields: { offset: integer } }],

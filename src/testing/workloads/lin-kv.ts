@@ -41,6 +41,7 @@ const REPLIES: ReplyShapes = {
 export const linKv: ProtocolWorkload = {
   name: 'lin-kv',
   help: 'registers with read, write and compare-and-set; must be linearizable',
+  recorded: { elleModels: ['cas-register'], hasRegisters: true },
   rule: 'the replies are linearizable',
   replies: REPLIES,
   needs: 'majority',

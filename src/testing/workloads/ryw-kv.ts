@@ -74,6 +74,7 @@ export const rywKv: ProtocolWorkload = {
   ...linKv,
   name: 'ryw-kv',
   help: 'clients read from followers, with the index of their last write; they must see that write',
+  recorded: {},
   rule: 'clients read their own writes',
   replies: REPLIES,
   mix: { read: 15, write: 20, cas: 15, ryw_read: 50 },

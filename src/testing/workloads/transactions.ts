@@ -22,9 +22,16 @@ import { draw, listKinds, type ProtocolWorkload, type Settings, type Verdict } f
 const PROBE_OFFSET = 1_000_000;
 
 /** Maelstrom's `txn-list-append`. */
-export const txnListAppend = transactions('txn-list-append', 'read lists and append to them', 'append', list);
+export const txnListAppend: ProtocolWorkload = {
+  ...transactions('txn-list-append', 'read lists and append to them', 'append', list),
+  recorded: { detectedBy: 'append', elleModels: ['list-append'] },
+};
+
 /** Maelstrom's `txn-rw-register`. */
-export const txnRwRegister = transactions('txn-rw-register', 'read and write registers', 'w', anything);
+export const txnRwRegister: ProtocolWorkload = {
+  ...transactions('txn-rw-register', 'read and write registers', 'w', anything),
+  recorded: { detectedBy: 'w', elleModels: ['rw-register'], hasRegisters: true },
+};
 
 /** The same requests for nodes that stay available in a partition, and so cannot be serializable. */
 export const txnReadCommitted: ProtocolWorkload = {
@@ -36,6 +43,7 @@ export const txnReadCommitted: ProtocolWorkload = {
     'read-committed',
   ),
   needs: 'one',
+  recorded: { hasRegisters: true },
 };
 
 /** The workload with these models in place of its own. One without transactions stays as it is. */

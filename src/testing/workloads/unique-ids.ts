@@ -9,6 +9,7 @@ export const uniqueIds: ProtocolWorkload = {
   ...MAELSTROM_RULES,
   name: 'unique-ids',
   help: 'nodes generate ids; no id may occur twice',
+  recorded: { operations: ['generate'], detectedBy: 'generate' },
   rule: 'the ids are unique',
   replies: { generate: [{ type: 'generate_ok', fields: { id: anything } }] },
   needs: 'one',

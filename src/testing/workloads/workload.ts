@@ -13,8 +13,8 @@ import type { ReplyBody, ReplyShapes } from './replies.ts';
 import type { Topology } from './topologies.ts';
 
 /**
- * A workload: what clients request, what the replies mean, and how the history is checked. Each has its own file. Tests
- * of real processes and the simulator use them; `machines/operations.ts` lists those that our own nodes serve.
+ * A workload: what clients request, what the replies mean, and how the history is checked. Each has its own file, and
+ * `index.ts` lists them. `machines/workloads.ts` names those that our own nodes serve.
  */
 export type Workload = {
   readonly name: string;
@@ -38,6 +38,8 @@ export type Workload = {
   readonly isMaelstroms?: boolean;
   /** The settings that have an effect on this workload. */
   readonly settings?: readonly (keyof Settings)[];
+  /** How `actorum verify` recognizes and reads its histories. */
+  readonly recorded?: RecordedHistories;
   /** A request that a node gets after each `init`, before those of clients. */
   setup?(nodes: readonly string[], settings?: Settings): Request;
   /** The kinds of operations and how often clients choose each, as weights. */
@@ -78,6 +80,17 @@ export type ProtocolWorkload = Workload & {
   toProbe?(request: Request): Request;
   /** What differs if the protocol has a client chart, which does a part of the clients' work itself. */
   readonly withClientCharts?: Pick<ProtocolWorkload, 'clients' | 'toOperations' | 'toProbe'>;
+};
+
+export type RecordedHistories = {
+  /** All of its operations, if its checker would otherwise give a verdict on the history of another workload. */
+  readonly operations?: readonly string[];
+  /** An operation, or a step of a transaction, from which the workload is detected. */
+  readonly detectedBy?: string;
+  /** The models of elle-cli that correspond to it. */
+  readonly elleModels?: readonly string[];
+  /** Its keys are registers, so `--initial-value` applies. */
+  readonly hasRegisters?: true;
 };
 
 /** The workload for users' charts and programs. */
