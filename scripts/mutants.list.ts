@@ -1075,4 +1075,31 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/testing/model-check/liveness.test.ts',
     title: '',
   },
+  // The size of a value changes no result.
+  {
+    name: 'registers: a cas does not load a large value',
+    file: 'src/replica/raft/registers/key-registers.ts',
+    search: "(op.type === 'read' || op.type === 'cas')",
+    replace: "op.type === 'read'",
+    test: 'test/replica/raft/registers/register-store.test.ts',
+    title: 'gives the results of a plain map',
+  },
+  // A follower confirms only the leader of its own term.
+  {
+    name: 'a read that is forwarded in an old term confirms its leader',
+    file: 'machines/raft/reads.ts',
+    search: 'if (context.term === term && !isRecovering(context)) return reads;',
+    replace: 'if (!isRecovering(context)) return reads;',
+    test: 'test/replica/raft/forwarded-reads.test.ts',
+    title: 'just after a newer term was seen',
+  },
+  // Each lease of a batch gets its own result.
+  {
+    name: 'renewals: a batch logs all leases if one needs the log',
+    file: 'src/server/stores/raft/renewals.ts',
+    search: "submit({ type: 'renew_leases', ids: remainingIds },",
+    replace: "submit({ type: 'renew_leases', ids },",
+    test: 'test/server/stores/raft/renewals.test.ts',
+    title: 'logs only the leases that need it',
+  },
 ];

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../../../machines/json.ts';
+import type { CasOperation, WriteOperation } from '../../../../machines/operations.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
 import { nameOfKey } from '../../../../src/replica/raft/registers/key-registers.ts';
 import { RegisterStore } from '../../../../src/replica/raft/registers/register-store.ts';
@@ -72,6 +73,62 @@ it('a register store gives the results and writes the items of a server without 
       expect(KEYS.map((key) => state.readLocal(key))).toEqual(KEYS.map((key) => server.readLocal(key)));
     }),
     { numRuns: 100 * MORE },
+  );
+});
+
+/** Values on both sides of the limit for a page, and one that has a block to itself. Some differ only at their end. */
+const anySize = fc.constantFrom<Json>(
+  null,
+  1,
+  'x',
+  ...[511, 600].flatMap((length) => ['a', 'b'].map((end) => 'x'.repeat(length) + end)),
+  { text: 'y'.repeat(600) },
+  'z'.repeat(70_000),
+);
+const write = fc.record({ type: fc.constant('write' as const), key, value: anySize });
+const cas = fc.record({
+  type: fc.constant('cas' as const),
+  key,
+  from: anySize,
+  to: anySize,
+  createIfNotExists: fc.boolean(),
+});
+
+/** The reference shares no code with the stores. Returns the type of the outcome, or its error code. */
+function applyToMap(map: Map<Json, Json>, op: WriteOperation | CasOperation): string | number {
+  if (op.type === 'cas' && !map.has(op.key) && !op.createIfNotExists) return 20;
+  if (op.type === 'cas' && map.has(op.key) && map.get(op.key) !== op.from) return 22;
+  map.set(op.key, op.type === 'cas' ? op.to : op.value);
+  return `${op.type}_ok`;
+}
+
+it.each([
+  ['a register store', () => new ReplicatedState(new RegisterStore())],
+  ['a server', () => createServerState()],
+])('%s gives the results of a plain map, also for large values and after restarts', (_, createState) => {
+  const steps = fc.array(fc.oneof(write, cas, cas, fc.constant('restart' as const)), {
+    maxLength: 30,
+    size: 'max',
+  });
+  fc.assert(
+    fc.property(steps, (steps) => {
+      let state = createState();
+      const disk = new VolatileDisk();
+      const map = new Map<Json, Json>();
+      for (const step of steps) {
+        if (step === 'restart') {
+          apply(state, null);
+          const checkpoint = takeCheckpoint(state, disk);
+          state = createState();
+          state.restore(checkpoint);
+          continue;
+        }
+        const { outcome } = apply(state, step)[0]!;
+        expect(outcome.type === 'error' ? outcome.code : outcome.type).toBe(applyToMap(map, step));
+      }
+      for (const key of KEYS) expect(state.readLocal(key).value).toEqual(map.get(key) ?? null);
+    }),
+    { numRuns: 50 * MORE },
   );
 });
 
