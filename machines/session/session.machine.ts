@@ -11,7 +11,7 @@ import { chartActions } from '../chart.ts';
  */
 export type SessionContext = {
   /** The `last_write_index` of the next read; 0 in `fresh`. It never decreases. */
-  readonly shownIndex: number;
+  readonly lastSeenIndex: number;
 };
 
 /** A reply with this index is sent to the client. */
@@ -25,26 +25,26 @@ const { update, effects, guard } = chartActions<SessionContext, SessionEvent, Se
 export const sessionMachine = setup({
   types: { context: {} as SessionContext, events: {} as SessionEvent, emitted: {} as SessionEffect },
   actions: {
-    advance: update('index.shown', (_context, { index }) => ({ shownIndex: index })),
-    announceToken: effects(({ shownIndex }) => [{ type: 'token.advanced', index: shownIndex }]),
+    advance: update('index.shown', (_context, { index }) => ({ lastSeenIndex: index })),
+    announceToken: effects(({ lastSeenIndex }) => [{ type: 'token.advanced', index: lastSeenIndex }]),
   },
   guards: {
     /** The reply has a higher index than all before it. */
-    isNews: guard('index.shown', ({ shownIndex }, { index }) => index > shownIndex),
+    isNewer: guard('index.shown', ({ lastSeenIndex }, { index }) => index > lastSeenIndex),
   },
 }).createMachine({
   id: 'session',
   description: 'The latest state that one client has seen.',
-  context: { shownIndex: 0 },
+  context: { lastSeenIndex: 0 },
   initial: 'fresh',
   states: {
     fresh: {
       description: 'The client has seen nothing yet, so it may see any state.',
-      on: { 'index.shown': { guard: 'isNews', target: 'tracking', actions: ['advance', 'announceToken'] } },
+      on: { 'index.shown': { guard: 'isNewer', target: 'tracking', actions: ['advance', 'announceToken'] } },
     },
     tracking: {
       description: 'The client has seen the state at an index, and must not see an older one.',
-      on: { 'index.shown': { guard: 'isNews', actions: ['advance', 'announceToken'] } },
+      on: { 'index.shown': { guard: 'isNewer', actions: ['advance', 'announceToken'] } },
     },
   },
 });

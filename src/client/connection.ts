@@ -47,7 +47,7 @@ export class Connection {
 
   /** The highest index that the session has seen. */
   get index(): number {
-    return this.session.getSnapshot().context.shownIndex;
+    return this.session.getSnapshot().context.lastSeenIndex;
   }
 
   /** Remembers an index that a response has shown. */

@@ -8,7 +8,7 @@ const sessionStepper = createStepper(sessionMachine);
 const freshSnapshot = sessionStepper.start(undefined).snapshot;
 const trackingSnapshot: SnapshotFrom<typeof sessionMachine> = sessionStepper.machine.resolveState({
   value: 'tracking',
-  context: { shownIndex: 0 },
+  context: { lastSeenIndex: 0 },
 });
 
 /**
@@ -91,8 +91,8 @@ export class Sessions {
   }
 
   #loadSnapshot(client: string): typeof trackingSnapshot {
-    const shownIndex = this.tokenOf(client);
-    return shownIndex === 0 ? freshSnapshot : sessionStepper.at(trackingSnapshot, { shownIndex });
+    const lastSeenIndex = this.tokenOf(client);
+    return lastSeenIndex === 0 ? freshSnapshot : sessionStepper.at(trackingSnapshot, { lastSeenIndex });
   }
 
   #evictOldest(): void {

@@ -65,7 +65,7 @@ describe('the sessions of a node', () => {
         sessions.recordShownIndex('c1', index);
         sessions.recordShownIndex('c2', 3 - index);
         const { after } = run.step({ type: 'index.shown', index });
-        expect(sessions.tokenOf('c1')).toBe(after.context.shownIndex);
+        expect(sessions.tokenOf('c1')).toBe(after.context.lastSeenIndex);
       }
       expect(sessions.size).toBe(2);
     }
@@ -80,8 +80,8 @@ describe('the sessions of a node', () => {
         const reply = cluster.show('c1', index);
         expect(reply).toMatchObject({ type: 'ryw_read_ok', served_by: 'n3', follower_applied_index: index });
         const { after } = run.step({ type: 'index.shown', index });
-        expect(cluster.peer.sessions.tokenOf('c1')).toBe(after.context.shownIndex);
-        expect(cluster.read('c1').follower_applied_index).toBeGreaterThanOrEqual(after.context.shownIndex);
+        expect(cluster.peer.sessions.tokenOf('c1')).toBe(after.context.lastSeenIndex);
+        expect(cluster.read('c1').follower_applied_index).toBeGreaterThanOrEqual(after.context.lastSeenIndex);
         expect(cluster.peer.sessions.hasSession('c2')).toBe(false);
       }
     },

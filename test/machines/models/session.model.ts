@@ -12,7 +12,7 @@ function model(highest: number): Model<Machine> {
     *events() {
       for (let index = 0; index <= highest; index += 1) yield { type: 'index.shown', index };
     },
-    serialize: ({ value, context }) => JSON.stringify([value, context.shownIndex]),
+    serialize: ({ value, context }) => JSON.stringify([value, context.lastSeenIndex]),
   };
 }
 
@@ -23,10 +23,13 @@ function model(highest: number): Model<Machine> {
 const reference: Reference<Machine> = () => {
   let highest = 0;
   return ({ event, after, effects }) => {
-    const isNews = event.index > highest;
+    const isNewer = event.index > highest;
     highest = Math.max(highest, event.index);
-    assert.deepEqual([after.value, after.context.shownIndex], [highest > 0 ? 'tracking' : 'fresh', highest]);
-    assert.deepEqual(effects, isNews ? [{ type: 'token.advanced', index: highest }] : []);
+    assert.deepEqual(
+      [after.value, after.context.lastSeenIndex],
+      [highest > 0 ? 'tracking' : 'fresh', highest],
+    );
+    assert.deepEqual(effects, isNewer ? [{ type: 'token.advanced', index: highest }] : []);
   };
 };
 

@@ -76,7 +76,7 @@ describe('a page', () => {
     expect(row('raft', 'mayVoteFor')).toContain('once in each term, for a candidate whose log is up to date');
     expect(row('raft', 'progress')).toContain('what it knows of each follower');
     expect(row('raft', 'ReplicationState')).toContain("'probing' \\| 'replicating' \\| 'snapshot'");
-    expect(row('session', 'isNews')).toContain('The reply has a higher index than all before it.');
+    expect(row('session', 'isNewer')).toContain('The reply has a higher index than all before it.');
     expect(row('raft', 'Entry')).toContain('`origin: Origin \\| null`');
   });
 

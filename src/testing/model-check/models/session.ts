@@ -138,7 +138,7 @@ export function sessionModel(
           ];
         }
         case 'read': {
-          const token = event.token ?? session?.context.shownIndex ?? 0;
+          const token = event.token ?? session?.context.lastSeenIndex ?? 0;
           const remembers = event.token !== null || !node.hasRestarted || session !== null;
           const { snapshot } = reads.start({
             id,
