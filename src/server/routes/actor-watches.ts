@@ -133,7 +133,7 @@ async function prepareAdmitted(
   if (serial || replay) await disclosure.guardPastProgress(index);
   const running = replay ? await readRunningAttempts(read) : null;
   const isWanted = (progress: ProgressEvent, isPast: boolean) => {
-    // Whatever follows a step that the client lacks is new to it.
+    // Progress after an unseen step is also unseen.
     if (serial !== null && progress.index > index) return true;
     if (serial) return progress.serial > serial;
     return !isPast || progress.mark.attempt >= (running?.get(progress.key) ?? Number.POSITIVE_INFINITY);

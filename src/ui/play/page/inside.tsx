@@ -123,7 +123,7 @@ function Values({ hosts }: { readonly hosts: readonly SimulatedHost[] }) {
   );
 }
 
-/** Sentences with their times. A time leads to its moment, and a transition to its code. */
+/** Sentences with their times. Clicking a time seeks to it, and clicking a transition shows its code. */
 export function Notes({
   game,
   setView,
