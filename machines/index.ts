@@ -3,18 +3,18 @@
  * @module actorum/machines
  */
 
-import { durableActorMachine } from './durable/durable-actor.machine.ts';
-import { executorMachine } from './durable/executor.machine.ts';
-import { ownershipMachine } from './durable/ownership.machine.ts';
 import { gossipMachine } from './gossip/gossip.machine.ts';
 import { tombstoneMachine } from './gossip/tombstone.machine.ts';
-import { leaseMachine } from './keys/lease.machine.ts';
 import { maelstromIoMachine } from './maelstrom/maelstrom-io.machine.ts';
 import { raftMachine } from './raft/raft.machine.ts';
 import { linearRegisterMachine } from './register/linear.machine.ts';
 import { lwwRegisterMachine } from './register/lww.machine.ts';
 import { siblingsRegisterMachine } from './register/siblings.machine.ts';
 import { requestMachine } from './requests/request.machine.ts';
+import { durableActorMachine } from './server/durable-actor.machine.ts';
+import { executorMachine } from './server/executor.machine.ts';
+import { leaseMachine } from './server/lease.machine.ts';
+import { ownershipMachine } from './server/ownership.machine.ts';
 import { rywReadMachine } from './session/ryw-read.machine.ts';
 import { sessionMachine } from './session/session.machine.ts';
 
@@ -247,37 +247,10 @@ export * as versionVector from './clocks/version-vector.ts';
 export * as wall from './clocks/wall.ts';
 export type * from './conflict-store/items.ts';
 export * from './conflict-store/operations.ts';
-export type * from './durable/changes.ts';
-export type * from './durable/durable-actor.machine.ts';
-export type { CommitOperation, EncodedListing, EncodedRow } from './durable/encoding.ts';
-export type {
-  Ending as ExecutorEnding,
-  ExecutorContext,
-  ExecutorEffect,
-  ExecutorEvent,
-  Task as ExecutorTask,
-} from './durable/executor.machine.ts';
-export type * from './durable/ownership.machine.ts';
-export type { ActorRequest, ActorStatus, RequestPayload, RequestType } from './durable/requests.ts';
-export { REQUEST_TABLE } from './durable/requests.ts';
 export type * from './gossip/gossip.machine.ts';
 export type * from './gossip/messages.ts';
 export type * from './gossip/tombstone.machine.ts';
 export * from './json.ts';
-export type { LeaseContext, LeaseEffect, LeaseEvent } from './keys/lease.machine.ts';
-export type {
-  Bounds,
-  Comparison,
-  ComparisonOperator,
-  DeleteStep,
-  KeyCounter,
-  PutStep,
-  ReadStep,
-  RefusalReason,
-  Step as TransactionStep,
-  Transaction,
-} from './keys/transactions.ts';
-export type { Bytes, Content as KeyContent, Encoding, KeyRange } from './keys/values.ts';
 export type {
   ClientRequest,
   ClientResponse,
@@ -306,9 +279,36 @@ export type * from './register/lww.machine.ts';
 export * from './register/lww-entry.ts';
 export * from './register/owner.ts';
 export type * from './register/siblings.machine.ts';
+export type { Bytes, Content as KeyContent, Encoding, KeyRange } from './register/values.ts';
 export * as versions from './register/versions.ts';
 export type * from './requests/context.ts';
 export type * from './requests/events.ts';
+export type * from './server/actor-changes.ts';
+export type { CommitOperation, EncodedListing, EncodedRow } from './server/actor-encoding.ts';
+export type { ActorRequest, ActorStatus, RequestPayload, RequestType } from './server/actor-requests.ts';
+export { REQUEST_TABLE } from './server/actor-requests.ts';
+export type * from './server/durable-actor.machine.ts';
+export type {
+  Ending as ExecutorEnding,
+  ExecutorContext,
+  ExecutorEffect,
+  ExecutorEvent,
+  Task as ExecutorTask,
+} from './server/executor.machine.ts';
+export type { LeaseContext, LeaseEffect, LeaseEvent } from './server/lease.machine.ts';
+export type * from './server/ownership.machine.ts';
+export type {
+  Bounds,
+  Comparison,
+  ComparisonOperator,
+  DeleteStep,
+  KeyCounter,
+  PutStep,
+  ReadStep,
+  RefusalReason,
+  Step as TransactionStep,
+  Transaction,
+} from './server/transactions.ts';
 export type * from './session/ryw-read.machine.ts';
 export type * from './session/session.machine.ts';
 export {

@@ -1,4 +1,3 @@
-import type { CommitOperation } from '../durable/encoding.ts';
 import type {
   ActorOperation,
   AtMostOnceOperation,
@@ -9,6 +8,7 @@ import type {
   RecoveryOperation,
   UnloggedOperation,
 } from '../operations.ts';
+import type { CommitOperation } from '../server/actor-encoding.ts';
 import type { Checkpoint, HardState, Membership, RecoveryNotice, Requester, StateItem } from './types.ts';
 
 /**

@@ -1,8 +1,8 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 import { excerpt, type Json, sameJson } from '../json.ts';
-import { ABSENT, type Encoding, overwrite, viewOf } from '../keys/values.ts';
 import { ERROR, type Operation, type Outcome } from '../operations.ts';
+import { ABSENT, type Encoding, overwrite, viewOf } from './values.ts';
 
 /**
  * One key of the linearizable store. The log decides the order of the operations. The register decides what each of

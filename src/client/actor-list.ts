@@ -1,5 +1,5 @@
 import type { AnyStateMachine } from 'xstate';
-import type { Repair } from '../../machines/durable/requests.ts';
+import type { Repair } from '../../machines/server/actor-requests.ts';
 import type { ActorState } from './actor.ts';
 import type { Connection } from './connection.ts';
 import { List } from './list.ts';

@@ -1,7 +1,7 @@
 import { catchError, concat, concatMap, map, Observable, of, scan, startWith, takeUntil, tap } from 'rxjs';
 import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
-import type { Repair } from '../../machines/durable/requests.ts';
 import { fromJson } from '../../machines/json.ts';
+import type { Repair } from '../../machines/server/actor-requests.ts';
 import { abortable, aborts } from '../util/abort.ts';
 import { ACCEPTED_STREAM, type Followed, followActor, type Listeners } from './actor-streams.ts';
 import type { Connection } from './connection.ts';

@@ -1,4 +1,4 @@
-import { isRequestType } from '../../machines/durable/requests.ts';
+import { isRequestType } from '../../machines/server/actor-requests.ts';
 
 /** Why an actor refused an event. */
 export type Refusal = Partial<Pick<RequestFailed, 'value' | 'accepts' | 'issues'>>;

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { STATUSES } from '../../machines/durable/requests.ts';
+import { STATUSES } from '../../machines/server/actor-requests.ts';
 import {
   conditions,
   createChecker,

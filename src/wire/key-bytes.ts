@@ -1,4 +1,4 @@
-import type { Bytes } from '../../machines/keys/values.ts';
+import type { Bytes } from '../../machines/register/values.ts';
 
 /**
  * Keys are bytes, and JSON has only text. The text of a key is its UTF-8. If the bytes are not UTF-8, each byte from

@@ -1,5 +1,5 @@
 import { fromJson, type Json } from '../../machines/json.ts';
-import { type Bytes, ENCODINGS, type Encoding } from '../../machines/keys/values.ts';
+import { type Bytes, ENCODINGS, type Encoding } from '../../machines/register/values.ts';
 import { isBytes } from './key-bytes.ts';
 import { fromJsonBytes, toJsonBytes } from './packing.ts';
 

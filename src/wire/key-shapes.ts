@@ -1,6 +1,6 @@
 import { parseJson } from '../../machines/json.ts';
-import { ENCODINGS } from '../../machines/keys/values.ts';
 import type { CasOperation, WriteOperation } from '../../machines/operations.ts';
+import { ENCODINGS } from '../../machines/register/values.ts';
 import { isBytes } from './key-bytes.ts';
 import { encodeRecord, PageReader } from './key-page.ts';
 import { type Fields, isCount, isStorable } from './values.ts';

@@ -1,6 +1,6 @@
 import { LRUCache } from 'lru-cache';
 import { fromJson, type Json } from '../../machines/json.ts';
-import type { Bytes } from '../../machines/keys/values.ts';
+import type { Bytes } from '../../machines/register/values.ts';
 import { isBytes } from './key-bytes.ts';
 
 /**

@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 
 /** The server's folders, and those of the charts that only the server runs. */
-const SERVER_CODE = /^(src\/(server|client)|machines\/(durable|keys))\//;
-/** The core needs the types of the requests that it forwards, and the state of a key (decision 0108). */
-const SHARED = ['machines/durable/requests.ts', 'machines/keys/values.ts'];
+const SERVER_CODE = /^(src\/(server|client)|machines\/server)\//;
+/** The core needs the types of the requests that it forwards (decision 0108). */
+const SHARED = ['machines/server/actor-requests.ts'];
 
 it('the executable contains the Maelstrom node, and no code of the server', () => {
   // A source map lists each file from which the bundle has any code.

@@ -1,5 +1,5 @@
 import { assign, createMachine } from 'xstate';
-import { type LeaseEvent, leaseMachine } from '../../machines/keys/lease.machine.ts';
+import { type LeaseEvent, leaseMachine } from '../../machines/server/lease.machine.ts';
 
 type Parts = Parameters<typeof leaseMachine.provide>[0];
 

@@ -1,5 +1,5 @@
-import type { ActorStatus } from '../../../machines/durable/requests.ts';
 import type { Json } from '../../../machines/json.ts';
+import type { ActorStatus } from '../../../machines/server/actor-requests.ts';
 
 /**
  * The filters of lists, counts and bulk repairs, besides those on indexed fields. Query parameters, OpenAPI, client,

@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
-import type { ActorRow, ActorSummary, OutboxMessage } from '../../../machines/durable/changes.ts';
 import { fromJson, type JsonText } from '../../../machines/json.ts';
 import type { ActorOperation, ClientOutcome } from '../../../machines/operations.ts';
+import type { ActorRow, ActorSummary, OutboxMessage } from '../../../machines/server/actor-changes.ts';
 import type {
   CountGroup,
   FilterName,

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
-import { REPAIR_NAMES, REPAIRS, STATUSES } from '../../../machines/durable/requests.ts';
 import { fromJson } from '../../../machines/json.ts';
+import { REPAIR_NAMES, REPAIRS, STATUSES } from '../../../machines/server/actor-requests.ts';
 import {
   actionOf,
   choice,

@@ -1,5 +1,5 @@
-import type { OutboxMessage } from '../../../machines/durable/changes.ts';
-import { decodeRow, type EncodedRow } from '../../../machines/durable/encoding.ts';
+import type { OutboxMessage } from '../../../machines/server/actor-changes.ts';
+import { decodeRow, type EncodedRow } from '../../../machines/server/actor-encoding.ts';
 import { Progress } from '../../cli/terminal.ts';
 import { ActorList, type ListedActor } from '../../client/actor-list.ts';
 import type { Connection } from '../../client/connection.ts';

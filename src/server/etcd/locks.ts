@@ -1,6 +1,7 @@
 import type { MessageInitShape as Init } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { firstValueFrom, merge, Observable, takeUntil } from 'rxjs';
+import { type Bytes, type KeyRange, type KeyValue, rangeOfKey } from '../../../machines/register/values.ts';
 import {
   type Comparison,
   type PutStep,
@@ -8,8 +9,7 @@ import {
   type Step,
   type TransactionResult,
   transactionOf,
-} from '../../../machines/keys/transactions.ts';
-import { type Bytes, type KeyRange, type KeyValue, rangeOfKey } from '../../../machines/keys/values.ts';
+} from '../../../machines/server/transactions.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import { RpcError } from './errors.ts';
 import type { Member } from './member.ts';

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { fromJson, type Json } from '../../../machines/json.ts';
+import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operations.ts';
 import {
   isReadOnly,
   type StepResult,
   type Transaction,
   type TransactionResult,
-} from '../../../machines/keys/transactions.ts';
-import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operations.ts';
+} from '../../../machines/server/transactions.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
 import { HEAP_BYTES } from '../../host/heap.ts';
 import { estimateSize } from '../../replica/raft/state-items.ts';

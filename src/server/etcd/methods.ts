@@ -1,9 +1,9 @@
 import type { DescMessage, DescMethod, MessageInitShape as Init, MessageShape } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { lengthOf } from '../../../machines/json.ts';
-import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
-import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
 import { membersOf } from '../../../machines/raft/membership.ts';
+import { TTL_MS } from '../../../machines/server/lease.machine.ts';
+import { type Step, transactionOf } from '../../../machines/server/transactions.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { bytesToText } from '../../wire/key-bytes.ts';

@@ -10,7 +10,7 @@ import {
 } from '@bufbuild/protobuf';
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { from, lastValueFrom, mergeMap, toArray } from 'rxjs';
-import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
+import { TTL_MS } from '../../../machines/server/lease.machine.ts';
 import { wallMs } from '../../host/clock.ts';
 import type { HttpAddress } from '../../host/http-address.ts';
 import { counted, truncated } from '../../util/format.ts';

@@ -2,6 +2,13 @@ import { isUtf8 } from 'node:buffer';
 import { status } from '@grpc/grpc-js';
 import { parseJson } from '../../../machines/json.ts';
 import {
+  type Bytes,
+  type Content,
+  isInRange,
+  type KeyRange,
+  rangeOfKey,
+} from '../../../machines/register/values.ts';
+import {
   type Bounds,
   type Comparison,
   type DeleteStep,
@@ -10,14 +17,7 @@ import {
   type ReadStep,
   type Step,
   type Transaction,
-} from '../../../machines/keys/transactions.ts';
-import {
-  type Bytes,
-  type Content,
-  isInRange,
-  type KeyRange,
-  rangeOfKey,
-} from '../../../machines/keys/values.ts';
+} from '../../../machines/server/transactions.ts';
 import { findJsonFault, nestsTooDeep } from '../../wire/values.ts';
 import { KEY_LIMIT_BYTES } from '../http/headers.ts';
 import { etcdError, RpcError } from './errors.ts';

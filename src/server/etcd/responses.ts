@@ -1,6 +1,6 @@
 import { isAscii } from 'node:buffer';
-import type { StepResult } from '../../../machines/keys/transactions.ts';
-import type { Bytes, Content, KeyValue } from '../../../machines/keys/values.ts';
+import type { Bytes, Content, KeyValue } from '../../../machines/register/values.ts';
+import type { StepResult } from '../../../machines/server/transactions.ts';
 import { valueSizeOf } from '../../replica/raft/registers/key-items.ts';
 import { estimateSize } from '../../replica/raft/state-items.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';

@@ -1,6 +1,6 @@
 import type { MessageInitShape as Init } from '@bufbuild/protobuf';
 import { firstValueFrom, interval, takeUntil } from 'rxjs';
-import type { KeyRange } from '../../../machines/keys/values.ts';
+import type { KeyRange } from '../../../machines/register/values.ts';
 import { afterThisTurn } from '../../host/clock.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { KeyWatch } from '../stores/raft/keys/watches.ts';

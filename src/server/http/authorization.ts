@@ -7,9 +7,9 @@ import type {
   SnapshotFrom,
   StateValue,
 } from 'xstate';
-import type { Repair } from '../../../machines/durable/requests.ts';
 import { fromJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
+import type { Repair } from '../../../machines/server/actor-requests.ts';
 import type { MachineOf, Machines } from '../../client/wire/machine-types.ts';
 import { revive, richText } from '../../client/wire/rich-json.ts';
 import { isFields } from '../../wire/values.ts';

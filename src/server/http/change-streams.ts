@@ -13,8 +13,8 @@ import {
   takeUntil,
   tap,
 } from 'rxjs';
-import type { ActorSummary } from '../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../machines/json.ts';
+import type { ActorSummary } from '../../../machines/server/actor-changes.ts';
 import { unlessCorrupt } from '../../replica/raft/state-items.ts';
 import { type Timers, timerOf } from '../../runtime/ports.ts';
 import type { ChangeSink } from '../actors/actor-service.ts';

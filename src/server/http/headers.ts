@@ -1,8 +1,8 @@
 import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
 import { escapeKey } from '../../../machines/json.ts';
-import type { Bytes } from '../../../machines/keys/values.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
+import type { Bytes } from '../../../machines/register/values.ts';
 import { isLeaseId } from '../../wire/key-shapes.ts';
 import { malformed } from '../util/http-error.ts';
 

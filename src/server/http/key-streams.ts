@@ -1,5 +1,5 @@
 import { Subject, type Subscription } from 'rxjs';
-import { isSingleKey, type KeyRange, viewOf } from '../../../machines/keys/values.ts';
+import { isSingleKey, type KeyRange, viewOf } from '../../../machines/register/values.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { bytesToText } from '../../wire/key-bytes.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';

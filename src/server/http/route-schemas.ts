@@ -5,8 +5,8 @@ import {
   REQUESTS,
   type Repair,
   STATUSES,
-} from '../../../machines/durable/requests.ts';
-import { OPERATORS } from '../../../machines/keys/transactions.ts';
+} from '../../../machines/server/actor-requests.ts';
+import { OPERATORS } from '../../../machines/server/transactions.ts';
 import { FILTER_NAMES, FILTERS, type FilterName } from '../../client/wire/actor-lists.ts';
 
 /**

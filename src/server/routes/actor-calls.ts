@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
-import { type ActorRequest, STATUSES } from '../../../machines/durable/requests.ts';
 import { canonical, fromJson, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import { type ActorOperation, ERROR, isPlainKey } from '../../../machines/operations.ts';
+import { type ActorRequest, STATUSES } from '../../../machines/server/actor-requests.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import { hash } from '../../util/hash.ts';

@@ -1,9 +1,9 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { encodeRow } from '../../../machines/durable/encoding.ts';
-import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/durable/requests.ts';
 import type { JsonText } from '../../../machines/json.ts';
 import { toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
+import { encodeRow } from '../../../machines/server/actor-encoding.ts';
+import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/server/actor-requests.ts';
 import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../client/wire/actor-lists.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { wallMs } from '../../host/clock.ts';

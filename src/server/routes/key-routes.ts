@@ -1,18 +1,18 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type JsonText, toJson } from '../../../machines/json.ts';
 import {
-  type Bytes,
-  type KeyRange,
-  rangeOfKey,
-  rangeOfPrefix,
-  viewOf,
-} from '../../../machines/keys/values.ts';
-import {
   type ClientOperation,
   type DeleteOperation,
   ERROR,
   type WriteOperation,
 } from '../../../machines/operations.ts';
+import {
+  type Bytes,
+  type KeyRange,
+  rangeOfKey,
+  rangeOfPrefix,
+  viewOf,
+} from '../../../machines/register/values.ts';
 import { valueSizeOf } from '../../replica/raft/registers/key-items.ts';
 import { costOf } from '../../util/sliced.ts';
 import { bytesToText, textToBytes } from '../../wire/key-bytes.ts';

@@ -1,7 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/keys/lease.machine.ts';
-import type { Bytes } from '../../../machines/keys/values.ts';
 import { ERROR, type LeaseOperation } from '../../../machines/operations.ts';
+import type { Bytes } from '../../../machines/register/values.ts';
+import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/server/lease.machine.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import { bytesToText } from '../../wire/key-bytes.ts';
 import { inBrief, isCount, isFields } from '../../wire/values.ts';

@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
-import { listSteps, type Transaction } from '../../../machines/keys/transactions.ts';
 import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
+import { listSteps, type Transaction } from '../../../machines/server/transactions.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
 import type { Sliced } from '../../util/sliced.ts';

@@ -3,6 +3,14 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import * as v from 'valibot';
 import { fromJson, type Json } from '../../../machines/json.ts';
 import {
+  isSingleKey,
+  type KeyRange,
+  type KeyValue,
+  rangeOfKey,
+  rangeOfPrefix,
+  viewOf,
+} from '../../../machines/register/values.ts';
+import {
   type Comparison,
   isReadOnly,
   listSteps,
@@ -13,15 +21,7 @@ import {
   type Transaction,
   type TransactionResult,
   transactionOf,
-} from '../../../machines/keys/transactions.ts';
-import {
-  isSingleKey,
-  type KeyRange,
-  type KeyValue,
-  rangeOfKey,
-  rangeOfPrefix,
-  viewOf,
-} from '../../../machines/keys/values.ts';
+} from '../../../machines/server/transactions.ts';
 import type { KeyEntry } from '../../replica/raft/registers/key-items.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../wire/key-bytes.ts';

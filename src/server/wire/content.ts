@@ -1,4 +1,4 @@
-import type { Bytes, Content } from '../../../machines/keys/values.ts';
+import type { Bytes, Content } from '../../../machines/register/values.ts';
 import { textToBytes } from '../../wire/key-bytes.ts';
 
 /** Returns the bytes of a value. One that was written as JSON has those of its compact text. */

@@ -1,4 +1,4 @@
-import type { ActorRow, DeltaPiece, RowDelta, TextDelta } from '../../../machines/durable/changes.ts';
+import type { ActorRow, DeltaPiece, RowDelta, TextDelta } from '../../../machines/server/actor-changes.ts';
 import { crc32 } from '../../util/hash.ts';
 import { isCount } from '../../wire/values.ts';
 

@@ -1,6 +1,6 @@
-import type { OutboxMessage } from '../../../machines/durable/changes.ts';
 import { escapeKey, type Json, lengthOf, OMITTED } from '../../../machines/json.ts';
 import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../../machines/operations.ts';
+import type { OutboxMessage } from '../../../machines/server/actor-changes.ts';
 import type { BackupRecord } from './backup.ts';
 import { DELETED_VIEW } from './stored-actors.ts';
 

@@ -1,4 +1,4 @@
-import { COUNTERS, OPERATORS } from '../../../machines/keys/transactions.ts';
+import { COUNTERS, OPERATORS } from '../../../machines/server/transactions.ts';
 import { isLeaseId, isRegisterWrite, isWritable } from '../../wire/key-shapes.ts';
 import {
   type Fields,

@@ -1,9 +1,9 @@
 import { invariant } from '../../../machines/assert.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
-import type { Transaction } from '../../../machines/keys/transactions.ts';
 import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
+import type { Transaction } from '../../../machines/server/transactions.ts';
 import { nameOfKey } from '../../replica/raft/registers/key-registers.ts';
 import { Digest } from './digest.ts';
 

@@ -4,7 +4,7 @@ import {
   type DurableActorEvent,
   durableActorMachine,
   type Resting,
-} from '../../../machines/durable/durable-actor.machine.ts';
+} from '../../../machines/server/durable-actor.machine.ts';
 import type { Model, Reference } from '../../../src/testing/paths/index.ts';
 import { chartTests } from './subject.ts';
 

@@ -3,7 +3,7 @@ import {
   type Ending,
   type ExecutorEvent,
   executorMachine,
-} from '../../../machines/durable/executor.machine.ts';
+} from '../../../machines/server/executor.machine.ts';
 import type { Model, Reference } from '../../../src/testing/paths/index.ts';
 import { chartTests } from './subject.ts';
 

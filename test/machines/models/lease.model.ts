@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type LeaseEvent, leaseMachine } from '../../../machines/keys/lease.machine.ts';
+import { type LeaseEvent, leaseMachine } from '../../../machines/server/lease.machine.ts';
 import type { Model, Reference } from '../../../src/testing/paths/index.ts';
 import { chartTests } from './subject.ts';
 

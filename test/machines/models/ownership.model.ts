@@ -3,7 +3,7 @@ import {
   type Claim,
   type OwnershipEvent,
   ownershipMachine,
-} from '../../../machines/durable/ownership.machine.ts';
+} from '../../../machines/server/ownership.machine.ts';
 import type { Model, Reference } from '../../../src/testing/paths/index.ts';
 import { chartTests } from './subject.ts';
 

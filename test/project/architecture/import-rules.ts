@@ -197,7 +197,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     to: {
       pathNot: [
         ...CLIENT,
-        '^machines/(json|durable/requests|session/session\\.machine)\\.ts$',
+        '^machines/(json|server/actor-requests|session/session\\.machine)\\.ts$',
         packages('rxjs', 'valibot', 'xstate'),
       ],
     },

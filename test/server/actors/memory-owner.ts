@@ -1,13 +1,13 @@
 import type { AnyStateMachine } from 'xstate';
+import type { ActorOperation, ActorView, IdempotencyKey, Outcome } from '../../../machines/operations.ts';
 import {
   type ActorChange,
   type ActorRow,
   countMessage,
   type OutboxMessage,
   outcomeOf,
-} from '../../../machines/durable/changes.ts';
-import type { Ending } from '../../../machines/durable/executor.machine.ts';
-import type { ActorOperation, ActorView, IdempotencyKey, Outcome } from '../../../machines/operations.ts';
+} from '../../../machines/server/actor-changes.ts';
+import type { Ending } from '../../../machines/server/executor.machine.ts';
 import type { Timers } from '../../../src/runtime/ports.ts';
 import { Executor, type Launch, type Link } from '../../../src/server/actors/executor/executor.ts';
 import { InProcessExecutor, launchInProcess } from '../../../src/server/actors/executor/in-process.ts';

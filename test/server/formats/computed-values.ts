@@ -1,6 +1,6 @@
 import { createMachine } from 'xstate';
-import type { ActorRow } from '../../../machines/durable/changes.ts';
 import { toJson } from '../../../machines/json.ts';
+import type { ActorRow } from '../../../machines/server/actor-changes.ts';
 import { DigestTrie } from '../../../src/replica/gossip/digest-trie.ts';
 import { hashState } from '../../../src/replica/raft/state-hash.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';

@@ -1,5 +1,5 @@
 import { describe, expect } from 'vitest';
-import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
+import { TTL_MS } from '../../../machines/server/lease.machine.ts';
 import type { Consistency } from '../../../src/client/options.ts';
 import type { Comparison } from '../../../src/client/transaction.ts';
 import { monotonicMs, sleepActive } from '../../../src/host/clock.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
+import { TTL_MS } from '../../../machines/server/lease.machine.ts';
 import { DELETE } from '../../../src/client/cluster.ts';
 import { type ConnectOptions, connect } from '../../../src/client/index.ts';
 import { sleepActive } from '../../../src/host/clock.ts';

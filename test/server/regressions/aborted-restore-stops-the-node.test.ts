@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { transactionOf } from '../../../machines/keys/transactions.ts';
-import { rangeOfPrefix } from '../../../machines/keys/values.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
+import { rangeOfPrefix } from '../../../machines/register/values.ts';
+import { transactionOf } from '../../../machines/server/transactions.ts';
 import { readRestoreStatus } from '../../../src/replica/raft/restore-status.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { applyRestore, MAX_ITEMS_PER_ABORT } from '../../../src/server/stores/raft/state/backup.ts';

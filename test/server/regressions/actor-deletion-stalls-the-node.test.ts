@@ -1,9 +1,9 @@
 /** The deletion of an actor removed its whole history and all its dead letters in one turn. */
 
 import { expect, it } from 'vitest';
-import type { ActorChange, ActorRow } from '../../../machines/durable/changes.ts';
-import { encodeChange } from '../../../machines/durable/encoding.ts';
 import { toJson } from '../../../machines/json.ts';
+import type { ActorChange, ActorRow } from '../../../machines/server/actor-changes.ts';
+import { encodeChange } from '../../../machines/server/actor-encoding.ts';
 import { advance, runToEnd } from '../../../src/util/sliced.ts';
 import { createServerState } from '../support/served-state.ts';
 

@@ -2,8 +2,8 @@
 
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
-import { transactionOf } from '../../../machines/keys/transactions.ts';
-import { isInRange, type KeyRange, rangeOfKey, rangeOfPrefix } from '../../../machines/keys/values.ts';
+import { isInRange, type KeyRange, rangeOfKey, rangeOfPrefix } from '../../../machines/register/values.ts';
+import { transactionOf } from '../../../machines/server/transactions.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { HISTORY_BYTES, type KeyChange } from '../../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';

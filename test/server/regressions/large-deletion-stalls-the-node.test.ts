@@ -5,9 +5,9 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { transactionOf } from '../../../machines/keys/transactions.ts';
-import { rangeOfPrefix } from '../../../machines/keys/values.ts';
 import type { ClientOperation } from '../../../machines/operations.ts';
+import { rangeOfPrefix } from '../../../machines/register/values.ts';
+import { transactionOf } from '../../../machines/server/transactions.ts';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
 import { ApplyQueue } from '../../../src/replica/raft/apply-queue.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';

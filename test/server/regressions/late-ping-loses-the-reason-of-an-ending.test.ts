@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import type { Ending } from '../../../machines/durable/executor.machine.ts';
+import type { Ending } from '../../../machines/server/executor.machine.ts';
 import { ExecutorProcess } from '../../../src/server/actors/executor/child-process.ts';
 
 /**

@@ -1,6 +1,6 @@
 import type { Json } from '../../../machines/json.ts';
-import type { Step } from '../../../machines/keys/transactions.ts';
-import { rangeOfKey } from '../../../machines/keys/values.ts';
+import { rangeOfKey } from '../../../machines/register/values.ts';
+import type { Step } from '../../../machines/server/transactions.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';

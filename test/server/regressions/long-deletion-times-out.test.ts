@@ -2,8 +2,8 @@
 
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
-import { transactionOf } from '../../../machines/keys/transactions.ts';
-import { rangeOfPrefix } from '../../../machines/keys/values.ts';
+import { rangeOfPrefix } from '../../../machines/register/values.ts';
+import { transactionOf } from '../../../machines/server/transactions.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 
 it.for(['leader', 'follower'])(

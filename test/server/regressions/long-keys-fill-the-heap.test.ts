@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { rangeOfPrefix } from '../../../machines/keys/values.ts';
+import { rangeOfPrefix } from '../../../machines/register/values.ts';
 import { estimateSize, StateItems } from '../../../src/replica/raft/state-items.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';

@@ -1,8 +1,8 @@
 /** Each write was compared with each watch of a range. A slice counted only the writes, and so could take seconds. */
 
 import { expect, it } from 'vitest';
-import { rangeOfPrefix } from '../../../machines/keys/values.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
+import { rangeOfPrefix } from '../../../machines/register/values.ts';
 import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
 import { HISTORY_BYTES } from '../../../src/server/stores/raft/keys/history.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';

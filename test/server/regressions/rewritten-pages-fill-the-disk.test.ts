@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { transactionOf } from '../../../machines/keys/transactions.ts';
 import type { Snapshots } from '../../../machines/raft/context.ts';
+import { transactionOf } from '../../../machines/server/transactions.ts';
 import type { StateChange, Timers } from '../../../src/runtime/ports.ts';
 import { GrowthGate } from '../../../src/server/stores/raft/growth-gate.ts';
 import type { DiskUse } from '../../../src/storage/files/disk-space.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
-import { rangeOfPrefix } from '../../../machines/keys/values.ts';
+import { rangeOfPrefix } from '../../../machines/register/values.ts';
+import { type Step, transactionOf } from '../../../machines/server/transactions.ts';
 import type { PageItem } from '../../../src/replica/raft/registers/pages.ts';
 import type { StateChange } from '../../../src/runtime/ports.ts';
 import { isBytes } from '../../../src/wire/key-bytes.ts';

@@ -1,8 +1,8 @@
 /** An empty object takes three bytes of JSON and about 64 of the heap. Limits that counted only the former ended nodes. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { transactionOf } from '../../../machines/keys/transactions.ts';
-import { rangeOfPrefix } from '../../../machines/keys/values.ts';
+import { rangeOfPrefix } from '../../../machines/register/values.ts';
+import { transactionOf } from '../../../machines/server/transactions.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { HISTORY_BYTES } from '../../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';

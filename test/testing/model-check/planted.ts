@@ -1,6 +1,5 @@
 import { assign } from 'xstate';
 import { chartActions } from '../../../machines/chart.ts';
-import { ownershipMachine } from '../../../machines/durable/ownership.machine.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import { decide } from '../../../machines/raft/context.ts';
 import { isCandidateUpToDate, mayVoteFor } from '../../../machines/raft/election.ts';
@@ -12,6 +11,7 @@ import { persistHardState } from '../../../machines/raft/recovery.ts';
 import { commit, majorityHoldsEntryOfThisTerm, planTurn } from '../../../machines/raft/replication.ts';
 import { siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
+import { ownershipMachine } from '../../../machines/server/ownership.machine.ts';
 import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
 import type { Model } from '../../../src/testing/model-check/model.ts';
 import { gossipModel } from '../../../src/testing/model-check/models/gossip.ts';

@@ -1,5 +1,5 @@
 import type { Json } from '../../../../machines/json.ts';
-import type { Bytes, Encoding, KeyState, KeyValue } from '../../../../machines/keys/values.ts';
+import type { Bytes, Encoding, KeyState, KeyValue } from '../../../../machines/register/values.ts';
 import type { KeyItem } from '../../../wire/key-page.ts';
 import { estimateSize, type ItemReader } from '../state-items.ts';
 import { readValue, type ValueId } from './value-blocks.ts';

@@ -1,9 +1,9 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
 import { canonical, fromJson, type Json } from '../../../../machines/json.ts';
-import { ABSENT, type KeyState } from '../../../../machines/keys/values.ts';
 import type { Operation, Outcome } from '../../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../../machines/register/linear.machine.ts';
+import { ABSENT, type KeyState } from '../../../../machines/register/values.ts';
 import {
   type ActorStep,
   emit,

@@ -1,5 +1,5 @@
 import type { Json } from '../../../../machines/json.ts';
-import type { Bytes } from '../../../../machines/keys/values.ts';
+import type { Bytes } from '../../../../machines/register/values.ts';
 import type { Sliced } from '../../../util/sliced.ts';
 import type { KeyItem } from '../../../wire/key-page.ts';
 import type { ItemReader, StateItems } from '../state-items.ts';

@@ -1,5 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
-import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
+import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../machines/register/values.ts';
 import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { fmix32, hash } from '../../../util/hash.ts';
 import type { Sliced } from '../../../util/sliced.ts';

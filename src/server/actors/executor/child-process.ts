@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Duplex, Readable } from 'node:stream';
-import type { Ending } from '../../../../machines/durable/executor.machine.ts';
 import { fromJson } from '../../../../machines/json.ts';
+import type { Ending } from '../../../../machines/server/executor.machine.ts';
 import { sleep, yieldToEventLoop } from '../../../host/clock.ts';
 import { createLineSplitter } from '../../../host/lines.ts';
 import { builtModuleFile } from '../../../host/package.ts';

@@ -5,7 +5,7 @@ import {
   type ExecutorEvent,
   executorMachine,
   TICK_MS,
-} from '../../../../machines/durable/executor.machine.ts';
+} from '../../../../machines/server/executor.machine.ts';
 import { ChartActor, emit, listen } from '../../../runtime/chart-actor.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import { createStepper } from '../../../runtime/step.ts';

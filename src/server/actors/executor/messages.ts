@@ -1,4 +1,4 @@
-import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
+import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
 import type { CodeVersion } from './code-version.ts';
 import type { EncodedCommand, EncodedReport } from './encoding.ts';
 import type { Outline } from './outline.ts';

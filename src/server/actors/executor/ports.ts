@@ -1,4 +1,4 @@
-import type { Task } from '../../../../machines/durable/executor.machine.ts';
+import type { Task } from '../../../../machines/server/executor.machine.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { ActorTracer } from '../step/actor-monitor.ts';

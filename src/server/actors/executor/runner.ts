@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { fromJson } from '../../../../machines/json.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { diffRows } from '../../wire/delta.ts';
 import { keyOfMessage } from '../../wire/idempotency.ts';

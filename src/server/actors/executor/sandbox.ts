@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
 import { runInThisContext } from 'node:vm';
 import { isMainThread, MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
-import type { Task } from '../../../../machines/durable/executor.machine.ts';
+import type { Task } from '../../../../machines/server/executor.machine.ts';
 import { builtModuleFile } from '../../../host/package.ts';
 import { hideCredentials } from '../model/error-fields.ts';
 import type { Sandbox } from './ports.ts';

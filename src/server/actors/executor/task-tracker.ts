@@ -1,6 +1,6 @@
 import { createHook, executionAsyncResource } from 'node:async_hooks';
 import { getHeapStatistics } from 'node:v8';
-import type { Task } from '../../../../machines/durable/executor.machine.ts';
+import type { Task } from '../../../../machines/server/executor.machine.ts';
 import { formatLabel, IDLE, MODULE, type Note } from './messages.ts';
 import { board, currentTask } from './sandbox.ts';
 

@@ -1,11 +1,11 @@
 import type { AnyStateMachine, MachineContext, StateValue } from 'xstate';
+import { ERROR } from '../../../../machines/operations.ts';
 import type {
   ActorSummary,
   FieldValue,
   IndexedFields,
   Listing,
-} from '../../../../machines/durable/changes.ts';
-import { ERROR } from '../../../../machines/operations.ts';
+} from '../../../../machines/server/actor-changes.ts';
 import { hash } from '../../../util/hash.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { isFields } from '../../../wire/values.ts';

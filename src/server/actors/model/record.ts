@@ -1,5 +1,3 @@
-import type { ActorRow, ActorSummary, Listing } from '../../../../machines/durable/changes.ts';
-import type { Resting } from '../../../../machines/durable/durable-actor.machine.ts';
 import {
   fromJson,
   type Json,
@@ -9,6 +7,8 @@ import {
   withoutTypes,
 } from '../../../../machines/json.ts';
 import type { ActorView } from '../../../../machines/operations.ts';
+import type { ActorRow, ActorSummary, Listing } from '../../../../machines/server/actor-changes.ts';
+import type { Resting } from '../../../../machines/server/durable-actor.machine.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import { storageFault } from '../../../wire/values.ts';
 import { type DataSource, readData, shareData, sharesData } from './child-data.ts';

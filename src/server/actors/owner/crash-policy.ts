@@ -1,4 +1,4 @@
-import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
+import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
 import { counted } from '../../../util/format.ts';
 import type { Source } from '../model/sources.ts';
 import { formatName } from '../step/step.ts';

@@ -1,5 +1,5 @@
-import type { OutboxMessage } from '../../../../machines/durable/changes.ts';
 import { fromJson } from '../../../../machines/json.ts';
+import type { OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import { findJsonFault } from '../../../wire/values.ts';
 import type { CallResult } from '../executor/protocol.ts';
 import { isClientEvent, type ValidateCall, type Validation } from '../executor/validation.ts';

@@ -1,6 +1,4 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
-import { REQUESTS } from '../../../../machines/durable/requests.ts';
 import { OMITTED } from '../../../../machines/json.ts';
 import {
   type ActorOperation,
@@ -9,6 +7,8 @@ import {
   isPlainKey,
   type Outcome,
 } from '../../../../machines/operations.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
+import { REQUESTS } from '../../../../machines/server/actor-requests.ts';
 import { hash } from '../../../util/hash.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { buildReusedKeyError } from '../../wire/idempotency.ts';

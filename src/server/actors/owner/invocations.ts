@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
-import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
+import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
 import type { ProgressMark } from '../../../client/wire/progress.ts';
 import { DueQueue } from '../../../util/due-queue.ts';
 import { hash } from '../../../util/hash.ts';

@@ -1,5 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { ActorChange, MailboxCounts, OutboxMessage } from '../../../../machines/durable/changes.ts';
+import type { ActorChange, MailboxCounts, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import { counted } from '../../../util/format.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { JobCause } from '../executor/protocol.ts';

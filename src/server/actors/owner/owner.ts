@@ -1,11 +1,4 @@
 import { invariant } from '../../../../machines/assert.ts';
-import {
-  type ActorChange,
-  type ActorRow,
-  bytesOf,
-  type OutboxMessage,
-  outcomeOf,
-} from '../../../../machines/durable/changes.ts';
 import { fromJson, type JsonText, withoutTypes } from '../../../../machines/json.ts';
 import {
   type ActorOperation,
@@ -13,6 +6,13 @@ import {
   type IdempotencyKey,
   type Outcome,
 } from '../../../../machines/operations.ts';
+import {
+  type ActorChange,
+  type ActorRow,
+  bytesOf,
+  type OutboxMessage,
+  outcomeOf,
+} from '../../../../machines/server/actor-changes.ts';
 import { innerFrames } from '../../../util/format.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import { diffRows } from '../../wire/delta.ts';

@@ -1,5 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { countOrders, type JobCause, type StepReport } from '../executor/protocol.ts';
 import { splitName } from '../model/record.ts';

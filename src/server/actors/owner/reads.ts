@@ -1,6 +1,6 @@
-import type { ActorRow, OutboxMessage } from '../../../../machines/durable/changes.ts';
 import { jsonList, jsonObject, toJson } from '../../../../machines/json.ts';
 import { ERROR, type Outcome } from '../../../../machines/operations.ts';
+import type { ActorRow, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import type { JobCause, ShowCall, StepReport } from '../executor/protocol.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { explainActor, explainEvent, splitName } from '../model/record.ts';

@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
 import { ERROR } from '../../../../machines/operations.ts';
+import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
 import {
   countOrders,
   type JobCause,

@@ -1,3 +1,4 @@
+import type { IdempotencyKey } from '../../../../machines/operations.ts';
 import type {
   ActorChange,
   ActorRow,
@@ -5,8 +6,7 @@ import type {
   MailboxCounts,
   MessageQuery,
   OutboxMessage,
-} from '../../../../machines/durable/changes.ts';
-import type { IdempotencyKey } from '../../../../machines/operations.ts';
+} from '../../../../machines/server/actor-changes.ts';
 import type { StoredResult } from '../../wire/idempotency.ts';
 
 /**

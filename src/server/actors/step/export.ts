@@ -1,5 +1,5 @@
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { fromJson, type JsonText } from '../../../../machines/json.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import type { TimerRecord } from '../model/record.ts';
 import type { Refs } from '../model/values.ts';

@@ -1,5 +1,5 @@
-import type { ActorChange, ActorRow, StoredStep } from '../../../../machines/durable/changes.ts';
 import { fromJson, type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/json.ts';
+import type { ActorChange, ActorRow, StoredStep } from '../../../../machines/server/actor-changes.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { replaceObjects } from '../../../util/containers.ts';
 import type { ActorTypes } from '../model/actor-types.ts';

@@ -1,5 +1,5 @@
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { hash } from '../../../util/hash.ts';
 import { plainText } from '../model/values.ts';
 import type { Diagnostics } from './result.ts';

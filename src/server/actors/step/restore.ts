@@ -1,6 +1,6 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import type { Json, JsonText } from '../../../../machines/json.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { define } from '../../../util/containers.ts';
 import { type DataSource, readData, sharesData } from '../model/child-data.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';

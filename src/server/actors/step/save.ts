@@ -1,6 +1,6 @@
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { canonical, type Json } from '../../../../machines/json.ts';
 import type { ActorView } from '../../../../machines/operations.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { hash } from '../../../util/hash.ts';
 import { MAX_SHARED, shareData } from '../model/child-data.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';

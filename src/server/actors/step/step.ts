@@ -1,17 +1,17 @@
 import type { AnyEventObject } from 'xstate';
 import { invariant } from '../../../../machines/assert.ts';
-import { type ActorRow, measureRow, type OutboxMessage } from '../../../../machines/durable/changes.ts';
+import { fromJson, jsonList } from '../../../../machines/json.ts';
+import { ERROR } from '../../../../machines/operations.ts';
+import { type ActorRow, measureRow, type OutboxMessage } from '../../../../machines/server/actor-changes.ts';
+import { encodeRow } from '../../../../machines/server/actor-encoding.ts';
+import { type ActorRequest, isRequestType } from '../../../../machines/server/actor-requests.ts';
 import {
   type CauseType,
   type DurableActorEffect,
   type DurableActorEvent,
   durableActorMachine,
   type Resting,
-} from '../../../../machines/durable/durable-actor.machine.ts';
-import { encodeRow } from '../../../../machines/durable/encoding.ts';
-import { type ActorRequest, isRequestType } from '../../../../machines/durable/requests.ts';
-import { fromJson, jsonList } from '../../../../machines/json.ts';
-import { ERROR } from '../../../../machines/operations.ts';
+} from '../../../../machines/server/durable-actor.machine.ts';
 import { stateText } from '../../../runtime/plain-data.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import { bytesOfJson } from '../../../wire/values.ts';

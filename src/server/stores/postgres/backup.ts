@@ -1,8 +1,8 @@
 import { interval } from 'rxjs';
-import type { StoredStep } from '../../../../machines/durable/changes.ts';
-import { encodeRow, encodeStep } from '../../../../machines/durable/encoding.ts';
 import { fromJson } from '../../../../machines/json.ts';
 import { ERROR, type Outcome, type RestoreOperation } from '../../../../machines/operations.ts';
+import type { StoredStep } from '../../../../machines/server/actor-changes.ts';
+import { encodeRow, encodeStep } from '../../../../machines/server/actor-encoding.ts';
 import type { BackupStore } from '../../actors/backup-store.ts';
 import type { BackupRecord } from '../../wire/backup.ts';
 import { encodeClientRecords } from '../../wire/idempotency.ts';

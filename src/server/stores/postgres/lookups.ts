@@ -1,6 +1,6 @@
-import type { ActorSummary } from '../../../../machines/durable/changes.ts';
-import { decodeListing } from '../../../../machines/durable/encoding.ts';
 import { fromJson } from '../../../../machines/json.ts';
+import type { ActorSummary } from '../../../../machines/server/actor-changes.ts';
+import { decodeListing } from '../../../../machines/server/actor-encoding.ts';
 import {
   type ActorFilter,
   type ActorService,

@@ -1,6 +1,6 @@
-import type { OutboxMessage } from '../../../../machines/durable/changes.ts';
 import { fromJson, type JsonText } from '../../../../machines/json.ts';
 import { ERROR, type Outcome } from '../../../../machines/operations.ts';
+import type { OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import { afterThisTurn, wallMs } from '../../../host/clock.ts';
 import {
   type ActorFilter,

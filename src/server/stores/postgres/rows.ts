@@ -1,4 +1,6 @@
 import { createHash } from 'node:crypto';
+import { fromJson, type JsonText } from '../../../../machines/json.ts';
+import type { Outcome } from '../../../../machines/operations.ts';
 import {
   type ActorChange,
   type ActorRow,
@@ -6,15 +8,13 @@ import {
   type OutboxMessage,
   outcomeOf,
   type StoredStep,
-} from '../../../../machines/durable/changes.ts';
+} from '../../../../machines/server/actor-changes.ts';
 import {
   decodeListing,
   decodeRow,
   decodeStep,
   encodeListing,
-} from '../../../../machines/durable/encoding.ts';
-import { fromJson, type JsonText } from '../../../../machines/json.ts';
-import type { Outcome } from '../../../../machines/operations.ts';
+} from '../../../../machines/server/actor-encoding.ts';
 import { fmix32, hash } from '../../../util/hash.ts';
 import { damagedRow } from '../../actors/model/record.ts';
 import type { BackupRecord } from '../../wire/backup.ts';

@@ -1,4 +1,4 @@
-import type { Claim } from '../../../../machines/durable/ownership.machine.ts';
+import type { Claim } from '../../../../machines/server/ownership.machine.ts';
 import { monotonicMs, NamedTimers, pause } from '../../../host/clock.ts';
 import { type Database, DatabaseFailure, type Query, underLease } from './database.ts';
 

@@ -1,4 +1,6 @@
 import { LRUCache } from 'lru-cache';
+import { fromJson } from '../../../../machines/json.ts';
+import type { IdempotencyKey } from '../../../../machines/operations.ts';
 import {
   type ActorChange,
   bytesOf,
@@ -6,10 +8,8 @@ import {
   type MessageQuery,
   measureRow,
   type OutboxMessage,
-} from '../../../../machines/durable/changes.ts';
-import type { Claim } from '../../../../machines/durable/ownership.machine.ts';
-import { fromJson } from '../../../../machines/json.ts';
-import type { IdempotencyKey } from '../../../../machines/operations.ts';
+} from '../../../../machines/server/actor-changes.ts';
+import type { Claim } from '../../../../machines/server/ownership.machine.ts';
 import { afterThisTurn, monotonicMs } from '../../../host/clock.ts';
 import { hash } from '../../../util/hash.ts';
 import { TransientMap } from '../../../util/transient-map.ts';

@@ -1,5 +1,5 @@
-import type { ActorSummary } from '../../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../../machines/json.ts';
+import type { ActorSummary } from '../../../../machines/server/actor-changes.ts';
 import { monotonicMs } from '../../../host/clock.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';

@@ -1,5 +1,5 @@
 import { ReplaySubject, Subject } from 'rxjs';
-import type { ActorChange } from '../../../../machines/durable/changes.ts';
+import type { ActorChange } from '../../../../machines/server/actor-changes.ts';
 import {
   type Claim,
   type OwnershipEffect,
@@ -7,7 +7,7 @@ import {
   ownershipMachine,
   shareOf,
   splitSurplus,
-} from '../../../../machines/durable/ownership.machine.ts';
+} from '../../../../machines/server/ownership.machine.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '../../../host/clock.ts';
 import { randomId } from '../../../host/entropy.ts';
 import type { Logger } from '../../../host/log.ts';

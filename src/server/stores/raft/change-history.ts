@@ -1,5 +1,5 @@
-import type { ActorSummary } from '../../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../../machines/json.ts';
+import type { ActorSummary } from '../../../../machines/server/actor-changes.ts';
 
 /** A committed step or deletion of the actor with the name `key`. */
 export type Change = {

@@ -1,7 +1,7 @@
-import { isRequestType, REQUESTS } from '../../../../machines/durable/requests.ts';
-import { listSteps } from '../../../../machines/keys/transactions.ts';
 import { type ClientOperation, ERROR, isForOwner } from '../../../../machines/operations.ts';
 import type { Snapshots } from '../../../../machines/raft/context.ts';
+import { isRequestType, REQUESTS } from '../../../../machines/server/actor-requests.ts';
+import { listSteps } from '../../../../machines/server/transactions.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { DiskUse } from '../../../storage/files/disk-space.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';

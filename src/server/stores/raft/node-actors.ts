@@ -1,7 +1,7 @@
 import { filter, map, merge, type Observable } from 'rxjs';
-import type { ActorRow, OutboxMessage } from '../../../../machines/durable/changes.ts';
 import type { JsonText } from '../../../../machines/json.ts';
 import type { Outcome } from '../../../../machines/operations.ts';
+import type { ActorRow, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import type { CountGroup } from '../../../client/wire/actor-lists.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import {

@@ -1,6 +1,4 @@
 import { Subject } from 'rxjs';
-import { type ActorChange, bytesOf, countMessage } from '../../../../machines/durable/changes.ts';
-import { encodeChange } from '../../../../machines/durable/encoding.ts';
 import { OMITTED } from '../../../../machines/json.ts';
 import {
   type IdempotencyKey,
@@ -11,6 +9,8 @@ import {
 import type { Entry, OwnerRequest } from '../../../../machines/raft/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
+import { type ActorChange, bytesOf, countMessage } from '../../../../machines/server/actor-changes.ts';
+import { encodeChange } from '../../../../machines/server/actor-encoding.ts';
 import { isCorruption, unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import type { NodeStreams } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';

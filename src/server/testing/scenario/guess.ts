@@ -1,6 +1,6 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { fromJson, type Json } from '../../../../machines/json.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import type { Exported } from '../../../runtime/introspection/machines.ts';
 import { copyOf } from '../../../runtime/plain-data.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';

@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import type { OutboxMessage } from '../../../../machines/durable/changes.ts';
 import { fromJson } from '../../../../machines/json.ts';
+import type { OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import type { Model, Sent } from '../../../testing/model-check/model.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/model/record.ts';

@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
 import { canonical, type Json } from '../../../../machines/json.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { revive } from '../../../client/wire/rich-json.ts';
 import { withVirtualGlobals } from '../../../host/virtual-globals.ts';
 import { machinesIn } from '../../../runtime/introspection/machines.ts';

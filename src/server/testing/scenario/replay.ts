@@ -1,6 +1,6 @@
-import type { ActorChange, ActorRow, OutboxMessage } from '../../../../machines/durable/changes.ts';
 import { excerpt, fromJson } from '../../../../machines/json.ts';
 import { type IdempotencyKey, isPlainKey, type JsonEvent } from '../../../../machines/operations.ts';
+import type { ActorChange, ActorRow, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import { eventText } from '../../../runtime/introspection/labels.ts';
 import { stateText } from '../../../runtime/plain-data.ts';
 import { isUsageError } from '../../../util/usage.ts';

@@ -1,6 +1,6 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
-import type { ActorRow, OutboxMessage } from '../../../../machines/durable/changes.ts';
 import { fromJson } from '../../../../machines/json.ts';
+import type { ActorRow, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import { inWords, UsageError } from '../../../util/usage.ts';
 import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
 import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';

@@ -1,4 +1,4 @@
-import type { Ending } from '../../../../machines/durable/executor.machine.ts';
+import type { Ending } from '../../../../machines/server/executor.machine.ts';
 import type { Ports } from '../../../runtime/ports.ts';
 import type { FaultyExecutor } from '../../../testing/faults/fault.ts';
 import { Executor, FINISHED, type Link, type LinkListener } from '../../actors/executor/executor.ts';

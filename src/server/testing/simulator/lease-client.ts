@@ -1,8 +1,8 @@
 import type { Subscription } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
-import { transactionOf } from '../../../../machines/keys/transactions.ts';
-import { type KeyValue, rangeOfPrefix } from '../../../../machines/keys/values.ts';
 import type { ClientOperation } from '../../../../machines/operations.ts';
+import { type KeyValue, rangeOfPrefix } from '../../../../machines/register/values.ts';
+import { transactionOf } from '../../../../machines/server/transactions.ts';
 import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
 import { type Schedule, simulatedTimers } from '../../../testing/simulator/schedule.ts';
 import type { Prng } from '../../../util/prng.ts';

@@ -1,5 +1,5 @@
 import type { SnapshotFrom } from 'xstate';
-import { type LeaseEvent, leaseMachine } from '../../../../machines/keys/lease.machine.ts';
+import { type LeaseEvent, leaseMachine } from '../../../../machines/server/lease.machine.ts';
 import { createStepper, type Stepper } from '../../../runtime/step.ts';
 import { type Model, type Property, stateText } from '../model.ts';
 

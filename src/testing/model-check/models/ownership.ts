@@ -4,7 +4,7 @@ import {
   type OwnershipEffect,
   type OwnershipEvent,
   ownershipMachine,
-} from '../../../../machines/durable/ownership.machine.ts';
+} from '../../../../machines/server/ownership.machine.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import {
   type ExternalEvent,

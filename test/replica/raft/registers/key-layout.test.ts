@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Json } from '../../../../machines/json.ts';
-import { type Step, transactionOf } from '../../../../machines/keys/transactions.ts';
-import { type Content, isInRange, rangeOfKey, rangeOfPrefix } from '../../../../machines/keys/values.ts';
 import type { LoggedOperation, Stamps } from '../../../../machines/operations.ts';
+import { type Content, isInRange, rangeOfKey, rangeOfPrefix } from '../../../../machines/register/values.ts';
+import { type Step, transactionOf } from '../../../../machines/server/transactions.ts';
 import type { PageItem } from '../../../../src/replica/raft/registers/pages.ts';
 import { hashState } from '../../../../src/replica/raft/state-hash.ts';
 import { estimateSize, StateItems } from '../../../../src/replica/raft/state-items.ts';

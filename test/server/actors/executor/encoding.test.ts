@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { ExecutorCodec, NodeCodec } from '../../../../src/server/actors/executor/encoding.ts';
 import type {
   AttemptOrder,

@@ -11,8 +11,8 @@ import {
   log,
   sendTo,
 } from 'xstate';
-import type { Task } from '../../../../machines/durable/executor.machine.ts';
 import { ERROR } from '../../../../machines/operations.ts';
+import type { Task } from '../../../../machines/server/executor.machine.ts';
 import { Executor } from '../../../../src/server/actors/executor/executor.ts';
 import { launchInProcess } from '../../../../src/server/actors/executor/in-process.ts';
 import { NO_SANDBOX, type Sandbox } from '../../../../src/server/actors/executor/ports.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { createMachine, fromCallback, fromPromise, setup } from 'xstate';
-import type { Ending, Task } from '../../../../machines/durable/executor.machine.ts';
+import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
 import { InProcessExecutor } from '../../../../src/server/actors/executor/in-process.ts';
 import { NO_SANDBOX } from '../../../../src/server/actors/executor/ports.ts';
 import { MemoryOwner } from '../memory-owner.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createMachine, fromPromise } from 'xstate';
-import type { Task } from '../../../../machines/durable/executor.machine.ts';
+import type { Task } from '../../../../machines/server/executor.machine.ts';
 import { NO_SANDBOX, type Sandbox } from '../../../../src/server/actors/executor/ports.ts';
 import { MemoryOwner } from '../memory-owner.ts';
 

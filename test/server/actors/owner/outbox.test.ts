@@ -8,7 +8,7 @@ import {
   enqueueActions,
   raise,
 } from 'xstate';
-import type { MessageQuery, OutboxMessage } from '../../../../machines/durable/changes.ts';
+import type { MessageQuery, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import { knowsEvent } from '../../../../src/server/actors/model/actor-types.ts';
 import { Outbox } from '../../../../src/server/actors/owner/outbox.ts';
 import { formatName } from '../../../../src/server/actors/step/step.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createMachine, sendTo } from 'xstate';
-import type { ActorRow } from '../../../../machines/durable/changes.ts';
+import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { parseDetails } from '../../../../src/server/actors/model/record.ts';
 import { explainUnknown, show } from '../../../../src/server/actors/step/step.ts';

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import type { ActorChange } from '../../../../machines/durable/changes.ts';
+import type { ActorChange } from '../../../../machines/server/actor-changes.ts';
 import { monotonicMs } from '../../../../src/host/clock.ts';
 import type { Database } from '../../../../src/server/stores/postgres/database.ts';
 import { partitionOf } from '../../../../src/server/stores/postgres/rows.ts';

@@ -4,7 +4,7 @@
  */
 
 import { afterEach, expect, it, vi } from 'vitest';
-import { rangeOfKey } from '../../../../machines/keys/values.ts';
+import { rangeOfKey } from '../../../../machines/register/values.ts';
 import { monotonicMs, NamedTimers, wallMs } from '../../../../src/host/clock.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { awaitReadable } from '../../../../src/server/routes/raft-requests.ts';

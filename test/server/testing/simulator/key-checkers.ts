@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { KeyValue } from '../../../../machines/keys/values.ts';
+import type { KeyValue } from '../../../../machines/register/values.ts';
 import type { ReferenceChange } from '../../../../src/testing/simulator/reference.ts';
 
 /** The checkers of watches, locks and leases. Each returns what is wrong, or null. */

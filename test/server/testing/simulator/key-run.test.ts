@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import type { leaseMachine } from '../../../../machines/keys/lease.machine.ts';
+import type { leaseMachine } from '../../../../machines/server/lease.machine.ts';
 import { KeyRegisters } from '../../../../src/replica/raft/registers/key-registers.ts';
 import { StateItems } from '../../../../src/replica/raft/state-items.ts';
 import { createStepper } from '../../../../src/runtime/step.ts';

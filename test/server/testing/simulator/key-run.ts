@@ -1,13 +1,13 @@
 import { invariant } from '../../../../machines/assert.ts';
 import type { Json } from '../../../../machines/json.ts';
+import { type ClientOperation, isDefinite } from '../../../../machines/operations.ts';
+import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../machines/register/values.ts';
 import {
   type Step,
   type Transaction,
   type TransactionResult,
   transactionOf,
-} from '../../../../machines/keys/transactions.ts';
-import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../machines/keys/values.ts';
-import { type ClientOperation, isDefinite } from '../../../../machines/operations.ts';
+} from '../../../../machines/server/transactions.ts';
 import { awaitTurn } from '../../../../src/client/lock.ts';
 import { yieldToEventLoop } from '../../../../src/host/clock.ts';
 import { INLINE_BYTES } from '../../../../src/replica/raft/registers/key-items.ts';

@@ -5,10 +5,10 @@
 
 import { afterEach, expect, it, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { type Step, transactionOf } from '../../../../machines/keys/transactions.ts';
-import { rangeOfPrefix } from '../../../../machines/keys/values.ts';
 import type { ClientOperation } from '../../../../machines/operations.ts';
 import { bytesOf, isEvicted } from '../../../../machines/raft/log.ts';
+import { rangeOfPrefix } from '../../../../machines/register/values.ts';
+import { type Step, transactionOf } from '../../../../machines/server/transactions.ts';
 import { monotonicMs, NamedTimers, wallMs } from '../../../../src/host/clock.ts';
 import { hashState } from '../../../../src/replica/raft/state-hash.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';

@@ -5,7 +5,7 @@ import {
   isSingleKey,
   type KeyRange,
   type KeyValue,
-} from '../../../../../machines/keys/values.ts';
+} from '../../../../../machines/register/values.ts';
 import {
   BOUNDS_ITEM,
   type BoundsItem,

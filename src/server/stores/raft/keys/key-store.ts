@@ -1,12 +1,5 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../../machines/assert.ts';
-import { LEASE_NOT_FOUND } from '../../../../../machines/keys/lease.machine.ts';
-import {
-  MAX_STEPS,
-  type Transaction,
-  type TransactionResult,
-} from '../../../../../machines/keys/transactions.ts';
-import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/keys/values.ts';
 import type {
   CompactOperation,
   KeepAliveOperation,
@@ -19,6 +12,13 @@ import type {
   ReadOperation,
   Stamps,
 } from '../../../../../machines/operations.ts';
+import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/register/values.ts';
+import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
+import {
+  MAX_STEPS,
+  type Transaction,
+  type TransactionResult,
+} from '../../../../../machines/server/transactions.ts';
 import { encodeKey, type KeyWrite, leaseOf } from '../../../../replica/raft/registers/key-items.ts';
 import { KeyRegisters, nameOfKey } from '../../../../replica/raft/registers/key-registers.ts';
 import { KeyTable, stringKeyOf } from '../../../../replica/raft/registers/key-table.ts';

@@ -4,7 +4,7 @@ import {
   isSingleKey,
   type KeyRange,
   type KeyValue,
-} from '../../../../../machines/keys/values.ts';
+} from '../../../../../machines/register/values.ts';
 import {
   type KeyEntry,
   loadKey,

@@ -1,5 +1,5 @@
 import { invariant } from '../../../../../machines/assert.ts';
-import { type Bytes, rangeOfPrefix } from '../../../../../machines/keys/values.ts';
+import { type Bytes, rangeOfPrefix } from '../../../../../machines/register/values.ts';
 import { leaseOf } from '../../../../replica/raft/registers/key-items.ts';
 import {
   KeyPages,

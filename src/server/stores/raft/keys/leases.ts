@@ -1,12 +1,12 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
+import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../../../machines/operations.ts';
+import type { Bytes } from '../../../../../machines/register/values.ts';
 import {
   type LeaseEffect,
   type LeaseEvent,
   leaseMachine,
-} from '../../../../../machines/keys/lease.machine.ts';
-import type { Bytes } from '../../../../../machines/keys/values.ts';
-import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../../../machines/operations.ts';
+} from '../../../../../machines/server/lease.machine.ts';
 import type { PageView } from '../../../../replica/raft/registers/pages.ts';
 import type { StateItems } from '../../../../replica/raft/state-items.ts';
 import { type ActorStep, emit } from '../../../../runtime/chart-actor.ts';

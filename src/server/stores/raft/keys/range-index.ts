@@ -1,4 +1,4 @@
-import type { Bytes, KeyRange } from '../../../../../machines/keys/values.ts';
+import type { Bytes, KeyRange } from '../../../../../machines/register/values.ts';
 import { fmix32 } from '../../../../util/hash.ts';
 
 type TreeNode<T> = {

@@ -1,6 +1,18 @@
 import TinyQueue from 'tinyqueue';
 import { canonical, fromJson } from '../../../../../machines/json.ts';
-import { LEASE_NOT_FOUND } from '../../../../../machines/keys/lease.machine.ts';
+import { ERROR, type Outcome } from '../../../../../machines/operations.ts';
+import {
+  ABSENT,
+  type Bytes,
+  isInRange,
+  type KeyRange,
+  type KeyState,
+  type KeyValue,
+  overwrite,
+  rangeOfKey,
+  viewOf,
+} from '../../../../../machines/register/values.ts';
+import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
 import {
   type Bounds,
   type Comparison,
@@ -13,19 +25,7 @@ import {
   type StepResult,
   type Transaction,
   type TransactionResult,
-} from '../../../../../machines/keys/transactions.ts';
-import {
-  ABSENT,
-  type Bytes,
-  isInRange,
-  type KeyRange,
-  type KeyState,
-  type KeyValue,
-  overwrite,
-  rangeOfKey,
-  viewOf,
-} from '../../../../../machines/keys/values.ts';
-import { ERROR, type Outcome } from '../../../../../machines/operations.ts';
+} from '../../../../../machines/server/transactions.ts';
 import {
   decodeMetadata,
   encodeKey,

@@ -1,5 +1,10 @@
 import { invariant } from '../../../../../machines/assert.ts';
-import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../../machines/keys/values.ts';
+import {
+  type Bytes,
+  isInRange,
+  isSingleKey,
+  type KeyRange,
+} from '../../../../../machines/register/values.ts';
 import { estimateSize, isCorruption } from '../../../../replica/raft/state-items.ts';
 import { costOf, SLICE_COST, type Sliced, Slicer } from '../../../../util/sliced.ts';
 import { type KeyChange, type KeyHistory, partitionPoint } from './history.ts';

@@ -1,16 +1,16 @@
+import type { Json, JsonText } from '../../../../../machines/json.ts';
 import type {
   ActorChange,
   ActorRow,
   ActorSummary,
   TextDelta,
-} from '../../../../../machines/durable/changes.ts';
+} from '../../../../../machines/server/actor-changes.ts';
 import {
   decodeRow,
   type EncodedRow,
   encodeRow,
   encodeStep,
-} from '../../../../../machines/durable/encoding.ts';
-import type { Json, JsonText } from '../../../../../machines/json.ts';
+} from '../../../../../machines/server/actor-encoding.ts';
 import {
   type FrozenItems,
   type ItemReader,

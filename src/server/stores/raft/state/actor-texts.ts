@@ -1,5 +1,5 @@
-import type { ActorChange, ActorRow, TextDelta } from '../../../../../machines/durable/changes.ts';
 import { type JsonText, OMITTED } from '../../../../../machines/json.ts';
+import type { ActorChange, ActorRow, TextDelta } from '../../../../../machines/server/actor-changes.ts';
 import type { StateItems } from '../../../../replica/raft/state-items.ts';
 import { createCorruptionError } from '../../../../storage/storage-error.ts';
 import type { Sliced } from '../../../../util/sliced.ts';

@@ -1,10 +1,10 @@
+import type { Json } from '../../../../../machines/json.ts';
 import type {
   ActorChange,
   MailboxCounts,
   MessageQuery,
   OutboxMessage,
-} from '../../../../../machines/durable/changes.ts';
-import type { Json } from '../../../../../machines/json.ts';
+} from '../../../../../machines/server/actor-changes.ts';
 import {
   hasItem,
   type ItemReader,

@@ -1,6 +1,6 @@
-import { listSteps } from '../../../../../machines/keys/transactions.ts';
 import type { RecoveryOperation } from '../../../../../machines/operations.ts';
 import type { Entry } from '../../../../../machines/raft/events.ts';
+import { listSteps } from '../../../../../machines/server/transactions.ts';
 import { STRING_KEY_PREFIX } from '../../../../replica/raft/registers/key-items.ts';
 import { nameOfKey } from '../../../../replica/raft/registers/key-registers.ts';
 

@@ -1,8 +1,5 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../../machines/assert.ts';
-import { outcomeOf } from '../../../../../machines/durable/changes.ts';
-import { type CommitOperation, decodeChange } from '../../../../../machines/durable/encoding.ts';
-import { listSteps } from '../../../../../machines/keys/transactions.ts';
 import {
   ERROR,
   type LoggedOperation,
@@ -16,6 +13,9 @@ import {
 } from '../../../../../machines/operations.ts';
 import type { QueuedRead } from '../../../../../machines/raft/events.ts';
 import type { Result } from '../../../../../machines/requests/events.ts';
+import { outcomeOf } from '../../../../../machines/server/actor-changes.ts';
+import { type CommitOperation, decodeChange } from '../../../../../machines/server/actor-encoding.ts';
+import { listSteps } from '../../../../../machines/server/transactions.ts';
 import { applyRecovery } from '../../../../replica/raft/disaster-recovery.ts';
 import type { RaftReplica } from '../../../../replica/raft/raft-replica.ts';
 import { KEY_TABLE_PREFIXES, type KeyTable } from '../../../../replica/raft/registers/key-table.ts';

@@ -1,8 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import { type ReadStep, type Step, transactionOf } from '../../../../../machines/keys/transactions.ts';
-import { isInRange, type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../../machines/keys/values.ts';
 import { membershipOf } from '../../../../../machines/raft/membership.ts';
+import {
+  isInRange,
+  type KeyValue,
+  rangeOfKey,
+  rangeOfPrefix,
+} from '../../../../../machines/register/values.ts';
+import { type ReadStep, type Step, transactionOf } from '../../../../../machines/server/transactions.ts';
 import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-items.ts';
 import { StateItems } from '../../../../../src/replica/raft/state-items.ts';
 import { HISTORY_BYTES } from '../../../../../src/server/stores/raft/keys/history.ts';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { type Step, transactionOf } from '../../../../../machines/keys/transactions.ts';
-import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../../machines/keys/values.ts';
 import type { LoggedOperation } from '../../../../../machines/operations.ts';
+import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../../machines/register/values.ts';
+import { type Step, transactionOf } from '../../../../../machines/server/transactions.ts';
 import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-items.ts';
 import { keyOfName, nameOfKey } from '../../../../../src/replica/raft/registers/key-registers.ts';
 import type { KeyChange } from '../../../../../src/server/stores/raft/keys/history.ts';

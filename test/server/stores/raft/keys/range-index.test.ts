@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { isInRange, type KeyRange } from '../../../../../machines/keys/values.ts';
+import { isInRange, type KeyRange } from '../../../../../machines/register/values.ts';
 import { RangeIndex } from '../../../../../src/server/stores/raft/keys/range-index.ts';
 import { Prng } from '../../../../../src/util/prng.ts';
 

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { ActorChange, ActorRow } from '../../../../../machines/durable/changes.ts';
-import { decodeChange, encodeChange, encodeRow } from '../../../../../machines/durable/encoding.ts';
 import type { Json, JsonText } from '../../../../../machines/json.ts';
+import type { ActorChange, ActorRow } from '../../../../../machines/server/actor-changes.ts';
+import { decodeChange, encodeChange, encodeRow } from '../../../../../machines/server/actor-encoding.ts';
 import { StateItems } from '../../../../../src/replica/raft/state-items.ts';
 import { readChangedValue, type SnapshotReader } from '../../../../../src/runtime/ports.ts';
 import { ActorTables } from '../../../../../src/server/stores/raft/state/actor-tables.ts';

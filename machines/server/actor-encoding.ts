@@ -7,11 +7,11 @@ import type {
   Listing,
   StoredStep,
   TextDelta,
-} from './changes.ts';
+} from './actor-changes.ts';
 
 /**
  * The compact forms in which the Raft log, snapshots and backups hold rows, steps and changes. All other code uses the
- * objects of `changes.ts`. Do not change these forms: they are on the wire and on disk.
+ * objects of `actor-changes.ts`. Do not change these forms: they are on the wire and on disk.
  */
 
 export type EncodedRow = readonly [

@@ -1,6 +1,6 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
-import { isRequestType, type RequestType } from './requests.ts';
+import { isRequestType, type RequestType } from './actor-requests.ts';
 
 /**
  * The life cycle of a durable actor at its owner. The chart decides which causes run the user's machine, and what a failed step
