@@ -4,7 +4,7 @@ import type { HttpAddress } from '../host/http-address.ts';
 import type { Logger } from '../host/log.ts';
 import { hashMembers, hasRandomPart } from '../replica/cluster-identity.ts';
 import { type NodeStorage, openStorage } from '../replica/open-disk.ts';
-import type { AdminTransport } from '../replica/raft/membership-changes.ts';
+import type { AdminTransport } from '../replica/raft/index.ts';
 import type { OpenedDisk } from '../replica/replica.ts';
 import { reserveBytesOf } from '../storage/files/disk-space.ts';
 import { UsageError } from '../util/usage.ts';

@@ -22,7 +22,7 @@ import {
   type Members,
   type MembershipChange,
   transferLeadership,
-} from '../../replica/raft/membership-changes.ts';
+} from '../../replica/raft/index.ts';
 import { formatBytes } from '../../util/format.ts';
 import { isUsageError, UsageError } from '../../util/usage.ts';
 import { isFields } from '../../wire/values.ts';

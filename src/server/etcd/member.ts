@@ -9,7 +9,7 @@ import {
 } from '../../../machines/server/transactions.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
 import { HEAP_BYTES } from '../../host/heap.ts';
-import { estimateSize } from '../../replica/raft/state-items.ts';
+import { estimateSize } from '../../replica/raft/index.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
 import { awaitReadable, readInSlices, unlessRestoring } from '../routes/raft-requests.ts';

@@ -1,8 +1,7 @@
 import { isAscii } from 'node:buffer';
 import type { Bytes, Content, KeyValue } from '../../../machines/register/values.ts';
 import type { StepResult } from '../../../machines/server/transactions.ts';
-import { valueSizeOf } from '../../replica/raft/registers/key-items.ts';
-import { estimateSize } from '../../replica/raft/state-items.ts';
+import { estimateSize, valueSizeOf } from '../../replica/raft/index.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
 import type { KeyItem } from '../../wire/key-page.ts';
 import { decodeBytes } from '../../wire/packing.ts';

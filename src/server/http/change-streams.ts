@@ -15,7 +15,7 @@ import {
 } from 'rxjs';
 import type { JsonText } from '../../../machines/json.ts';
 import type { ActorSummary } from '../../../machines/server/actor-changes.ts';
-import { unlessCorrupt } from '../../replica/raft/state-items.ts';
+import { unlessCorrupt } from '../../replica/raft/index.ts';
 import { type Timers, timerOf } from '../../runtime/ports.ts';
 import type { ChangeSink } from '../actors/actor-service.ts';
 import { ChangeHistory, type RecordedChange } from '../stores/raft/change-history.ts';

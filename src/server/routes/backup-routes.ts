@@ -3,7 +3,7 @@ import type { FastifyRequest } from 'fastify';
 import { parseJson } from '../../../machines/json.ts';
 import type { RestoreOperation } from '../../../machines/operations.ts';
 import { pause, wallMs, yieldToEventLoop } from '../../host/clock.ts';
-import { chooseUnusedIndex } from '../../replica/raft/restore-status.ts';
+import { chooseUnusedIndex } from '../../replica/raft/index.ts';
 import { isCount, isFields, nestsTooDeep } from '../../wire/values.ts';
 import { BackupAbortedError, type BackupStore } from '../actors/backup-store.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';

@@ -13,7 +13,7 @@ import {
   rangeOfPrefix,
   viewOf,
 } from '../../../machines/register/values.ts';
-import { valueSizeOf } from '../../replica/raft/registers/key-items.ts';
+import { valueSizeOf } from '../../replica/raft/index.ts';
 import { costOf } from '../../util/sliced.ts';
 import { bytesToText, textToBytes } from '../../wire/key-bytes.ts';
 import { PAGE_CHARACTERS } from '../actors/actor-service.ts';

@@ -3,7 +3,7 @@ import type { ClientOperation } from '../../../machines/operations.ts';
 import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
 import { listSteps, type Transaction } from '../../../machines/server/transactions.ts';
 import { monotonicMs } from '../../host/clock.ts';
-import { READ_REFUSALS } from '../../replica/raft/read-gate.ts';
+import { READ_REFUSALS } from '../../replica/raft/index.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 import { parseDeadline } from '../http/deadlines.ts';

@@ -22,7 +22,7 @@ import {
   type TransactionResult,
   transactionOf,
 } from '../../../machines/server/transactions.ts';
-import type { KeyEntry } from '../../replica/raft/registers/key-items.ts';
+import type { KeyEntry } from '../../replica/raft/index.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../wire/key-bytes.ts';
 import { isLeaseId } from '../../wire/key-shapes.ts';

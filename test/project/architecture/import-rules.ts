@@ -178,6 +178,12 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     to: { path: '^src/(replica/|server/stores/raft/)' },
   },
   {
+    name: 'raft-through-index',
+    comment: 'the server reaches a Raft replica only through src/replica/raft/index.ts',
+    from: { path: '^src/server/' },
+    to: { path: '^src/replica/(raft/|member\\.ts$)', pathNot: '^src/replica/raft/index\\.ts$' },
+  },
+  {
     name: 'pure-charts',
     comment: 'machines/ imports only xstate',
     from: { path: '^machines/' },

@@ -1,6 +1,6 @@
 import type { Progress, RaftContext } from '../../../../machines/raft/context.ts';
 import { bytesOf } from '../../../../machines/raft/log.ts';
-import type { SnapshotProgress } from '../../../replica/raft/applied-state.ts';
+import type { SnapshotProgress } from '../../../replica/raft/index.ts';
 import { counted, formatBytes, formatNumber } from '../../../util/format.ts';
 
 /** The progress of a follower that is more than a second behind its leader. */

@@ -3,7 +3,7 @@ import type {
   LeaseOperation,
   RenewLeasesOperation,
 } from '../../../../machines/operations.ts';
-import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
+import { unlessCorrupt } from '../../../replica/raft/index.ts';
 import type { Ports } from '../../../runtime/ports.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';

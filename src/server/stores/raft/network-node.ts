@@ -9,7 +9,7 @@ import { freshSeed, randomId } from '../../../host/entropy.ts';
 import { HEAP_BYTES } from '../../../host/heap.ts';
 import type { Line } from '../../../host/lines.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';
-import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
+import { unlessCorrupt } from '../../../replica/raft/index.ts';
 import { NodeStreams, type OpenedDisk } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Ports, type Timers } from '../../../runtime/ports.ts';

@@ -5,9 +5,7 @@ import { lastIndex } from '../../../../machines/raft/log.ts';
 import { matchIndexes } from '../../../../machines/raft/members-reply.ts';
 import { isQuorum, isVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
-import { Member } from '../../../replica/member.ts';
-import type { RestoreStatus } from '../../../replica/raft/restore-status.ts';
-import { type FrozenItems, unlessCorrupt } from '../../../replica/raft/state-items.ts';
+import { type FrozenItems, Member, type RestoreStatus, unlessCorrupt } from '../../../replica/raft/index.ts';
 import type {
   LeaderChange,
   NodeCore,

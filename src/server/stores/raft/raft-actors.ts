@@ -11,7 +11,7 @@ import { lastIndex } from '../../../../machines/raft/log.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
 import { type ActorChange, bytesOf, countMessage } from '../../../../machines/server/actor-changes.ts';
 import { encodeChange } from '../../../../machines/server/actor-encoding.ts';
-import { isCorruption, unlessCorrupt } from '../../../replica/raft/state-items.ts';
+import { isCorruption, unlessCorrupt } from '../../../replica/raft/index.ts';
 import type { NodeStreams } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
 import { advance, SLICE_COST, type Sliced } from '../../../util/sliced.ts';

@@ -1,5 +1,5 @@
 import { pause } from '../../../host/clock.ts';
-import { READ_REFUSALS } from '../../../replica/raft/read-gate.ts';
+import { READ_REFUSALS } from '../../../replica/raft/index.ts';
 import { describeCatchUp } from './catch-up.ts';
 import { describeStall } from './health.ts';
 import type { ServedNode } from './served-node.ts';

@@ -1,7 +1,6 @@
 import { isQuorum } from '../../../../machines/raft/membership.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
-import { hashState } from '../../../replica/raft/state-hash.ts';
-import { type FrozenItems, unlessCorrupt } from '../../../replica/raft/state-items.ts';
+import { type FrozenItems, hashState, unlessCorrupt } from '../../../replica/raft/index.ts';
 import type { Ports } from '../../../runtime/ports.ts';
 import { HASHED_PREFIXES } from './state/served-state.ts';
 

@@ -1,8 +1,7 @@
 import type { Observable } from 'rxjs';
 import type { ClientOperation } from '../../../../machines/operations.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
-import type { ReadObstacle } from '../../../replica/raft/read-gate.ts';
-import type { FrozenItems } from '../../../replica/raft/state-items.ts';
+import type { FrozenItems, ReadObstacle } from '../../../replica/raft/index.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';

@@ -3,7 +3,7 @@ import { invariant } from '../../../../machines/assert.ts';
 import type { ClientOperation } from '../../../../machines/operations.ts';
 import { type KeyValue, rangeOfPrefix } from '../../../../machines/register/values.ts';
 import { transactionOf } from '../../../../machines/server/transactions.ts';
-import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
+import { unlessCorrupt } from '../../../replica/raft/index.ts';
 import { type Schedule, simulatedTimers } from '../../../testing/simulator/schedule.ts';
 import type { Prng } from '../../../util/prng.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';

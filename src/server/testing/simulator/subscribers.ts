@@ -1,5 +1,5 @@
 import { fromJson, type Json, withoutTypes } from '../../../../machines/json.ts';
-import type { ReplicatedState } from '../../../replica/raft/replicated-state.ts';
+import type { ReplicatedState } from '../../../replica/raft/index.ts';
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
 import { type Schedule, simulatedTimers } from '../../../testing/simulator/schedule.ts';
 import type { Prng } from '../../../util/prng.ts';

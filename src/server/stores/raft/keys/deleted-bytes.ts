@@ -1,5 +1,5 @@
 import type { Stamps } from '../../../../../machines/operations.ts';
-import type { StateItems } from '../../../../replica/raft/state-items.ts';
+import type { StateItems } from '../../../../replica/raft/index.ts';
 import { StorageError } from '../../../../storage/storage-error.ts';
 
 const TOTAL_ITEM = 'deleted-bytes';

@@ -9,13 +9,15 @@ import {
 import {
   BOUNDS_ITEM,
   type BoundsItem,
+  type ItemReader,
   type KeyWrite,
   loadKey,
+  type StateItems,
+  type ValueId,
   valueIdOf,
   valueSizeOf,
-} from '../../../../replica/raft/registers/key-items.ts';
-import type { ValueId } from '../../../../replica/raft/registers/value-blocks.ts';
-import { type ItemReader, type StateItems, walkItems } from '../../../../replica/raft/state-items.ts';
+  walkItems,
+} from '../../../../replica/raft/index.ts';
 import { runToEnd, type Sliced } from '../../../../util/sliced.ts';
 import type { KeyItem } from '../../../../wire/key-page.ts';
 

@@ -19,12 +19,19 @@ import {
   type Transaction,
   type TransactionResult,
 } from '../../../../../machines/server/transactions.ts';
-import { encodeKey, type KeyWrite, leaseOf } from '../../../../replica/raft/registers/key-items.ts';
-import { KeyRegisters, nameOfKey } from '../../../../replica/raft/registers/key-registers.ts';
-import { KeyTable, stringKeyOf } from '../../../../replica/raft/registers/key-table.ts';
-import { LONG_PAGE } from '../../../../replica/raft/registers/pages.ts';
-import type { ItemReader, StateItems } from '../../../../replica/raft/state-items.ts';
-import type { Footprint } from '../../../../replica/raft/state-machine.ts';
+import {
+  encodeKey,
+  type Footprint,
+  type ItemReader,
+  KeyRegisters,
+  KeyTable,
+  type KeyWrite,
+  LONG_PAGE,
+  leaseOf,
+  nameOfKey,
+  type StateItems,
+  stringKeyOf,
+} from '../../../../replica/raft/index.ts';
 import type { ActorStep } from '../../../../runtime/chart-actor.ts';
 import { costOf, runToEnd, type Sliced, Slicer } from '../../../../util/sliced.ts';
 import { bytesToText } from '../../../../wire/key-bytes.ts';

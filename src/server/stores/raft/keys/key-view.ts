@@ -6,14 +6,14 @@ import {
   type KeyValue,
 } from '../../../../../machines/register/values.ts';
 import {
+  type ItemReader,
   type KeyEntry,
   loadKey,
   loadValue,
+  type PageView,
+  peekValue,
   valueIdOf,
-} from '../../../../replica/raft/registers/key-items.ts';
-import type { PageView } from '../../../../replica/raft/registers/pages.ts';
-import { peekValue } from '../../../../replica/raft/registers/value-blocks.ts';
-import type { ItemReader } from '../../../../replica/raft/state-items.ts';
+} from '../../../../replica/raft/index.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import { merged } from '../../../../util/sorted-map.ts';
 import type { KeyItem } from '../../../../wire/key-page.ts';

@@ -1,13 +1,14 @@
 import { invariant } from '../../../../../machines/assert.ts';
 import { type Bytes, rangeOfPrefix } from '../../../../../machines/register/values.ts';
-import { leaseOf } from '../../../../replica/raft/registers/key-items.ts';
 import {
+  type ItemReader,
   KeyPages,
+  leaseOf,
   MAX_KEYS_PER_PAGE,
   type PageItem,
   type PageView,
-} from '../../../../replica/raft/registers/pages.ts';
-import type { ItemReader, StateItems } from '../../../../replica/raft/state-items.ts';
+  type StateItems,
+} from '../../../../replica/raft/index.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import {
   decodeInt64,

@@ -29,13 +29,13 @@ import {
 import {
   decodeMetadata,
   encodeKey,
+  estimateSize,
   type KeyEntry,
   type KeyWrite,
   leaseOf,
   valueIdOf,
   valueSizeOf,
-} from '../../../../replica/raft/registers/key-items.ts';
-import { estimateSize } from '../../../../replica/raft/state-items.ts';
+} from '../../../../replica/raft/index.ts';
 import { isObject } from '../../../../util/containers.ts';
 import { counted } from '../../../../util/format.ts';
 import { costOf, type Sliced } from '../../../../util/sliced.ts';

@@ -5,7 +5,7 @@ import {
   isSingleKey,
   type KeyRange,
 } from '../../../../../machines/register/values.ts';
-import { estimateSize, isCorruption } from '../../../../replica/raft/state-items.ts';
+import { estimateSize, isCorruption } from '../../../../replica/raft/index.ts';
 import { costOf, SLICE_COST, type Sliced, Slicer } from '../../../../util/sliced.ts';
 import { type KeyChange, type KeyHistory, partitionPoint } from './history.ts';
 import { RangeIndex } from './range-index.ts';

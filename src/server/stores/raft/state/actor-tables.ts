@@ -16,7 +16,7 @@ import {
   type ItemReader,
   type StateItems,
   walkItems,
-} from '../../../../replica/raft/state-items.ts';
+} from '../../../../replica/raft/index.ts';
 import type { ScannedItem } from '../../../../runtime/ports.ts';
 import { hash } from '../../../../util/hash.ts';
 import { SLICE_COST, type Sliced } from '../../../../util/sliced.ts';

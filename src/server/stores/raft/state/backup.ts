@@ -2,24 +2,22 @@ import { ERROR, type Outcome, type RestoreOperation } from '../../../../../machi
 import type { StateItem } from '../../../../../machines/raft/types.ts';
 import {
   encodeKey,
-  JSON_KEY_PREFIX,
-  loadKey,
-  STRING_KEY_PREFIX,
-} from '../../../../replica/raft/registers/key-items.ts';
-import { keyOfName, nameOfKey } from '../../../../replica/raft/registers/key-registers.ts';
-import { PAGE_PREFIX, type PageItem } from '../../../../replica/raft/registers/pages.ts';
-import {
-  type RestoreStatus,
-  readRestoreStatus,
-  storeRestoreStatus,
-} from '../../../../replica/raft/restore-status.ts';
-import {
   type FrozenItems,
   hasItem,
+  JSON_KEY_PREFIX,
+  keyOfName,
+  loadKey,
+  nameOfKey,
+  PAGE_PREFIX,
+  type PageItem,
+  type RestoreStatus,
+  readRestoreStatus,
+  STRING_KEY_PREFIX,
   type StateItems,
+  storeRestoreStatus,
   takeExisting,
   walkItems,
-} from '../../../../replica/raft/state-items.ts';
+} from '../../../../replica/raft/index.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import { type KeyItem, PageReader } from '../../../../wire/key-page.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';

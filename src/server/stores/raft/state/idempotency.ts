@@ -1,11 +1,6 @@
 import type { Json } from '../../../../../machines/json.ts';
 import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../../../../machines/operations.ts';
-import {
-  type FrozenItems,
-  hasItem,
-  type StateItems,
-  walkItems,
-} from '../../../../replica/raft/state-items.ts';
+import { type FrozenItems, hasItem, type StateItems, walkItems } from '../../../../replica/raft/index.ts';
 import { hash } from '../../../../util/hash.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import { TransientMap } from '../../../../util/transient-map.ts';

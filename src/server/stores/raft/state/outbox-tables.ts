@@ -11,7 +11,7 @@ import {
   type StateItems,
   takeExisting,
   walkItems,
-} from '../../../../replica/raft/state-items.ts';
+} from '../../../../replica/raft/index.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import { toSortable } from '../../../util/sortable.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';

@@ -1,8 +1,7 @@
 import type { RecoveryOperation } from '../../../../../machines/operations.ts';
 import type { Entry } from '../../../../../machines/raft/events.ts';
 import { listSteps } from '../../../../../machines/server/transactions.ts';
-import { STRING_KEY_PREFIX } from '../../../../replica/raft/registers/key-items.ts';
-import { nameOfKey } from '../../../../replica/raft/registers/key-registers.ts';
+import { nameOfKey, STRING_KEY_PREFIX } from '../../../../replica/raft/index.ts';
 
 /**
  * Returns the operations with which `admin recover` keeps a new cluster from repeating an index of the lost one.

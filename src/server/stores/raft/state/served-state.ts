@@ -16,13 +16,22 @@ import type { Result } from '../../../../../machines/requests/events.ts';
 import { outcomeOf } from '../../../../../machines/server/actor-changes.ts';
 import { type CommitOperation, decodeChange } from '../../../../../machines/server/actor-encoding.ts';
 import { listSteps } from '../../../../../machines/server/transactions.ts';
-import { applyRecovery } from '../../../../replica/raft/disaster-recovery.ts';
-import type { RaftReplica } from '../../../../replica/raft/raft-replica.ts';
-import { KEY_TABLE_PREFIXES, type KeyTable } from '../../../../replica/raft/registers/key-table.ts';
-import type { KeyValueStateMachine } from '../../../../replica/raft/registers/register-store.ts';
-import { type RestoreStatus, readRestoreStatus } from '../../../../replica/raft/restore-status.ts';
-import { CACHE_CHARACTERS, type ItemReader, StateItems } from '../../../../replica/raft/state-items.ts';
-import type { Command, CommandResult, Footprint, Query } from '../../../../replica/raft/state-machine.ts';
+import {
+  applyRecovery,
+  CACHE_CHARACTERS,
+  type Command,
+  type CommandResult,
+  type Footprint,
+  type ItemReader,
+  KEY_TABLE_PREFIXES,
+  type KeyTable,
+  type KeyValueStateMachine,
+  type Query,
+  type RaftReplica,
+  type RestoreStatus,
+  readRestoreStatus,
+  StateItems,
+} from '../../../../replica/raft/index.ts';
 import type { ActorStep } from '../../../../runtime/chart-actor.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import { hasActorData } from '../../../wire/idempotency.ts';

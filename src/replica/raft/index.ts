@@ -1,0 +1,42 @@
+/** All that an application of Raft uses. The server imports no other file of this folder. */
+
+export { Member } from '../member.ts';
+export type { SnapshotProgress } from './applied-state.ts';
+export { applyRecovery } from './disaster-recovery.ts';
+export * from './membership-changes.ts';
+export type { RaftReplica } from './raft-replica.ts';
+export { READ_REFUSALS, type ReadObstacle } from './read-gate.ts';
+export * from './registers/key-items.ts';
+export { KeyRegisters, keyOfName, nameOfKey } from './registers/key-registers.ts';
+export { KEY_TABLE_PREFIXES, KeyTable, stringKeyOf } from './registers/key-table.ts';
+export {
+  KeyPages,
+  LONG_PAGE,
+  MAX_KEYS_PER_PAGE,
+  PAGE_PREFIX,
+  type PageItem,
+  type PageView,
+} from './registers/pages.ts';
+export type { KeyValueStateMachine } from './registers/register-store.ts';
+export { peekValue, type ValueId } from './registers/value-blocks.ts';
+export type { ReplicatedState } from './replicated-state.ts';
+export {
+  chooseUnusedIndex,
+  type RestoreStatus,
+  readRestoreStatus,
+  storeRestoreStatus,
+} from './restore-status.ts';
+export { hashState } from './state-hash.ts';
+export {
+  CACHE_CHARACTERS,
+  estimateSize,
+  type FrozenItems,
+  hasItem,
+  type ItemReader,
+  isCorruption,
+  StateItems,
+  takeExisting,
+  unlessCorrupt,
+  walkItems,
+} from './state-items.ts';
+export type { Command, CommandResult, Footprint, Query } from './state-machine.ts';
