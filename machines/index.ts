@@ -263,6 +263,7 @@ export type {
 } from './maelstrom/events.ts';
 export type { MaelstromIoContext, MaelstromIoInput } from './maelstrom/maelstrom-io.machine.ts';
 export * from './operations.ts';
+export type * from './raft/admin.ts';
 export * from './raft/context.ts';
 export type { ElectionTimeout } from './raft/election-timeout.ts';
 export type * from './raft/events.ts';
@@ -283,8 +284,6 @@ export type { Bytes, Content as KeyContent, Encoding, KeyRange } from './registe
 export * as versions from './register/versions.ts';
 export type * from './requests/context.ts';
 export type * from './requests/events.ts';
-export type * from './server/actor-changes.ts';
-export type { CommitOperation, EncodedListing, EncodedRow } from './server/actor-encoding.ts';
 export type { ActorRequest, ActorStatus, RequestPayload, RequestType } from './server/actor-requests.ts';
 export { REQUEST_TABLE } from './server/actor-requests.ts';
 export type * from './server/durable-actor.machine.ts';
@@ -295,20 +294,8 @@ export type {
   ExecutorEvent,
   Task as ExecutorTask,
 } from './server/executor.machine.ts';
-export type { LeaseContext, LeaseEffect, LeaseEvent } from './server/lease.machine.ts';
+export type { LeaseContext, LeaseEffect, LeaseEvent, LeaseRefusal } from './server/lease.machine.ts';
 export type * from './server/ownership.machine.ts';
-export type {
-  Bounds,
-  Comparison,
-  ComparisonOperator,
-  DeleteStep,
-  KeyCounter,
-  PutStep,
-  ReadStep,
-  RefusalReason,
-  Step as TransactionStep,
-  Transaction,
-} from './server/transactions.ts';
 export type * from './session/ryw-read.machine.ts';
 export type * from './session/session.machine.ts';
 export {

@@ -1,6 +1,6 @@
 import type { GossipMessage } from '../gossip/messages.ts';
 import type { Json } from '../json.ts';
-import type { ClientOperation, ClientOutcome, JsonEvent } from '../operations.ts';
+import type { JsonEvent, Opaque } from '../operations.ts';
 import type { PeerMessage } from '../raft/events.ts';
 
 /** The messages between nodes. The workload decides which of them a cluster uses. */
@@ -14,10 +14,10 @@ export type ClientRequest = {
   readonly client: string;
   /** Null if the request has no `msg_id`. It is carried out, but gets no reply. */
   readonly msgId: number | null;
-  readonly op: ClientOperation;
+  readonly op: Opaque;
   /** The length of the request in bytes. */
   readonly bytes: number;
-  /** By how much the client's deadline precedes the node's. An actor's step starts only if the client still waits. */
+  /** By how much the client's deadline precedes the node's. A call starts only if the client still waits. */
   readonly earlierMs?: number | undefined;
 };
 
@@ -25,7 +25,7 @@ export type ClientRequest = {
 export type ClientResponse = {
   readonly client: string;
   readonly msgId: number | null;
-  readonly outcome: ClientOutcome;
+  readonly outcome: Opaque;
   /** The log index at which the operation was applied or read; null for operations without one. */
   readonly index: number | null;
 };

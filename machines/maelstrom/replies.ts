@@ -1,6 +1,6 @@
 import type { VectorPairs } from '../conflict-store/operations.ts';
-import { fromJson, type Json, withoutTypes } from '../json.ts';
-import { type ClientOutcome, type RywOutcome, SCRUB_OK } from '../operations.ts';
+import type { Json } from '../json.ts';
+import type { NodeOutcome, Opaque, RywOutcome } from '../operations.ts';
 import type { Membership } from '../raft/types.ts';
 import type { ClientRequest, ClientResponse, MaelstromEffect, MaelstromEvent, ReplyTo } from './events.ts';
 
@@ -69,59 +69,34 @@ export function repliesFor(
 ): MaelstromEffect[] {
   return responses.filter(expectsReply).map(({ client, msgId, outcome, index }, position) => {
     const body = outcomeFields(outcome);
-    if (showsIndex && index !== null && isPlainSuccess(outcome)) body.commit_index = index;
+    if (showsIndex && index !== null && !WITHOUT_COMMIT_INDEX.has(outcome.type)) body.commit_index = index;
     body.in_reply_to = msgId;
     body.msg_id = firstMsgId + position;
     return { type: 'reply', src, dest: client, body };
   });
 }
 
-/**
- * Whether the reply gets a `commit_index`. Errors have fixed fields, and other replies have their own index or none.
- */
-function isPlainSuccess({ type }: ClientOutcome): boolean {
-  return (
-    type === 'read_ok' ||
-    type === 'write_ok' ||
-    type === 'cas_ok' ||
-    type === 'send_ok' ||
-    type === 'read_actor_ok'
-  );
-}
+/** The outcomes that are not a state machine's. Their replies have their own index or none. */
+const WITHOUT_COMMIT_INDEX: ReadonlySet<string> = new Set<NodeOutcome['type']>([
+  'error',
+  'ryw_read_ok',
+  'members_ok',
+  'change_members_ok',
+  'transfer_leadership_ok',
+]);
 
-/** The fields that the protocol allows. Maelstrom rejects a reply with any other field. */
-export function outcomeFields(outcome: ClientOutcome): ReplyBody {
+/**
+ * The fields that the protocol allows. Maelstrom rejects a reply with any other field. The outcome of another state
+ * machine is its own reply.
+ */
+export function outcomeFields(opaque: Opaque): ReplyBody {
+  const outcome = opaque as NodeOutcome;
   switch (outcome.type) {
     case 'read_ok':
       return { type: 'read_ok', value: outcome.value };
     case 'write_ok':
-      return { type: 'write_ok' };
     case 'cas_ok':
-      return { type: 'cas_ok' };
-    case 'send_ok':
-      return {
-        type: outcome.type,
-        ...fromJson(withoutTypes(outcome.view)),
-        emitted: fromJson(withoutTypes(outcome.emitted)),
-      };
-    case 'read_actor_ok':
-      return {
-        type: outcome.type,
-        ...fromJson(withoutTypes(outcome.view ?? '{}')),
-        accepts: outcome.accepts,
-      };
-    case 'delete_ok':
-    case 'txn_ok':
-    case 'lease_ok':
-    case 'renew_leases_ok':
-    case 'keep_alive_ok':
-    case 'read_lease_ok':
-    case 'compact_ok':
-    case 'purge_ok':
-    case 'expire_keys_ok':
-    case SCRUB_OK:
-    case 'restore_ok':
-    case 'step_attempt':
+    case 'transfer_leadership_ok':
       return { type: outcome.type };
     case 'ryw_read_ok':
       return rywFields(outcome);
@@ -129,8 +104,6 @@ export function outcomeFields(outcome: ClientOutcome): ReplyBody {
       return membersFields(outcome);
     case 'change_members_ok':
       return { type: outcome.type, ...membershipFields(outcome.membership), index: outcome.index };
-    case 'transfer_leadership_ok':
-      return { type: outcome.type };
     case 'error':
       return { type: 'error', code: outcome.code, text: outcome.text };
     case 'stamped':
@@ -145,6 +118,8 @@ export function outcomeFields(outcome: ClientOutcome): ReplyBody {
       return { type: 'kv_merge_ok', updated: outcome.updated };
     case 'mode.set':
       return { type: 'set_mode_ok' };
+    default:
+      return { ...opaque };
   }
 }
 
@@ -155,7 +130,7 @@ function membersFields({
   index,
   match,
   recovering,
-}: Extract<ClientOutcome, { type: 'members_ok' }>): ReplyBody {
+}: Extract<NodeOutcome, { type: 'members_ok' }>): ReplyBody {
   const body = { type, ...membershipFields(membership), leader, index, match };
   return recovering === undefined ? body : { ...body, recovering };
 }
@@ -164,7 +139,7 @@ function membershipFields({ voters, outgoing, learners }: Membership): ReplyBody
   return { voters, outgoing, learners };
 }
 
-function siblingsFields({ reply, key, values }: Extract<ClientOutcome, { type: 'siblings' }>): ReplyBody {
+function siblingsFields({ reply, key, values }: Extract<NodeOutcome, { type: 'siblings' }>): ReplyBody {
   const siblings = {
     values: values.map(({ value, vc }) => ({ value, vc: vectorFields(vc) })),
     conflict: values.length > 1,

@@ -1,5 +1,6 @@
 import { invariant } from '../assert.ts';
-import { type ChangeMembersOperation, ERROR, type Outcome } from '../operations.ts';
+import { ERROR, type ErrorOutcome } from '../operations.ts';
+import type { ChangeMembersOperation } from './admin.ts';
 import type { RaftContext } from './context.ts';
 import { lastIndex, termAt } from './log.ts';
 import { changeMembership, isJoint, isVoter, membersOf } from './membership.ts';
@@ -9,13 +10,11 @@ import type { Membership, MembershipAt } from './types.ts';
 
 /** The reasons for which a leader refuses a change of members or a leadership transfer, as errors for the client. */
 
-type Refusal = Extract<Outcome, { type: 'error' }>;
-
 /** More nodes would make every write slower. A request for more is probably a mistake. */
 export const MAX_MEMBERS = 50;
 
 /** Checks whether the leader can make a change of members now. Returns the first refusal, or null if it can. */
-export function validateChange(context: RaftContext, change: ChangeMembersOperation): Refusal | null {
+export function validateChange(context: RaftContext, change: ChangeMembersOperation): ErrorOutcome | null {
   return (
     checkLeaderIsReady(context) ??
     checkIfIndex(context, change) ??
@@ -26,7 +25,7 @@ export function validateChange(context: RaftContext, change: ChangeMembersOperat
 }
 
 /** Explains why the leader cannot transfer its leadership to the node `to`. The chart calls it only to refuse. */
-export function explainTransferRefusal(context: RaftContext, to: string): Refusal {
+export function explainTransferRefusal(context: RaftContext, to: string): ErrorOutcome {
   const { membership } = context;
   if (isVoter(membership, to)) {
     if (recoveringMembers(context).includes(to))
@@ -44,7 +43,7 @@ export function explainTransferRefusal(context: RaftContext, to: string): Refusa
 }
 
 /** Returns a temporary refusal while the leader is new, is handing over, or has not completed an earlier change. */
-function checkLeaderIsReady(context: RaftContext): Refusal | null {
+function checkLeaderIsReady(context: RaftContext): ErrorOutcome | null {
   const { term, log, commitIndex, membership, memberships, transferee, settings } = context;
   if (transferee !== null)
     return refuseTemporarily(`${settings.id} is transferring its leadership to ${transferee}`);
@@ -65,14 +64,17 @@ function checkLeaderIsReady(context: RaftContext): Refusal | null {
   return isLeaving ? refuseTemporarily(`${settings.id} has been removed and is about to step down`) : null;
 }
 
-function checkIfIndex({ memberships }: RaftContext, { ifIndex }: ChangeMembersOperation): Refusal | null {
+function checkIfIndex(
+  { memberships }: RaftContext,
+  { ifIndex }: ChangeMembersOperation,
+): ErrorOutcome | null {
   const { index } = latestMembership(memberships);
   if (ifIndex === null || index <= ifIndex) return null;
   const text = `"if_index" is ${ifIndex}, but the members have changed at index ${index}`;
   return { type: 'error', code: ERROR.preconditionFailed, text };
 }
 
-function checkNewMembership(membership: Membership, change: ChangeMembersOperation): Refusal | null {
+function checkNewMembership(membership: Membership, change: ChangeMembersOperation): ErrorOutcome | null {
   const { voters, learners } = membership;
   for (const node of change.add) {
     if (voters.includes(node) || learners.includes(node)) continue;
@@ -94,7 +96,10 @@ function checkNewMembership(membership: Membership, change: ChangeMembersOperati
  * A voter that is far behind delays the cluster: commits may have to wait until it has caught up (thesis section
  * 4.2.1).
  */
-function checkLearnersAreCaughtUp(context: RaftContext, { add }: ChangeMembersOperation): Refusal | null {
+function checkLearnersAreCaughtUp(
+  context: RaftContext,
+  { add }: ChangeMembersOperation,
+): ErrorOutcome | null {
   const { membership, memberships, progress, log, commitIndex, settings } = context;
   for (const node of add) {
     const learner = progress[node];
@@ -121,7 +126,7 @@ function checkLearnersAreCaughtUp(context: RaftContext, { add }: ChangeMembersOp
  * could commit nothing, not even a change that undoes this one, and a recovering voter could never be readmitted. etcd
  * has the same rule (`--strict-reconfig-check`).
  */
-function checkNewMajority(context: RaftContext, change: ChangeMembersOperation): Refusal | null {
+function checkNewMajority(context: RaftContext, change: ChangeMembersOperation): ErrorOutcome | null {
   const newMembership = changeMembership(context.membership, change);
   if (!isJoint(newMembership)) return null;
   const unavailableVoters = newMembership.voters.filter((node) => !canVote(context, node));
@@ -145,11 +150,11 @@ function latestMembership(memberships: readonly MembershipAt[]): MembershipAt {
   return memberships[memberships.length - 1]!;
 }
 
-function refuseTemporarily(text: string): Refusal {
+function refuseTemporarily(text: string): ErrorOutcome {
   return { type: 'error', code: ERROR.temporarilyUnavailable, text };
 }
 
-function refuse(text: string): Refusal {
+function refuse(text: string): ErrorOutcome {
   return { type: 'error', code: ERROR.abort, text };
 }
 

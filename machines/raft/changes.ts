@@ -1,5 +1,6 @@
 import type { EventOf } from '../chart.ts';
-import type { ChangeMembersOperation, Outcome } from '../operations.ts';
+import type { ErrorOutcome } from '../operations.ts';
+import type { AdminOutcome, ChangeMembersOperation } from './admin.ts';
 import { explainTransferRefusal, validateChange } from './change-validation.ts';
 import { decide, NOTHING_DECIDED, type Progress, type RaftContext } from './context.ts';
 import type { Entry, Origin, QueuedRead, RaftEffect, RaftEvent } from './events.ts';
@@ -216,7 +217,11 @@ function findLongestLog({ progress, commitIndex }: RaftContext, nodes: readonly 
   return nodes.reduce((best, node) => (match(node) > match(best) ? node : best));
 }
 
-function respondTo({ commitIndex }: RaftContext, by: Requester, outcome: Outcome): RaftEffect {
+function respondTo(
+  { commitIndex }: RaftContext,
+  by: Requester,
+  outcome: AdminOutcome | ErrorOutcome,
+): RaftEffect {
   const { node, incarnation, number } = by;
   return { type: 'request.settled', origin: { node, incarnation }, number, index: commitIndex, outcome };
 }

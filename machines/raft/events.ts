@@ -1,14 +1,5 @@
-import type {
-  ActorOperation,
-  AtMostOnceOperation,
-  ChangeMembersOperation,
-  ForwardedOutcome,
-  LoggedOperation,
-  Outcome,
-  RecoveryOperation,
-  UnloggedOperation,
-} from '../operations.ts';
-import type { CommitOperation } from '../server/actor-encoding.ts';
+import type { ErrorOutcome, Opaque } from '../operations.ts';
+import type { AdminOperation, AdminOutcome, AtMostOnceOperation, ChangeMembersOperation } from './admin.ts';
 import type { Checkpoint, HardState, Membership, RecoveryNotice, Requester, StateItem } from './types.ts';
 
 /**
@@ -46,8 +37,8 @@ export type MembershipOperation = { readonly type: 'members'; readonly membershi
 export type Entry = {
   /** The term of the leader that created it. */
   readonly term: number;
-  /** The operation to apply; null for the no-op with which a leader begins its term. */
-  readonly op: LoggedOperation | MembershipOperation | CommitOperation | RecoveryOperation | null;
+  /** A command of the state machine, or a membership; null for the no-op with which a leader begins its term. */
+  readonly op: Opaque | MembershipOperation | null;
   /** Null for entries of the leader itself. */
   readonly origin: Origin | null;
   /** The number of the request at its origin, from 1. Without an origin 0, or a random number in the first entry. */
@@ -177,17 +168,20 @@ export type ForwardRequest = Header & {
   readonly entries: readonly Entry[];
   /** The reads, which do not enter the log. */
   readonly reads: readonly QueuedRead[];
-  /** Requests for the owner of the durable actors; left out for none. */
-  readonly actors?: readonly OwnerRequest[];
+  /** The calls; left out for none. The cluster format fixes the field's name. */
+  readonly actors?: readonly LeaderCall[];
   /** Reads or watches at the sender wait for entries to be applied, so it asks for each commit index at once. */
   readonly awaitsCommit?: true;
 };
 
-/** A request that changes a durable actor. All its copies have the same origin and number, in every term. */
-export type OwnerRequest = {
+/**
+ * A request that the leader's application executes outside the log. All its copies have the same origin and number, in
+ * every term.
+ */
+export type LeaderCall = {
   readonly origin: Origin;
   readonly number: number;
-  readonly op: ActorOperation;
+  readonly op: Opaque;
   /**
    * How much of a node's time limit the request had used up when it was forwarded, in whole milliseconds: by waiting at
    * its origin, or because its client waits less.
@@ -205,6 +199,22 @@ export type AdminRequest = Header & {
   readonly floor: number;
   readonly number: number;
   readonly op: AtMostOnceOperation;
+};
+
+/**
+ * The leader's response to a read of a large value. The node fetches the value once it has capacity for this many bytes, so
+ * that heartbeats and small responses do not queue behind large values.
+ */
+export type LargeValue = { readonly type: 'read_large'; readonly bytes: number };
+
+/** The leader's response to the node that has forwarded a request. */
+export type LeaderOutcome = Opaque | LargeValue;
+
+/** The outcome of a forwarded request, and the index at which it was applied or read. */
+export type ForwardedOutcome = {
+  readonly number: number;
+  readonly index: number;
+  readonly outcome: LeaderOutcome;
 };
 
 /** The outcomes of requests that were forwarded to the leader of `term`. */
@@ -334,7 +344,7 @@ export type QueuedRead = {
   /** The number of the request at its origin. */
   readonly number: number;
   /** A change of members that changes nothing, and a transfer to the leader itself, are handled like reads. */
-  readonly op: UnloggedOperation | AtMostOnceOperation;
+  readonly op: Opaque | AdminOperation;
   /** For a read of a large value: the number of bytes that the forwarding node has reserved for the response. */
   readonly bytes?: number;
   /** The read waits for a round, because its message does not confirm the leader: see `confirmForwarded`. */
@@ -404,7 +414,7 @@ export type RaftEffect =
       readonly origin: Incarnation;
       readonly number: number;
       readonly index: number;
-      readonly outcome: Outcome;
+      readonly outcome: AdminOutcome | ErrorOutcome;
     }
   /** `node`, which may be this one, has lost entries that it had acknowledged, or has them again. Tell the operator. */
   | { readonly type: 'recovery'; readonly node: string; readonly isOver: boolean }

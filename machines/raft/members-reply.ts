@@ -1,4 +1,4 @@
-import type { AdminOperation, Outcome } from '../operations.ts';
+import type { AdminOperation, AdminOutcome } from './admin.ts';
 import type { RaftContext } from './context.ts';
 import { isJoint } from './membership.ts';
 import { recoveringMembers } from './recovery.ts';
@@ -8,7 +8,7 @@ import type { MembershipAt } from './types.ts';
  * Responds to a `members` request, or a change or transfer that changes nothing. A leader adds how much of the log
  * each member has. The response contains only a membership that is certain to stay.
  */
-export function membersReply(context: RaftContext, op: AdminOperation, appliedIndex: number): Outcome {
+export function membersReply(context: RaftContext, op: AdminOperation, appliedIndex: number): AdminOutcome {
   const { memberships, leader } = context;
   const { membership, index } = findDecidedMembership(memberships, appliedIndex);
   if (op.type === 'transfer_leadership') return { type: 'transfer_leadership_ok' };

@@ -1,5 +1,5 @@
-import type { ChangeMembersOperation } from '../operations.ts';
-import type { Entry } from './events.ts';
+import type { ChangeMembersOperation } from './admin.ts';
+import type { Entry, MembershipOperation } from './events.ts';
 import { isLost, majority, reachedByMajority } from './quorum.ts';
 import type { Membership, MembershipAt } from './types.ts';
 
@@ -127,7 +127,7 @@ export function followLog(
   }
   for (let i = 0; i < appended.length; i += 1) {
     const op = appended[i]!.op;
-    if (op === null || op.type !== 'members') continue;
+    if (!isMembershipOperation(op)) continue;
     changed ??= memberships.slice();
     changed.push({ index: keptThrough + 1 + i, membership: op.membership });
   }
@@ -170,4 +170,9 @@ function isSameList(some: readonly string[], others: readonly string[]): boolean
 
 function union(some: readonly string[], others: readonly string[]): readonly string[] {
   return others.length === 0 ? some : [...new Set([...some, ...others])].sort();
+}
+
+/** Whether an entry with this operation changes the membership. */
+export function isMembershipOperation(op: Entry['op']): op is MembershipOperation {
+  return op?.type === 'members';
 }

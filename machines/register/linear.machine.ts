@@ -1,7 +1,7 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 import { excerpt, type Json, sameJson } from '../json.ts';
-import { ERROR, type Operation, type Outcome } from '../operations.ts';
+import { ERROR, type ErrorOutcome, type RegisterOperation, type RegisterOutcome } from '../operations.ts';
 import { ABSENT, type Encoding, overwrite, viewOf } from './values.ts';
 
 /**
@@ -25,14 +25,14 @@ export type RegisterContext = {
   readonly index: number;
 };
 
-export type RegisterEvent = Operation;
+export type RegisterEvent = RegisterOperation;
 
 /** The outcome of the operation. There is exactly one for each event. */
-export type RegisterEffect = { readonly type: 'respond'; readonly outcome: Outcome };
+export type RegisterEffect = { readonly type: 'respond'; readonly outcome: RegisterOutcome | ErrorOutcome };
 
 const { update, effects, guard } = chartActions<RegisterContext, RegisterEvent, RegisterEffect>();
 
-function respond(outcome: Outcome): readonly RegisterEffect[] {
+function respond(outcome: RegisterOutcome | ErrorOutcome): readonly RegisterEffect[] {
   return [{ type: 'respond', outcome }];
 }
 

@@ -1,4 +1,4 @@
-import { isAtMostOnce, isForOwner, isLogged } from '../operations.ts';
+import { isAtMostOnce } from '../raft/admin.ts';
 import type { Submission } from './events.ts';
 
 /** How a request is handled: a read is not logged, a write is, and an admin change is sent only once. */
@@ -45,8 +45,8 @@ export function createRequestContext({ input }: { input: RequestInput }): Reques
   return { kind: kindOf(firstRequest), first, requests, open: requests.length, sinceMs, forwardedMs: null };
 }
 
-function kindOf({ op }: Submission): RequestKind {
-  if (isLogged(op) || isForOwner(op)) return 'write';
+function kindOf({ op, kind }: Submission): RequestKind {
+  if (kind !== 'query') return 'write';
   return isAtMostOnce(op) ? 'admin' : 'read';
 }
 

@@ -1,17 +1,18 @@
 import type { ClientRequest, ClientResponse } from '../maelstrom/events.ts';
-import type {
-  ActorOperation,
-  AdminOperation,
-  ForwardedOutcome,
-  LoggedOperation,
-  Outcome,
-  UnloggedOperation,
-} from '../operations.ts';
-import type { Incarnation } from '../raft/events.ts';
+import type { Opaque } from '../operations.ts';
+import type { ForwardedOutcome, Incarnation } from '../raft/events.ts';
+
+/**
+ * What the leader does with a request. It appends a `command` to the log, serves a `query` from the applied state once a
+ * majority has confirmed that it leads, and passes a `call` to its application.
+ */
+export type OperationKind = 'command' | 'query' | 'call';
 
 /** A request that only the leader can serve, from a client, an operator or a session read. */
 export type Submission = Pick<ClientRequest, 'client' | 'msgId' | 'bytes' | 'earlierMs'> & {
-  readonly op: LoggedOperation | UnloggedOperation | ActorOperation | AdminOperation;
+  readonly op: Opaque;
+  /** Operators' requests count as queries. */
+  readonly kind: OperationKind;
   /** The number of the session read that is waiting for the outcome; null if the client itself is. */
   readonly reader: number | null;
   /** When the client's request arrived. */
@@ -23,19 +24,17 @@ export type Submission = Pick<ClientRequest, 'client' | 'msgId' | 'bytes' | 'ear
 /** The outcome of a session read that the leader served. */
 export type SettledRead = {
   readonly reader: number;
-  readonly outcome: Outcome;
+  readonly outcome: Opaque;
   /** The log index at which the value was read, and the node that read it; null for errors of this node. */
   readonly index: number | null;
   readonly servedBy: string | null;
 };
 
 /** The outcome of an operation that this node has applied or served, and the node that received the request. */
-export type Result = ForwardedOutcome & {
-  readonly outcome: Outcome;
+export type Result = Omit<ForwardedOutcome, 'outcome'> & {
+  readonly outcome: Opaque;
   readonly origin: Incarnation;
-  /**
-   * For a read of a value that the node knows to be large: the number of bytes that it has reserved for the response.
-   */
+  /** Only for a query: the number of bytes that the node has reserved for a large response, or 0. */
   readonly capacity?: number | undefined;
 };
 

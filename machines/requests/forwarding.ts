@@ -1,21 +1,16 @@
-import { lengthOf } from '../json.ts';
-import {
-  type ForwardedOutcome,
-  isAtMostOnce,
-  isForOwner,
-  isLogged,
-  type LeaderOutcome,
-  type Outcome,
-} from '../operations.ts';
+import type { Opaque } from '../operations.ts';
+import { isAtMostOnce } from '../raft/admin.ts';
 import type {
   AdminRequest,
   Entry,
+  ForwardedOutcome,
   ForwardRequest,
   ForwardResponse,
   Incarnation,
+  LeaderCall,
+  LeaderOutcome,
   MessageBody,
   Origin,
-  OwnerRequest,
   QueuedRead,
   RaftEvent,
 } from '../raft/events.ts';
@@ -27,7 +22,7 @@ import type { Result } from './events.ts';
 /**
  * The messages for the leader of `term`. Reads and writes share messages; each request of an administrator has its own.
  * @param maxBytes the most bytes of requests in one message; a larger request travels alone
- * @param firstIncarnation the first incarnation of this process. It marks requests for actors, which keep it when `origin` changes
+ * @param firstIncarnation the first incarnation of this process. It marks calls, which keep it when `origin` changes
  */
 export function requestMessages(
   batches: readonly RequestContext[],
@@ -37,8 +32,8 @@ export function requestMessages(
   firstIncarnation = origin.incarnation,
 ): MessageBody<ForwardRequest | AdminRequest>[] {
   const { incarnation, floor } = origin;
-  const actorOrigin: Origin = { node: origin.node, incarnation: firstIncarnation, floor };
-  const messages: (MessageBody<ForwardRequest> & { actors?: OwnerRequest[] })[] = [];
+  const callOrigin: Origin = { node: origin.node, incarnation: firstIncarnation, floor };
+  const messages: (MessageBody<ForwardRequest> & { actors?: LeaderCall[] })[] = [];
   const adminMessages: MessageBody<AdminRequest>[] = [];
   let entries: Entry[] = [];
   let reads: QueuedRead[] = [];
@@ -49,7 +44,7 @@ export function requestMessages(
     for (let i = 0; i < requests.length; i += 1) {
       const request = requests[i];
       if (request == null) continue;
-      const { op, bytes } = request;
+      const { op, kind, bytes } = request;
       const number = batch.first + i;
       if (isAtMostOnce(op)) {
         adminMessages.push({ type: 'admin.request', term, incarnation, floor, number, op });
@@ -62,14 +57,14 @@ export function requestMessages(
         bytesLeft = maxBytes;
       }
       bytesLeft -= bytes;
-      if (isLogged(op)) entries.push({ term, op, origin, number, bytes });
-      else if (isForOwner(op)) {
+      if (kind === 'command') entries.push({ term, op, origin, number, bytes });
+      else if (kind === 'call') {
         const message = messages.at(-1)!;
         message.actors ??= [];
         const ageMs = Math.floor(
           (batch.forwardedMs ?? batch.sinceMs) - batch.sinceMs + (request.earlierMs ?? 0),
         );
-        message.actors.push({ origin: actorOrigin, number, op, ageMs });
+        message.actors.push({ origin: callOrigin, number, op, ageMs });
       } else if (isLarge(request)) reads.push({ origin, number, op, bytes });
       else reads.push({ origin, number, op });
     }
@@ -85,22 +80,30 @@ export function toAdminEvent({ from, term, incarnation, number, floor, op }: Adm
     : { type: 'transfer.requested', by, to: op.to };
 }
 
+/** About how many bytes an outcome takes in a message, without its data. */
+const OUTCOME_BYTES = 100;
+
 /** A message with outcomes, and the node that forwarded the requests. */
 export type OutcomeMessage = { readonly to: string; readonly message: MessageBody<ForwardResponse> };
 
 /**
  * The messages with which the leader of `term` reports outcomes to the nodes that forwarded the requests.
  * @param maxBytes the most bytes of outcomes in one message; a larger outcome travels alone
+ * @param sizeOf returns the approximate size of the data in an outcome, in bytes
  */
 export function outcomeMessages(
   results: readonly Result[],
   term: number,
   maxBytes: number,
+  sizeOf: (outcome: Opaque) => number,
 ): OutcomeMessage[] {
   const groups: OutcomeGroup[] = [];
   for (const { origin, number, index, outcome: fullOutcome, capacity } of results) {
-    const outcome = deferLargeValue(fullOutcome, capacity);
-    const bytes = outcomeBytes(outcome);
+    const fullBytes = OUTCOME_BYTES + sizeOf(fullOutcome);
+    // A node repeats a query once it has capacity for its large outcome. No other request can be repeated.
+    const isDeferred = capacity === 0 && fullBytes >= LARGE_BYTES;
+    const outcome: LeaderOutcome = isDeferred ? { type: 'read_large', bytes: fullBytes } : fullOutcome;
+    const bytes = isDeferred ? OUTCOME_BYTES : fullBytes;
     let group = groups.findLast(({ origin: { node, incarnation } }) => {
       return node === origin.node && incarnation === origin.incarnation;
     });
@@ -122,23 +125,3 @@ type OutcomeGroup = {
   readonly outcomes: ForwardedOutcome[];
   bytesLeft: number;
 };
-
-/**
- * Replaces a large value by its size, unless the forwarding node has reserved capacity for it. That node then repeats
- * the read when it has the capacity. Other outcomes are always sent, because only a read can be repeated.
- */
-function deferLargeValue(outcome: Outcome, capacity: number | undefined): LeaderOutcome {
-  const bytes =
-    capacity === undefined && (outcome.type === 'read_ok' || outcome.type === 'read_actor_ok')
-      ? outcomeBytes(outcome)
-      : 0;
-  return bytes < LARGE_BYTES ? outcome : { type: 'read_large', bytes };
-}
-
-/** About how many bytes an outcome takes in a message. Only values and actors can be long. */
-function outcomeBytes(outcome: LeaderOutcome): number {
-  if (outcome.type === 'txn_ok') return 100 + outcome.result.length;
-  if (outcome.type === 'send_ok') return 100 + outcome.view.length + outcome.emitted.length;
-  if (outcome.type === 'read_actor_ok') return 100 + (outcome.view?.length ?? 0);
-  return 100 + (outcome.type === 'read_ok' ? lengthOf(outcome.value) : 0);
-}

@@ -1,6 +1,7 @@
 import type { EventOf } from '../chart.ts';
 import type { ClientResponse } from '../maelstrom/events.ts';
-import { ERROR, type ForwardedOutcome, type LeaderOutcome } from '../operations.ts';
+import { ERROR } from '../operations.ts';
+import type { ForwardedOutcome, LeaderOutcome } from '../raft/events.ts';
 import type { OpenRequest, RequestContext } from './context.ts';
 import type { RequestEffect, RequestEvent, SettledRead, Submission } from './events.ts';
 
@@ -104,7 +105,7 @@ class ResponseCollector {
 
   add(request: Submission, outcome: LeaderOutcome, index: number | null, servedBy: string | null): void {
     const { client, msgId, reader } = request;
-    if (outcome.type === 'read_large') this.#postponed.push({ ...request, bytes: outcome.bytes });
+    if (outcome.type === 'read_large') this.#postponed.push({ ...request, bytes: outcome.bytes as number });
     else if (reader === null) this.#responses.push({ client, msgId, outcome, index });
     else this.#reads.push({ reader, outcome, index, servedBy });
   }

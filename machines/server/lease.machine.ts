@@ -1,6 +1,6 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
-import { ERROR, type Outcome } from '../operations.ts';
+import { ERROR, type ErrorOutcome } from '../operations.ts';
 
 /**
  * A lease deletes its keys unless it is renewed in time. Grants, revocations and expiries go through the log. Most
@@ -46,7 +46,10 @@ export type LeaseEffect =
   /** Delete the lease and its keys, all in one revision. */
   | { readonly type: 'remove' }
   /** Respond to the request with an error. */
-  | { readonly type: 'refuse'; readonly outcome: Outcome };
+  | { readonly type: 'refuse'; readonly outcome: LeaseRefusal };
+
+/** The error for a request that does not fit the state of its lease. */
+export type LeaseRefusal = ErrorOutcome & { readonly reason: 'leaseExists' | 'leaseNotFound' };
 
 /** The limits of a lease's TTL, which are etcd's. */
 export const TTL_MS = { min: 2000, max: 9e12 } as const;
@@ -56,9 +59,9 @@ export const LEASE_NOT_FOUND = {
   code: ERROR.keyDoesNotExist,
   text: 'the lease has ended, or was never granted; grant a new one',
   reason: 'leaseNotFound',
-} as const satisfies Outcome;
+} as const satisfies LeaseRefusal;
 
-const LEASE_EXISTS: Outcome = {
+const LEASE_EXISTS: LeaseRefusal = {
   type: 'error',
   code: ERROR.abort,
   text: 'a lease with this id exists; choose another id',

@@ -1,7 +1,7 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 import type { Json } from '../json.ts';
-import { ERROR, type Outcome, type RywOutcome } from '../operations.ts';
+import { ERROR, type ErrorOutcome, type RegisterOutcome, type RywOutcome } from '../operations.ts';
 
 /**
  * One read that must not return an older state than its client has seen (the token). A follower that has applied this
@@ -32,7 +32,7 @@ export type RywReadContext = {
    */
   readonly remembers: boolean;
   /** The outcome; null until the read ends. */
-  readonly outcome: RywOutcome | Extract<Outcome, { type: 'error' }> | null;
+  readonly outcome: RywOutcome | ErrorOutcome | null;
   /** How long the read has waited at this node. */
   readonly waitedMs: number;
 };
@@ -51,7 +51,7 @@ export type RywReadEvent =
   /** The outcome of the read at the leader. */
   | {
       readonly type: 'leader.responded';
-      readonly outcome: Outcome;
+      readonly outcome: RegisterOutcome | ErrorOutcome;
       readonly index: number | null;
       readonly servedBy: string | null;
       readonly nowMs: number;

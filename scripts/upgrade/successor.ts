@@ -34,12 +34,12 @@ export function listEdits(isNext: string): readonly Edit[] {
     ['src/wire/packing.ts', 'decodeText(bytes, start, bytes.length)', `$&${unmark}`],
     // The log entries of actors.
     [
-      'machines/server/actor-encoding.ts',
+      'src/server/wire/actor-encoding.ts',
       'export function encodeChange(',
       `$&change, ...rest) { return encodeOld({ ...change, name: ${mark('change.name')} }, ...rest); } function encodeOld(`,
     ],
     [
-      'machines/server/actor-encoding.ts',
+      'src/server/wire/actor-encoding.ts',
       'export function decodeChange(',
       `$&op) { return decodeOld({ ...op, name: op.name${unmark} }); } function decodeOld(`,
     ],

@@ -4,7 +4,7 @@ import type { MaelstromEffect, MaelstromEvent } from '../../machines/maelstrom/e
 import { maelstromIoMachine } from '../../machines/maelstrom/maelstrom-io.machine.ts';
 import type { ConflictStoreReplica } from '../replica/gossip/conflict-store-replica.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
-import type { KeyValueStateMachine } from '../replica/raft/registers/register-store.ts';
+import type { CheckableStateMachine } from '../replica/raft/state-machine.ts';
 import {
   type AppliedEvent,
   type LeaderChange,
@@ -73,8 +73,8 @@ export class Node {
   }
 
   /** The Raft replica, for checks and tools. Null before `init`, and for workloads without a log. */
-  get raftReplica(): RaftReplica<KeyValueStateMachine> | null {
-    return this.replica?.kind === 'raft' ? (this.replica as RaftReplica<KeyValueStateMachine>) : null;
+  get raftReplica(): RaftReplica<CheckableStateMachine> | null {
+    return this.replica?.kind === 'raft' ? (this.replica as RaftReplica<CheckableStateMachine>) : null;
   }
 
   /** The conflict store's replica, for checks and tools. Null before `init`, and for workloads other than lww-kv. */

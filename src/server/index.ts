@@ -53,6 +53,7 @@ export type {
 } from './http/authorization.ts';
 export type { ModulePath } from './options.ts';
 export type { PostgresPool } from './stores/postgres/pool.ts';
+export type { FieldValue } from './wire/actor-changes.ts';
 export type { EmbeddedNode, NodeOptions };
 
 /**

@@ -1,4 +1,5 @@
 import type { Entry } from '../../machines/raft/events.ts';
+import { isMembershipOperation } from '../../machines/raft/membership.ts';
 import type { Checkpoint, Membership } from '../../machines/raft/types.ts';
 import type { Engine } from './engine.ts';
 import {
@@ -103,8 +104,7 @@ export function inspect<V>(engine: Engine<V>, codec: Codec<V>): Inspection {
 }
 
 function findLatestMembership(entries: readonly Entry[]): Membership | null {
-  const op = entries.findLast((entry) => entry.op?.type === 'members')?.op;
-  return op?.type === 'members' ? op.membership : null;
+  return entries.map(({ op }) => op).findLast(isMembershipOperation)?.membership ?? null;
 }
 
 /** Verifies every record. Skips records of unfinished batches, because they were never acknowledged. */

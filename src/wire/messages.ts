@@ -7,12 +7,13 @@ import {
 } from '../../machines/conflict-store/operations.ts';
 import type { Json } from '../../machines/json.ts';
 import {
-  type AdminOperation,
-  type ClientOperation,
   hasLog,
+  type NodeOperation,
+  type Opaque,
   WORKLOADS,
   type Workload,
 } from '../../machines/operations.ts';
+import type { AdminOperation } from '../../machines/raft/admin.ts';
 import { quoted } from '../util/format.ts';
 import { inWords } from '../util/usage.ts';
 import { LESSON_REQUESTS } from './lesson-requests.ts';
@@ -278,9 +279,9 @@ const RYW_READ = v.pipe(
 );
 
 /** The schema of each operation, by the type of its request. */
-export type Operations = ReadonlyMap<string, v.GenericSchema<unknown, ClientOperation>>;
+export type Operations = ReadonlyMap<string, v.GenericSchema<unknown, Opaque>>;
 
-const LOG_OPERATIONS: Operations = new Map<string, v.GenericSchema<unknown, ClientOperation>>([
+const LOG_OPERATIONS: Operations = new Map<string, v.GenericSchema<unknown, NodeOperation>>([
   ['read', READ],
   ['write', WRITE],
   ['cas', CAS],

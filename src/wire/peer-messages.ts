@@ -69,7 +69,7 @@ const LOG_SHAPES: { readonly [T in PeerMessage['type']]: BodyCheck } = {
   'forward.request': (body, src, shapes) =>
     isListOf(body.entries, (entry) => isProposed(entry, body.term, src, shapes)) &&
     isListOf(body.reads, (read) => isQueuedRead(read, src, shapes)) &&
-    isListOf(body.actors ?? [], (request) => isOwnerRequest(request, src, shapes)) &&
+    isListOf(body.actors ?? [], (request) => isLeaderCall(request, src, shapes)) &&
     (body.awaitsCommit ?? true) === true,
   'admin.request': (body) =>
     isCount(body.incarnation) &&
@@ -183,11 +183,9 @@ function isSet(value: unknown): value is readonly string[] {
 }
 
 /** A request that the leader's application executes, from a client of the sending node. */
-function isOwnerRequest(value: unknown, src: string, shapes: StateMachineShapes): boolean {
+function isLeaderCall(value: unknown, src: string, shapes: StateMachineShapes): boolean {
   if (!isFields(value) || !isOrigin(value.origin) || value.origin.node !== src) return false;
-  return (
-    isCount(value.number) && isCount(value.ageMs) && isFields(value.op) && shapes.isOwnerOperation(value.op)
-  );
+  return isCount(value.number) && isCount(value.ageMs) && isFields(value.op) && shapes.isCall(value.op);
 }
 
 function isAtMostOnceOperation(value: unknown): boolean {
@@ -229,7 +227,7 @@ export function isOutcome(value: unknown, shapes: StateMachineShapes): boolean {
       return (
         isCount(value.code) &&
         isText(value.text) &&
-        (value.refusal === undefined || isStorable(value.refusal))
+        Object.values(value).every((field) => field === undefined || isStorable(field))
       );
     default:
       return shapes.isOutcome(value);

@@ -7,10 +7,10 @@ import type {
   ReplyTo,
 } from '../../machines/maelstrom/events.ts';
 import {
-  type ClientOperation,
   ERROR,
   hasLog,
   type JsonEvent,
+  type NodeOperation,
   type Workload,
 } from '../../machines/operations.ts';
 import { quoted } from '../util/format.ts';
@@ -165,7 +165,8 @@ export function createReceiver(
       return;
     }
     const limit = isStore ? STORE_OPERATION_LIMIT_BYTES : OPERATION_LIMIT_BYTES;
-    const bytes = request.bytes * MAX_GROWTH <= limit ? request.bytes : largestPart(request.op);
+    const bytes =
+      request.bytes * MAX_GROWTH <= limit ? request.bytes : largestPart(request.op as NodeOperation);
     if (bytes <= limit) {
       batch.requests.push({ ...request, bytes: Math.max(bytes, request.bytes) });
       return;
@@ -251,7 +252,7 @@ function parseRaw(text: string): RawMessage | null {
 }
 
 /** The size of the largest part of an operation that one message must carry. Merged entries are sent separately. */
-function largestPart(op: ClientOperation): number {
+function largestPart(op: NodeOperation): number {
   const parts = op.type === 'kv_merge' ? op.entries : [op];
   return parts.reduce((largest, part) => Math.max(largest, bytesOfJson(part)), 0);
 }

@@ -7,13 +7,15 @@ export type ItemShape = readonly [prefix: string, isValid: (item: unknown, name:
 
 const count = v.custom<number>(isCount);
 
-/** All items of a Maelstrom node. */
+/** The items with which Raft detects duplicate requests, for any state machine. */
+const ORIGIN_ITEM = shapeOf('origin/', v.tuple([count, count, v.array(count)]));
+
+/** All other items of a Maelstrom node. */
 export const REGISTER_ITEMS: readonly ItemShape[] = [
   ['key/', isKeyItem],
   ...shapesOfPages('page'),
   ['values/', (item) => isListOf(item, isStorable)],
   ['recovery', isIndexedValue],
-  shapeOf('origin/', v.tuple([count, count, v.array(count)])),
   shapeOf('values-used/', v.array(count)),
   shapeOf('values-open', v.tuple([count, count])),
   shapeOf('revisions', v.tuple([count, count, v.number(), count])),
@@ -40,7 +42,12 @@ export function isStateItem(value: unknown, shapes: readonly ItemShape[]): boole
   if (!isPair(value)) return false;
   const [name, item] = value;
   if (typeof name !== 'string') return false;
-  return shapes.find(([prefix]) => name.startsWith(prefix))?.[1](item, name) ?? false;
+  return findItemShape(name, shapes)?.[1](item, name) ?? false;
+}
+
+/** Returns the shape for an item of Raft itself, or of the state machine with these shapes. */
+export function findItemShape(name: string, shapes: readonly ItemShape[]): ItemShape | undefined {
+  return name.startsWith(ORIGIN_ITEM[0]) ? ORIGIN_ITEM : shapes.find(([prefix]) => name.startsWith(prefix));
 }
 
 function isPair(value: unknown): value is readonly [unknown, unknown] {

@@ -12,8 +12,8 @@ export type StateMachineShapes = {
   /** A command that only a leader appends. */
   isLeaderCommand(op: Fields): boolean;
   isQuery(op: Fields): boolean;
-  /** A request that the leader's application executes outside the log: see `RaftReplica.ownerRequests`. */
-  isOwnerOperation(op: Fields): boolean;
+  /** A call, which the leader's application executes outside the log: see `RaftReplica.calls`. */
+  isCall(op: Fields): boolean;
   /** The outcome of a successful command or query. */
   isOutcome(outcome: Fields): boolean;
   readonly items: readonly ItemShape[];
@@ -28,7 +28,7 @@ export const REGISTER_SHAPES: StateMachineShapes = {
     return op.action === 'renumberKey' && isText(op.name);
   },
   isQuery: (op) => op.type === 'read' && isStorable(op.key),
-  isOwnerOperation: () => false,
+  isCall: () => false,
   isOutcome({ type, value, written }) {
     if (type === 'read_ok') return isStorable(value) && isOptionalCount(written);
     return type === 'write_ok' || type === 'cas_ok';

@@ -1,7 +1,7 @@
 import { concatMap, count, filter, lastValueFrom, map, toArray } from 'rxjs';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Json } from '../../machines/json.ts';
-import type { Workload } from '../../machines/operations.ts';
+import type { Workload, WriteOperation } from '../../machines/operations.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { createMember } from '../../src/replica/member.ts';
 import type { NodeOptions } from '../../src/replica/replica.ts';
@@ -255,7 +255,7 @@ describe('a durable node', () => {
     const values = applied.pipe(
       concatMap(({ entries }) => entries),
       filter(({ op }) => op?.type === 'write'),
-      map(({ op }) => (op as { value: Json }).value),
+      map(({ op }) => (op as WriteOperation).value),
       toArray(),
     );
     const seen = Promise.all(

@@ -3,8 +3,6 @@ import { expect, it } from 'vitest';
 
 /** The server's folders, and those of the charts that only the server runs. */
 const SERVER_CODE = /^(src\/(server|client)|machines\/server)\//;
-/** The core needs the types of the requests that it forwards (decision 0108). */
-const SHARED = ['machines/server/actor-requests.ts'];
 
 it('the executable contains the Maelstrom node, and no code of the server', () => {
   // A source map lists each file from which the bundle has any code.
@@ -12,5 +10,5 @@ it('the executable contains the Maelstrom node, and no code of the server', () =
   const files = (JSON.parse(map) as { sources: string[] }).sources.map((path) => path.replace('../', ''));
   expect(files).toContain('src/replica/raft/registers/register-store.ts');
   expect(files).toContain('machines/register/linear.machine.ts');
-  expect(files.filter((file) => SERVER_CODE.test(file)).sort()).toEqual(SHARED);
+  expect(files.filter((file) => SERVER_CODE.test(file))).toEqual([]);
 });

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { vectorOf } from '../../machines/clocks/version-vector.ts';
-import type { ClientOutcome } from '../../machines/operations.ts';
+import type { NodeOutcome } from '../../machines/operations.ts';
 import { MAX_SIBLINGS } from '../../src/replica/gossip/siblings-limit.ts';
 import { ReplicaCluster } from '../support/replica-cluster.ts';
 
@@ -13,11 +13,8 @@ import { ReplicaCluster } from '../support/replica-cluster.ts';
  */
 it('a key accepts a limited number of versions, and keeps every acknowledged one', () => {
   const cluster = new ReplicaCluster({ nodes: 3, seed: 1 });
-  const write = (
-    node: string,
-    value: string,
-    context: readonly (readonly [string, number])[],
-  ): ClientOutcome => cluster.request(node, { type: 'vv_write', key: 'x', value, context });
+  const write = (node: string, value: string, context: readonly (readonly [string, number])[]): NodeOutcome =>
+    cluster.request(node, { type: 'vv_write', key: 'x', value, context });
   const read = (node: string) =>
     cluster
       .replica(node)

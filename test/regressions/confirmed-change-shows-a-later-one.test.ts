@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import type { Membership } from '../../machines/raft/types.ts';
 import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
 import { ReplicatedState } from '../../src/replica/raft/replicated-state.ts';
 import { changeRequest, formatMembership } from '../support/memberships.ts';
@@ -33,7 +34,9 @@ it('a change without effect is confirmed with the committed membership, not with
   const [confirmed] = effectsOf(effects, 'reads.confirmed');
   const answers = registers.read(confirmed?.index ?? 0, confirmed?.reads ?? [], chart.context);
   const outcomes = answers.map(({ outcome }) =>
-    outcome.type === 'change_members_ok' ? [formatMembership(outcome.membership), outcome.index] : outcome,
+    outcome.type === 'change_members_ok'
+      ? [formatMembership(outcome.membership as Membership), outcome.index]
+      : outcome,
   );
   expect(outcomes).toEqual([['abc', 0]]);
 });

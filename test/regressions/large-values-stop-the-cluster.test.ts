@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { lengthOf } from '../../machines/json.ts';
-import type { Operation } from '../../machines/operations.ts';
+import type { RegisterOperation } from '../../machines/operations.ts';
 import type { AppendRequest, ForwardResponse, PeerMessage } from '../../machines/raft/events.ts';
 import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
 import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
@@ -46,7 +46,7 @@ class SlowPipes {
         Pick<AppendRequest, 'entries'> & Pick<ForwardResponse, 'outcomes'>
       >;
       const values = outcomes.map(({ outcome }) =>
-        outcome.type === 'read_ok' ? lengthOf(outcome.value) : 0,
+        outcome.type === 'read_ok' ? lengthOf(outcome.value!) : 0,
       );
       const bytes = [...entries.map((entry) => entry.bytes), ...values].reduce((sum, one) => sum + one, 200);
       this.#pass(to, bytes, () => this.#node(to).deliver([{ ...message, from } as PeerMessage]));
@@ -70,7 +70,14 @@ class SlowPipes {
   }
 
   /** Asks again and again, each time after the last response, until `untilMs`. */
-  repeat(client: string, name: string, op: Operation, bytes: number, untilMs: number, count: Count): void {
+  repeat(
+    client: string,
+    name: string,
+    op: RegisterOperation,
+    bytes: number,
+    untilMs: number,
+    count: Count,
+  ): void {
     const next = () => {
       if (this.schedule.nowMs >= untilMs) return;
       this.#msgId += 1;

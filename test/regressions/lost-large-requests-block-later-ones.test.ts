@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { createRequestContext } from '../../machines/requests/context.ts';
 import { LeaderLink } from '../../src/replica/raft/leader-link.ts';
+import { submission } from '../support/requests.ts';
 
 function write(first: number, bytes: number, forwardedMs: number | null) {
-  const op = { type: 'write', key: 'x', value: 1 } as const;
-  const request = { client: 'c1', msgId: first, op, bytes, reader: null, sinceMs: 0, minIndex: 0 };
+  const request = submission(first, { bytes });
   return { ...createRequestContext({ input: { first, requests: [request] } }), forwardedMs };
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { AdminOperation } from '../../machines/operations.ts';
+import type { AdminOperation } from '../../machines/raft/admin.ts';
 import { membersReply } from '../../machines/raft/members-reply.ts';
 import { formatMembership, memberEntry, members } from '../support/memberships.ts';
 import { entry } from '../support/messages.ts';

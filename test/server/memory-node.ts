@@ -1,6 +1,5 @@
 import { NEVER, Subject } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
-import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
 import { StateItems } from '../../src/replica/raft/state-items.ts';
 import type { StoreResponse } from '../../src/server/actors/actor-service.ts';
 import { ActorTypes } from '../../src/server/actors/model/actor-types.ts';
@@ -9,6 +8,7 @@ import { HISTORY_BYTES } from '../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../src/server/stores/raft/keys/key-store.ts';
 import type { NodeStatus, ServedNode } from '../../src/server/stores/raft/served-node.ts';
 import type { PeerState } from '../../src/server/transport/peer-transport.ts';
+import type { ClientOperation, ClientOutcome } from '../../src/server/wire/operations.ts';
 import type { Tracer } from '../../src/trace/tracer.ts';
 import { runToEnd } from '../../src/util/sliced.ts';
 import { codeOf } from './in-process.ts';

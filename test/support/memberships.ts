@@ -1,4 +1,4 @@
-import type { ChangeMembersOperation } from '../../machines/operations.ts';
+import type { ChangeMembersOperation } from '../../machines/raft/admin.ts';
 import type { Entry, RaftEffect, RaftEvent } from '../../machines/raft/events.ts';
 import type { Membership } from '../../machines/raft/types.ts';
 import { effectsOf, type RaftChart } from './raft-chart.ts';

@@ -1,4 +1,4 @@
-import type { LoggedOperation, ReadOperation } from '../../machines/operations.ts';
+import type { ReadOperation } from '../../machines/operations.ts';
 import type {
   AppendRequest,
   AppendResponse,
@@ -12,9 +12,9 @@ import type {
   VoteRequest,
   VoteResponse,
 } from '../../machines/raft/events.ts';
-
 import { membershipOf } from '../../machines/raft/membership.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
+import type { LoggedOperation } from '../../src/server/wire/operations.ts';
 
 /** Short notations for entries and messages, in which a test gives only the relevant fields. */
 

@@ -82,6 +82,6 @@ export class RaftStore {
   }
 
   #apply({ op }: Entry): void {
-    if (op?.type === 'write') this.values.set(`key/${canonical(op.key)}`, op.value);
+    if (op?.type === 'write') this.values.set(`key/${canonical(op.key!)}`, op.value!);
   }
 }

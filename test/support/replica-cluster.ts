@@ -1,7 +1,7 @@
 import type { Item } from '../../machines/conflict-store/items.ts';
 import { canonical, type Json } from '../../machines/json.ts';
 import type { ClientResponse } from '../../machines/maelstrom/events.ts';
-import type { ClientOperation, ClientOutcome } from '../../machines/operations.ts';
+import type { NodeOperation, NodeOutcome } from '../../machines/operations.ts';
 import { ConflictStoreReplica } from '../../src/replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../src/replica/gossip/items.ts';
 import { NodeStreams } from '../../src/replica/replica.ts';
@@ -42,6 +42,8 @@ export type Sent = { readonly src: string; readonly dest: string; readonly text:
 
 type Body = { readonly [name: string]: Json } & { readonly type: string };
 
+type StoreAnswer = Omit<ClientResponse, 'outcome'> & { readonly outcome: NodeOutcome };
+
 const START_MS = 1_700_000_000_000;
 
 /** Replicas of the conflict store in virtual time, with a network that the test controls. */
@@ -68,10 +70,10 @@ export class ReplicaCluster {
   readonly #incarnations = new Map<string, number>();
   readonly #disks = new Map<string, StoreDisk>();
   /** Called with every answer to a client. */
-  onAnswer: (node: string, answer: ClientResponse) => void = () => {};
+  onAnswer: (node: string, answer: StoreAnswer) => void = () => {};
   /** The error of each node's wall clock. */
   readonly offsetsMs = new Map<string, number>();
-  #outcome: ClientOutcome | null = null;
+  #outcome: NodeOutcome | null = null;
 
   constructor(options: ClusterOptions) {
     this.#options = { intervalMs: 100, graceMs: 3_600_000, syncMs: null, grows: false, ...options };
@@ -140,7 +142,8 @@ export class ReplicaCluster {
       },
       streams,
     );
-    listen(replica.responses, (answers) => {
+    listen(replica.responses, (responses) => {
+      const answers = responses as readonly StoreAnswer[];
       this.#outcome = answers[0]?.outcome ?? null;
       for (const answer of answers) this.onAnswer(name, answer);
     });
@@ -167,7 +170,7 @@ export class ReplicaCluster {
   }
 
   /** Sends a client's request, and returns the answer. */
-  request(name: string, op: ClientOperation): ClientOutcome {
+  request(name: string, op: NodeOperation): NodeOutcome {
     const replica = this.replica(name);
     replica.submit([{ client: 'c1', msgId: 1, op, bytes: 100 }]);
     const outcome = this.#outcome;
@@ -178,18 +181,18 @@ export class ReplicaCluster {
   }
 
   /** Sends a client's request. `onAnswer` may get the answer later. */
-  submit(name: string, msgId: number, op: ClientOperation): void {
+  submit(name: string, msgId: number, op: NodeOperation): void {
     const replica = this.replica(name);
     replica.submit([{ client: 'c1', msgId, op, bytes: 100 }]);
     replica.endTurn();
     this.onTurn(name);
   }
 
-  put(name: string, key: Json, value: Json): ClientOutcome {
+  put(name: string, key: Json, value: Json): NodeOutcome {
     return this.request(name, { type: 'kv_write', key, value, context: [] });
   }
 
-  remove(name: string, key: Json): ClientOutcome {
+  remove(name: string, key: Json): NodeOutcome {
     return this.request(name, { type: 'kv_delete', key, context: [] });
   }
 

@@ -1,8 +1,12 @@
 import type { ClientResponse } from '../../machines/maelstrom/events.ts';
+import type { NodeOutcome } from '../../machines/operations.ts';
 import type { Incarnation, MessageBody, PeerMessage } from '../../machines/raft/events.ts';
 import type { Result, SettledRead, Submission } from '../../machines/requests/events.ts';
+import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
 import { Requests, type RequestsSettings } from '../../src/replica/raft/requests.ts';
 import { write } from './messages.ts';
+
+const registers = new RegisterStore();
 
 type Body = MessageBody<PeerMessage>;
 /** A message that the node has sent. */
@@ -28,6 +32,7 @@ export class RequestsDriver {
           this.timeoutMs = this.#nowMs + ms;
         },
         respond: (responses) => this.responses.push(...responses),
+        sizeOf: (outcome) => registers.sizeOf(outcome as NodeOutcome),
         settleRead: (read) => this.reads.push(read),
         send: (to, message) => this.#sent.push({ ...message, to }),
       },
@@ -93,8 +98,9 @@ export class RequestsDriver {
 
 /** A client's request, by default a write. */
 export function submission(msgId: number, fields: Partial<Submission> = {}): Submission {
-  const op = write(msgId);
-  return { client: 'c1', msgId, op, bytes: 60, reader: null, sinceMs: 0, minIndex: 0, ...fields };
+  const { op = write(msgId) } = fields;
+  const kind = registers.kindOf(op) ?? 'query';
+  return { client: 'c1', msgId, op, kind, bytes: 60, reader: null, sinceMs: 0, minIndex: 0, ...fields };
 }
 
 /** An applied write, by default from node `a` in its incarnation 7. */

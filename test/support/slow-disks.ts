@@ -1,4 +1,4 @@
-import type { ClientOutcome } from '../../machines/operations.ts';
+import type { NodeOutcome } from '../../machines/operations.ts';
 import type { RaftMessage } from '../../machines/raft/events.ts';
 import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
 import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
@@ -57,7 +57,7 @@ export type Write = {
   readonly node: string;
   readonly sentMs: number;
   endMs: number | null;
-  outcome: ClientOutcome | null;
+  outcome: NodeOutcome | null;
 };
 
 const MESSAGE_MS = 0.3;
@@ -165,7 +165,7 @@ export class SlowDiskCluster {
     listen(replica.responses, (answers) => {
       for (const { msgId, outcome } of answers) {
         const write = this.writes[msgId!]!;
-        write.outcome = outcome;
+        write.outcome = outcome as NodeOutcome;
         write.endMs = this.schedule.nowMs;
       }
     });

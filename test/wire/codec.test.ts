@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../machines/json.ts';
+import type { WriteOperation } from '../../machines/operations.ts';
 import type { PeerMessage } from '../../machines/raft/events.ts';
 import { type Decoded, decode, encode, unknownToClients } from '../../src/wire/codec.ts';
 import { codePoint } from '../support/code-point.ts';
@@ -64,7 +65,7 @@ describe('requests of clients', () => {
   ])('decodes and encodes %s without a change', (value) => {
     const decoded = fromText(`{"type":"write","msg_id":1,"key":${value},"value":${value}}`);
     if (decoded.type !== 'request' || decoded.request.op.type !== 'write') throw new Error(decoded.type);
-    const { key, value: kept } = decoded.request.op;
+    const { key, value: kept } = decoded.request.op as WriteOperation;
     const line = encode('n1', 'c1', { type: 'read_ok', key, value: kept });
     const bytes = Buffer.from(line).toString();
     expect(JSON.parse(bytes).body).toEqual({

@@ -5,7 +5,7 @@ import type { Mode, StoreOutcome, VectorPairs } from '../../../machines/conflict
 import { isGossip, type Metadata } from '../../../machines/gossip/messages.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { ClientRequest, ClientResponse, NodeMessage } from '../../../machines/maelstrom/events.ts';
-import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
+import { ERROR, type NodeOperation, type NodeOutcome } from '../../../machines/operations.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { eventOf, type Versions } from '../../../machines/register/versions.ts';
 import { emit } from '../../runtime/chart-actor.ts';
@@ -34,7 +34,7 @@ const MIN_REPLY_TIMEOUT_MS = 2000;
 const START_DELAY_MS = 500;
 /** The maximum number of responses that may wait for a disk sync. Further requests are rejected without being run. */
 const MAX_WAITING_RESPONSES = 10_000;
-export const OVERLOADED_ERROR: ClientOutcome = {
+export const OVERLOADED_ERROR: NodeOutcome = {
   type: 'error',
   code: ERROR.temporarilyUnavailable,
   text: `${MAX_WAITING_RESPONSES} requests are waiting for the disk of this node already; try again later, or ask another node`,
@@ -385,7 +385,8 @@ export class ConflictStoreReplica implements Replica {
     this.#journal?.recordCounter('removedTs', ts);
   }
 
-  #executeRequest({ client, op, bytes }: ClientRequest): ClientOutcome {
+  #executeRequest({ client, op: opaque, bytes }: ClientRequest): NodeOutcome {
+    const op = opaque as NodeOperation;
     switch (op.type) {
       case 'set_mode':
         this.#mode = op.mode;
@@ -411,7 +412,7 @@ export class ConflictStoreReplica implements Replica {
     }
   }
 
-  #putEntry(reply: 'write_ok' | 'kv_delete_ok', key: Json, deleted: boolean, value: Json): ClientOutcome {
+  #putEntry(reply: 'write_ok' | 'kv_delete_ok', key: Json, deleted: boolean, value: Json): NodeOutcome {
     const name = canonical(key);
     const ts = this.#timestamps.issue(this.#ports.wallMs(), () => this.entry(name));
     this.#journal?.recordCounter('lastTs', this.#timestamps.lastTs);
@@ -423,7 +424,7 @@ export class ConflictStoreReplica implements Replica {
     return { type: 'stamped', reply, ts };
   }
 
-  #readEntry(key: Json): ClientOutcome {
+  #readEntry(key: Json): NodeOutcome {
     const outcome = this.#registers.readEntry(canonical(key));
     if (outcome.type === 'entry') return { type: 'entry', key, value: outcome.value, ts: outcome.ts };
     return { type: 'error', code: ERROR.keyDoesNotExist, text: 'Key not found' };
@@ -439,7 +440,7 @@ export class ConflictStoreReplica implements Replica {
     client: string,
     { key, value, context }: VersionWrite,
     bytes: number,
-  ): ClientOutcome {
+  ): NodeOutcome {
     const name = canonical(key);
     const refusal = checkWriteLimits(this.versions(name), bytes, context, this.#nodeCount);
     if (refusal !== null) return refusal;
@@ -447,7 +448,7 @@ export class ConflictStoreReplica implements Replica {
     return { type: 'versioned', reply, vc: this.#registers.write(name, value, context, client) };
   }
 
-  #deleteVersions(reply: WriteReplyType, client: string, key: Json, context: VectorPairs): ClientOutcome {
+  #deleteVersions(reply: WriteReplyType, client: string, key: Json, context: VectorPairs): NodeOutcome {
     const name = canonical(key);
     const refusal = checkContextLimit(this.versions(name), context, this.#nodeCount);
     if (refusal !== null) return refusal;
@@ -456,7 +457,7 @@ export class ConflictStoreReplica implements Replica {
     return { type: 'versioned', reply, vc };
   }
 
-  #readSiblings(reply: 'kv_read_ok' | 'vv_read_ok', key: Json): ClientOutcome {
+  #readSiblings(reply: 'kv_read_ok' | 'vv_read_ok', key: Json): NodeOutcome {
     return { type: 'siblings', reply, key, values: this.#registers.readVersions(canonical(key)) };
   }
 }

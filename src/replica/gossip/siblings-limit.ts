@@ -1,5 +1,5 @@
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
-import { type ClientOutcome, ERROR } from '../../../machines/operations.ts';
+import { ERROR, type ErrorOutcome } from '../../../machines/operations.ts';
 import { read, type Versions } from '../../../machines/register/versions.ts';
 
 /**
@@ -38,8 +38,6 @@ const utf8 = new TextEncoder();
 
 const CONTEXT_ADVICE = 'read the key, and write with the context of that read';
 
-type Refusal = Extract<ClientOutcome, { type: 'error' }>;
-
 /**
  * Checks that the causal context of a write or deletion does not add too many unknown writers to the key. A valid
  * context may mention writes that have not reached this node yet, but made-up writers would stay in the key forever.
@@ -50,7 +48,7 @@ export function checkContextLimit(
   versions: Versions,
   context: VersionVector,
   nodeCount: number,
-): Refusal | null {
+): ErrorOutcome | null {
   // A single-node cluster needs no check, because owner.ts already limits which writers it accepts from a context.
   if (nodeCount === 1 || versions.length + context.length <= MAX_ACTORS) return null;
   const knownActors = new Set(versions.map(({ actor }) => actor));
@@ -73,7 +71,7 @@ export function checkWriteLimits(
   bytes: number,
   context: VersionVector,
   nodeCount: number,
-): Refusal | null {
+): ErrorOutcome | null {
   const refusal = checkContextLimit(versions, context, nodeCount);
   if (refusal !== null) return refusal;
   const contextCounts = new Map(context);

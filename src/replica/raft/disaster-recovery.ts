@@ -1,7 +1,21 @@
-import type { RecoveryOperation } from '../../../machines/operations.ts';
 import type { KeyTable } from './registers/key-table.ts';
 import { skipRevisions } from './restore-status.ts';
 import type { StateItems } from './state-items.ts';
+
+/** Appended by `admin recover`, so that the new cluster repeats no index of the lost one. */
+export type RecoveryOperation =
+  /**
+   * Later entries get indexes above all that a cluster can have used by this time, in ms since 1970. The `unconfirmed`
+   * entries before this one may differ from those of the lost cluster.
+   */
+  | {
+      readonly type: 'recovery';
+      readonly action: 'skip';
+      readonly wallMs: number;
+      readonly unconfirmed: number;
+    }
+  /** Gives a key the index of this entry, if it exists. `name` is its name in the replicated state. */
+  | { readonly type: 'recovery'; readonly action: 'renumberKey'; readonly name: string };
 
 /** The last revision that the lost cluster is known to share, and how far the latest recovery has moved later ones. */
 const RECOVERY_ITEM = 'recovery';
@@ -10,7 +24,6 @@ type RecoveryItem = readonly [confirmed: number, jump: number];
 /**
  * Applies an entry with which `admin recover` keeps a new cluster from repeating a revision of the lost one. The first
  * such entry makes the revisions jump, and each further one gives a key the revision of that entry.
- * @param op `skip` or `renumberKey`
  */
 export function applyRecovery(
   items: StateItems,

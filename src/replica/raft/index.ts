@@ -1,8 +1,12 @@
 /** All that an application of Raft uses. The server imports no other file of this folder. */
 
+export type { Opaque } from '../../../machines/operations.ts';
+export type { OperationKind } from '../../../machines/requests/events.ts';
+export type { Sliced } from '../../util/sliced.ts';
+export type { StateMachineShapes } from '../../wire/state-machine-shapes.ts';
 export { Member } from '../member.ts';
 export type { SnapshotProgress } from './applied-state.ts';
-export { applyRecovery } from './disaster-recovery.ts';
+export { applyRecovery, type RecoveryOperation } from './disaster-recovery.ts';
 export * from './membership-changes.ts';
 export type { RaftReplica } from './raft-replica.ts';
 export { READ_REFUSALS, type ReadObstacle } from './read-gate.ts';
@@ -17,7 +21,6 @@ export {
   type PageItem,
   type PageView,
 } from './registers/pages.ts';
-export type { KeyValueStateMachine } from './registers/register-store.ts';
 export { peekValue, type ValueId } from './registers/value-blocks.ts';
 export type { ReplicatedState } from './replicated-state.ts';
 export {
@@ -39,4 +42,4 @@ export {
   unlessCorrupt,
   walkItems,
 } from './state-items.ts';
-export type { Command, CommandResult, Footprint, Query } from './state-machine.ts';
+export type { CheckableStateMachine, CommandResult, Footprint } from './state-machine.ts';

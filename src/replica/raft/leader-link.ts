@@ -1,4 +1,4 @@
-import type { ForwardedOutcome } from '../../../machines/operations.ts';
+import type { ForwardedOutcome } from '../../../machines/raft/events.ts';
 import { isLarge, type RequestContext } from '../../../machines/requests/context.ts';
 
 export type LeaderLinkSettings = {

@@ -1,12 +1,13 @@
 import { Subject } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
 import type { ClientRequest, ClientResponse } from '../../../machines/maelstrom/events.ts';
-import { isLeaders } from '../../../machines/operations.ts';
+import type { RywReadOperation } from '../../../machines/operations.ts';
+import { isAdminOperation } from '../../../machines/raft/admin.ts';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type {
   Entry,
   ForwardRequest,
-  OwnerRequest,
+  LeaderCall,
   PeerMessage,
   RaftEffect,
   RaftEvent,
@@ -61,12 +62,12 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   readonly responses = new Subject<readonly ClientResponse[]>();
   readonly failures = new Subject<DiskFailure>();
   /**
-   * Emits the forwarded requests that are neither logged nor reads. The application executes them as the leader of
+   * Emits the forwarded requests of the kind `call`, including copies. The application executes them as the leader of
    * `term`, logs their effects with `append`, and responds with `reportResults`. A Maelstrom node has none.
    */
-  readonly ownerRequests = new Subject<{
+  readonly calls = new Subject<{
     readonly term: number;
-    readonly requests: readonly OwnerRequest[];
+    readonly requests: readonly LeaderCall[];
   }>();
   readonly stateMachine: Machine;
   readonly state: ReplicatedState<Machine>;
@@ -177,6 +178,7 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
       {
         setTimer: (ms) => ports.timers.set('requests', ms, () => this.#checkRequests()),
         respond: (responses) => this.#respond(responses),
+        sizeOf: (outcome) => stateMachine.sizeOf?.(outcome) ?? 0,
         settleRead: (read) => this.readers.settle(read),
         send: (to, message) => this.#forward(to, message),
       },
@@ -248,16 +250,18 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     for (const request of requests) {
       const { client, msgId, op, bytes } = request;
       if (op.type === 'ryw_read') {
-        this.#beginRead({ ...request, op });
-      } else if (op.type === 'members' && op.local) {
+        this.#beginRead({ ...request, op: op as RywReadOperation });
+      } else if (isAdminOperation(op) && op.type === 'members' && op.local) {
         const outcome = membersReply(this.raft.snapshot.context, op, this.state.appliedIndex);
         this.#readResponses.push({ client, msgId, outcome, index: null });
       } else {
-        invariant(isLeaders(op), 'a node accepts only operations of its workload', () => op.type);
+        const kind = isAdminOperation(op) ? 'query' : this.stateMachine.kindOf(op);
+        invariant(kind !== undefined, 'a node accepts only operations of its workload', () => op.type);
         submissions.push({
           client,
           msgId,
           op,
+          kind,
           bytes,
           earlierMs: request.earlierMs,
           reader: null,
@@ -408,11 +412,11 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   /** Proposes the requests that a node has forwarded to this one as its leader. The node may be this one. */
   #handleForwarded(message: ForwardRequest): void {
     const { state } = this;
-    const { from, term, entries, reads, awaitsCommit, actors: ownerRequests } = message;
+    const { from, term, entries, reads, awaitsCommit, actors: calls } = message;
     const refusal = checkIncarnation(message, state.incarnationOf(from), state.appliedIndex);
     if (refusal !== null && from !== this.#nodeId) this.#send(from, refusal);
-    if (ownerRequests !== undefined) {
-      emit(this.ownerRequests, { term, requests: ownerRequests });
+    if (calls !== undefined) {
+      emit(this.calls, { term, requests: calls });
       if (entries.length + reads.length === 0) return;
     }
     this.#raftCore.send({

@@ -2,9 +2,10 @@ import type { Subject } from 'rxjs';
 import type { Json } from '../../../machines/json.ts';
 import type { ClientRequest, ClientResponse } from '../../../machines/maelstrom/events.ts';
 import {
-  type ClientOutcome,
   ERROR,
-  type Outcome,
+  type ErrorOutcome,
+  type ReadOutcome,
+  type RywOutcome,
   type RywReadOperation,
 } from '../../../machines/operations.ts';
 import type { SettledRead, Submission } from '../../../machines/requests/events.ts';
@@ -56,7 +57,7 @@ type ReadersHost = {
    * Reads a key from the local state. Returns null if the data on disk is corrupt. In that case, `Readers.failAll` has
    * already sent the client an error.
    */
-  serve(key: Json): Extract<Outcome, { type: 'read_ok' }> | null;
+  serve(key: Json): ReadOutcome | null;
   /** Called when a read begins to wait for entries. */
   onWait(): void;
   /** Forwards a read to the leader. The result comes back through `Readers.settle`. */
@@ -144,7 +145,7 @@ export class Readers {
   settle({ reader, outcome, index, servedBy }: SettledRead): void {
     this.#sendEvent(reader, {
       type: 'leader.responded',
-      outcome,
+      outcome: outcome as ReadOutcome | ErrorOutcome,
       index,
       servedBy,
       nowMs: this.#host.nowMs(),
@@ -201,8 +202,16 @@ export class Readers {
       case 'redirect': {
         const { key, minIndex, sinceMs } = effect;
         const { client, msgId, bytes } = request;
-        const op = { type: 'read', key } as const;
-        return this.#host.redirect({ client, msgId, bytes, op, reader: readerNumber, sinceMs, minIndex });
+        const query = { op: { type: 'read', key }, kind: 'query' } as const;
+        return this.#host.redirect({
+          client,
+          msgId,
+          bytes,
+          ...query,
+          reader: readerNumber,
+          sinceMs,
+          minIndex,
+        });
       }
       case 'respond':
         return this.#respond(request, effect.outcome);
@@ -213,7 +222,7 @@ export class Readers {
     this.#respond(request, { type: 'error', code: ERROR.temporarilyUnavailable, text });
   }
 
-  #respond({ client, msgId }: ReadRequest, outcome: ClientOutcome): void {
+  #respond({ client, msgId }: ReadRequest, outcome: RywOutcome | ErrorOutcome): void {
     const index = outcome.type === 'ryw_read_ok' ? outcome.index : null;
     this.#host.respond({ client, msgId, outcome, index });
   }

@@ -1,10 +1,11 @@
 import { invariant } from '../../../machines/assert.ts';
 import type { Json } from '../../../machines/json.ts';
-import { isAtMostOnce, type Outcome } from '../../../machines/operations.ts';
+import type { ReadOutcome } from '../../../machines/operations.ts';
+import { isAdminOperation } from '../../../machines/raft/admin.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { Entry, QueuedRead } from '../../../machines/raft/events.ts';
 import { membersReply } from '../../../machines/raft/members-reply.ts';
-import { membershipOf } from '../../../machines/raft/membership.ts';
+import { isMembershipOperation, membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import type { SnapshotReader, StateChange } from '../../runtime/ports.ts';
@@ -69,7 +70,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
       appliedIndex: this.#appliedIndex,
     }));
     this.appliedTerm = term;
-    if (op?.type === 'members') {
+    if (isMembershipOperation(op)) {
       yield* this.stateMachine.apply(null, index, term);
       // Membership changes are never retried, so they need no check for duplicates.
       const { membership } = op;
@@ -96,11 +97,10 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     const { stateMachine } = this;
     const results: Result[] = [];
     for (const read of reads) {
-      const { origin, number, op, bytes } = read;
-      const outcome =
-        op.type === 'members' || isAtMostOnce(op)
-          ? membersReply(context, op, this.#appliedIndex)
-          : stateMachine.read(op, read);
+      const { origin, number, op, bytes = 0 } = read;
+      const outcome = isAdminOperation(op)
+        ? membersReply(context, op, this.#appliedIndex)
+        : stateMachine.read(op, read);
       if (outcome !== null)
         results.push({ origin, number, index: stateMachine.revision, outcome, capacity: bytes });
     }
@@ -108,10 +108,10 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   }
 
   /** Returns the local value of a key. The caller must check the `ReadGate` and the session's token. */
-  readLocal(key: Json): Extract<Outcome, { type: 'read_ok' }> {
+  readLocal(key: Json): ReadOutcome {
     const outcome = this.stateMachine.read({ type: 'read', key });
     invariant(outcome?.type === 'read_ok', 'a register responds to a read with a value', () => outcome);
-    return outcome;
+    return outcome as ReadOutcome;
   }
 
   /**

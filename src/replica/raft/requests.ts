@@ -1,10 +1,11 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
 import type { ClientResponse } from '../../../machines/maelstrom/events.ts';
-import { ERROR, type ForwardedOutcome } from '../../../machines/operations.ts';
+import { ERROR, type Opaque } from '../../../machines/operations.ts';
 import type {
   AdminRequest,
   Entry,
+  ForwardedOutcome,
   ForwardRequest,
   ForwardResponse,
   MessageBody,
@@ -34,7 +35,8 @@ const initialSnapshot = stepper.start({
     {
       client: '',
       msgId: null,
-      op: { type: 'read', key: null },
+      op: { type: '' },
+      kind: 'query',
       bytes: 0,
       reader: null,
       sinceMs: 0,
@@ -75,6 +77,8 @@ export type RequestsHost = {
   /** Schedules a call to `checkDeadlines` in `ms` milliseconds, replacing any call scheduled earlier. */
   setTimer(ms: number): void;
   respond(responses: readonly ClientResponse[]): void;
+  /** See `StateMachine.sizeOf`. */
+  readonly sizeOf: (outcome: Opaque) => number;
   /** Delivers the leader's result for a read-your-writes read that was redirected to the leader. */
   settleRead(read: SettledRead): void;
   /** Sends a message to a node, which may be this one. */
@@ -213,9 +217,8 @@ export class Requests {
     this.#deliverOutcomes(ownResults, id, nowMs);
     if (this.#leader !== id || ownResults.length === results.length) return;
     const forwardedResults = results.filter(({ origin }) => origin.node !== id);
-    for (const { to, message } of outcomeMessages(forwardedResults, this.#term, maxMessageBytes)) {
-      this.#host.send(to, message);
-    }
+    const messages = outcomeMessages(forwardedResults, this.#term, maxMessageBytes, this.#host.sizeOf);
+    for (const { to, message } of messages) this.#host.send(to, message);
   }
 
   /** Handles the leader's response to forwarded requests. Ignores responses meant for an earlier run of this node. */

@@ -1,7 +1,5 @@
 import type { Observable } from 'rxjs';
 import { fromJson, type JsonText } from '../../../machines/json.ts';
-import type { ActorOperation, ClientOutcome } from '../../../machines/operations.ts';
-import type { ActorRow, ActorSummary, OutboxMessage } from '../../../machines/server/actor-changes.ts';
 import type {
   CountGroup,
   FilterName,
@@ -9,7 +7,9 @@ import type {
   ListItem,
   Summary,
 } from '../../client/wire/actor-lists.ts';
+import type { ActorRow, ActorSummary, OutboxMessage } from '../wire/actor-changes.ts';
 import type { FieldCondition } from '../wire/index-entries.ts';
+import type { ActorOperation, ClientOutcome } from '../wire/operations.ts';
 import type { HistoryEntry } from '../wire/stored-actors.ts';
 import type { Executor } from './executor/executor.ts';
 import type { ActorTypes } from './model/actor-types.ts';

@@ -1,4 +1,4 @@
-import type { RestoreOperation } from '../../../machines/operations.ts';
+import type { RestoreOperation } from '../wire/operations.ts';
 import type { StoreResponse } from './actor-service.ts';
 
 /** The contents of a backup, as a sequence of pages. Each page is a list of JSON-encoded records, and may be empty. */

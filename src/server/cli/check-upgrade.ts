@@ -1,5 +1,3 @@
-import type { OutboxMessage } from '../../../machines/server/actor-changes.ts';
-import { decodeRow, type EncodedRow } from '../../../machines/server/actor-encoding.ts';
 import { Progress } from '../../cli/terminal.ts';
 import { ActorList, type ListedActor } from '../../client/actor-list.ts';
 import type { Connection } from '../../client/connection.ts';
@@ -13,6 +11,8 @@ import { nameOf, splitName } from '../actors/model/record.ts';
 import { createIdleContext } from '../actors/step/live-actor.ts';
 import { explainUnknown, type Fault, type Shown, show } from '../actors/step/step.ts';
 import { loadMachines } from '../load-machines.ts';
+import type { OutboxMessage } from '../wire/actor-changes.ts';
+import { decodeRow, type EncodedRow } from '../wire/actor-encoding.ts';
 import { actors } from './actor-texts.ts';
 
 /** `actorum actors check-upgrade`: loads the stored actors of a cluster under other code, in this process. */

@@ -2,6 +2,7 @@ import type { MessageInitShape as Init } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { firstValueFrom, merge, Observable, takeUntil } from 'rxjs';
 import { type Bytes, type KeyRange, type KeyValue, rangeOfKey } from '../../../machines/register/values.ts';
+import { randomLeaseId } from '../../host/entropy.ts';
 import {
   type Comparison,
   type PutStep,
@@ -9,8 +10,7 @@ import {
   type Step,
   type TransactionResult,
   transactionOf,
-} from '../../../machines/server/transactions.ts';
-import { randomLeaseId } from '../../host/entropy.ts';
+} from '../wire/transactions.ts';
 import { RpcError } from './errors.ts';
 import type { Member } from './member.ts';
 import { asBuffer, checkKeyLength, toContent, toKey, toNumber } from './requests.ts';

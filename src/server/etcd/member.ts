@@ -1,12 +1,6 @@
 import { createHash } from 'node:crypto';
 import { fromJson, type Json } from '../../../machines/json.ts';
-import { ERROR, type KeyOperation, type Outcome } from '../../../machines/operations.ts';
-import {
-  isReadOnly,
-  type StepResult,
-  type Transaction,
-  type TransactionResult,
-} from '../../../machines/server/transactions.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
 import { HEAP_BYTES } from '../../host/heap.ts';
 import { estimateSize } from '../../replica/raft/index.ts';
@@ -15,6 +9,13 @@ import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
 import { awaitReadable, readInSlices, unlessRestoring } from '../routes/raft-requests.ts';
 import type { KeyView } from '../stores/raft/keys/key-view.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
+import type { KeyOperation, Outcome } from '../wire/operations.ts';
+import {
+  isReadOnly,
+  type StepResult,
+  type Transaction,
+  type TransactionResult,
+} from '../wire/transactions.ts';
 import { etcdError, toRpcError } from './errors.ts';
 import { encodeResult } from './responses.ts';
 

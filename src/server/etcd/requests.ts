@@ -8,6 +8,8 @@ import {
   type KeyRange,
   rangeOfKey,
 } from '../../../machines/register/values.ts';
+import { findJsonFault, nestsTooDeep } from '../../wire/values.ts';
+import { KEY_LIMIT_BYTES } from '../http/headers.ts';
 import {
   type Bounds,
   type Comparison,
@@ -17,9 +19,7 @@ import {
   type ReadStep,
   type Step,
   type Transaction,
-} from '../../../machines/server/transactions.ts';
-import { findJsonFault, nestsTooDeep } from '../../wire/values.ts';
-import { KEY_LIMIT_BYTES } from '../http/headers.ts';
+} from '../wire/transactions.ts';
 import { etcdError, RpcError } from './errors.ts';
 import * as pb from './rpc_pb.ts';
 

@@ -1,6 +1,5 @@
 import { isAscii } from 'node:buffer';
 import type { Bytes, Content, KeyValue } from '../../../machines/register/values.ts';
-import type { StepResult } from '../../../machines/server/transactions.ts';
 import { estimateSize, valueSizeOf } from '../../replica/raft/index.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
 import type { KeyItem } from '../../wire/key-page.ts';
@@ -8,6 +7,7 @@ import { decodeBytes } from '../../wire/packing.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { KeyView } from '../stores/raft/keys/key-view.ts';
 import type { UnreadKey } from '../stores/raft/keys/transaction.ts';
+import type { StepResult } from '../wire/transactions.ts';
 import { ReverseWriter } from './reverse-writer.ts';
 
 /**

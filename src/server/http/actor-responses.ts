@@ -9,12 +9,12 @@ import {
   toJson,
   withoutTypes,
 } from '../../../machines/json.ts';
-import type { ActorView } from '../../../machines/operations.ts';
 import { plainText, revive, richText } from '../../client/wire/rich-json.ts';
 import { isFields } from '../../wire/values.ts';
 import { CLUSTER_META, listEventTypes } from '../actors/model/actor-types.ts';
 import { toRichJson } from '../actors/model/tagged-json.ts';
 import { resolveNodes } from '../actors/model/xstate-internals.ts';
+import type { ActorView } from '../wire/operations.ts';
 import type { Limit } from './authorization.ts';
 
 /** The client for which an actor snapshot is formatted: its response format, and the limit on what it may see. */

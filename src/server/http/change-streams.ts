@@ -14,12 +14,12 @@ import {
   tap,
 } from 'rxjs';
 import type { JsonText } from '../../../machines/json.ts';
-import type { ActorSummary } from '../../../machines/server/actor-changes.ts';
 import { unlessCorrupt } from '../../replica/raft/index.ts';
 import { type Timers, timerOf } from '../../runtime/ports.ts';
 import type { ChangeSink } from '../actors/actor-service.ts';
 import { ChangeHistory, type RecordedChange } from '../stores/raft/change-history.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
+import type { ActorSummary } from '../wire/actor-changes.ts';
 import { isSameSummary } from '../wire/stored-actors.ts';
 
 type ChangeSource = Pick<ServedNode, 'actors' | 'status' | 'interruptions'>;

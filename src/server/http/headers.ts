@@ -1,10 +1,10 @@
 import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
 import { escapeKey } from '../../../machines/json.ts';
-import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
 import type { Bytes } from '../../../machines/register/values.ts';
 import { isLeaseId } from '../../wire/key-shapes.ts';
 import { malformed } from '../util/http-error.ts';
+import { type IdempotencyKey, isPlainKey } from '../wire/operations.ts';
 
 /** Parsers for the path, query and headers of a request. They throw an `HttpError` that names what is wrong. */
 

@@ -1,9 +1,10 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Subject } from 'rxjs';
 import { type JsonFields, type JsonText, jsonList, jsonObject, toJson } from '../../../machines/json.ts';
-import { ERROR, type IdempotencyKey } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 import { type HttpError, malformed, operationFailed, preconditionFailed } from '../util/http-error.ts';
+import type { IdempotencyKey } from '../wire/operations.ts';
 import type { EventSink } from './change-streams.ts';
 import { type Cursor, parseCursor, parseEtags } from './headers.ts';
 import type { RouteContext } from './route-context.ts';

@@ -6,8 +6,8 @@ import {
   type Repair,
   STATUSES,
 } from '../../../machines/server/actor-requests.ts';
-import { OPERATORS } from '../../../machines/server/transactions.ts';
 import { FILTER_NAMES, FILTERS, type FilterName } from '../../client/wire/actor-lists.ts';
+import { OPERATORS } from '../wire/transactions.ts';
 
 /**
  * Describes the routes with JSON Schema 2020-12 and OpenAPI 3.1. The route handlers get their allowed query parameters

@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import { canonical, fromJson, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
-import { type ActorOperation, ERROR, isPlainKey } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import { type ActorRequest, STATUSES } from '../../../machines/server/actor-requests.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
@@ -25,6 +25,7 @@ import { checkKey, scopeNumberedKey } from '../http/headers.ts';
 import { LIMITS } from '../http/limits.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
 import { HttpError, malformed, unavailable } from '../util/http-error.ts';
+import { type ActorOperation, isPlainKey } from '../wire/operations.ts';
 
 /**
  * Validates, authorizes and executes reads and writes of a single actor. Used by the HTTP routes and by `startNode`.

@@ -2,7 +2,6 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { JsonText } from '../../../machines/json.ts';
 import { toJson } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
-import { encodeRow } from '../../../machines/server/actor-encoding.ts';
 import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/server/actor-requests.ts';
 import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../client/wire/actor-lists.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
@@ -34,6 +33,7 @@ import { formatPage, parseCondition, parsePage, withConditions } from '../http/r
 import { QUERIES } from '../http/route-schemas.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import { HttpError, malformed } from '../util/http-error.ts';
+import { encodeRow } from '../wire/actor-encoding.ts';
 import {
   type ActorCall,
   admit,

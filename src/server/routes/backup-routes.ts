@@ -1,7 +1,6 @@
 import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
 import { parseJson } from '../../../machines/json.ts';
-import type { RestoreOperation } from '../../../machines/operations.ts';
 import { pause, wallMs, yieldToEventLoop } from '../../host/clock.ts';
 import { chooseUnusedIndex } from '../../replica/raft/index.ts';
 import { isCount, isFields, nestsTooDeep } from '../../wire/values.ts';
@@ -10,6 +9,7 @@ import { addResource, type RouteContext } from '../http/route-context.ts';
 import { failure } from '../http/route-helpers.ts';
 import { HttpError, malformed, unavailable } from '../util/http-error.ts';
 import { BACKUP_VERSION, explainUnreadable } from '../wire/backup.ts';
+import type { RestoreOperation } from '../wire/operations.ts';
 import { isRestoreOperation } from '../wire/state-items.ts';
 import { formatAbort, formatBackup } from './backup-file.ts';
 

@@ -1,11 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type JsonText, toJson } from '../../../machines/json.ts';
-import {
-  type ClientOperation,
-  type DeleteOperation,
-  ERROR,
-  type WriteOperation,
-} from '../../../machines/operations.ts';
+import { ERROR, type WriteOperation } from '../../../machines/operations.ts';
 import {
   type Bytes,
   type KeyRange,
@@ -50,6 +45,7 @@ import {
   operationFailed,
   preconditionFailed,
 } from '../util/http-error.ts';
+import type { ClientOperation, KeyWriteOperation } from '../wire/operations.ts';
 import { admitLease, discloseLease } from './lease-routes.ts';
 import { awaitReadable, awaitStreamStart, commit, readInSlices } from './raft-requests.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
@@ -76,7 +72,7 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ke
     routes
       .bindHook(request)?.({ action, key })
       .then(() => run(true)) ?? run(false);
-  const write = (op: WriteOperation | DeleteOperation, request: FastifyRequest, reply: FastifyReply) =>
+  const write = (op: KeyWriteOperation, request: FastifyRequest, reply: FastifyReply) =>
     allowed(request, 'kv.write', op.key as string, (isChecked) =>
       change(node, op, request, reply, isChecked),
     );
@@ -171,7 +167,7 @@ async function read(
  */
 async function change(
   node: ServedNode,
-  op: WriteOperation | DeleteOperation,
+  op: KeyWriteOperation,
   request: FastifyRequest,
   reply: FastifyReply,
   isChecked: boolean,

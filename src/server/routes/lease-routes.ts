@@ -1,5 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { ERROR, type LeaseOperation } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import type { Bytes } from '../../../machines/register/values.ts';
 import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/server/lease.machine.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
@@ -15,6 +15,7 @@ import { QUERIES } from '../http/route-schemas.ts';
 import { createByteBudget } from '../stores/raft/keys/leases.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { HttpError, malformed } from '../util/http-error.ts';
+import type { LeaseOperation } from '../wire/operations.ts';
 import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
 
 /** The size of a page of a lease's keys, which is about 10,000 short ones. */

@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import { outcomeFields } from '../../../machines/maelstrom/replies.ts';
-import type { AdminOperation } from '../../../machines/operations.ts';
+import type { AdminOperation } from '../../../machines/raft/admin.ts';
 import { pause } from '../../host/clock.ts';
 import { ADMIN_OPERATIONS, read } from '../../wire/messages.ts';
 import { isFields } from '../../wire/values.ts';

@@ -1,7 +1,4 @@
 import type { FastifyRequest } from 'fastify';
-import type { ClientOperation } from '../../../machines/operations.ts';
-import { type IdempotencyKey, isPlainKey } from '../../../machines/operations.ts';
-import { listSteps, type Transaction } from '../../../machines/server/transactions.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { READ_REFUSALS } from '../../replica/raft/index.ts';
 import type { Sliced } from '../../util/sliced.ts';
@@ -14,6 +11,8 @@ import type { ServedNode } from '../stores/raft/served-node.ts';
 import { RESTORING_ERROR } from '../stores/raft/state/backup.ts';
 import { unavailable } from '../util/http-error.ts';
 import { scopeToTarget } from '../wire/idempotency.ts';
+import { type ClientOperation, type IdempotencyKey, isPlainKey } from '../wire/operations.ts';
+import { listSteps, type Transaction } from '../wire/transactions.ts';
 
 /** How routes read and change the state of the Raft store. */
 

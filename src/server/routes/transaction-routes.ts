@@ -10,18 +10,6 @@ import {
   rangeOfPrefix,
   viewOf,
 } from '../../../machines/register/values.ts';
-import {
-  type Comparison,
-  isReadOnly,
-  listSteps,
-  MAX_STEPS,
-  OPERATORS,
-  type Step,
-  type StepResult,
-  type Transaction,
-  type TransactionResult,
-  transactionOf,
-} from '../../../machines/server/transactions.ts';
 import type { KeyEntry } from '../../replica/raft/index.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../wire/key-bytes.ts';
@@ -35,6 +23,18 @@ import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { failure, refuseConditions } from '../http/route-helpers.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { malformed } from '../util/http-error.ts';
+import {
+  type Comparison,
+  isReadOnly,
+  listSteps,
+  MAX_STEPS,
+  OPERATORS,
+  type Step,
+  type StepResult,
+  type Transaction,
+  type TransactionResult,
+  transactionOf,
+} from '../wire/transactions.ts';
 import { admitLease, discloseLease } from './lease-routes.ts';
 import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
 

@@ -1,6 +1,7 @@
-import { ERROR, type Outcome } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import type { Reply } from '../actors/owner/idempotency.ts';
+import type { Outcome } from '../wire/operations.ts';
 
 /** Identifies a forwarded request. `sender` names one run of a node. Its requests below `floor` are finished. */
 export type Forwarded = { readonly sender: string; readonly number: number; readonly floor: number };

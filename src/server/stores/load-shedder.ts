@@ -1,7 +1,8 @@
-import { type ClientOperation, ERROR, isForOwner } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import { LARGE_BYTES } from '../../../machines/requests/context.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
+import { type ClientOperation, isForOwner } from '../wire/operations.ts';
 
 /** A request is admitted if it is expected to wait for at most this share of its time. The rest is for errors. */
 const WAIT_SHARE = 0.7;

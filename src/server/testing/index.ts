@@ -1,5 +1,6 @@
 /** The part of `actorum/testing` that tests durable actors. */
 
+export type { ActorRow, ActorSummary, IndexedFields, Listing, OutboxMessage } from '../wire/actor-changes.ts';
 export type { ScenarioModel } from './scenario/model.ts';
 export { scenario } from './scenario/model.ts';
 export type { ReplayOptions } from './scenario/replay-history.ts';

@@ -1,6 +1,8 @@
 import * as v from 'valibot';
-import type { ClientOperation } from '../../../machines/operations.ts';
+import { fromJson, withoutTypes } from '../../../machines/json.ts';
+import type { Opaque } from '../../../machines/operations.ts';
 import { ADMIN_OPERATIONS, INDEX, NAME, type Protocol } from '../../wire/messages.ts';
+import type { ClientOperation, ClientOutcome } from './operations.ts';
 import { servedProtocol } from './served-shapes.ts';
 
 const IDEMPOTENCY_KEY = v.object(
@@ -30,4 +32,13 @@ export function actorProtocol(): Protocol {
       ...ADMIN_OPERATIONS,
     ]),
   };
+}
+
+/** Converts the outcome of such a request to the body of its reply. */
+export function toReply(outcome: ClientOutcome): Opaque {
+  const parse = (text: string) => fromJson(withoutTypes(text));
+  const { type } = outcome;
+  if (type === 'send_ok') return { type, ...parse(outcome.view), emitted: parse(outcome.emitted) };
+  if (type === 'read_actor_ok') return { type, ...parse(outcome.view ?? '{}'), accepts: outcome.accepts };
+  return outcome;
 }

@@ -1,7 +1,7 @@
 import type { Json } from '../../../machines/json.ts';
 import type { Encoding } from '../../../machines/register/values.ts';
-import type { OutboxMessage } from '../../../machines/server/actor-changes.ts';
-import type { EncodedRow, EncodedStep } from '../../../machines/server/actor-encoding.ts';
+import type { OutboxMessage } from './actor-changes.ts';
+import type { EncodedRow, EncodedStep } from './actor-encoding.ts';
 
 /**
  * The version of the backups that this release writes. It does not follow the cluster format, although it began as that

@@ -1,6 +1,6 @@
-import type { ActorRow, DeltaPiece, RowDelta, TextDelta } from '../../../machines/server/actor-changes.ts';
 import { crc32 } from '../../util/hash.ts';
 import { isCount } from '../../wire/values.ts';
+import type { ActorRow, DeltaPiece, RowDelta, TextDelta } from './actor-changes.ts';
 
 /**
  * Deltas between the texts of an actor. As in VCDIFF (RFC 3284), a delta builds the new text from ranges of the old one

@@ -1,7 +1,8 @@
 import { escapeKey, type Json, lengthOf, OMITTED } from '../../../machines/json.ts';
-import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../../machines/operations.ts';
-import type { OutboxMessage } from '../../../machines/server/actor-changes.ts';
+import { ERROR } from '../../../machines/operations.ts';
+import type { OutboxMessage } from './actor-changes.ts';
 import type { BackupRecord } from './backup.ts';
+import { type IdempotencyKey, isPlainKey, type Outcome } from './operations.ts';
 import { DELETED_VIEW } from './stored-actors.ts';
 
 /** The rules for idempotency records that the Raft store and the PostgreSQL store share, and their form in a backup. */

@@ -1,6 +1,6 @@
 import { sha256 } from '@noble/hashes/sha2.js';
 import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js';
-import type { ActorRow, IndexedFields } from '../../../machines/server/actor-changes.ts';
+import type { ActorRow, IndexedFields } from './actor-changes.ts';
 import { groupKey, isSameSummary } from './stored-actors.ts';
 
 /**

@@ -1,4 +1,3 @@
-import { COUNTERS, OPERATORS } from '../../../machines/server/transactions.ts';
 import { isLeaseId, isRegisterWrite, isWritable } from '../../wire/key-shapes.ts';
 import {
   type Fields,
@@ -9,6 +8,7 @@ import {
   MAX_LEVELS,
   storageFault,
 } from '../../wire/values.ts';
+import { COUNTERS, OPERATORS } from './transactions.ts';
 
 /** The shapes of transactions, leases and the other operations on keys in log entries. */
 

@@ -1,4 +1,4 @@
-import { SCRUB, SCRUB_OK, type Workload } from '../../../machines/operations.ts';
+import type { Workload } from '../../../machines/operations.ts';
 import { isRequestType, REQUESTS } from '../../../machines/server/actor-requests.ts';
 import { isLeaseId } from '../../wire/key-shapes.ts';
 import { keyValueProtocol, type Protocol } from '../../wire/messages.ts';
@@ -15,6 +15,7 @@ import {
 } from '../../wire/values.ts';
 import { isTextDelta } from './delta.ts';
 import { isKeyOperation } from './key-operations.ts';
+import { SCRUB, SCRUB_OK } from './operations.ts';
 import { isEncodedRow, isOutboxMessage, isRestoreOperation, SERVED_ITEMS } from './state-items.ts';
 
 /** The shapes of `ServedState`. They include those of a Maelstrom node. */
@@ -22,7 +23,7 @@ export const SERVED_SHAPES: StateMachineShapes = {
   isClientCommand,
   isLeaderCommand,
   isQuery,
-  isOwnerOperation,
+  isCall,
   isOutcome: isServedOutcome,
   items: SERVED_ITEMS,
 };
@@ -52,7 +53,7 @@ function isQuery(op: Fields): boolean {
 }
 
 /** A request for a durable actor. */
-function isOwnerOperation(op: Fields): boolean {
+function isCall(op: Fields): boolean {
   if (!isActor(op) || !hasValidConditions(op) || !isRequestType(op.type)) return false;
   const { payload } = REQUESTS[op.type];
   if (payload === undefined) return true;

@@ -1,6 +1,5 @@
 import * as v from 'valibot';
 import { parseJson } from '../../../machines/json.ts';
-import type { RestoreOperation } from '../../../machines/operations.ts';
 import { isKeyItem, isLeaseId, isWritable } from '../../wire/key-shapes.ts';
 import {
   type ItemShape,
@@ -11,6 +10,7 @@ import {
 } from '../../wire/state-items.ts';
 import { isCount, isFields, isListOf, isStorable } from '../../wire/values.ts';
 import { isTextDelta } from './delta.ts';
+import type { RestoreOperation } from './operations.ts';
 
 const count = v.custom<number>(isCount);
 const summary = v.object({ value: v.string(), status: v.string(), version: v.string(), stamp: v.string() });

@@ -1,6 +1,6 @@
 import { toJson } from '../../../machines/json.ts';
-import type { ActorRow, ActorSummary, StoredStep } from '../../../machines/server/actor-changes.ts';
 import { hash } from '../../util/hash.ts';
+import type { ActorRow, ActorSummary, StoredStep } from './actor-changes.ts';
 
 /** What the Raft store and the PostgreSQL store both keep about an actor, and the index keys that both use. */
 

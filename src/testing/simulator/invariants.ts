@@ -8,7 +8,7 @@ import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { inWords } from '../../util/usage.ts';
 import { checkDerivedState, findMembership, isQuorumOf } from '../model-check/models/raft-derived-state.ts';
-import { Reference } from './reference.ts';
+import { Reference, type ReferenceState } from './reference.ts';
 
 /** The part of a Raft snapshot that the invariants check. */
 export type RaftView = {
@@ -54,8 +54,8 @@ export class Invariants {
   longestLog = 0;
 
   /** @param initialMembers the members before the first entry */
-  constructor(initialMembers: Membership | null = null) {
-    this.reference = new Reference(initialMembers);
+  constructor(initialMembers: Membership | null = null, State?: typeof ReferenceState) {
+    this.reference = new Reference(initialMembers, State);
   }
 
   get committedCount(): number {

@@ -66,7 +66,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     actors?: OwnActors,
   ) {
     super(options, observe, records, actors);
-    this.invariants = new Invariants(membershipOf(simulatedNodes(options)));
+    this.invariants = new Invariants(membershipOf(simulatedNodes(options)), actors?.reference);
     this.#availability = new Availability({
       schedule: this.schedule,
       links: this.network.links,
@@ -241,6 +241,6 @@ function viewOf({ node }: SimulatedHost, { context, value }: RaftSnapshot): Raft
     context,
     isLeader: typeof value === 'object' && 'leader' in value,
     appliedIndex: state?.appliedIndex ?? 0,
-    values: () => state?.stateMachine.keyTable.listValues() ?? new Map(),
+    values: () => state?.stateMachine.listValues() ?? new Map(),
   };
 }

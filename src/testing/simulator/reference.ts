@@ -1,9 +1,8 @@
 import { invariant } from '../../../machines/assert.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
-import type { LeaseOperation, RenewLeasesOperation } from '../../../machines/operations.ts';
+import type { Opaque, RegisterOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
-import type { Transaction } from '../../../machines/server/transactions.ts';
 import { nameOfKey } from '../../replica/raft/registers/key-registers.ts';
 import { Digest } from './digest.ts';
 
@@ -20,6 +19,7 @@ export type ReferenceChange = {
  */
 export class Reference {
   readonly #entries: Entry[] = [];
+  readonly #State: typeof ReferenceState;
   readonly #state: ReferenceState;
   /** The digest of the state after each entry; the first is that of the empty state. */
   readonly #digests: bigint[] = [0n];
@@ -27,8 +27,9 @@ export class Reference {
   readonly #memberships: MembershipAt[];
 
   /** @param initialMembers the members before the first entry; null if memberships are not checked */
-  constructor(initialMembers: Membership | null = null) {
-    this.#state = new ReferenceState();
+  constructor(initialMembers: Membership | null = null, State = ReferenceState) {
+    this.#State = State;
+    this.#state = new State();
     this.#memberships = initialMembers === null ? [] : [{ index: 0, membership: initialMembers }];
   }
 
@@ -46,7 +47,8 @@ export class Reference {
   apply(entry: Entry): void {
     this.#entries.push(entry);
     const { op } = entry;
-    if (op?.type === 'members') this.#memberships.push({ index: this.length, membership: op.membership });
+    if (op?.type === 'members')
+      this.#memberships.push({ index: this.length, membership: op.membership as Membership });
     this.#state.apply(entry);
     this.#digests.push(this.#state.digest);
   }
@@ -81,14 +83,14 @@ export class Reference {
   /** Lists all changes of the committed log, in order. */
   listChanges(): readonly ReferenceChange[] {
     const changes: ReferenceChange[] = [];
-    const state = new ReferenceState();
+    const state = new this.#State();
     state.onChange = (change) => changes.push(change);
     for (const entry of this.#entries) state.apply(entry);
     return changes;
   }
 
   #valuesAt(index: number): ReadonlyMap<string, Json> {
-    const state = new ReferenceState();
+    const state = new this.#State();
     for (const entry of this.#entries.slice(0, index)) state.apply(entry);
     return state.values;
   }
@@ -96,18 +98,11 @@ export class Reference {
 
 type NodeRequests = { incarnation: number; floor: number; readonly applied: Set<number> };
 
-class ReferenceState {
+/** The registers of a Maelstrom node, and the requests that have taken effect. */
+export class ReferenceState {
   /** The index of the latest write to each key, and its value. */
   readonly values = new Map<string, readonly [written: number, value: Json]>();
-  /** The names (`idempotencyKey`) of the changes that were applied. */
-  readonly #named = new Set<string>();
   readonly #nodes = new Map<string, NodeRequests>();
-  /** The granted leases, the time of the lease clock, and the lease of each key that has one. */
-  readonly #granted = new Map<string, { readonly ttlMs: number; renewedMs: number; term: number }>();
-  #nowMs = 0;
-  /** The time of the lease clock after the latest entry about leases in each term. */
-  readonly #lastMsByTerm = new Map<number, number>();
-  readonly #leases = new Map<string, string>();
   onChange: ((change: ReferenceChange) => void) | null = null;
   #index = 0;
   /** The digest of all pairs. It does not depend on their order, and every pair changes it. */
@@ -116,73 +111,24 @@ class ReferenceState {
   apply({ op, origin, number, term }: Entry): void {
     this.#index += 1;
     if (op === null || origin === null || op.type === 'members' || !this.#isFirst(origin, number)) return;
-    if (op.type === 'txn') return this.#transact(op);
-    if (op.type === 'lease' || op.type === 'renew_leases') return this.#changeLeases(op, term);
-    // The checkers of their workloads check all other actors.
-    if (op.type !== 'write' && op.type !== 'cas' && op.type !== 'delete') return;
-    const key = nameOfKey(op.key);
-    const [written, value] = this.values.get(key) ?? [0, undefined];
-    if (op.type === 'cas') {
-      const fits = value === undefined ? op.createIfNotExists : canonical(value) === canonical(op.from);
-      if (fits) this.#put(key, op.to);
-      return;
-    }
-    if (op.idempotencyKey !== undefined) {
-      const name = JSON.stringify([op.idempotencyKey.clientId, op.idempotencyKey.number]);
-      if (this.#named.has(name)) return;
-      this.#named.add(name);
-    }
-    if (op.ifIndex !== undefined && op.ifIndex !== written) return;
-    this.#put(key, op.type === 'write' ? op.value : undefined);
+    this.execute(op, term);
   }
 
-  /** It knows what simulated clients send: flat transactions that compare the latest write of single keys. */
-  #transact({ compare, success, failure }: Transaction): void {
-    const holds = compare.every(
-      ({ range, operand }) => (this.values.get(nameOfKey(range.from))?.[0] ?? 0) === operand,
-    );
-    const steps = holds ? success : failure;
-    if (steps.some((step) => step.type === 'put' && step.lease !== null && !this.#granted.has(step.lease)))
-      return;
-    for (const step of steps) {
-      if (step.type === 'delete')
-        this.#deleteAll((name) => name >= `kv/${step.range.from}` && name < `kv/${step.range.to}`);
-      if (step.type !== 'put' || step.content === 'keep') continue;
-      this.#put(nameOfKey(step.key), step.content.value);
-      if (step.lease !== null) this.#leases.set(nameOfKey(step.key), step.lease);
-    }
-  }
-
-  #changeLeases(op: LeaseOperation | RenewLeasesOperation, term: number): void {
-    this.#nowMs = Math.max(this.#nowMs, op.nowMs ?? 0);
-    this.#lastMsByTerm.set(term, this.#nowMs);
-    const renewal = { renewedMs: this.#nowMs, term };
-    if (op.type === 'renew_leases') {
-      for (const [id, lease] of this.#granted) if (op.ids.includes(id)) Object.assign(lease, renewal);
-      return;
-    }
-    const lease = this.#granted.get(op.id);
-    if (op.action === 'grant') this.#granted.set(op.id, lease ?? { ttlMs: op.ttlMs, ...renewal });
-    if (op.action === 'grant' || lease === undefined) return;
-    const dueMs =
-      lease.term === term
-        ? Math.max(lease.renewedMs + lease.ttlMs, op.leaderDueMs ?? 0)
-        : (this.#lastMsByTerm.get(lease.term) ?? 0) + lease.ttlMs;
-    if (op.action === 'expire' && this.#nowMs <= dueMs) return;
-    this.#granted.delete(op.id);
-    this.#deleteAll((name) => this.#leases.get(name) === op.id);
-  }
-
-  #deleteAll(isDeleted: (name: string) => boolean): void {
-    for (const name of [...this.values.keys()].filter(isDeleted).sort()) this.#put(name, undefined);
+  /** Executes a command. The reference of another state machine overrides this. */
+  protected execute(command: Opaque, _term: number): void {
+    const op = command as RegisterOperation;
+    if (op.type === 'write') this.put(nameOfKey(op.key), op.value);
+    if (op.type !== 'cas') return;
+    const [, value] = this.values.get(nameOfKey(op.key)) ?? [];
+    const fits = value === undefined ? op.createIfNotExists : canonical(value) === canonical(op.from);
+    if (fits) this.put(nameOfKey(op.key), op.to);
   }
 
   /** @param value undefined deletes the key */
-  #put(key: string, value: Json | undefined): void {
+  protected put(key: string, value: Json | undefined): void {
     const before = this.values.get(key);
     if (before !== undefined) this.digest ^= hashOf(key, before);
     this.values.delete(key);
-    this.#leases.delete(key);
     this.onChange?.({ index: this.#index, name: key, value });
     if (value === undefined) return;
     this.digest ^= hashOf(key, [this.#index, value]);

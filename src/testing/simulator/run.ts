@@ -35,6 +35,7 @@ import { MoveRunner } from './move-runner.ts';
 import type { Move } from './moves.ts';
 import { Network } from './network.ts';
 import { type SimulationOptions, WITH_LARGE_VALUES } from './options.ts';
+import type { ReferenceState } from './reference.ts';
 import { Schedule } from './schedule.ts';
 import { Trace } from './trace.ts';
 
@@ -55,6 +56,8 @@ export type OwnActors = Pick<HostEnvironment, 'createCore' | 'wireProtocol'> &
     readonly workload: Workload;
     /** The nodes that clients use. Default: all. */
     readonly servers?: readonly string[];
+    /** A second implementation of the nodes' state machine. Default: that of registers. */
+    readonly reference?: typeof ReferenceState;
   };
 
 /** Ends a run with this message as its failure. */

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ClientRequest, MaelstromEffect, MaelstromEvent } from '../../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.machine.ts';
-import type { Operation } from '../../../machines/operations.ts';
+import type { RegisterOperation } from '../../../machines/operations.ts';
 import { driverOf, type Model, type Path, pathsOf, takeWalk } from '../../../src/testing/paths/index.ts';
 import { NodeProcess } from '../../end-to-end/node-process.ts';
 import { MORE, SOAK } from '../../support/more.ts';
@@ -17,7 +17,7 @@ const TIMEOUT_MS = 180_000;
 
 /** A path says only whether a message has a `msgId`. The number is chosen when it is sent. */
 const SOME = 1;
-const ask = (op: Operation, msgId: number | null): MaelstromEvent => ({
+const ask = (op: RegisterOperation, msgId: number | null): MaelstromEvent => ({
   type: 'requests.received',
   dest: 'n1',
   requests: [{ client: 'c1', msgId, op, bytes: 60 }],
@@ -64,7 +64,7 @@ function bodyOf(event: MaelstromEvent): Body {
     case 'invalid.received':
       return event.code === 10 ? { type: 'what' } : { type: 'write', key: 'x' };
     case 'requests.received': {
-      const { op } = event.requests[0] as ClientRequest & { readonly op: Operation };
+      const { op } = event.requests[0] as ClientRequest & { readonly op: RegisterOperation };
       return op.type === 'cas' ? { type: 'cas', key: 'x', from: op.from, to: op.to } : { ...op };
     }
     default:
@@ -130,7 +130,7 @@ async function drive(events: readonly MaelstromEvent[]): Promise<void> {
     if (effect.type === 'reply') said.push({ src: effect.src, dest: effect.dest, body: effect.body });
     if (effect.type === 'submit') {
       for (const { client, msgId, op } of effect.requests) {
-        const outcome = applyToMap(store, op as Operation);
+        const outcome = applyToMap(store, op as RegisterOperation);
         take({ type: 'responses.ready', responses: [{ client, msgId, outcome, index: 1 }] });
       }
     }

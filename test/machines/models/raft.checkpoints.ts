@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { RaftContext, RaftInput } from '../../../machines/raft/context.ts';
 import type { RaftEvent } from '../../../machines/raft/events.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
-import type { Checkpoint } from '../../../machines/raft/types.ts';
+import type { Checkpoint, Membership } from '../../../machines/raft/types.ts';
 import { entriesBetween, entriesOf, isMatching, type Part, termOf } from './raft.parts.ts';
 import type { Seen } from './raft.rules.ts';
 
@@ -87,7 +87,8 @@ function checkpointOf(context: RaftContext, durable: Checkpoint): Checkpoint {
   const change = entriesBetween(context, durable.index + 1, index).findLast(
     ({ op }) => op?.type === 'members',
   );
-  const membership = change?.op?.type === 'members' ? change.op.membership : durable.membership;
+  const membership =
+    change?.op?.type === 'members' ? (change.op.membership as Membership) : durable.membership;
   return { index, term: termOf(context, index)!, membership };
 }
 

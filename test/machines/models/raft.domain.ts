@@ -1,5 +1,5 @@
 import type { EventFromLogic, SnapshotFrom } from 'xstate';
-import type { ChangeMembersOperation } from '../../../machines/operations.ts';
+import type { ChangeMembersOperation } from '../../../machines/raft/admin.ts';
 import type { RaftContext, RaftInput } from '../../../machines/raft/context.ts';
 import type {
   AppendRequest,

@@ -1,4 +1,4 @@
-import type { ChangeMembersOperation } from '../../../machines/operations.ts';
+import type { ChangeMembersOperation } from '../../../machines/raft/admin.ts';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type { AppendRequest, Entry, SnapshotRequest } from '../../../machines/raft/events.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';

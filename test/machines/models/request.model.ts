@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { EventFromLogic } from 'xstate';
-import type { ClientOutcome, LargeValue, LeaderOutcome } from '../../../machines/operations.ts';
+import type { LeaderOutcome } from '../../../machines/raft/events.ts';
 import type { RequestInput } from '../../../machines/requests/context.ts';
 import type { RequestEffect, Submission } from '../../../machines/requests/events.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
@@ -24,7 +24,17 @@ const OPERATIONS: readonly Submission['op'][] = [
  * token.
  */
 function input(op: Submission['op']): RequestInput {
-  const one: Submission = { client: 'c1', msgId: 1, op, bytes: 60, reader: null, sinceMs: 5, minIndex: 0 };
+  const kind = op.type === 'write' || op.type === 'cas' ? 'command' : 'query';
+  const one: Submission = {
+    client: 'c1',
+    msgId: 1,
+    op,
+    kind,
+    bytes: 60,
+    reader: null,
+    sinceMs: 5,
+    minIndex: 0,
+  };
   const other = op.type === 'read' ? { reader: 8, minIndex: 5 } : {};
   return { first: 3, requests: [one, { ...one, msgId: 2, ...other }] };
 }
@@ -59,7 +69,7 @@ const model: Model<Machine> = {
 
 type Answer = {
   readonly who: string;
-  readonly outcome: ClientOutcome | LargeValue;
+  readonly outcome: LeaderOutcome;
   readonly index: number | null;
 };
 

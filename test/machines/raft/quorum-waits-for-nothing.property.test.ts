@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { ChangeMembersOperation } from '../../../machines/operations.ts';
+import type { ChangeMembersOperation } from '../../../machines/raft/admin.ts';
 import type { TimerName } from '../../../machines/raft/events.ts';
 import { lastIndex, termAt } from '../../../machines/raft/log.ts';
 import { isQuorum } from '../../../machines/raft/membership.ts';

@@ -1,14 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonical, type Json } from '../../../machines/json.ts';
-import {
-  ERROR,
-  type ExpireKeysOperation,
-  type Operation,
-  type ReadOperation,
-} from '../../../machines/operations.ts';
+import { type CasOperation, ERROR } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import { nameOfKey } from '../../../src/replica/raft/registers/key-registers.ts';
+import type { ExpireKeysOperation, KeyWriteOperation } from '../../../src/server/wire/operations.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 import { createServerState } from '../../server/support/served-state.ts';
 
@@ -26,7 +22,7 @@ const conditions = {
     ackedBelow: fc.integer({ min: 0, max: 2 }),
   }),
 };
-type KeyOperation = Exclude<Operation, ReadOperation> | ExpireKeysOperation;
+type KeyOperation = CasOperation | KeyWriteOperation | ExpireKeysOperation;
 
 const operations: fc.Arbitrary<KeyOperation> = fc.oneof(
   fc.record(

@@ -1,14 +1,12 @@
 import type { IForbiddenRuleType } from 'dependency-cruiser';
 
+const CORE = ['util', 'runtime', 'wire', 'host', 'storage', 'replica', 'trace', 'maelstrom'];
+
 /**
  * The folders of src/: the Maelstrom node, its tools, the server with its client, and the entry points that combine
  * them. Each imports only earlier ones, and machines/.
  */
-const LAYERS = [
-  ...['util', 'runtime', 'wire', 'host', 'storage', 'replica', 'trace', 'maelstrom'],
-  ...['testing', 'lab', 'ui', 'cli'],
-  ...['client', 'server', 'main'],
-];
+const LAYERS = [...CORE, ...['testing', 'lab', 'ui', 'cli'], ...['client', 'server', 'main']];
 
 /** The folders of src/server/actors/, in the same kind of order. */
 const ACTORS = ['model', 'step', 'executor', 'owner'];
@@ -182,6 +180,12 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     comment: 'the server reaches a Raft replica only through src/replica/raft/index.ts',
     from: { path: '^src/server/' },
     to: { path: '^src/replica/(raft/|member\\.ts$)', pathNot: '^src/replica/raft/index\\.ts$' },
+  },
+  {
+    name: 'core-without-server-charts',
+    comment: 'only the server runs the charts in machines/server/; the catalogue and the tools may list them',
+    from: { path: ['^machines/', `^src/(${CORE.join('|')})/`], pathNot: '^machines/(server/|index\\.ts$)' },
+    to: { path: '^machines/(server/|index\\.ts$)' },
   },
   {
     name: 'pure-charts',

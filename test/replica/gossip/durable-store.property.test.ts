@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { ClientOperation, ClientOutcome } from '../../../machines/operations.ts';
+import type { NodeOperation, NodeOutcome } from '../../../machines/operations.ts';
 import { compareEntries, type LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { SOAK } from '../../support/more.ts';
@@ -10,7 +10,7 @@ import { ReplicaCluster } from '../../support/replica-cluster.ts';
 fc.configureGlobal({ seed: 11, numRuns: SOAK ? 60 : 25 });
 
 type Vector = readonly (readonly [string, number])[];
-type Asked = { readonly node: string; readonly op: ClientOperation; readonly value: number | null };
+type Asked = { readonly node: string; readonly op: NodeOperation; readonly value: number | null };
 
 /** The clients of a cluster, and the replies that they got. */
 class Clients {
@@ -64,7 +64,7 @@ class Clients {
     this.covered.add(`${key} ${actor} ${count}`);
   }
 
-  #told(node: string, msgId: number, outcome: ClientOutcome): void {
+  #told(node: string, msgId: number, outcome: NodeOutcome): void {
     const { op, value } = this.#asked.get(msgId)!;
     const key = 'key' in op ? (op.key as string) : '';
     if (outcome.type === 'siblings') this.#seen = outcome.values.flatMap(({ vc }) => vc);

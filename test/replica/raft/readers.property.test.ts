@@ -108,7 +108,7 @@ describe('waiting reads', () => {
           expect(index).toBeGreaterThanOrEqual(tokens[Number(msgId)] ?? 0);
           // The session remembers the index in each reply.
           expect(index).toBe(outcome.index);
-          expect(sessions.tokenOf('c1')).toBeGreaterThanOrEqual(outcome.index);
+          expect(sessions.tokenOf('c1')).toBeGreaterThanOrEqual(index!);
         }
       }),
     );

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { TransferLeadershipOperation } from '../../../machines/operations.ts';
+import type { TransferLeadershipOperation } from '../../../machines/raft/admin.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
 import type { Submission } from '../../../machines/requests/events.ts';
 import { applied, ofType, RequestsDriver, type Sent, submission } from '../../support/requests.ts';

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Operation } from '../../../machines/operations.ts';
+import type { RegisterOperation } from '../../../machines/operations.ts';
 import { READ } from '../../support/messages.ts';
 import { applied, forwarded, ofType, RequestsDriver, type Sent, submission } from '../../support/requests.ts';
 
-const CAS: Operation = { type: 'cas', key: 'x', from: 1, to: 2, createIfNotExists: false };
+const CAS: RegisterOperation = { type: 'cas', key: 'x', from: 1, to: 2, createIfNotExists: false };
 const DEADLINE_MS = 880;
 
 describe('Definite errors', () => {

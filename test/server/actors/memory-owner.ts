@@ -1,12 +1,4 @@
 import type { AnyStateMachine } from 'xstate';
-import type { ActorOperation, ActorView, IdempotencyKey, Outcome } from '../../../machines/operations.ts';
-import {
-  type ActorChange,
-  type ActorRow,
-  countMessage,
-  type OutboxMessage,
-  outcomeOf,
-} from '../../../machines/server/actor-changes.ts';
 import type { Ending } from '../../../machines/server/executor.machine.ts';
 import type { Timers } from '../../../src/runtime/ports.ts';
 import { Executor, type Launch, type Link } from '../../../src/server/actors/executor/executor.ts';
@@ -20,6 +12,19 @@ import type { OwnerHost } from '../../../src/server/actors/owner/ports.ts';
 import type { ActorStore, Loaded } from '../../../src/server/actors/owner/store.ts';
 import { show } from '../../../src/server/actors/step/step.ts';
 import { STILL } from '../../../src/server/testing/scenario/world.ts';
+import {
+  type ActorChange,
+  type ActorRow,
+  countMessage,
+  type OutboxMessage,
+  outcomeOf,
+} from '../../../src/server/wire/actor-changes.ts';
+import type {
+  ActorOperation,
+  ActorView,
+  IdempotencyKey,
+  Outcome,
+} from '../../../src/server/wire/operations.ts';
 import { Schedule, simulatedTimers } from '../../../src/testing/simulator/schedule.ts';
 
 /** A response as HTTP would give it. */

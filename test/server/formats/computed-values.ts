@@ -1,6 +1,5 @@
 import { createMachine } from 'xstate';
 import { toJson } from '../../../machines/json.ts';
-import type { ActorRow } from '../../../machines/server/actor-changes.ts';
 import { DigestTrie } from '../../../src/replica/gossip/digest-trie.ts';
 import { hashState } from '../../../src/replica/raft/state-hash.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
@@ -11,6 +10,7 @@ import { encodeClientId } from '../../../src/server/stores/postgres/rows.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { ActorTables } from '../../../src/server/stores/raft/state/actor-tables.ts';
 import { HASHED_PREFIXES } from '../../../src/server/stores/raft/state/served-state.ts';
+import type { ActorRow } from '../../../src/server/wire/actor-changes.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 
 const ODD_TEXT = 'ä\0\x01/😀\ud800';

@@ -16,6 +16,14 @@ const ROOTS: { readonly [files: string]: RegExp } = {
   'src/server/transport/handshake.ts': /^Handshake$/,
 };
 
+/** What the server puts in the fields that are opaque to Raft: the end of a field's path, a file, and a type. */
+const OPAQUE_FIELDS = [
+  ['.entries[].op', 'src/server/stores/raft/state/recovery-plan.ts', 'ServedCommand'],
+  ['.reads[].op', 'src/server/wire/operations.ts', 'UnloggedOperation'],
+  ['.actors?[].op', 'src/server/wire/operations.ts', 'ActorOperation'],
+  ['.outcomes[].outcome', 'src/server/wire/operations.ts', 'Outcome'],
+] as const;
+
 /** Lists each field of these types on a line. Comments, aliases and the order of fields make no difference. */
 export function listDeclaredFields(): string[] {
   const project = new Project({
@@ -39,6 +47,10 @@ export function listDeclaredFields(): string[] {
 function listFields(path: string, type: Type, root: Node, parents: readonly Type[]): string[] {
   const descend = (step: string, inner: Type) => listFields(path + step, inner, root, [...parents, type]);
   if (type.getAliasSymbol()?.getName() === 'Json') return [`${path}: JSON`];
+  if (type.getAliasSymbol()?.getName() === 'Opaque') {
+    const [, file, name] = OPAQUE_FIELDS.find(([end]) => path.endsWith(end))!;
+    return descend('', root.getProject().addSourceFileAtPath(file).getTypeAliasOrThrow(name).getType());
+  }
   if (parents.includes(type)) return [`${path}: recursive`];
   if (type.isUnion()) {
     const variants = type.getUnionTypes().filter((variant) => !variant.isUndefined());

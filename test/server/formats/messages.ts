@@ -1,5 +1,5 @@
 import { parseJson } from '../../../machines/json.ts';
-import type { ClientOperation } from '../../../machines/operations.ts';
+import type { ClientOperation } from '../../../src/server/wire/operations.ts';
 import { isFields } from '../../../src/wire/values.ts';
 import { ReplicaCluster } from '../../support/replica-cluster.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import type { RestoreOperation } from '../../../machines/operations.ts';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
-import { transactionOf } from '../../../machines/server/transactions.ts';
 import { readRestoreStatus } from '../../../src/replica/raft/restore-status.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { applyRestore, MAX_ITEMS_PER_ABORT } from '../../../src/server/stores/raft/state/backup.ts';
+import type { RestoreOperation } from '../../../src/server/wire/operations.ts';
+import { transactionOf } from '../../../src/server/wire/transactions.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 import { createServerState } from '../support/served-state.ts';
 

@@ -2,8 +2,8 @@
 
 import { expect, it } from 'vitest';
 import { toJson } from '../../../machines/json.ts';
-import type { ActorChange, ActorRow } from '../../../machines/server/actor-changes.ts';
-import { encodeChange } from '../../../machines/server/actor-encoding.ts';
+import type { ActorChange, ActorRow } from '../../../src/server/wire/actor-changes.ts';
+import { encodeChange } from '../../../src/server/wire/actor-encoding.ts';
 import { advance, runToEnd } from '../../../src/util/sliced.ts';
 import { createServerState } from '../support/served-state.ts';
 

@@ -33,8 +33,8 @@ it('a backlog stays on disk, also across a restart, and is sent from there', asy
   follower.crash();
   follower.start();
   await cluster.run();
-  expect(follower.node?.raftReplica?.state.stateMachine.keyTable.listValues()).toEqual(
-    leader.node?.raftReplica?.state.stateMachine.keyTable.listValues(),
+  expect(follower.node?.raftReplica?.state.stateMachine.listValues()).toEqual(
+    leader.node?.raftReplica?.state.stateMachine.listValues(),
   );
   await cluster.restart();
   expect(leader.restored?.entries.length).toBeGreaterThanOrEqual(60);

@@ -5,9 +5,7 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import type { ClientOperation } from '../../../machines/operations.ts';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
-import { transactionOf } from '../../../machines/server/transactions.ts';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
 import { ApplyQueue } from '../../../src/replica/raft/apply-queue.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
@@ -16,6 +14,8 @@ import { formatBackup } from '../../../src/server/routes/backup-file.ts';
 import { DeletedBytes } from '../../../src/server/stores/raft/keys/deleted-bytes.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { backupPages } from '../../../src/server/stores/raft/state/backup.ts';
+import type { ClientOperation } from '../../../src/server/wire/operations.ts';
+import { transactionOf } from '../../../src/server/wire/transactions.ts';
 import { type DiskUse, spaceForDeletions } from '../../../src/storage/files/disk-space.ts';
 import type { SimulatedHost } from '../../../src/testing/simulator/host.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';

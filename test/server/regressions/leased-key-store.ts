@@ -1,8 +1,8 @@
 import type { Json } from '../../../machines/json.ts';
 import { rangeOfKey } from '../../../machines/register/values.ts';
-import type { Step } from '../../../machines/server/transactions.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
+import type { Step } from '../../../src/server/wire/transactions.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 
 /**

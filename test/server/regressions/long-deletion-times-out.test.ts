@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
-import { transactionOf } from '../../../machines/server/transactions.ts';
+import { transactionOf } from '../../../src/server/wire/transactions.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 
 it.for(['leader', 'follower'])(

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import type { Snapshots } from '../../../machines/raft/context.ts';
-import { transactionOf } from '../../../machines/server/transactions.ts';
 import type { StateChange, Timers } from '../../../src/runtime/ports.ts';
 import { GrowthGate } from '../../../src/server/stores/raft/growth-gate.ts';
+import { transactionOf } from '../../../src/server/wire/transactions.ts';
 import type { DiskUse } from '../../../src/storage/files/disk-space.ts';
 import { pack } from '../../../src/wire/packing.ts';
 import { createLeasedKeyStore, deleteKey } from './leased-key-store.ts';

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
-import { type Step, transactionOf } from '../../../machines/server/transactions.ts';
 import type { PageItem } from '../../../src/replica/raft/registers/pages.ts';
 import type { StateChange } from '../../../src/runtime/ports.ts';
+import { type Step, transactionOf } from '../../../src/server/wire/transactions.ts';
 import { isBytes } from '../../../src/wire/key-bytes.ts';
 import { createLeasedKeyStore, deleteKey } from './leased-key-store.ts';
 

@@ -2,10 +2,10 @@
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
-import { transactionOf } from '../../../machines/server/transactions.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { HISTORY_BYTES } from '../../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
+import { transactionOf } from '../../../src/server/wire/transactions.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 import { SOAK } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';

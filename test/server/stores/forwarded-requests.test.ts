@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
-import { ERROR, type Outcome } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import { ForwardedRequests } from '../../../src/server/stores/forwarded-requests.ts';
+import type { Outcome } from '../../../src/server/wire/operations.ts';
 
 const BUSY: Outcome = { type: 'error', code: ERROR.temporarilyUnavailable, text: 'busy' };
 

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
-import { type ClientOperation, ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/operations.ts';
 import { LoadShedder } from '../../../src/server/stores/load-shedder.ts';
+import type { ClientOperation } from '../../../src/server/wire/operations.ts';
 import { Schedule } from '../../../src/testing/simulator/schedule.ts';
 
 const LIMIT_MS = 5000;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { TextDelta } from '../../../machines/server/actor-changes.ts';
+import type { TextDelta } from '../../../src/server/wire/actor-changes.ts';
 import {
   applyDelta,
   composeDeltas,

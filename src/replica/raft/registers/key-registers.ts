@@ -1,7 +1,7 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
 import { canonical, fromJson, type Json } from '../../../../machines/json.ts';
-import type { Operation, Outcome } from '../../../../machines/operations.ts';
+import type { ErrorOutcome, RegisterOperation, RegisterOutcome } from '../../../../machines/operations.ts';
 import { linearRegisterMachine } from '../../../../machines/register/linear.machine.ts';
 import { ABSENT, type KeyState } from '../../../../machines/register/values.ts';
 import {
@@ -41,11 +41,11 @@ type KeyEnvelope = {
   /** Null in place of a large value that the operation only replaces. */
   readonly value: Json;
   readonly index: number;
-  readonly event: Operation;
+  readonly event: RegisterOperation;
 };
 
 /** The outcome of an operation, and the state of its register afterwards; null for an absent one. */
-type RegisterResponse = { readonly outcome: Outcome; readonly state: KeyState | null };
+type RegisterResponse = { readonly outcome: RegisterOutcome | ErrorOutcome; readonly state: KeyState | null };
 
 /** The linearizable key-value store. Each key is a `linear-register` statechart, loaded for each operation. */
 export class KeyRegisters {
@@ -68,7 +68,7 @@ export class KeyRegisters {
   }
 
   /** Sends an operation to the register with this stored item. The caller stores its new state. */
-  perform(op: Operation, index: number, item: KeyItem | undefined): RegisterResponse {
+  perform(op: RegisterOperation, index: number, item: KeyItem | undefined): RegisterResponse {
     const needsValue = item !== undefined && (op.type === 'read' || op.type === 'cas');
     const value = needsValue ? loadValue(this.#items, item) : (item?.[1] ?? null);
     emit(this.actors.inbox, { item, value, index, event: op });

@@ -1,33 +1,31 @@
 import type { Subject } from 'rxjs';
-import { invariant } from '../../../../machines/assert.ts';
-import type { CasOperation, Outcome, WriteOperation } from '../../../../machines/operations.ts';
+import { lengthOf } from '../../../../machines/json.ts';
+import type {
+  CasOperation,
+  NodeOutcome,
+  Opaque,
+  ReadOperation,
+  WriteOperation,
+} from '../../../../machines/operations.ts';
+import type { OperationKind } from '../../../../machines/requests/events.ts';
 import type { ActorStep } from '../../../runtime/chart-actor.ts';
 import { StorageError } from '../../../storage/storage-error.ts';
 import type { Sliced } from '../../../util/sliced.ts';
 import { isPlainWrite } from '../../../wire/key-shapes.ts';
-import { REGISTER_ITEMS } from '../../../wire/state-items.ts';
-import { applyRecovery } from '../disaster-recovery.ts';
+import { findItemShape, REGISTER_ITEMS } from '../../../wire/state-items.ts';
+import { applyRecovery, type RecoveryOperation } from '../disaster-recovery.ts';
 import { readRestoreStatus } from '../restore-status.ts';
 import { type ItemReader, StateItems, takeExisting, walkItems } from '../state-items.ts';
-import type { Command, CommandResult, Footprint, Query, StateMachine } from '../state-machine.ts';
+import type { CheckableStateMachine, CommandResult, Footprint } from '../state-machine.ts';
 import { BOUNDS_ITEM, type BoundsItem, encodeKey, STRING_KEY_PREFIX } from './key-items.ts';
 import { KeyRegisters, nameOfKey } from './key-registers.ts';
 import { KEY_TABLE_PREFIXES, KeyTable } from './key-table.ts';
-
-/** A state machine whose keys are in a `KeyTable`. The simulator checks all of them in the same way. */
-export interface KeyValueStateMachine extends StateMachine {
-  readonly keyTable: KeyTable;
-  /** The prefixes of the items that are equal on all nodes after each entry. See `hashState`. */
-  readonly hashedPrefixes: readonly string[];
-  /** Checks the invariants of the stored keys. @throws InvariantViolation */
-  validate(): void;
-}
 
 /**
  * The state machine of `lin-kv` and `ryw-kv`: one linearizable register for each key. A register is kept as plain data,
  * and its statechart runs only for the duration of an operation.
  */
-export class RegisterStore implements KeyValueStateMachine {
+export class RegisterStore implements CheckableStateMachine {
   readonly items = new StateItems();
   readonly keyTable = new KeyTable(this.items);
   readonly footprint: Footprint = this.keyTable;
@@ -45,22 +43,26 @@ export class RegisterStore implements KeyValueStateMachine {
     this.#registers = new KeyRegisters(this.items, steps);
   }
 
+  kindOf({ type }: Opaque): OperationKind | undefined {
+    if (type === 'read') return 'query';
+    return type === 'write' || type === 'cas' ? 'command' : undefined;
+  }
+
   // biome-ignore lint/correctness/useYield: a command changes one key, so it needs no pause.
-  *apply(command: Command | null, index: number): Sliced<CommandResult | null> {
+  *apply(command: Opaque | null, index: number): Sliced<CommandResult | null> {
     this.revision = index + this.#revisionOffset;
     if (command === null) return null;
     if (isPlainWrite(command)) return { index: this.revision, outcome: this.#write(command) };
-    if (command.type !== 'recovery' || command.action === 'renumberActor')
+    if (command.type !== 'recovery' || (command.action !== 'skip' && command.action !== 'renumberKey'))
       throw this.#refuseServerData(`log entry ${index}`);
-    applyRecovery(this.items, this.keyTable, command, this.revision);
+    applyRecovery(this.items, this.keyTable, command as RecoveryOperation, this.revision);
     this.#revisionOffset = readRestoreStatus(this.items).offset;
     this.revision = index + this.#revisionOffset;
     this.#unflushedBounds = [this.revision, this.revision - 1, -1, 0];
     return null;
   }
 
-  read(query: Query): Outcome {
-    invariant(query.type === 'read', 'a node accepts only operations of its workload', () => query.type);
+  read(query: ReadOperation): NodeOutcome {
     return this.#registers.perform(query, this.revision, this.keyTable.find(nameOfKey(query.key))).outcome;
   }
 
@@ -83,12 +85,20 @@ export class RegisterStore implements KeyValueStateMachine {
     };
   }
 
+  sizeOf(outcome: NodeOutcome): number {
+    return outcome.type === 'read_ok' ? lengthOf(outcome.value) : 0;
+  }
+
+  listValues() {
+    return this.keyTable.listValues();
+  }
+
   validate(): void {
     this.keyTable.validate();
   }
 
   /** Sends an operation to its register, and stores the new state. */
-  #write(op: WriteOperation | CasOperation): Outcome {
+  #write(op: WriteOperation | CasOperation): NodeOutcome {
     const name = nameOfKey(op.key);
     const before = this.keyTable.find(name);
     const { outcome, state } = this.#registers.perform(op, this.revision, before);
@@ -112,7 +122,7 @@ function* findForeignItem(checkpoint: ItemReader): Sliced<string | null> {
   for (let from = ''; ; ) {
     const [[name] = []] = yield* takeExisting(walkItems(checkpoint, '', from), 1);
     if (name === undefined) return null;
-    const [prefix] = REGISTER_ITEMS.find(([known]) => name.startsWith(known)) ?? [];
+    const [prefix] = findItemShape(name, REGISTER_ITEMS) ?? [];
     if (prefix === undefined) return name;
     // The first name after all those with this prefix.
     from = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);

@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorType } from '../model/actor-types.ts';
 import { Capture } from '../model/capture.ts';
 import { ChildIndex } from '../model/details.ts';

@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
 import type { JsonText } from '../../../../machines/json.ts';
-import type { ActorRow, TextDelta } from '../../../../machines/server/actor-changes.ts';
+import type { ActorRow, TextDelta } from '../../wire/actor-changes.ts';
 import {
   decodeListing,
   decodeRow,
@@ -8,7 +8,7 @@ import {
   type EncodedRow,
   encodeListing,
   encodeRow,
-} from '../../../../machines/server/actor-encoding.ts';
+} from '../../wire/actor-encoding.ts';
 import { joinPieces } from '../../wire/delta.ts';
 import { isSameSummary } from '../../wire/stored-actors.ts';
 import { type Stepped, writesOf } from '../step/result.ts';

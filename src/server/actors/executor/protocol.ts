@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { JsonText } from '../../../../machines/json.ts';
-import type { ActorChange, ActorRow, RowDelta } from '../../../../machines/server/actor-changes.ts';
+import type { ActorChange, ActorRow, RowDelta } from '../../wire/actor-changes.ts';
 import type { ChildRecord, Invocation } from '../model/record.ts';
 import type { Source } from '../model/sources.ts';
 import type { AttemptOutcome } from '../step/actor-monitor.ts';

@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import { diffRows } from '../../wire/delta.ts';
 import { keyOfMessage } from '../../wire/idempotency.ts';
 import { Capture } from '../model/capture.ts';

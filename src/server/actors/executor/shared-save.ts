@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import { canonical, type Json, type JsonText } from '../../../../machines/json.ts';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import { isRunning, RESOLVED, snapshotOf } from '../model/xstate-internals.ts';
 import type { LiveActor, SaveGroup } from '../step/live-actor.ts';
 import type { HeldEvent, JobCause } from './protocol.ts';

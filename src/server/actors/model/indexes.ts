@@ -1,15 +1,10 @@
 import type { AnyStateMachine, MachineContext, StateValue } from 'xstate';
 import { ERROR } from '../../../../machines/operations.ts';
-import type {
-  ActorSummary,
-  FieldValue,
-  IndexedFields,
-  Listing,
-} from '../../../../machines/server/actor-changes.ts';
 import { hash } from '../../../util/hash.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { isFields } from '../../../wire/values.ts';
 import { HttpError } from '../../util/http-error.ts';
+import type { ActorSummary, FieldValue, IndexedFields, Listing } from '../../wire/actor-changes.ts';
 import { listTerms } from './function-source.ts';
 import { describeError, Unstorable } from './values.ts';
 

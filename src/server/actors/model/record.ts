@@ -6,11 +6,11 @@ import {
   toJson,
   withoutTypes,
 } from '../../../../machines/json.ts';
-import type { ActorView } from '../../../../machines/operations.ts';
-import type { ActorRow, ActorSummary, Listing } from '../../../../machines/server/actor-changes.ts';
 import type { Resting } from '../../../../machines/server/durable-actor.machine.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import { storageFault } from '../../../wire/values.ts';
+import type { ActorRow, ActorSummary, Listing } from '../../wire/actor-changes.ts';
+import type { ActorView } from '../../wire/operations.ts';
 import { type DataSource, readData, shareData, sharesData } from './child-data.ts';
 import { ChildIndex, decodeDetails, encodeDetails } from './details.ts';
 import type { Indexed } from './indexes.ts';

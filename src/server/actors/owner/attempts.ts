@@ -1,5 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { AttemptKind, IdempotencyKey, Outcome } from '../../../../machines/operations.ts';
+import type { AttemptKind, IdempotencyKey, Outcome } from '../../wire/operations.ts';
 import { type Edit, formatName } from '../step/step.ts';
 import type { Request } from './idempotency.ts';
 import type { Job, JobQueue, LoadedActor } from './queue.ts';

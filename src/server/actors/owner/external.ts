@@ -1,6 +1,6 @@
 import { fromJson } from '../../../../machines/json.ts';
-import type { OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import { findJsonFault } from '../../../wire/values.ts';
+import type { OutboxMessage } from '../../wire/actor-changes.ts';
 import type { CallResult } from '../executor/protocol.ts';
 import { isClientEvent, type ValidateCall, type Validation } from '../executor/validation.ts';
 import { findRouteProblem, knowsEvent } from '../model/actor-types.ts';

@@ -1,17 +1,12 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { OMITTED } from '../../../../machines/json.ts';
-import {
-  type ActorOperation,
-  ERROR,
-  type IdempotencyKey,
-  isPlainKey,
-  type Outcome,
-} from '../../../../machines/operations.ts';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import { REQUESTS } from '../../../../machines/server/actor-requests.ts';
 import { hash } from '../../../util/hash.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import { buildReusedKeyError } from '../../wire/idempotency.ts';
+import { type ActorOperation, type IdempotencyKey, isPlainKey, type Outcome } from '../../wire/operations.ts';
 import { DELETED_VIEW } from '../../wire/stored-actors.ts';
 import { nameOf } from '../model/record.ts';
 import type { Loaded } from './store.ts';

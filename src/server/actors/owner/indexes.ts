@@ -1,4 +1,4 @@
-import type { ActorSummary } from '../../../../machines/server/actor-changes.ts';
+import type { ActorSummary } from '../../wire/actor-changes.ts';
 import type { ActorType } from '../model/actor-types.ts';
 import { hasFailed, isStale } from '../model/indexes.ts';
 import type { OwnerHost } from './ports.ts';

@@ -1,9 +1,9 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
 import type { ProgressMark } from '../../../client/wire/progress.ts';
 import { DueQueue } from '../../../util/due-queue.ts';
 import { hash } from '../../../util/hash.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorReport, StepReport } from '../executor/protocol.ts';
 import { type ChildRecord, type Invocation, listInvocations } from '../model/record.ts';
 import { computeBackoffMs, MAX_PROMISES, Slots, type Source } from '../model/sources.ts';

@@ -1,5 +1,5 @@
 import { fromJson } from '../../../../machines/json.ts';
-import type { ActorSummary } from '../../../../machines/server/actor-changes.ts';
+import type { ActorSummary } from '../../wire/actor-changes.ts';
 import { type ActorType, hasTimersOrInvocations } from '../model/actor-types.ts';
 import { isActiveIn, isLaterVersion } from '../model/migration.ts';
 import { resolveNodes } from '../model/xstate-internals.ts';

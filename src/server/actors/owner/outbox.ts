@@ -1,7 +1,7 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { ActorChange, MailboxCounts, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import { counted } from '../../../util/format.ts';
 import type { Notice } from '../../../wire/notice.ts';
+import type { ActorChange, MailboxCounts, OutboxMessage } from '../../wire/actor-changes.ts';
 import type { JobCause } from '../executor/protocol.ts';
 import { splitName } from '../model/record.ts';
 import { holdsMessage, type StepResult, writesOf } from '../step/result.ts';

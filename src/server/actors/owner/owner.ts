@@ -1,22 +1,18 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { fromJson, type JsonText, withoutTypes } from '../../../../machines/json.ts';
-import {
-  type ActorOperation,
-  ERROR,
-  type IdempotencyKey,
-  type Outcome,
-} from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/operations.ts';
+import { innerFrames } from '../../../util/format.ts';
+import type { Notice } from '../../../wire/notice.ts';
 import {
   type ActorChange,
   type ActorRow,
   bytesOf,
   type OutboxMessage,
   outcomeOf,
-} from '../../../../machines/server/actor-changes.ts';
-import { innerFrames } from '../../../util/format.ts';
-import type { Notice } from '../../../wire/notice.ts';
+} from '../../wire/actor-changes.ts';
 import { diffRows } from '../../wire/delta.ts';
 import { keyOfMessage, RETENTION_MS } from '../../wire/idempotency.ts';
+import type { ActorOperation, IdempotencyKey, Outcome } from '../../wire/operations.ts';
 import type { Loss } from '../executor/executor.ts';
 import type { ActorReport, JobCause, StepReport } from '../executor/protocol.ts';
 import { parseView, splitName } from '../model/record.ts';

@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import { countOrders, type JobCause, type StepReport } from '../executor/protocol.ts';
 import { splitName } from '../model/record.ts';
 import type { Edit, Fault } from '../step/step.ts';

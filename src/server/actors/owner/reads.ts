@@ -1,6 +1,7 @@
 import { jsonList, jsonObject, toJson } from '../../../../machines/json.ts';
-import { ERROR, type Outcome } from '../../../../machines/operations.ts';
-import type { ActorRow, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
+import { ERROR } from '../../../../machines/operations.ts';
+import type { ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
+import type { Outcome } from '../../wire/operations.ts';
 import type { JobCause, ShowCall, StepReport } from '../executor/protocol.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { explainActor, explainEvent, splitName } from '../model/record.ts';

@@ -1,4 +1,3 @@
-import type { IdempotencyKey } from '../../../../machines/operations.ts';
 import type {
   ActorChange,
   ActorRow,
@@ -6,8 +5,9 @@ import type {
   MailboxCounts,
   MessageQuery,
   OutboxMessage,
-} from '../../../../machines/server/actor-changes.ts';
+} from '../../wire/actor-changes.ts';
 import type { StoredResult } from '../../wire/idempotency.ts';
+import type { IdempotencyKey } from '../../wire/operations.ts';
 
 /**
  * The storage backend for durable actors. An instance is valid for one epoch: a Raft leader's term, or a worker's

@@ -11,8 +11,8 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import type { ActorOperation, ClientOutcome } from '../../../../machines/operations.ts';
 import { stateText } from '../../../runtime/plain-data.ts';
+import type { ActorOperation, ClientOutcome } from '../../wire/operations.ts';
 import { type Invocation, parseValue, splitName } from '../model/record.ts';
 import { describeError } from '../model/values.ts';
 import { writesOf } from './result.ts';

@@ -1,6 +1,6 @@
 import { fromJson, type JsonText } from '../../../../machines/json.ts';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { TimerRecord } from '../model/record.ts';
 import type { Refs } from '../model/values.ts';
 import type { Actor } from '../model/xstate-internals.ts';

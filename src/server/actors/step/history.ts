@@ -1,7 +1,7 @@
 import { fromJson, type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/json.ts';
-import type { ActorChange, ActorRow, StoredStep } from '../../../../machines/server/actor-changes.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { replaceObjects } from '../../../util/containers.ts';
+import type { ActorChange, ActorRow, StoredStep } from '../../wire/actor-changes.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import { ChildIndex } from '../model/details.ts';
 import { isError, isHttpExchange, isRejection, selectFields } from '../model/error-fields.ts';

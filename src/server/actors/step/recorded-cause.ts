@@ -1,6 +1,6 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { hash } from '../../../util/hash.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import { plainText } from '../model/values.ts';
 import type { Diagnostics } from './result.ts';
 import type { Cause, Edit } from './step.ts';

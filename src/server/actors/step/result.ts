@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { JsonText } from '../../../../machines/json.ts';
-import type { Outcome } from '../../../../machines/operations.ts';
-import type { ActorChange, ActorRow, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
+import type { ActorChange, ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
+import type { Outcome } from '../../wire/operations.ts';
 import type { LiveActor } from './live-actor.ts';
 
 export type Refusal = Extract<Outcome, { type: 'error' }>;

@@ -1,7 +1,7 @@
 import { canonical, type Json } from '../../../../machines/json.ts';
-import type { ActorView } from '../../../../machines/operations.ts';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { hash } from '../../../util/hash.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
+import type { ActorView } from '../../wire/operations.ts';
 import { MAX_SHARED, shareData } from '../model/child-data.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';
 import type { Indexed } from '../model/indexes.ts';

@@ -2,8 +2,6 @@ import type { AnyEventObject } from 'xstate';
 import { invariant } from '../../../../machines/assert.ts';
 import { fromJson, jsonList } from '../../../../machines/json.ts';
 import { ERROR } from '../../../../machines/operations.ts';
-import { type ActorRow, measureRow, type OutboxMessage } from '../../../../machines/server/actor-changes.ts';
-import { encodeRow } from '../../../../machines/server/actor-encoding.ts';
 import { type ActorRequest, isRequestType } from '../../../../machines/server/actor-requests.ts';
 import {
   type CauseType,
@@ -15,6 +13,8 @@ import {
 import { stateText } from '../../../runtime/plain-data.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import { bytesOfJson } from '../../../wire/values.ts';
+import { type ActorRow, measureRow, type OutboxMessage } from '../../wire/actor-changes.ts';
+import { encodeRow } from '../../wire/actor-encoding.ts';
 import { type ActorType, type ActorTypes, knowsEvent, listEventTypes } from '../model/actor-types.ts';
 import { MAX_EVENT_PARTS } from '../model/capture.ts';
 import { hideCredentials } from '../model/error-fields.ts';

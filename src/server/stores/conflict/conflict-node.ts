@@ -2,7 +2,7 @@ import { map, type Observable, Subject } from 'rxjs';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Mode, StoreOperation } from '../../../../machines/conflict-store/operations.ts';
 import { canonical, fromJson } from '../../../../machines/json.ts';
-import { type ClientOutcome, ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import { addParents, prune } from '../../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import type { Versions } from '../../../../machines/register/versions.ts';
@@ -23,6 +23,7 @@ import { keyValueProtocol } from '../../../wire/messages.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import { isForeign, type PeerState, type PeerTransport } from '../../transport/peer-transport.ts';
 import { toSortable } from '../../util/sortable.ts';
+import type { ClientOutcome } from '../../wire/operations.ts';
 import { DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { timed } from '../timed-disk.ts';
@@ -125,7 +126,7 @@ export class ConflictNode {
     });
     listen(replica.responses, (responses) => {
       for (const { msgId, outcome } of responses) {
-        this.#open.get(msgId!)?.(outcome);
+        this.#open.get(msgId!)?.(outcome as ClientOutcome);
         this.#open.delete(msgId!);
         for (const tracer of this.#wire.tracers) tracer.sent(id, CLIENT, outcome);
       }

@@ -1,11 +1,12 @@
 import { interval } from 'rxjs';
 import { fromJson } from '../../../../machines/json.ts';
-import { ERROR, type Outcome, type RestoreOperation } from '../../../../machines/operations.ts';
-import type { StoredStep } from '../../../../machines/server/actor-changes.ts';
-import { encodeRow, encodeStep } from '../../../../machines/server/actor-encoding.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import type { BackupStore } from '../../actors/backup-store.ts';
+import type { StoredStep } from '../../wire/actor-changes.ts';
+import { encodeRow, encodeStep } from '../../wire/actor-encoding.ts';
 import type { BackupRecord } from '../../wire/backup.ts';
 import { encodeClientRecords } from '../../wire/idempotency.ts';
+import type { Outcome, RestoreOperation } from '../../wire/operations.ts';
 import { type Database, DatabaseFailure, type Query, underLease } from './database.ts';
 import { asUnavailable } from './reads.ts';
 import {

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { fromJson } from '../../../../machines/json.ts';
-import type { DeltaPiece, TextDelta } from '../../../../machines/server/actor-changes.ts';
+import type { DeltaPiece, TextDelta } from '../../wire/actor-changes.ts';
 import { appendPiece, composeDeltas, joinPieces, lengthAfter, lengthOfPiece } from '../../wire/delta.ts';
 
 /**

@@ -1,6 +1,4 @@
 import { fromJson } from '../../../../machines/json.ts';
-import type { ActorSummary } from '../../../../machines/server/actor-changes.ts';
-import { decodeListing } from '../../../../machines/server/actor-encoding.ts';
 import {
   type ActorFilter,
   type ActorService,
@@ -12,6 +10,8 @@ import {
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
+import type { ActorSummary } from '../../wire/actor-changes.ts';
+import { decodeListing } from '../../wire/actor-encoding.ts';
 import { type FieldCondition, fieldPrefix } from '../../wire/index-entries.ts';
 import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
 import { selectTexts, TEXT_BYTES } from './schema.ts';

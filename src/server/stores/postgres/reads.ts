@@ -1,6 +1,5 @@
 import { fromJson, type JsonText } from '../../../../machines/json.ts';
-import { ERROR, type Outcome } from '../../../../machines/operations.ts';
-import type { OutboxMessage } from '../../../../machines/server/actor-changes.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import { afterThisTurn, wallMs } from '../../../host/clock.ts';
 import {
   type ActorFilter,
@@ -22,6 +21,8 @@ import {
 import type { Refusal } from '../../actors/step/result.ts';
 import type { Shown } from '../../actors/step/step.ts';
 import { type HttpError, unavailable } from '../../util/http-error.ts';
+import type { OutboxMessage } from '../../wire/actor-changes.ts';
+import type { Outcome } from '../../wire/operations.ts';
 import { timeField } from '../../wire/stored-actors.ts';
 import { type Database, DatabaseFailure, isCorruption, type Query } from './database.ts';
 import {

@@ -1,11 +1,6 @@
 import { Subject } from 'rxjs';
 import { fromJson } from '../../../../machines/json.ts';
-import {
-  type ActorOperation,
-  ERROR,
-  type IdempotencyKey,
-  type Outcome,
-} from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import { monotonicMs, NamedTimers, wallMs } from '../../../host/clock.ts';
 import type { Line } from '../../../host/lines.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
@@ -15,6 +10,7 @@ import type { Reply } from '../../actors/owner/idempotency.ts';
 import type { Owner } from '../../actors/owner/owner.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
 import { scopeToTarget } from '../../wire/idempotency.ts';
+import type { ActorOperation, IdempotencyKey, Outcome } from '../../wire/operations.ts';
 import { ForwardedRequests } from '../forwarded-requests.ts';
 import { LoadShedder } from '../load-shedder.ts';
 import { ProgressRelay } from '../progress-relay.ts';

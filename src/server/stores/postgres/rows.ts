@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { fromJson, type JsonText } from '../../../../machines/json.ts';
-import type { Outcome } from '../../../../machines/operations.ts';
+import { fmix32, hash } from '../../../util/hash.ts';
+import { damagedRow } from '../../actors/model/record.ts';
 import {
   type ActorChange,
   type ActorRow,
@@ -8,15 +9,8 @@ import {
   type OutboxMessage,
   outcomeOf,
   type StoredStep,
-} from '../../../../machines/server/actor-changes.ts';
-import {
-  decodeListing,
-  decodeRow,
-  decodeStep,
-  encodeListing,
-} from '../../../../machines/server/actor-encoding.ts';
-import { fmix32, hash } from '../../../util/hash.ts';
-import { damagedRow } from '../../actors/model/record.ts';
+} from '../../wire/actor-changes.ts';
+import { decodeListing, decodeRow, decodeStep, encodeListing } from '../../wire/actor-encoding.ts';
 import type { BackupRecord } from '../../wire/backup.ts';
 import {
   decodeClientRecord,
@@ -27,6 +21,7 @@ import {
   trimOutcome,
 } from '../../wire/idempotency.ts';
 import { diffEntries } from '../../wire/index-entries.ts';
+import type { Outcome } from '../../wire/operations.ts';
 import {
   DELETED_VIEW,
   groupKey,

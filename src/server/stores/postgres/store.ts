@@ -1,6 +1,11 @@
 import { LRUCache } from 'lru-cache';
 import { fromJson } from '../../../../machines/json.ts';
-import type { IdempotencyKey } from '../../../../machines/operations.ts';
+import type { Claim } from '../../../../machines/server/ownership.machine.ts';
+import { afterThisTurn, monotonicMs } from '../../../host/clock.ts';
+import { hash } from '../../../util/hash.ts';
+import { TransientMap } from '../../../util/transient-map.ts';
+import { nameOf } from '../../actors/model/record.ts';
+import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
 import {
   type ActorChange,
   bytesOf,
@@ -8,13 +13,8 @@ import {
   type MessageQuery,
   measureRow,
   type OutboxMessage,
-} from '../../../../machines/server/actor-changes.ts';
-import type { Claim } from '../../../../machines/server/ownership.machine.ts';
-import { afterThisTurn, monotonicMs } from '../../../host/clock.ts';
-import { hash } from '../../../util/hash.ts';
-import { TransientMap } from '../../../util/transient-map.ts';
-import { nameOf } from '../../actors/model/record.ts';
-import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
+} from '../../wire/actor-changes.ts';
+import type { IdempotencyKey } from '../../wire/operations.ts';
 import { DueTimers } from '../due-timers.ts';
 import { decodeGroup, type GroupColumns, SELECT_GROUPS } from './lookups.ts';
 import {

@@ -1,10 +1,10 @@
 import type { JsonText } from '../../../../machines/json.ts';
-import type { ActorSummary } from '../../../../machines/server/actor-changes.ts';
 import { monotonicMs } from '../../../host/clock.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
 import { nameOf, responseText } from '../../actors/model/record.ts';
 import { changesGone, HttpError, unavailable } from '../../util/http-error.ts';
+import type { ActorSummary } from '../../wire/actor-changes.ts';
 import { isSameSummary } from '../../wire/stored-actors.ts';
 import { type Database, DatabaseFailure, isCorruption } from './database.ts';
 import { asUnavailable, inBatches } from './reads.ts';

@@ -1,5 +1,4 @@
 import { ReplaySubject, Subject } from 'rxjs';
-import type { ActorChange } from '../../../../machines/server/actor-changes.ts';
 import {
   type Claim,
   type OwnershipEffect,
@@ -19,6 +18,7 @@ import { Owner } from '../../actors/owner/owner.ts';
 import type { EmittedProgress, OwnerHost } from '../../actors/owner/ports.ts';
 import type { StopTimeout } from '../../actors/owner/wind-down.ts';
 import { unavailable } from '../../util/http-error.ts';
+import type { ActorChange } from '../../wire/actor-changes.ts';
 import { type Code, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { DatabaseClock } from './database-clock.ts';

@@ -1,5 +1,5 @@
 import type { JsonText } from '../../../../machines/json.ts';
-import type { ActorSummary } from '../../../../machines/server/actor-changes.ts';
+import type { ActorSummary } from '../../wire/actor-changes.ts';
 
 /** A committed step or deletion of the actor with the name `key`. */
 export type Change = {

@@ -1,10 +1,11 @@
-import { type ClientOperation, ERROR, isForOwner } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import type { Snapshots } from '../../../../machines/raft/context.ts';
 import { isRequestType, REQUESTS } from '../../../../machines/server/actor-requests.ts';
-import { listSteps } from '../../../../machines/server/transactions.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { DiskUse } from '../../../storage/files/disk-space.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
+import { type ClientOperation, isForOwner } from '../../wire/operations.ts';
+import { listSteps } from '../../wire/transactions.ts';
 import { describeFullDisk } from '../disk-watch.ts';
 import type { KeyStore } from './keys/key-store.ts';
 

@@ -1,12 +1,8 @@
-import type {
-  KeepAliveOperation,
-  LeaseOperation,
-  RenewLeasesOperation,
-} from '../../../../machines/operations.ts';
 import { unlessCorrupt } from '../../../replica/raft/index.ts';
 import type { Ports } from '../../../runtime/ports.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
+import type { KeepAliveOperation, LeaseOperation, RenewLeasesOperation } from '../../wire/operations.ts';
 import { MAX_LEAD_MS } from './keys/lease-clock.ts';
 import type { ServedReplica } from './state/served-state.ts';
 

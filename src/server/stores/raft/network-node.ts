@@ -1,6 +1,6 @@
 import { type Observable, Subject } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
-import { type ClientOperation, ERROR, SCRUB } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import { isMember } from '../../../../machines/raft/membership.ts';
 import { hasActiveMajority } from '../../../../machines/raft/replication.ts';
 import type { RaftSettings } from '../../../../machines/raft/settings.ts';
@@ -24,6 +24,7 @@ import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
 import { notSupported, operationFailed, unavailable } from '../../util/http-error.ts';
+import { type ClientOperation, SCRUB } from '../../wire/operations.ts';
 import { servedProtocol } from '../../wire/served-shapes.ts';
 import { DiskWatch } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';

@@ -1,7 +1,5 @@
 import { filter, map, merge, type Observable } from 'rxjs';
 import type { JsonText } from '../../../../machines/json.ts';
-import type { Outcome } from '../../../../machines/operations.ts';
-import type { ActorRow, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import type { CountGroup } from '../../../client/wire/actor-lists.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import {
@@ -16,7 +14,9 @@ import {
 import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { nameOf, responseText } from '../../actors/model/record.ts';
+import type { ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
 import { applyDelta } from '../../wire/delta.ts';
+import type { Outcome } from '../../wire/operations.ts';
 import { DELETED_VIEW } from '../../wire/stored-actors.ts';
 import type { Change, DeferredText, RecordedChange } from './change-history.ts';
 import type { RaftActors } from './raft-actors.ts';

@@ -1,6 +1,6 @@
 import { map, type Observable, Subject } from 'rxjs';
 import type { ClientRequest, ClientResponse, NodeMessage } from '../../../../machines/maelstrom/events.ts';
-import { type ClientOperation, ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import { matchIndexes } from '../../../../machines/raft/members-reply.ts';
 import { isQuorum, isVoter } from '../../../../machines/raft/membership.ts';
@@ -22,6 +22,8 @@ import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { type OwnerHost, STOP_TIMEOUT_MS } from '../../actors/owner/ports.ts';
 import { unavailable } from '../../util/http-error.ts';
+import { toReply } from '../../wire/actor-messages.ts';
+import type { ClientOperation, ClientOutcome } from '../../wire/operations.ts';
 import { LoadShedder } from '../load-shedder.ts';
 import { ClockSkew } from './clock-skew.ts';
 import type { KeyStore } from './keys/key-store.ts';
@@ -458,10 +460,11 @@ export class ClusterNode implements NodeCore {
   #respond(responses: readonly ClientResponse[]): void {
     let others: ClientResponse[] | null = null;
     for (const response of responses) {
-      const { client, msgId, outcome, index } = response;
+      const { client, msgId, index } = response;
+      const outcome = response.outcome as ClientOutcome;
       if (client !== CLIENT) {
         others ??= [];
-        others.push(response);
+        others.push({ ...response, outcome: toReply(outcome) });
         continue;
       }
       const done = this.#open.get(msgId ?? 0);

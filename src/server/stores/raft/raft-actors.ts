@@ -1,16 +1,8 @@
 import { Subject } from 'rxjs';
 import { OMITTED } from '../../../../machines/json.ts';
-import {
-  type IdempotencyKey,
-  isPlainKey,
-  type Outcome,
-  type ReadActorOperation,
-} from '../../../../machines/operations.ts';
-import type { Entry, OwnerRequest } from '../../../../machines/raft/events.ts';
+import type { Entry, LeaderCall } from '../../../../machines/raft/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
-import { type ActorChange, bytesOf, countMessage } from '../../../../machines/server/actor-changes.ts';
-import { encodeChange } from '../../../../machines/server/actor-encoding.ts';
 import { isCorruption, unlessCorrupt } from '../../../replica/raft/index.ts';
 import type { NodeStreams } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
@@ -29,8 +21,17 @@ import {
 import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
 import type { StopTimeout } from '../../actors/owner/wind-down.ts';
 import { showAsStored } from '../../actors/step/step.ts';
+import { type ActorChange, bytesOf, countMessage } from '../../wire/actor-changes.ts';
+import { encodeChange } from '../../wire/actor-encoding.ts';
 import { measureDelta } from '../../wire/delta.ts';
 import { scopeToTarget } from '../../wire/idempotency.ts';
+import {
+  type ActorOperation,
+  type IdempotencyKey,
+  isPlainKey,
+  type Outcome,
+  type ReadActorOperation,
+} from '../../wire/operations.ts';
 import { DueTimers } from '../due-timers.ts';
 import { ForwardedRequests } from '../forwarded-requests.ts';
 import type { ActorView, AppliedChange } from './state/actor-tables.ts';
@@ -55,7 +56,7 @@ type RaftHost = OwnerHost & {
 };
 
 /** A request for an actor, and the time until which its caller waits, on the monotonic clock. */
-type TimedRequest = { readonly request: OwnerRequest; readonly deadlineMs: number };
+type TimedRequest = { readonly request: LeaderCall; readonly deadlineMs: number };
 
 /** Tells the owner of actors that need recovery, and of stored messages. */
 type Report = Parameters<ActorStore['scan']>[0];
@@ -114,7 +115,7 @@ export class RaftActors implements ActorHooks {
     listen(streams.leaderChanges, ({ leader, term }) => this.#lead(leader === id ? term : null));
     listen(replica.failures, () => this.#lead(null));
     listen(streams.applied, () => this.#reportResults());
-    listen(replica.ownerRequests, ({ term, requests }) => {
+    listen(replica.calls, ({ term, requests }) => {
       if (term !== this.#ledTerm) return;
       const endMs = host.nowMs() + replica.requests.deadlineMs;
       const timed = requests.map((request) => ({ request, deadlineMs: endMs - request.ageMs }));
@@ -319,7 +320,8 @@ export class RaftActors implements ActorHooks {
   #submit({ owner, requests }: Ownership, timed: readonly TimedRequest[]): void {
     const toWallMs = this.#host.wallMs() - this.#host.nowMs();
     for (const { request, deadlineMs } of timed) {
-      const { origin, number, op } = request;
+      const { origin, number } = request;
+      const op = request.op as ActorOperation;
       const forwarded = { sender: `${origin.node} ${origin.incarnation}`, number, floor: origin.floor };
       const reply = requests.admit(forwarded, (outcome, index) =>
         this.#results.push({ origin, number, index, outcome }),
@@ -459,6 +461,6 @@ function buildEntry(change: ActorChange, term: number, isNewKey: boolean): Entry
  * Returns the idempotency key that all copies of a request share. Nodes resend requests after a lost message or a
  * leader change. These keys contain a newline, so they cannot collide with client-supplied keys.
  */
-function buildForwardKey({ origin, number }: OwnerRequest): IdempotencyKey {
+function buildForwardKey({ origin, number }: LeaderCall): IdempotencyKey {
   return { clientId: `${origin.node}\n${origin.incarnation}`, number, ackedBelow: origin.floor };
 }

@@ -1,5 +1,5 @@
-import type { KeepAliveOperation, RenewLeasesOperation } from '../../../../machines/operations.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
+import type { KeepAliveOperation, RenewLeasesOperation } from '../../wire/operations.ts';
 
 type Done = (response: StoreResponse) => void;
 

@@ -1,5 +1,4 @@
 import type { Observable } from 'rxjs';
-import type { ClientOperation } from '../../../../machines/operations.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
 import type { FrozenItems, ReadObstacle } from '../../../replica/raft/index.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
@@ -8,6 +7,7 @@ import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import type { Addresses, PeerState } from '../../transport/peer-transport.ts';
+import type { ClientOperation } from '../../wire/operations.ts';
 import type { ProgressRelay } from '../progress-relay.ts';
 import type { Compaction } from './compaction.ts';
 import type { ClusterHealth } from './health.ts';

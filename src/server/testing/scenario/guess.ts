@@ -1,6 +1,5 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { fromJson, type Json } from '../../../../machines/json.ts';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import type { Exported } from '../../../runtime/introspection/machines.ts';
 import { copyOf } from '../../../runtime/plain-data.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
@@ -8,6 +7,7 @@ import { type ActorType, ActorTypes, listEventTypes, listMachines } from '../../
 import type { InvocationResult } from '../../actors/model/environment.ts';
 import { listInvocations, nameOf, parseDetails, parseValue } from '../../actors/model/record.ts';
 import { type Cause, step } from '../../actors/step/step.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import { createSimulatedEnvironment } from './environment.ts';
 import { errorsOf, Scenario } from './scenario.ts';
 import { STILL } from './world.ts';

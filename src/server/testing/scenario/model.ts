@@ -1,12 +1,12 @@
 import type { AnyEventObject } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
-import type { OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import type { Model, Sent } from '../../../testing/model-check/model.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';
 import { holdsMessage, writesOf } from '../../actors/step/result.ts';
 import { type Cause, step } from '../../actors/step/step.ts';
+import type { OutboxMessage } from '../../wire/actor-changes.ts';
 import { CREATE, type Roles, Scenario, type ScenarioOptions } from './scenario.ts';
 import {
   argumentsIn,

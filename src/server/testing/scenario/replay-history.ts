@@ -1,6 +1,5 @@
 import type { AnyEventObject } from 'xstate';
 import { canonical, type Json } from '../../../../machines/json.ts';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { revive } from '../../../client/wire/rich-json.ts';
 import { withVirtualGlobals } from '../../../host/virtual-globals.ts';
 import { machinesIn } from '../../../runtime/introspection/machines.ts';
@@ -17,6 +16,7 @@ import {
 } from '../../actors/model/record.ts';
 import { UNCHANGED, writesOf } from '../../actors/step/result.ts';
 import { type Cause, step } from '../../actors/step/step.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 
 /** The parts of an item of an actor's history (docs/http.md) that a replay needs, as plain JSON or in the richer encoding. */
 export type RecordedStep = {

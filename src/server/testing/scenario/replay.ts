@@ -1,6 +1,5 @@
 import { excerpt, fromJson } from '../../../../machines/json.ts';
-import { type IdempotencyKey, isPlainKey, type JsonEvent } from '../../../../machines/operations.ts';
-import type { ActorChange, ActorRow, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
+import type { JsonEvent } from '../../../../machines/operations.ts';
 import { eventText } from '../../../runtime/introspection/labels.ts';
 import { stateText } from '../../../runtime/plain-data.ts';
 import { isUsageError } from '../../../util/usage.ts';
@@ -15,6 +14,8 @@ import {
 } from '../../actors/model/record.ts';
 import { REJECTED, RESOLVED } from '../../actors/model/xstate-internals.ts';
 import { hashRow, type RecordedCause } from '../../actors/step/recorded-cause.ts';
+import type { ActorChange, ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
+import { type IdempotencyKey, isPlainKey } from '../../wire/operations.ts';
 import { meaningOf, originalTimer } from './edits.ts';
 import type { Copy, Property, Scenario } from './scenario.ts';
 import {

@@ -1,5 +1,5 @@
 import { fromJson, type Json } from '../../../../machines/json.ts';
-import { type ActorView, ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import { errorOutcome } from '../../../testing/workloads/maelstrom.ts';
 import { anything, index, type ReplyShapes } from '../../../testing/workloads/replies.ts';
 import {
@@ -15,6 +15,7 @@ import { listEventTypes } from '../../actors/model/actor-types.ts';
 import { splitName } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';
 import { scopeToTarget } from '../../wire/idempotency.ts';
+import type { ActorView } from '../../wire/operations.ts';
 import { checkActors, type Sent } from './checker.ts';
 import { formatKey } from './replay.ts';
 import { type Copy, CREATE, type Scenario } from './scenario.ts';

@@ -1,6 +1,5 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
-import type { ActorRow, OutboxMessage } from '../../../../machines/server/actor-changes.ts';
 import { inWords, UsageError } from '../../../util/usage.ts';
 import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
 import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
@@ -8,6 +7,7 @@ import { resolveNodes, snapshotOf } from '../../actors/model/xstate-internals.ts
 import { LiveActor, type StepContext } from '../../actors/step/live-actor.ts';
 import { load } from '../../actors/step/restore.ts';
 import { step } from '../../actors/step/step.ts';
+import type { ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
 import type { InFlight } from './scenario.ts';
 import { type Actors, type Copy, CREATE, type Past, type Roles, type Scenario } from './scenario.ts';
 

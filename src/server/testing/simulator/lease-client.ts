@@ -1,8 +1,6 @@
 import type { Subscription } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
-import type { ClientOperation } from '../../../../machines/operations.ts';
 import { type KeyValue, rangeOfPrefix } from '../../../../machines/register/values.ts';
-import { transactionOf } from '../../../../machines/server/transactions.ts';
 import { unlessCorrupt } from '../../../replica/raft/index.ts';
 import { type Schedule, simulatedTimers } from '../../../testing/simulator/schedule.ts';
 import type { Prng } from '../../../util/prng.ts';
@@ -12,6 +10,8 @@ import { LIMITS } from '../../http/limits.ts';
 import type { KeyWatch } from '../../stores/raft/keys/watches.ts';
 import type { NetworkNode } from '../../stores/raft/network-node.ts';
 import { findStreamObstacle } from '../../stores/raft/readiness.ts';
+import type { ClientOperation } from '../../wire/operations.ts';
+import { transactionOf } from '../../wire/transactions.ts';
 
 const PREFIX = 'client/';
 const LOCK = `${PREFIX}lock/`;

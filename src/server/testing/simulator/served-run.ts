@@ -19,6 +19,7 @@ import { servedProtocol } from '../../wire/served-shapes.ts';
 import { deferTurns } from './actor-run.ts';
 import { SimulatedExecutor } from './executor.ts';
 import { LeaseClient, type LeaseClientHost } from './lease-client.ts';
+import { ServedReferenceState } from './served-reference.ts';
 
 const TYPES = new ActorTypes([]);
 const DISK_BYTES = 2 ** 40;
@@ -60,6 +61,7 @@ export class ServedRun extends LogRun {
       workload: workloadOf(options),
       createCore,
       wireProtocol: servedProtocol(options.workload),
+      reference: ServedReferenceState,
     });
     const { nemesis, moves = [], crashAt, maxDelayMs, syncMs } = options;
     const hasOtherFaults = !nemesis.every(isMemberFault) || moves.length > 0 || crashAt !== null;

@@ -12,7 +12,7 @@ import type { Membership } from '../../../../machines/raft/types.ts';
 /** The latest membership in these entries. */
 export function findMembership(entries: readonly Entry[]): Membership | undefined {
   const op = entries.findLast((entry) => entry.op?.type === 'members')?.op;
-  return op?.type === 'members' ? op.membership : undefined;
+  return op?.membership as Membership | undefined;
 }
 
 /** Whether these nodes are a quorum: more than half of the voters and, in joint consensus, of the outgoing ones. */

@@ -290,7 +290,7 @@ const entryView = ({ term, number, origin, op }: Entry) => [
   term,
   number,
   origin?.node ?? null,
-  op?.type === 'members' ? membershipView(op.membership) : null,
+  op?.type === 'members' ? membershipView(op.membership as Membership) : null,
 ];
 
 /** Converts the lists of a membership to sets. The lists are sorted by name, so a symmetry would change their order. */

@@ -104,6 +104,7 @@ export function requestsModel(
             client: 'c',
             msgId: number,
             op: { type: 'write', key: 'x', value: 1 },
+            kind: 'command',
             bytes: 1,
             reader: null,
             sinceMs: 0,

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { isMembershipOperation } from '../../../../machines/raft/membership.ts';
 import {
   ask,
   changeRequest,
@@ -129,7 +130,7 @@ describe('Thesis 4.3: joint consensus', () => {
     expect(formatMembership(chart.context.membership)).toBe('ade');
     expect(chart.context.peers).toEqual(['d', 'e']);
     const farewell = sent(effects, 'append.request').filter(({ message }) =>
-      message.entries.some(({ op }) => op?.type === 'members' && op.membership.outgoing.length === 0),
+      message.entries.some(({ op }) => isMembershipOperation(op) && op.membership.outgoing.length === 0),
     );
     expect(farewell.map(({ to }) => to)).toEqual(['b', 'c', 'd', 'e']);
     // Only the new voters count from here on.

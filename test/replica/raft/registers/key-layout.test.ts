@@ -1,16 +1,16 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Json } from '../../../../machines/json.ts';
-import type { LoggedOperation, Stamps } from '../../../../machines/operations.ts';
 import { type Content, isInRange, rangeOfKey, rangeOfPrefix } from '../../../../machines/register/values.ts';
-import { type Step, transactionOf } from '../../../../machines/server/transactions.ts';
 import type { PageItem } from '../../../../src/replica/raft/registers/pages.ts';
 import { hashState } from '../../../../src/replica/raft/state-hash.ts';
 import { estimateSize, StateItems } from '../../../../src/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../../../src/runtime/ports.ts';
 import { KeyStore } from '../../../../src/server/stores/raft/keys/key-store.ts';
 import { HASHED_PREFIXES } from '../../../../src/server/stores/raft/state/served-state.ts';
+import type { LoggedOperation, Stamps } from '../../../../src/server/wire/operations.ts';
 import { SERVED_ITEMS } from '../../../../src/server/wire/state-items.ts';
+import { type Step, transactionOf } from '../../../../src/server/wire/transactions.ts';
 import type { DurableDisk } from '../../../../src/storage/durable-disk.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 import { runToEnd, SLICE_COST } from '../../../../src/util/sliced.ts';
@@ -144,7 +144,7 @@ it.each(Array.from({ length: MORE }, (_, i) => i + 1))(
 
     restarted.apply({ type: 'compact', revision: 'all' });
     for (let from: number | null = 0; from !== null; )
-      ({ next: from } = restarted.apply({ type: 'purge', from }) as { readonly next: number | null });
+      from = restarted.apply({ type: 'purge', from })!.next as number | null;
     const largeValues = [...model.values()].filter(({ value }) => estimateSize(value) > 512);
     expect([restarted.listStoredValues().length, keys.unpurgedBytes]).toEqual([largeValues.length, 0]);
   },

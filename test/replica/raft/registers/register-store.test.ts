@@ -5,14 +5,14 @@ import type { Entry } from '../../../../machines/raft/events.ts';
 import { nameOfKey } from '../../../../src/replica/raft/registers/key-registers.ts';
 import { RegisterStore } from '../../../../src/replica/raft/registers/register-store.ts';
 import { ReplicatedState } from '../../../../src/replica/raft/replicated-state.ts';
-import type { Command } from '../../../../src/replica/raft/state-machine.ts';
 import type { SnapshotReader } from '../../../../src/runtime/ports.ts';
+import type { ServedCommand } from '../../../../src/server/stores/raft/state/recovery-plan.ts';
 import { VolatileDisk } from '../../../../src/storage/volatile-disk.ts';
 import { isStateItem, REGISTER_ITEMS } from '../../../../src/wire/state-items.ts';
 import { createServerState } from '../../../server/support/served-state.ts';
 import { MORE } from '../../../support/more.ts';
 
-function apply(state: ReplicatedState, op: Command | null) {
+function apply(state: ReplicatedState, op: ServedCommand | null) {
   const number = state.appliedIndex + 1;
   const origin = op === null || op.type === 'recovery' ? null : { node: 'n1', incarnation: 1, floor: number };
   const entry: Entry = { term: 1, op, origin, number, bytes: 60 };
@@ -76,7 +76,7 @@ it('a register store gives the results and writes the items of a server without 
 });
 
 describe('a register store stops its node, rather than lose data of a server,', () => {
-  const COMMANDS: Command[] = [
+  const COMMANDS: ServedCommand[] = [
     { type: 'lease', action: 'grant', id: '1', ttlMs: 1000 },
     { type: 'write', key: 1, value: 1, idempotencyKey: { clientId: 'c', number: 0, ackedBelow: 0 } },
     { type: 'restore', id: 'r', action: 'load', part: 0, records: [] },

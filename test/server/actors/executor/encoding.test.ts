@@ -1,6 +1,5 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { ActorRow } from '../../../../machines/server/actor-changes.ts';
 import { ExecutorCodec, NodeCodec } from '../../../../src/server/actors/executor/encoding.ts';
 import type {
   AttemptOrder,
@@ -10,6 +9,7 @@ import type {
 } from '../../../../src/server/actors/executor/protocol.ts';
 import { buildRow, viewText } from '../../../../src/server/actors/model/record.ts';
 import { writesOf } from '../../../../src/server/actors/step/result.ts';
+import type { ActorRow } from '../../../../src/server/wire/actor-changes.ts';
 import { diffRows } from '../../../../src/server/wire/delta.ts';
 
 const TIMES = { timeMs: 1, durationMs: 0 };

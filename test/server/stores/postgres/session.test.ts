@@ -1,12 +1,12 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import type { ActorChange } from '../../../../machines/server/actor-changes.ts';
 import { monotonicMs } from '../../../../src/host/clock.ts';
 import type { Database } from '../../../../src/server/stores/postgres/database.ts';
 import { partitionOf } from '../../../../src/server/stores/postgres/rows.ts';
 import { Session } from '../../../../src/server/stores/postgres/session.ts';
 import { StatementSize } from '../../../../src/server/stores/postgres/statement-size.ts';
 import { PostgresStore } from '../../../../src/server/stores/postgres/store.ts';
+import type { ActorChange } from '../../../../src/server/wire/actor-changes.ts';
 
 /** The store of a session on a scripted database, for orders of events that a real one seldom shows. */
 

@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
-import { ERROR, type RestoreOperation } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import { backupPages, MAX_ITEMS_PER_ABORT } from '../../../../src/server/stores/raft/state/backup.ts';
 import type { BackupRecord } from '../../../../src/server/wire/backup.ts';
+import type { RestoreOperation } from '../../../../src/server/wire/operations.ts';
 import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 import { servedStateOf } from '../../support/served-state.ts';
 

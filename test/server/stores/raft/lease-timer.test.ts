@@ -1,9 +1,11 @@
 import { describe, expect, it, vi } from 'vitest';
-import { ERROR, type LeaseOperation, type RenewLeasesOperation } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/operations.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
+import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
 import { LeaseTimer, MAX_OPEN_EXPIRIES } from '../../../../src/server/stores/raft/lease-timer.ts';
 import { planRecovery } from '../../../../src/server/stores/raft/state/recovery-plan.ts';
 import type { ServedReplica } from '../../../../src/server/stores/raft/state/served-state.ts';
+import type { LeaseOperation, RenewLeasesOperation } from '../../../../src/server/wire/operations.ts';
 import { runToEnd } from '../../../../src/util/sliced.ts';
 import { SOAK } from '../../../support/more.ts';
 import { createServerState } from '../../support/served-state.ts';
@@ -51,7 +53,7 @@ function startLeader(count = 1, decideFate = (): Fate => 'succeeds') {
       const stamped = { ...stamp(op), ...limits };
       uncommitted.push((isStamped) => {
         const results = fate === 'is lost' ? [] : apply(isStamped ? stamped : op);
-        if (fate === 'succeeds') results.map(done);
+        if (fate === 'succeeds') for (const result of results) done(result as StoreResponse);
         else fail(ERROR.timeout);
       });
     },

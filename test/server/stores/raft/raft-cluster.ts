@@ -1,5 +1,4 @@
 import type { AnyStateMachine } from 'xstate';
-import type { ClientOperation, IdempotencyKey } from '../../../../machines/operations.ts';
 import type { RaftSettings } from '../../../../machines/raft/settings.ts';
 import type { ReplicaOptions } from '../../../../src/replica/replica.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
@@ -7,6 +6,7 @@ import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
 import { simulatedCore } from '../../../../src/server/testing/simulator/actor-run.ts';
 import { actorProtocol } from '../../../../src/server/wire/actor-messages.ts';
+import type { ClientOperation, IdempotencyKey } from '../../../../src/server/wire/operations.ts';
 import { SimulatedHost } from '../../../../src/testing/simulator/host.ts';
 import { Schedule } from '../../../../src/testing/simulator/schedule.ts';
 import { Prng } from '../../../../src/util/prng.ts';

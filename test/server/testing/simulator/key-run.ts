@@ -1,13 +1,7 @@
 import { invariant } from '../../../../machines/assert.ts';
 import type { Json } from '../../../../machines/json.ts';
-import { type ClientOperation, isDefinite } from '../../../../machines/operations.ts';
+import { isDefinite } from '../../../../machines/operations.ts';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../machines/register/values.ts';
-import {
-  type Step,
-  type Transaction,
-  type TransactionResult,
-  transactionOf,
-} from '../../../../machines/server/transactions.ts';
 import { awaitTurn } from '../../../../src/client/lock.ts';
 import { yieldToEventLoop } from '../../../../src/host/clock.ts';
 import { INLINE_BYTES } from '../../../../src/replica/raft/registers/key-items.ts';
@@ -21,8 +15,16 @@ import { PROMPT_COMMIT_MS } from '../../../../src/server/stores/raft/keys/leases
 import { TICK_MS as LEASE_TICK_MS } from '../../../../src/server/stores/raft/lease-timer.ts';
 import type { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
 import { simulatedCore } from '../../../../src/server/testing/simulator/actor-run.ts';
+import { ServedReferenceState } from '../../../../src/server/testing/simulator/served-reference.ts';
 import { HttpError } from '../../../../src/server/util/http-error.ts';
 import { actorProtocol } from '../../../../src/server/wire/actor-messages.ts';
+import type { ClientOperation } from '../../../../src/server/wire/operations.ts';
+import {
+  type Step,
+  type Transaction,
+  type TransactionResult,
+  transactionOf,
+} from '../../../../src/server/wire/transactions.ts';
 import type { EventType, HistoryEvent } from '../../../../src/testing/histories/history.ts';
 import { checkTransactions } from '../../../../src/testing/histories/transactions/check.ts';
 import type { SimulatedHost } from '../../../../src/testing/simulator/host.ts';
@@ -76,6 +78,7 @@ export class KeyRun extends LogRun {
     super({ ...drawOptions(seed, 'lin-kv'), seconds, opsPerSecond: 0, keys: 1 }, () => {}, null, {
       workload: WORKLOADS.find(({ name }) => name === 'lin-kv') as Workload,
       wireProtocol: actorProtocol(),
+      reference: ServedReferenceState,
       createCore: (id, ids, disk, ports, options, streams) =>
         create(
           id,

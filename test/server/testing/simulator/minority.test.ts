@@ -5,10 +5,8 @@
 
 import { afterEach, expect, it, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import type { ClientOperation } from '../../../../machines/operations.ts';
 import { bytesOf, isEvicted } from '../../../../machines/raft/log.ts';
 import { rangeOfPrefix } from '../../../../machines/register/values.ts';
-import { type Step, transactionOf } from '../../../../machines/server/transactions.ts';
 import { monotonicMs, NamedTimers, wallMs } from '../../../../src/host/clock.ts';
 import { hashState } from '../../../../src/replica/raft/state-hash.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
@@ -18,6 +16,8 @@ import { HASHED_PREFIXES } from '../../../../src/server/stores/raft/state/served
 import { SimulatedExecutor } from '../../../../src/server/testing/simulator/executor.ts';
 import type { Message } from '../../../../src/server/transport/peer-transport.ts';
 import { NO_PEERS } from '../../../../src/server/transport/peer-transport.ts';
+import type { ClientOperation } from '../../../../src/server/wire/operations.ts';
+import { type Step, transactionOf } from '../../../../src/server/wire/transactions.ts';
 import { CHECKED, SimulatedDrive } from '../../../../src/testing/simulator/drive.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 import { runToEnd } from '../../../../src/util/sliced.ts';

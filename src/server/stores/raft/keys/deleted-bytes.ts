@@ -1,6 +1,6 @@
-import type { Stamps } from '../../../../../machines/operations.ts';
 import type { StateItems } from '../../../../replica/raft/index.ts';
 import { StorageError } from '../../../../storage/storage-error.ts';
+import type { Stamps } from '../../../wire/operations.ts';
 
 const TOTAL_ITEM = 'deleted-bytes';
 type TotalItem = readonly [0, bytes: number];

@@ -1,24 +1,8 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../../machines/assert.ts';
-import type {
-  CompactOperation,
-  KeepAliveOperation,
-  KeyOperation,
-  LeaseOperation,
-  Operation,
-  Outcome,
-  PurgeOperation,
-  ReadLeaseOperation,
-  ReadOperation,
-  Stamps,
-} from '../../../../../machines/operations.ts';
+import type { ReadOperation, RegisterOperation } from '../../../../../machines/operations.ts';
 import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/register/values.ts';
 import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
-import {
-  MAX_STEPS,
-  type Transaction,
-  type TransactionResult,
-} from '../../../../../machines/server/transactions.ts';
 import {
   encodeKey,
   type Footprint,
@@ -36,6 +20,17 @@ import type { ActorStep } from '../../../../runtime/chart-actor.ts';
 import { costOf, runToEnd, type Sliced, Slicer } from '../../../../util/sliced.ts';
 import { bytesToText } from '../../../../wire/key-bytes.ts';
 import type { KeyItem } from '../../../../wire/key-page.ts';
+import type {
+  CompactOperation,
+  KeepAliveOperation,
+  KeyOperation,
+  LeaseOperation,
+  Outcome,
+  PurgeOperation,
+  ReadLeaseOperation,
+  Stamps,
+} from '../../../wire/operations.ts';
+import { MAX_STEPS, type Transaction, type TransactionResult } from '../../../wire/transactions.ts';
 import { DeletedBytes, estimateLargePage } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';
 import { CompactedError, KeyView } from './key-view.ts';
@@ -393,7 +388,7 @@ export class KeyStore {
   }
 
   /** Sends a client's operation to its register, and stores the new state. */
-  #perform(op: Operation): Outcome {
+  #perform(op: RegisterOperation): Outcome {
     const name = nameOfKey(op.key);
     const before = this.table.find(name);
     const { outcome, state } = this.#registers.perform(op, this.#writeRevision, before);
@@ -412,7 +407,7 @@ export class KeyStore {
   #write([bytes, planned, replaced]: KeyWrite): number {
     const key = bytesToText(bytes);
     const before = replaced === 'unknown' ? this.#findKey(bytes) : replaced;
-    const op: Operation =
+    const op: RegisterOperation =
       planned === null
         ? { type: 'delete', key }
         : { type: 'write', key, value: planned.value, encoding: planned.encoding, lease: planned.lease };

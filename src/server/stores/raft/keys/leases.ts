@@ -1,6 +1,5 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
-import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../../../machines/operations.ts';
 import type { Bytes } from '../../../../../machines/register/values.ts';
 import {
   type LeaseEffect,
@@ -12,6 +11,7 @@ import { type ActorStep, emit } from '../../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../../runtime/step.ts';
 import { DueQueue } from '../../../../util/due-queue.ts';
 import { costOf, type Sliced } from '../../../../util/sliced.ts';
+import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../wire/operations.ts';
 import { DueLeases } from './due-leases.ts';
 import { LeaseClock } from './lease-clock.ts';
 import { countLeases, moveLeaseToTerm, NO_TERM, readTerm } from './lease-items.ts';

@@ -1,6 +1,6 @@
 import TinyQueue from 'tinyqueue';
 import { canonical, fromJson } from '../../../../../machines/json.ts';
-import { ERROR, type Outcome } from '../../../../../machines/operations.ts';
+import { ERROR } from '../../../../../machines/operations.ts';
 import {
   ABSENT,
   type Bytes,
@@ -13,19 +13,6 @@ import {
   viewOf,
 } from '../../../../../machines/register/values.ts';
 import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
-import {
-  type Bounds,
-  type Comparison,
-  type DeleteStep,
-  listSteps,
-  type PutStep,
-  type ReadStep,
-  type RefusalReason,
-  type Step,
-  type StepResult,
-  type Transaction,
-  type TransactionResult,
-} from '../../../../../machines/server/transactions.ts';
 import {
   decodeMetadata,
   encodeKey,
@@ -42,6 +29,20 @@ import { costOf, type Sliced } from '../../../../util/sliced.ts';
 import { merged, sortedMap } from '../../../../util/sorted-map.ts';
 import type { KeyItem } from '../../../../wire/key-page.ts';
 import { contentToBytes, toPrintable } from '../../../wire/content.ts';
+import type { Outcome } from '../../../wire/operations.ts';
+import {
+  type Bounds,
+  type Comparison,
+  type DeleteStep,
+  listSteps,
+  type PutStep,
+  type ReadStep,
+  type RefusalReason,
+  type Step,
+  type StepResult,
+  type Transaction,
+  type TransactionResult,
+} from '../../../wire/transactions.ts';
 import type { KeyView } from './key-view.ts';
 
 /** The maximum length of a transaction's result. The result of a logged one must fit into a message between nodes. */

@@ -1,16 +1,4 @@
 import type { Json, JsonText } from '../../../../../machines/json.ts';
-import type {
-  ActorChange,
-  ActorRow,
-  ActorSummary,
-  TextDelta,
-} from '../../../../../machines/server/actor-changes.ts';
-import {
-  decodeRow,
-  type EncodedRow,
-  encodeRow,
-  encodeStep,
-} from '../../../../../machines/server/actor-encoding.ts';
 import {
   type FrozenItems,
   type ItemReader,
@@ -22,6 +10,8 @@ import { hash } from '../../../../util/hash.ts';
 import { SLICE_COST, type Sliced } from '../../../../util/sliced.ts';
 import { sortedMap } from '../../../../util/sorted-map.ts';
 import { fromSortable, toSortable } from '../../../util/sortable.ts';
+import type { ActorChange, ActorRow, ActorSummary, TextDelta } from '../../../wire/actor-changes.ts';
+import { decodeRow, type EncodedRow, encodeRow, encodeStep } from '../../../wire/actor-encoding.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { measureDelta } from '../../../wire/delta.ts';
 import { diffEntries, type FieldCondition, fieldPrefix } from '../../../wire/index-entries.ts';

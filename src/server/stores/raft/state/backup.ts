@@ -1,4 +1,4 @@
-import { ERROR, type Outcome, type RestoreOperation } from '../../../../../machines/operations.ts';
+import { ERROR } from '../../../../../machines/operations.ts';
 import type { StateItem } from '../../../../../machines/raft/types.ts';
 import {
   encodeKey,
@@ -22,6 +22,7 @@ import type { Sliced } from '../../../../util/sliced.ts';
 import { type KeyItem, PageReader } from '../../../../wire/key-page.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { fromPrintable, toPrintable } from '../../../wire/content.ts';
+import type { Outcome, RestoreOperation } from '../../../wire/operations.ts';
 import type { KeyStore } from '../keys/key-store.ts';
 import { LEASE_COUNTERS } from '../keys/lease-items.ts';
 import { LEASE_PAGE_PREFIX, listLeases } from '../keys/lease-table.ts';

@@ -1,5 +1,5 @@
 import type { Json } from '../../../../../machines/json.ts';
-import { ERROR, type IdempotencyKey, isPlainKey, type Outcome } from '../../../../../machines/operations.ts';
+import { ERROR } from '../../../../../machines/operations.ts';
 import { type FrozenItems, hasItem, type StateItems, walkItems } from '../../../../replica/raft/index.ts';
 import { hash } from '../../../../util/hash.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
@@ -21,6 +21,7 @@ import {
   type StoredResult,
   trimOutcome,
 } from '../../../wire/idempotency.ts';
+import { type IdempotencyKey, isPlainKey, type Outcome } from '../../../wire/operations.ts';
 import { isDeletedSince } from './actor-tables.ts';
 import { hasKeyedMessage } from './outbox-tables.ts';
 

@@ -1,10 +1,4 @@
 import type { Json } from '../../../../../machines/json.ts';
-import type {
-  ActorChange,
-  MailboxCounts,
-  MessageQuery,
-  OutboxMessage,
-} from '../../../../../machines/server/actor-changes.ts';
 import {
   hasItem,
   type ItemReader,
@@ -14,6 +8,7 @@ import {
 } from '../../../../replica/raft/index.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import { toSortable } from '../../../util/sortable.ts';
+import type { ActorChange, MailboxCounts, MessageQuery, OutboxMessage } from '../../../wire/actor-changes.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { keyOfMessage } from '../../../wire/idempotency.ts';
 import { timeField } from '../../../wire/stored-actors.ts';

@@ -1,7 +1,15 @@
-import type { RecoveryOperation } from '../../../../../machines/operations.ts';
 import type { Entry } from '../../../../../machines/raft/events.ts';
-import { listSteps } from '../../../../../machines/server/transactions.ts';
-import { nameOfKey, STRING_KEY_PREFIX } from '../../../../replica/raft/index.ts';
+import { nameOfKey, type RecoveryOperation, STRING_KEY_PREFIX } from '../../../../replica/raft/index.ts';
+import type { CommitOperation } from '../../../wire/actor-encoding.ts';
+import type { LoggedOperation } from '../../../wire/operations.ts';
+import { listSteps } from '../../../wire/transactions.ts';
+
+/** Like `renumberKey`, `renumberActor` gives an actor the index of its entry. */
+export type ServedRecovery =
+  RecoveryOperation | { readonly type: 'recovery'; readonly action: 'renumberActor'; readonly name: string };
+
+/** All commands in the log of `actorum serve`. */
+export type ServedCommand = LoggedOperation | CommitOperation | ServedRecovery;
 
 /**
  * Returns the operations with which `admin recover` keeps a new cluster from repeating an index of the lost one.
@@ -10,10 +18,11 @@ import { nameOfKey, STRING_KEY_PREFIX } from '../../../../replica/raft/index.ts'
  * survivor's uncommitted ones, so the keys and actors that those have changed get new indexes.
  * @param unconfirmedEntries the survivor's entries after its checkpoint. Some may not be committed
  */
-export function planRecovery(unconfirmedEntries: readonly Entry[], wallMs: number): RecoveryOperation[] {
+export function planRecovery(unconfirmedEntries: readonly Entry[], wallMs: number): ServedRecovery[] {
   const keys = new Set<string>();
   const actors = new Set<string>();
-  for (const { op } of unconfirmedEntries) {
+  for (const entry of unconfirmedEntries) {
+    const op = entry.op as ServedCommand | null;
     if (op?.type === 'write' || op?.type === 'cas') keys.add(nameOfKey(op.key));
     if (op?.type === 'txn')
       for (const step of listSteps(op)) if (step.type === 'put') keys.add(STRING_KEY_PREFIX + step.key);

@@ -1,32 +1,18 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../../machines/assert.ts';
-import {
-  ERROR,
-  type LoggedOperation,
-  type Outcome,
-  type ReadActorOperation,
-  type RecoveryOperation,
-  type RestoreOperation,
-  SCRUB,
-  SCRUB_OK,
-  type Stamps,
-} from '../../../../../machines/operations.ts';
+import { lengthOf } from '../../../../../machines/json.ts';
+import { ERROR } from '../../../../../machines/operations.ts';
 import type { QueuedRead } from '../../../../../machines/raft/events.ts';
-import type { Result } from '../../../../../machines/requests/events.ts';
-import { outcomeOf } from '../../../../../machines/server/actor-changes.ts';
-import { type CommitOperation, decodeChange } from '../../../../../machines/server/actor-encoding.ts';
-import { listSteps } from '../../../../../machines/server/transactions.ts';
+import type { OperationKind, Result } from '../../../../../machines/requests/events.ts';
 import {
   applyRecovery,
   CACHE_CHARACTERS,
-  type Command,
+  type CheckableStateMachine,
   type CommandResult,
   type Footprint,
   type ItemReader,
   KEY_TABLE_PREFIXES,
   type KeyTable,
-  type KeyValueStateMachine,
-  type Query,
   type RaftReplica,
   type RestoreStatus,
   readRestoreStatus,
@@ -34,7 +20,23 @@ import {
 } from '../../../../replica/raft/index.ts';
 import type { ActorStep } from '../../../../runtime/chart-actor.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
+import { outcomeOf } from '../../../wire/actor-changes.ts';
+import { type CommitOperation, decodeChange } from '../../../wire/actor-encoding.ts';
 import { hasActorData } from '../../../wire/idempotency.ts';
+import {
+  type ClientOperation,
+  type ClientOutcome,
+  isForOwner,
+  type LoggedOperation,
+  type Outcome,
+  type ReadActorOperation,
+  type RestoreOperation,
+  SCRUB,
+  SCRUB_OK,
+  type Stamps,
+  type UnloggedOperation,
+} from '../../../wire/operations.ts';
+import { listSteps } from '../../../wire/transactions.ts';
 import { HISTORY_BYTES } from '../keys/history.ts';
 import { KeyStore } from '../keys/key-store.ts';
 import { LEASE_COUNTERS } from '../keys/lease-items.ts';
@@ -42,6 +44,7 @@ import { LEASE_PAGE_PREFIX } from '../keys/lease-table.ts';
 import { ACTOR_PREFIXES, ActorTables, type AppliedChange, isDeletedSince } from './actor-tables.ts';
 import { applyRestore, RESTORING_ERROR } from './backup.ts';
 import { IdempotencyRecords } from './idempotency.ts';
+import type { ServedCommand, ServedRecovery } from './recovery-plan.ts';
 
 /**
  * The hash of the state covers keys, leases and actors, with their indexes. The other items are buffered until a
@@ -56,6 +59,26 @@ export const HASHED_PREFIXES = [
 
 /** The read cache's share of a small heap. Parsed values can take eight times the size that it counts. */
 const CACHE_HEAP_SHARE = 1 / 32;
+
+const KINDS: ReadonlyMap<string, OperationKind> = new Map(
+  Object.entries({
+    write: 'command',
+    cas: 'command',
+    delete: 'command',
+    txn: 'command',
+    lease: 'command',
+    renew_leases: 'command',
+    compact: 'command',
+    purge: 'command',
+    expire_keys: 'command',
+    [SCRUB]: 'command',
+    restore: 'command',
+    read: 'query',
+    read_lease: 'query',
+    keep_alive: 'query',
+    read_actor: 'query',
+  } satisfies Record<LoggedOperation['type'], 'command'> & Record<UnloggedOperation['type'], 'query'>),
+);
 
 const NO_ACTORS_ERROR = {
   type: 'error',
@@ -90,7 +113,7 @@ export type ServedReplica = RaftReplica<ServedState>;
  * The state machine of `actorum serve`. It has the same registers as a Maelstrom node, and adds their history, leases,
  * transactions, idempotency records, durable actors and restores.
  */
-export class ServedState implements KeyValueStateMachine {
+export class ServedState implements CheckableStateMachine {
   readonly items: StateItems;
   readonly keys: KeyStore;
   readonly keyTable: KeyTable;
@@ -136,7 +159,11 @@ export class ServedState implements KeyValueStateMachine {
     return this.#restoreStatus.phase !== 'over';
   }
 
-  *apply(command: Command | null, index: number, term: number): Sliced<CommandResult | null> {
+  kindOf(op: ClientOperation): OperationKind | undefined {
+    return KINDS.get(op.type) ?? (isForOwner(op) ? 'call' : undefined);
+  }
+
+  *apply(command: ServedCommand | null, index: number, term: number): Sliced<CommandResult | null> {
     if (term !== this.#term) {
       this.#term = term;
       this.actorHooks?.onTerm(term);
@@ -150,12 +177,12 @@ export class ServedState implements KeyValueStateMachine {
     return result;
   }
 
-  read(query: Query, source?: QueuedRead): Outcome | null {
+  read(query: UnloggedOperation, source?: QueuedRead): Outcome | null {
     if (this.isRestoring) return RESTORING_ERROR;
     if (query.type !== 'read_actor') return this.keys.read(query, this.revision);
     if (this.actorHooks === null) return NO_ACTORS_ERROR;
     invariant(source !== undefined, 'a session reads only keys');
-    const { origin, number, bytes } = source;
+    const { origin, number, bytes = 0 } = source;
     return this.actorHooks.read(query, { origin, number, index: this.revision, capacity: bytes });
   }
 
@@ -175,7 +202,7 @@ export class ServedState implements KeyValueStateMachine {
   }
 
   /** Adds the time of the lease clock to a command about leases, and the cluster's free space to one that can delete. */
-  stamp(command: Command, term: number): Command {
+  stamp(command: ServedCommand, term: number): ServedCommand {
     const isAboutLeases = command.type === 'lease' || command.type === 'renew_leases';
     const deletionLimit = canDelete(command) ? this.#findDeletionLimit?.() : undefined;
     if (!isAboutLeases && deletionLimit === undefined) return command;
@@ -186,7 +213,14 @@ export class ServedState implements KeyValueStateMachine {
     return { ...command, ...stamps };
   }
 
-  fitsHeap(command: Command): boolean {
+  sizeOf(outcome: ClientOutcome): number {
+    if (outcome.type === 'txn_ok') return outcome.result.length;
+    if (outcome.type === 'send_ok') return outcome.view.length + outcome.emitted.length;
+    if (outcome.type === 'read_actor_ok') return outcome.view?.length ?? 0;
+    return outcome.type === 'read_ok' ? lengthOf(outcome.value) : 0;
+  }
+
+  fitsHeap(command: ServedCommand): boolean {
     return this.keys.deletedBytes.fitsHeap(command as Stamps);
   }
 
@@ -196,6 +230,10 @@ export class ServedState implements KeyValueStateMachine {
 
   takeNotificationCost(): number {
     return this.keys.watches.takeCost();
+  }
+
+  listValues() {
+    return this.keyTable.listValues();
   }
 
   validate(): void {
@@ -244,7 +282,7 @@ export class ServedState implements KeyValueStateMachine {
     return { index: this.revision, outcome };
   }
 
-  *#applyRecovery(op: RecoveryOperation, logIndex: number): Sliced {
+  *#applyRecovery(op: ServedRecovery, logIndex: number): Sliced {
     if (op.action === 'skip') yield* this.keys.leases.renewAll();
     this.#appliedIndex = logIndex;
     if (op.action === 'renumberActor') this.actorTables.renumber(op.name, this.revision);
@@ -283,7 +321,7 @@ export class ServedState implements KeyValueStateMachine {
   }
 }
 
-function canDelete(op: Command): boolean {
+function canDelete(op: ServedCommand): boolean {
   if (op.type === 'txn') return listSteps(op).some(({ type }) => type === 'delete');
   return op.type === 'delete' || op.type === 'purge' || (op.type === 'lease' && op.action !== 'grant');
 }

@@ -7,11 +7,11 @@ import {
   rangeOfKey,
   rangeOfPrefix,
 } from '../../../../../machines/register/values.ts';
-import { type ReadStep, type Step, transactionOf } from '../../../../../machines/server/transactions.ts';
 import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-items.ts';
 import { StateItems } from '../../../../../src/replica/raft/state-items.ts';
 import { HISTORY_BYTES } from '../../../../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../../../../src/server/stores/raft/keys/key-store.ts';
+import { type ReadStep, type Step, transactionOf } from '../../../../../src/server/wire/transactions.ts';
 import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
 import { advance, runToEnd, type Sliced } from '../../../../../src/util/sliced.ts';
 

@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { LoggedOperation } from '../../../../../machines/operations.ts';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../../machines/register/values.ts';
-import { type Step, transactionOf } from '../../../../../machines/server/transactions.ts';
 import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-items.ts';
 import { keyOfName, nameOfKey } from '../../../../../src/replica/raft/registers/key-registers.ts';
 import type { KeyChange } from '../../../../../src/server/stores/raft/keys/history.ts';
 import { planRecovery } from '../../../../../src/server/stores/raft/state/recovery-plan.ts';
 import { isKeyOperation } from '../../../../../src/server/wire/key-operations.ts';
+import type { LoggedOperation } from '../../../../../src/server/wire/operations.ts';
 import { SERVED_ITEMS } from '../../../../../src/server/wire/state-items.ts';
+import { type Step, transactionOf } from '../../../../../src/server/wire/transactions.ts';
 import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
 import { runToEnd } from '../../../../../src/util/sliced.ts';
 import { bytesToText, textToBytes } from '../../../../../src/wire/key-bytes.ts';

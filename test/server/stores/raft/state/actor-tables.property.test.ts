@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Json, JsonText } from '../../../../../machines/json.ts';
-import type { ActorChange, ActorRow } from '../../../../../machines/server/actor-changes.ts';
-import { decodeChange, encodeChange, encodeRow } from '../../../../../machines/server/actor-encoding.ts';
 import { StateItems } from '../../../../../src/replica/raft/state-items.ts';
 import { readChangedValue, type SnapshotReader } from '../../../../../src/runtime/ports.ts';
 import { ActorTables } from '../../../../../src/server/stores/raft/state/actor-tables.ts';
 import { backupPages } from '../../../../../src/server/stores/raft/state/backup.ts';
+import type { ActorChange, ActorRow } from '../../../../../src/server/wire/actor-changes.ts';
+import { decodeChange, encodeChange, encodeRow } from '../../../../../src/server/wire/actor-encoding.ts';
 import type { BackupRecord } from '../../../../../src/server/wire/backup.ts';
 import { diffRows } from '../../../../../src/server/wire/delta.ts';
 import { SERVED_ITEMS } from '../../../../../src/server/wire/state-items.ts';

@@ -1,4 +1,4 @@
-import type { Bytes, Content, KeyRange, KeyValue } from '../register/values.ts';
+import type { Bytes, Content, KeyRange, KeyValue } from '../../../machines/register/values.ts';
 
 /** Runs `success` if all comparisons hold, and otherwise `failure`. All its writes get the same revision. */
 export type Transaction = {

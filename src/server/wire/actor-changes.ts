@@ -1,5 +1,6 @@
-import { type JsonText, lengthOf, OMITTED } from '../json.ts';
-import type { ActorView, IdempotencyKey, Outcome } from '../operations.ts';
+import { type JsonText, lengthOf, OMITTED } from '../../../machines/json.ts';
+import type { ActorStatus } from '../../../machines/server/actor-requests.ts';
+import type { IdempotencyKey, Outcome } from './operations.ts';
 
 /** What the owner of durable actors commits to its store. A store only copies these data, and indexes each row's summary. */
 
@@ -33,7 +34,7 @@ export type Listing = { readonly summary: ActorSummary; readonly fields: Indexed
  */
 export type ActorSummary = {
   readonly value: string;
-  readonly status: ActorView['status'];
+  readonly status: ActorStatus;
   readonly version: string;
   /** Tells which code has computed the actor's indexed fields; empty without indexes. See `src/server/actors/model/indexes.ts`. */
   readonly stamp: string;
