@@ -1,20 +1,8 @@
 import { fromJson, type Json } from '../../machines/json.ts';
-import { type Bytes, ENCODINGS, type Encoding } from '../../machines/register/values.ts';
+import { type Bytes, ENCODINGS } from '../../machines/register/values.ts';
 import { isBytes } from './key-bytes.ts';
+import { decodeKey, encodeKey, type KeyItem, valueBytesOf, valueIdOf } from './key-item.ts';
 import { fromJsonBytes, toJsonBytes } from './packing.ts';
-
-/** A `KeyState` in checkpoints and snapshots. With a `valueId`, the value is stored apart, and null here. */
-export type KeyItem =
-  | readonly [...BasicFields]
-  | readonly [...BasicFields, lease: string | null, encoding: Encoding | null]
-  | readonly [
-      ...BasicFields,
-      lease: string | null,
-      encoding: Encoding | null,
-      valueId: number,
-      valueBytes: number,
-    ];
-type BasicFields = [written: number, value: Json, created: number, version: number];
 
 /**
  * Neighbouring keys with their items, in ascending order. A page is one string of bytes, so it is stored, sent and cached
@@ -43,7 +31,8 @@ export const INT64_BYTES = 8;
 const int64 = new DataView(new ArrayBuffer(INT64_BYTES));
 
 export function encodeRecord(key: Bytes, item: KeyItem): KeyPage {
-  const [written, value, created, version, lease = null, encoding = null, valueId, valueBytes = 0] = item;
+  const { written, value, created, version, lease, encoding } = decodeKey(item);
+  const valueId = valueIdOf(item);
   let form = encoding === null ? 0 : ENCODINGS.indexOf(encoding) + 1;
   let tail = '';
   if (lease !== null) {
@@ -52,7 +41,7 @@ export function encodeRecord(key: Bytes, item: KeyItem): KeyPage {
   }
   if (valueId !== undefined) {
     form |= HAS_VALUE_ID;
-    tail += encodeVarint(valueId) + encodeVarint(valueBytes);
+    tail += encodeVarint(valueId) + encodeVarint(valueBytesOf(item)!);
   } else {
     const text = typeof value === 'string' ? value : JSON.stringify(value);
     if (!isBytes(text)) form |= IS_UTF8;
@@ -149,12 +138,12 @@ export class PageReader {
     const form = this.#readVarint();
     const encoding = (form & ENCODING_MASK) === 0 ? null : ENCODINGS[(form & ENCODING_MASK) - 1]!;
     const lease = form & HAS_LEASE ? String(decodeInt64(this.#readString(INT64_BYTES), 0)) : null;
-    if (form & HAS_VALUE_ID)
-      return [written, null, created, version, lease, encoding, this.#readVarint(), this.#readVarint()];
+    if (form & HAS_VALUE_ID) {
+      const state = { value: null, encoding, written, created, version, lease };
+      return encodeKey(state, this.#readVarint(), this.#readVarint());
+    }
     const text = this.#readString(this.offsetOf(record + 1) - this.#position);
-    const value = decodeValue(text, form);
-    if (lease === null && encoding === null) return [written, value, created, version];
-    return [written, value, created, version, lease, encoding];
+    return encodeKey({ value: decodeValue(text, form), encoding, written, created, version, lease });
   }
 
   /** Moves to the key of a record, and returns its length. */

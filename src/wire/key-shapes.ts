@@ -2,6 +2,7 @@ import { parseJson } from '../../machines/json.ts';
 import type { CasOperation, WriteOperation } from '../../machines/operations.ts';
 import { ENCODINGS } from '../../machines/register/values.ts';
 import { isBytes } from './key-bytes.ts';
+import { decodeKey, type KeyItem, valueBytesOf, valueIdOf } from './key-item.ts';
 import { encodeRecord, PageReader } from './key-page.ts';
 import { type Fields, isCount, isStorable } from './values.ts';
 
@@ -28,13 +29,15 @@ export function isWritable({ value, encoding = null, lease = null }: Fields): bo
 }
 
 /** Whether this is a `KeyItem`. */
-export function isKeyItem(item: unknown): boolean {
-  if (!Array.isArray(item)) return false;
-  const [written, value, created, version, lease, encoding, valueId, valueBytes] = item;
+export function isKeyItem(list: unknown): boolean {
+  if (!Array.isArray(list)) return false;
+  const item = list as unknown as KeyItem;
+  const { written, value, created, version, lease, encoding } = decodeKey(item);
+  const valueId = valueIdOf(item);
   if (!isCount(written) || !isCount(created) || !isCount(version)) return false;
   if (valueId === undefined) return isWritable({ value, lease, encoding });
   const isEncoding = encoding === null || ENCODINGS.includes(encoding);
-  return isCount(valueId) && isCount(valueBytes) && isEncoding && isWritable({ value, lease });
+  return isCount(valueId) && isCount(valueBytesOf(item)) && isEncoding && isWritable({ value, lease });
 }
 
 /** Whether this is a `KeyPage` whose keys ascend from `start` on. */

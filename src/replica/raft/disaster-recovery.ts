@@ -1,3 +1,4 @@
+import { decodeKey, encodeKey, valueBytesOf, valueIdOf } from '../../wire/key-item.ts';
 import type { KeyTable } from './registers/key-table.ts';
 import { skipRevisions } from './restore-status.ts';
 import type { StateItems } from './state-items.ts';
@@ -40,8 +41,11 @@ function renumberKey(items: StateItems, keyTable: KeyTable, name: string, revisi
   const [confirmedRevision, revisionJump] = items.get<RecoveryItem>(RECOVERY_ITEM) ?? [revision, 0];
   const item = keyTable.find(name);
   if (item === undefined) return;
-  const [, value, created, ...rest] = item;
+  const state = decodeKey(item);
   // All create revisions move by the same amount, because their order is the queue of a lock.
-  const newCreated = created > confirmedRevision ? created + revisionJump : created;
-  keyTable.put(name, [revision, value, newCreated, ...rest]);
+  const created = state.created > confirmedRevision ? state.created + revisionJump : state.created;
+  keyTable.put(
+    name,
+    encodeKey({ ...state, written: revision, created }, valueIdOf(item), valueBytesOf(item)),
+  );
 }

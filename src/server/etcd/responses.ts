@@ -2,7 +2,7 @@ import { isAscii } from 'node:buffer';
 import type { Bytes, Content, KeyValue } from '../../../machines/register/values.ts';
 import { estimateSize, valueSizeOf } from '../../replica/raft/index.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
-import type { KeyItem } from '../../wire/key-page.ts';
+import { decodeKey, type KeyItem } from '../../wire/key-item.ts';
 import { decodeBytes } from '../../wire/packing.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { KeyView } from '../stores/raft/keys/key-view.ts';
@@ -182,7 +182,7 @@ function writeValue(writer: ReverseWriter, content: Content): void {
 
 function writeStoredValue(writer: ReverseWriter, keys: KeyView, item: KeyItem): void {
   const value = keys.peekValue(item);
-  const encoding = item[5] ?? null;
+  const { encoding } = decodeKey(item);
   if (!(value instanceof Uint8Array)) writeValue(writer, { value, encoding });
   // The bytes of a text are its code units, which are its UTF-8 only if they are ASCII.
   else if (encoding === 'binary' || (encoding !== 'base64' && isAscii(value))) writer.writeBytes(5, value);

@@ -1,8 +1,8 @@
 import type { Json } from '../../../../machines/json.ts';
-import type { Bytes, Encoding, KeyState, KeyValue } from '../../../../machines/register/values.ts';
-import type { KeyItem } from '../../../wire/key-page.ts';
+import type { Bytes, KeyValue } from '../../../../machines/register/values.ts';
+import { decodeKey, inlineValueOf, type KeyItem, valueBytesOf, valueIdOf } from '../../../wire/key-item.ts';
 import { estimateSize, type ItemReader } from '../state-items.ts';
-import { readValue, type ValueId } from './value-blocks.ts';
+import { readValue } from './value-blocks.ts';
 
 /** The format in which keys and their values are stored in the replicated state. */
 
@@ -30,43 +30,27 @@ export type KeyWrite = readonly [
   replaced: KeyItem | undefined | 'unknown',
 ];
 
-export function encodeKey({ written, value, created, version, lease, encoding }: KeyState): KeyItem {
-  if (lease === null && encoding === null) return [written, value, created, version];
-  return [written, value, created, version, lease, encoding];
-}
-
 /** Decodes a key with an empty value. */
 export function decodeMetadata(key: Bytes, item: KeyItem): KeyValue {
-  return decodeKeyValue(key, item, '', 'text');
+  const { written, created, version, lease } = decodeKey(item);
+  return { key, value: '', encoding: 'text', written, created, version, lease };
 }
 
 /** Decodes a key with its value. @throws StorageError if that is corrupt or missing */
 export function loadKey(items: ItemReader, key: Bytes, item: KeyItem): KeyValue {
-  return decodeKeyValue(key, item, loadValue(items, item), item[5] ?? null);
-}
-
-function decodeKeyValue(key: Bytes, item: KeyItem, value: Json, encoding: Encoding | null): KeyValue {
-  return { key, value, encoding, written: item[0], created: item[2], version: item[3], lease: leaseOf(item) };
+  const { encoding, written, created, version, lease } = decodeKey(item);
+  return { key, value: loadValue(items, item), encoding, written, created, version, lease };
 }
 
 export function loadValue(items: ItemReader, item: KeyItem): Json {
   const id = valueIdOf(item);
-  if (id === undefined) return item[1];
+  if (id === undefined) return inlineValueOf(item) as Json;
   // Bytes need no parsing, so they would gain little from the cache, and would push the keys out of it.
-  if (item[5] !== null) return readValue(items, id);
+  if (decodeKey(item).encoding !== null) return readValue(items, id);
   return items.memoize(`value ${id}`, () => readValue(items, id));
-}
-
-export function leaseOf(item: KeyItem | undefined): string | null {
-  return item?.[4] ?? null;
-}
-
-/** Undefined for a value that is in the item itself. */
-export function valueIdOf(item: KeyItem | undefined): ValueId | undefined {
-  return item?.[6];
 }
 
 /** Returns the approximate size of the value, without reading it. */
 export function valueSizeOf(item: KeyItem | undefined): number {
-  return item?.[7] ?? estimateSize(item?.[1]);
+  return valueBytesOf(item) ?? estimateSize(inlineValueOf(item));
 }

@@ -13,9 +13,9 @@ import {
 } from '../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../../wire/key-bytes.ts';
-import type { KeyItem } from '../../../wire/key-page.ts';
+import { decodeKey, inlineValueOf, type KeyItem } from '../../../wire/key-item.ts';
 import type { StateItems } from '../state-items.ts';
-import { encodeKey, JSON_KEY_PREFIX, loadValue, STRING_KEY_PREFIX } from './key-items.ts';
+import { JSON_KEY_PREFIX, loadValue, STRING_KEY_PREFIX } from './key-items.ts';
 
 /** Returns the name of the register for a client's key. */
 export function nameOfKey(key: Json): string {
@@ -33,7 +33,6 @@ export function keyOfName(name: string): Json {
 const stepper = createStepper(linearRegisterMachine);
 const absentSnapshot = stepper.start(undefined).snapshot;
 const presentSnapshot = stepper.machine.resolveState({ value: 'present', context: absentSnapshot.context });
-const ABSENT_ITEM = encodeKey(ABSENT);
 
 /** An operation with its log index, and the stored item of its register. */
 type KeyEnvelope = {
@@ -70,7 +69,7 @@ export class KeyRegisters {
   /** Sends an operation to the register with this stored item. The caller stores its new state. */
   perform(op: RegisterOperation, index: number, item: KeyItem | undefined): RegisterResponse {
     const needsValue = item !== undefined && (op.type === 'read' || op.type === 'cas');
-    const value = needsValue ? loadValue(this.#items, item) : (item?.[1] ?? null);
+    const value = needsValue ? loadValue(this.#items, item) : (inlineValueOf(item) ?? null);
     emit(this.actors.inbox, { item, value, index, event: op });
     const response = this.#pendingResponse;
     this.#pendingResponse = null;
@@ -79,7 +78,7 @@ export class KeyRegisters {
   }
 
   #loadSnapshot({ item, value, index }: KeyEnvelope): typeof absentSnapshot {
-    const [written, , created, version, lease = null, encoding = null] = item ?? ABSENT_ITEM;
+    const { written, created, version, lease, encoding } = item === undefined ? ABSENT : decodeKey(item);
     return stepper.at(item === undefined ? absentSnapshot : presentSnapshot, {
       value,
       encoding,

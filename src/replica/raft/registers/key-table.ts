@@ -1,16 +1,9 @@
 import type { Json } from '../../../../machines/json.ts';
 import type { Bytes } from '../../../../machines/register/values.ts';
 import type { Sliced } from '../../../util/sliced.ts';
-import type { KeyItem } from '../../../wire/key-page.ts';
+import { decodeKey, encodeKey, type KeyItem, valueIdOf } from '../../../wire/key-item.ts';
 import type { ItemReader, StateItems } from '../state-items.ts';
-import {
-  INLINE_BYTES,
-  JSON_KEY_PREFIX,
-  loadValue,
-  STRING_KEY_PREFIX,
-  valueIdOf,
-  valueSizeOf,
-} from './key-items.ts';
+import { INLINE_BYTES, JSON_KEY_PREFIX, loadValue, STRING_KEY_PREFIX, valueSizeOf } from './key-items.ts';
 import { KeyPages, MAX_KEYS_PER_PAGE, PAGE_PREFIX } from './pages.ts';
 import { BLOCK_PREFIX, ValueBlocks, type ValueId } from './value-blocks.ts';
 
@@ -98,10 +91,11 @@ export class KeyTable {
   /** Returns all registers by their names. It loads them into memory, so only tests and the simulator call it. */
   listValues(): ReadonlyMap<string, readonly [written: number, value: Json]> {
     const values = new Map<string, readonly [number, Json]>();
+    const add = (name: string, item: KeyItem) =>
+      values.set(name, [decodeKey(item).written, loadValue(this.#items, item)]);
     for (const [key, item] of this.#pages.liveView.walk({ from: '', to: null }))
-      if (item !== undefined) values.set(STRING_KEY_PREFIX + key, [item[0], loadValue(this.#items, item)]);
-    for (const [name, [written, value]] of this.#items.scan<KeyItem>(JSON_KEY_PREFIX))
-      values.set(name, [written, value]);
+      if (item !== undefined) add(STRING_KEY_PREFIX + key, item);
+    for (const [name, item] of this.#items.scan<KeyItem>(JSON_KEY_PREFIX)) add(name, item);
     return values;
   }
 
@@ -122,8 +116,8 @@ export class KeyTable {
 
   #moveValueToBlock(item: KeyItem): KeyItem {
     const bytes = valueSizeOf(item);
-    const [written, value, created, version, lease = null, encoding = null] = item;
-    return [written, null, created, version, lease, encoding, this.#values.add(value, bytes), bytes];
+    const state = decodeKey(item);
+    return encodeKey(state, this.#values.add(state.value, bytes), bytes);
   }
 }
 

@@ -11,13 +11,14 @@ import type { OperationKind } from '../../../../machines/requests/events.ts';
 import type { ActorStep } from '../../../runtime/chart-actor.ts';
 import { StorageError } from '../../../storage/storage-error.ts';
 import type { Sliced } from '../../../util/sliced.ts';
+import { encodeKey } from '../../../wire/key-item.ts';
 import { isPlainWrite } from '../../../wire/key-shapes.ts';
 import { findItemShape, REGISTER_ITEMS } from '../../../wire/state-items.ts';
 import { applyRecovery, type RecoveryOperation } from '../disaster-recovery.ts';
 import { readRestoreStatus } from '../restore-status.ts';
 import { type ItemReader, StateItems, takeExisting, walkItems } from '../state-items.ts';
 import type { CheckableStateMachine, CommandResult, Footprint } from '../state-machine.ts';
-import { BOUNDS_ITEM, type BoundsItem, encodeKey, STRING_KEY_PREFIX } from './key-items.ts';
+import { BOUNDS_ITEM, type BoundsItem, STRING_KEY_PREFIX } from './key-items.ts';
 import { KeyRegisters, nameOfKey } from './key-registers.ts';
 import { KEY_TABLE_PREFIXES, KeyTable } from './key-table.ts';
 

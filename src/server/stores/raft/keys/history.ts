@@ -14,12 +14,11 @@ import {
   loadKey,
   type StateItems,
   type ValueId,
-  valueIdOf,
   valueSizeOf,
   walkItems,
 } from '../../../../replica/raft/index.ts';
 import { runToEnd, type Sliced } from '../../../../util/sliced.ts';
-import type { KeyItem } from '../../../../wire/key-page.ts';
+import { type KeyItem, valueIdOf } from '../../../../wire/key-item.ts';
 
 /** The size of a served cluster's history. It decides the outcomes of entries, so all nodes must agree on it. */
 export const HISTORY_BYTES = 32 * 1024 * 1024;

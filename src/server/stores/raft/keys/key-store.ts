@@ -4,14 +4,12 @@ import type { ReadOperation, RegisterOperation } from '../../../../../machines/o
 import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/register/values.ts';
 import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
 import {
-  encodeKey,
   type Footprint,
   type ItemReader,
   KeyRegisters,
   KeyTable,
   type KeyWrite,
   LONG_PAGE,
-  leaseOf,
   nameOfKey,
   type StateItems,
   stringKeyOf,
@@ -19,7 +17,7 @@ import {
 import type { ActorStep } from '../../../../runtime/chart-actor.ts';
 import { costOf, runToEnd, type Sliced, Slicer } from '../../../../util/sliced.ts';
 import { bytesToText } from '../../../../wire/key-bytes.ts';
-import type { KeyItem } from '../../../../wire/key-page.ts';
+import { encodeKey, type KeyItem, leaseOf } from '../../../../wire/key-item.ts';
 import type {
   CompactOperation,
   KeepAliveOperation,

@@ -12,11 +12,10 @@ import {
   loadValue,
   type PageView,
   peekValue,
-  valueIdOf,
 } from '../../../../replica/raft/index.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import { merged } from '../../../../util/sorted-map.ts';
-import type { KeyItem } from '../../../../wire/key-page.ts';
+import { decodeKey, type KeyItem, valueIdOf } from '../../../../wire/key-item.ts';
 import type { KeyHistory } from './history.ts';
 
 /** Thrown by a read of a past revision that the history does not have, or has dropped during the read. */
@@ -72,7 +71,9 @@ export class KeyView {
   /** Reads only the value of a key. A string of bytes may come as those bytes, which the next read overwrites. */
   peekValue(item: KeyItem): Json | Uint8Array {
     const id = valueIdOf(item);
-    return id === undefined || item[5] === null ? loadValue(this.#items, item) : peekValue(this.#items, id);
+    return id === undefined || decodeKey(item).encoding === null
+      ? loadValue(this.#items, item)
+      : peekValue(this.#items, id);
   }
 
   /** @throws CompactedError */

@@ -1,22 +1,16 @@
 import { invariant } from '../../../../../machines/assert.ts';
-import { type Bytes, rangeOfPrefix } from '../../../../../machines/register/values.ts';
+import { ABSENT, type Bytes, rangeOfPrefix } from '../../../../../machines/register/values.ts';
 import {
   type ItemReader,
   KeyPages,
-  leaseOf,
   MAX_KEYS_PER_PAGE,
   type PageItem,
   type PageView,
   type StateItems,
 } from '../../../../replica/raft/index.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
-import {
-  decodeInt64,
-  encodeInt64,
-  INT64_BYTES,
-  type KeyItem,
-  PageReader,
-} from '../../../../wire/key-page.ts';
+import { decodeKey, encodeKey, type KeyItem, leaseOf } from '../../../../wire/key-item.ts';
+import { decodeInt64, encodeInt64, INT64_BYTES, PageReader } from '../../../../wire/key-page.ts';
 
 /** `dueMs` and `term` are those of the latest grant or renewal in the log. */
 export type StoredLease = {
@@ -45,7 +39,7 @@ const KIND = {
 } as const;
 
 /** The item of a record that consists only of its name. */
-const NO_ITEM: KeyItem = [0, '', 0, 0];
+const NO_ITEM = encodeKey({ ...ABSENT, value: '' });
 /** These records are much shorter than keys with values, so a page needs so many times more to fill a disk page. */
 const RECORDS_PER_KEY = 5;
 
@@ -163,10 +157,12 @@ export function listLeases([, page]: PageItem): (readonly [id: string, lease: St
 
 /** A lease uses the three counters of a key's item, and its value. */
 function encodeLease({ dueMs, ttlMs, term, owner }: StoredLease): KeyItem {
-  return [dueMs, owner ?? 0, ttlMs, term];
+  const value = owner ?? 0;
+  return encodeKey({ value, encoding: null, written: dueMs, created: ttlMs, version: term, lease: null });
 }
 
-function decodeLease([dueMs, owner, ttlMs, term]: KeyItem): StoredLease {
+function decodeLease(item: KeyItem): StoredLease {
+  const { value: owner, written: dueMs, created: ttlMs, version: term } = decodeKey(item);
   return { dueMs, ttlMs, term, owner: typeof owner === 'string' ? owner : undefined };
 }
 

@@ -15,19 +15,23 @@ import {
 import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
 import {
   decodeMetadata,
-  encodeKey,
   estimateSize,
   type KeyEntry,
   type KeyWrite,
-  leaseOf,
-  valueIdOf,
   valueSizeOf,
 } from '../../../../replica/raft/index.ts';
 import { isObject } from '../../../../util/containers.ts';
 import { counted } from '../../../../util/format.ts';
 import { costOf, type Sliced } from '../../../../util/sliced.ts';
 import { merged, sortedMap } from '../../../../util/sorted-map.ts';
-import type { KeyItem } from '../../../../wire/key-page.ts';
+import {
+  decodeKey,
+  encodeKey,
+  inlineValueOf,
+  type KeyItem,
+  leaseOf,
+  valueIdOf,
+} from '../../../../wire/key-item.ts';
 import { contentToBytes, toPrintable } from '../../../wire/content.ts';
 import type { Outcome } from '../../../wire/operations.ts';
 import {
@@ -370,7 +374,7 @@ class TransactionDraft {
       const state = this.#decode(key, item, field === 'value');
       const ranked = {
         key,
-        stored: isObject(item[1]) ? JSON.stringify(item) : item,
+        stored: isObject(inlineValueOf(item)) ? JSON.stringify(item) : item,
         rank: field === 'value' ? contentToBytes(state) : state[field],
         length: RESULT_OVERHEAD_LENGTH + key.length + (field === 'value' ? valueSizeOf(item) : 0),
       };
@@ -442,7 +446,7 @@ class TransactionDraft {
 
   #write(key: Bytes, state: KeyValue | null, before: KeyItem | undefined): void {
     // A large deletion keeps no parsed objects, which take many times the memory of their text.
-    const isKept = !this.#writtenItems.has(key) && !isObject(before?.[1]);
+    const isKept = !this.#writtenItems.has(key) && !isObject(inlineValueOf(before));
     this.writes.push([key, state, isKept ? before : 'unknown']);
     if (this.#stepsLeft > 1) this.#writtenItems.set(key, state === null ? undefined : encodeKey(state));
   }
@@ -526,9 +530,10 @@ class TransactionDraft {
   }
 }
 
-function passesFilters(key: Bytes, [writtenRevision, , created, , lease]: KeyItem, step: ReadStep): boolean {
+function passesFilters(key: Bytes, item: KeyItem, step: ReadStep): boolean {
+  const { written, created, lease } = decodeKey(item);
   if (step.contenders && (!lease || key !== step.range.from + BigInt(lease).toString(16))) return false;
-  return isWithin(writtenRevision, step.written) && isWithin(created, step.created);
+  return isWithin(written, step.written) && isWithin(created, step.created);
 }
 
 function isWithin(revision: number, bounds: Bounds | undefined): boolean {

@@ -1,7 +1,6 @@
 import { ERROR } from '../../../../../machines/operations.ts';
 import type { StateItem } from '../../../../../machines/raft/types.ts';
 import {
-  encodeKey,
   type FrozenItems,
   hasItem,
   JSON_KEY_PREFIX,
@@ -19,7 +18,8 @@ import {
   walkItems,
 } from '../../../../replica/raft/index.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
-import { type KeyItem, PageReader } from '../../../../wire/key-page.ts';
+import { encodeKey, type KeyItem } from '../../../../wire/key-item.ts';
+import { PageReader } from '../../../../wire/key-page.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { fromPrintable, toPrintable } from '../../../wire/content.ts';
 import type { Outcome, RestoreOperation } from '../../../wire/operations.ts';
