@@ -7,7 +7,7 @@ import {
   HEADERS,
   IMPORT_FIELDS,
   OPERATIONS,
-  type Operation,
+  type OpenApiOperation,
   type Operations,
   PARAMETERS,
   type Schema,
@@ -25,7 +25,7 @@ export function buildDocument(
   const paths: { [path: string]: { [method: string]: object } } = {};
   const schemas: { [name: string]: Schema } = { ...COMPONENTS };
   const operations = { ...OPERATIONS, ...overrides };
-  const add = (path: string, method: string, operation: Operation, of = types.all) => {
+  const add = (path: string, method: string, operation: OpenApiOperation, of = types.all) => {
     const indexes = new Set(of.flatMap((type) => [...type.indexes.marks.keys()]));
     paths[path] = {
       ...paths[path],
@@ -63,7 +63,7 @@ export function buildDocument(
 }
 
 /** @param indexes the names that `where.NAME` stands for */
-function describeOperation(path: string, operation: Operation, indexes: readonly string[]): object {
+function describeOperation(path: string, operation: OpenApiOperation, indexes: readonly string[]): object {
   const { id, summary, query = [], headers = [], body, response, status = 200, media } = operation;
   const json = (schema: Schema) => ({ 'application/json': { schema } });
   const text = { type: 'string' };

@@ -175,7 +175,7 @@ export const COMPONENTS = {
   ),
 };
 
-export type Operation = {
+export type OpenApiOperation = {
   /** The `operationId` in OpenAPI. */
   readonly id: string;
   readonly summary: string;
@@ -192,7 +192,7 @@ export type Operation = {
 };
 
 const EVENTS = 'text/event-stream';
-function describeRepair(name: Repair): Operation {
+function describeRepair(name: Repair): OpenApiOperation {
   const { payload } = REQUESTS[name];
   return {
     id: `${name}Actor`,
@@ -205,7 +205,7 @@ function describeRepair(name: Repair): Operation {
 }
 
 /** Maps each route, such as `GET /kv/*`, to its OpenAPI operations. */
-export type Operations = { readonly [route: string]: readonly Operation[] };
+export type Operations = { readonly [route: string]: readonly OpenApiOperation[] };
 
 export const OPERATIONS: Operations = {
   'GET /actors/:type/*': [

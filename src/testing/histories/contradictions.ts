@@ -3,7 +3,7 @@ import type { HistoryEvent } from './history.ts';
 import type { IndicesResult } from './indices.ts';
 import type { LinearizabilityResult } from './linearizability.ts';
 import { type Circumstances, explainLosses } from './lost-writes.ts';
-import { type Operation, operations, sessionOf } from './operations.ts';
+import { operations, type RecordedOperation, sessionOf } from './operations.ts';
 import type { SessionsResult } from './sessions.ts';
 import { findWrongEnds, outcomesOf, type SurvivalOptions } from './survival.ts';
 
@@ -14,9 +14,9 @@ export type Contradiction = {
   /** A multi-line, human-readable description. */
   readonly text: string;
   /** In the order of their invocations, or in that of `cycle`. */
-  readonly operations: readonly Operation[];
+  readonly operations: readonly RecordedOperation[];
   /** The operations that are impossible given the others; empty if none can be singled out. */
-  readonly culprits: readonly Operation[];
+  readonly culprits: readonly RecordedOperation[];
   /** The name of the anomaly, if it has one. */
   readonly type?: string;
   /** For each operation, the part of it that matters here. Semicolons separate the steps of a transaction. */
@@ -100,6 +100,6 @@ export function wrongEndsIn(events: readonly HistoryEvent[], mode: SurvivalOptio
     }));
 }
 
-function inOrder(some: readonly Operation[]): Operation[] {
+function inOrder(some: readonly RecordedOperation[]): RecordedOperation[] {
   return some.toSorted((a, b) => a.invocation.index - b.invocation.index);
 }

@@ -1,6 +1,6 @@
 import { HistoryError, type HistoryEvent } from './history.ts';
 import { show } from './json.ts';
-import { type Operation, operations, placeOf } from './operations.ts';
+import { operations, placeOf, type RecordedOperation } from './operations.ts';
 import { type CheckResult, contradiction, type Evidence, nodeOf, Problems } from './problems.ts';
 
 /** The integers from `least` to `most`, inclusive. */
@@ -28,8 +28,8 @@ export function checkCounter(events: readonly HistoryEvent[]): CounterResult {
   let acceptable: Range[] = [[sum, sum]];
   for (const { invocation } of those('add', 'info')) acceptable = widened(acceptable, integerOf(invocation));
   const finals = those('final_read', 'ok');
-  const countOf = ({ completion }: Operation) => integerOf(completion!);
-  const shown = (read: Operation): Evidence => [read, `final read → ${countOf(read)}`];
+  const countOf = ({ completion }: RecordedOperation) => integerOf(completion!);
+  const shown = (read: RecordedOperation): Evidence => [read, `final read → ${countOf(read)}`];
   const problems = new Problems();
   const culprits = finals.filter((read) =>
     acceptable.every(([least, most]) => countOf(read) < least || countOf(read) > most),

@@ -1,19 +1,19 @@
 import type { Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
-import { clientOf, type Operation } from './operations.ts';
+import { clientOf, type RecordedOperation } from './operations.ts';
 import { INITIAL_PROCESS, isEnabled, NEED, type Step } from './register.ts';
 import { shrink } from './shrink.ts';
 
 /** Why a register's history is not linearizable. */
 export type Violation = {
   /** The candidates for the next operation, none of which can take effect. */
-  readonly stuck: readonly Operation[];
+  readonly stuck: readonly RecordedOperation[];
   /** The smallest set of contradictory operations found. The other operations do not matter. */
-  readonly core: readonly Operation[];
+  readonly core: readonly RecordedOperation[];
   /** The core in one sentence, without a full stop. */
   readonly title: string;
   /** The operation in `core` that is impossible given the others; null if none can be singled out. */
-  readonly culprit: Operation | null;
+  readonly culprit: RecordedOperation | null;
   /** A multi-line, human-readable description. */
   readonly text: string;
 };
@@ -209,7 +209,7 @@ function abridge(lines: readonly string[], most: number): string[] {
  * Describes an operation on one line, such as
  * `client c3 at n1: cas [1,2] ok at index 7 (events 4 to 9, 1.5 to 2.3 ms)`.
  */
-export function describe(operation: Operation): string {
+export function describe(operation: RecordedOperation): string {
   const { invocation, completion, process, f, outcome } = operation;
   if (process === INITIAL_PROCESS) return `the initial value ${show(invocation.value)}`;
   const reads = f === 'read' || f === 'ryw_read';

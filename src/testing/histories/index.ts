@@ -22,7 +22,7 @@ export { checkKafka } from './kafka.ts';
 export type { KeyResult, LinearizabilityOptions, LinearizabilityResult } from './linearizability.ts';
 export { checkLinearizability, linearizableEvents } from './linearizability.ts';
 export type { Circumstances, LossReason, Period } from './lost-writes.ts';
-export type { Operation } from './operations.ts';
+export type { RecordedOperation } from './operations.ts';
 export { operations } from './operations.ts';
 export type { ReadEvent } from './parse.ts';
 export { parseHistory, readHistory } from './parse.ts';

@@ -2,13 +2,13 @@ import { describe } from './explanation.ts';
 import type { HistoryEvent } from './history.ts';
 import { show } from './json.ts';
 import { claimOf, highestShownBefore, ObservedVersions } from './observed-versions.ts';
-import { type Operation, operations } from './operations.ts';
+import { operations, type RecordedOperation } from './operations.ts';
 import type { Verdict } from './search.ts';
 import type { Version } from './versions.ts';
 
 export type IndexViolation = {
   /** The first few of the contradictory operations. */
-  readonly operations: readonly Operation[];
+  readonly operations: readonly RecordedOperation[];
   /** A multi-line, human-readable description. */
   readonly text: string;
 };
@@ -61,8 +61,11 @@ export function checkIndices(
   };
 }
 
-function sharedPlaces(all: readonly Operation[], observedVersions: ObservedVersions): IndexViolation[] {
-  const holders = new Map<number, Operation>();
+function sharedPlaces(
+  all: readonly RecordedOperation[],
+  observedVersions: ObservedVersions,
+): IndexViolation[] {
+  const holders = new Map<number, RecordedOperation>();
   const found: IndexViolation[] = [];
   for (const operation of all) {
     const version = observedVersions.versionOf(operation);
@@ -78,7 +81,7 @@ function sharedPlaces(all: readonly Operation[], observedVersions: ObservedVersi
   return found;
 }
 
-function outOfTime(all: readonly Operation[]): IndexViolation[] {
+function outOfTime(all: readonly RecordedOperation[]): IndexViolation[] {
   const before = highestShownBefore(all);
   return all.flatMap((operation) => {
     const earlier = before.get(operation);
@@ -95,7 +98,7 @@ function outOfTime(all: readonly Operation[]): IndexViolation[] {
   });
 }
 
-function belowToken(all: readonly Operation[]): IndexViolation[] {
+function belowToken(all: readonly RecordedOperation[]): IndexViolation[] {
   return all.flatMap((operation) => {
     const { token } = operation.invocation;
     const index = shownBy(operation);
@@ -106,7 +109,10 @@ function belowToken(all: readonly Operation[]): IndexViolation[] {
   });
 }
 
-function wrongValues(all: readonly Operation[], observedVersions: ObservedVersions): IndexViolation[] {
+function wrongValues(
+  all: readonly RecordedOperation[],
+  observedVersions: ObservedVersions,
+): IndexViolation[] {
   return all.flatMap((operation) => {
     if (!observedVersions.isObservation(operation)) return [];
     const observed = observedVersions.of(operation);
@@ -128,7 +134,7 @@ function wrongValues(all: readonly Operation[], observedVersions: ObservedVersio
 }
 
 /** The index in the reply to an operation. */
-function shownBy(operation: Operation): number | undefined {
+function shownBy(operation: RecordedOperation): number | undefined {
   return operation.outcome === 'ok' ? operation.completion?.shownIndex : undefined;
 }
 
@@ -137,7 +143,7 @@ const SHOWN_SOURCES = 3;
 /** @param sources the writes of the value that was read */
 function violation(
   problem: string,
-  involved: readonly Operation[],
+  involved: readonly RecordedOperation[],
   sources: readonly Version[] = [],
 ): IndexViolation {
   const lines = involved.map((operation) => `  key ${show(operation.key)}: ${describe(operation)}`);

@@ -1,6 +1,6 @@
 import { HistoryError, type HistoryEvent, type Json } from './history.ts';
 import { identity, show } from './json.ts';
-import { type Operation, operations, placeOf } from './operations.ts';
+import { operations, placeOf, type RecordedOperation } from './operations.ts';
 import { type CheckResult, contradiction, type Evidence, Problems } from './problems.ts';
 
 /** An offset for each key. */
@@ -16,15 +16,24 @@ export type KafkaResult = CheckResult & {
 };
 
 /** A reply says that this message is at this offset. */
-type Claim = { readonly offset: number; readonly message: Json; readonly operation: Operation };
-type Poll = { readonly operation: Operation; readonly from: number; readonly claims: readonly Claim[] };
+type Claim = { readonly offset: number; readonly message: Json; readonly operation: RecordedOperation };
+type Poll = {
+  readonly operation: RecordedOperation;
+  readonly from: number;
+  readonly claims: readonly Claim[];
+};
 /** All operations on one key. */
 type Log = {
-  readonly sends: Map<unknown, Operation>;
+  readonly sends: Map<unknown, RecordedOperation>;
   readonly acknowledged: Claim[];
   readonly polls: Poll[];
 };
-type Report = (type: string, title: string, others: readonly (Claim | Operation)[], culprit: Claim) => void;
+type Report = (
+  type: string,
+  title: string,
+  others: readonly (Claim | RecordedOperation)[],
+  culprit: Claim,
+) => void;
 
 /**
  * Checks append-only logs with offsets, after Jepsen's Kafka checker and with its names of anomalies. Offsets may have
@@ -54,7 +63,7 @@ export function checkKafka(
   let acknowledged = 0;
   for (const [key, log] of logs) {
     const report: Report = (type, title, others, culprit) => {
-      const shown = (one: Claim | Operation) =>
+      const shown = (one: Claim | RecordedOperation) =>
         evidenceOf('operation' in one ? one.operation : one, key, culprit.offset);
       const isMissing = type === 'unseen' || type === 'lost-write';
       if ((isMissing && isUnfinished) || (type === 'unseen' && finals.length === 0)) isOpen = true;
@@ -79,7 +88,7 @@ export function checkKafka(
   return { ...problems.result(acknowledged > 0 && !isOpen), keys: logs.size, acknowledged };
 }
 
-function logsOf(all: readonly Operation[]): Map<string, Log> {
+function logsOf(all: readonly RecordedOperation[]): Map<string, Log> {
   const logs = new Map<string, Log>();
   const logOf = (key: string): Log => {
     if (!logs.has(key)) logs.set(key, { sends: new Map(), acknowledged: [], polls: [] });
@@ -101,14 +110,14 @@ function logsOf(all: readonly Operation[]): Map<string, Log> {
   return logs;
 }
 
-function claimOf(entry: unknown, operation: Operation): Claim {
+function claimOf(entry: unknown, operation: RecordedOperation): Claim {
   if (Array.isArray(entry) && Number.isInteger(entry[0]))
     return { offset: entry[0], message: entry[1], operation };
   const problem = `has ${show(entry)}; it must be [offset, message]`;
   throw new HistoryError(placeOf(operation.completion!), 'value', problem);
 }
 
-function startOf({ invocation }: Operation, key: string): number {
+function startOf({ invocation }: RecordedOperation, key: string): number {
   return (invocation.value as Offsets | undefined)?.[key] ?? 0;
 }
 
@@ -213,7 +222,7 @@ function noteCommits(events: readonly HistoryEvent[], problems: Problems): void 
 }
 
 /** Of a poll, the label shows only the messages around an offset. */
-function evidenceOf(operation: Operation, key: string, near: number): Evidence {
+function evidenceOf(operation: RecordedOperation, key: string, near: number): Evidence {
   const { f, outcome, invocation, completion } = operation;
   if (f !== 'send') {
     const entries = (completion as { value?: Polled }).value?.[key] ?? [];

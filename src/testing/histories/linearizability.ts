@@ -1,7 +1,7 @@
 import { explain, type Violation } from './explanation.ts';
 import type { HistoryEvent, Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
-import { type Operation, operations } from './operations.ts';
+import { operations, type RecordedOperation } from './operations.ts';
 import { initialStep, isEnabled, type Step, stepOf } from './register.ts';
 import { type SearchResult, search, type Verdict } from './search.ts';
 
@@ -113,7 +113,7 @@ export function linearizableEvents(events: readonly HistoryEvent[]): HistoryEven
   return events.filter(({ f, process }) => process === 'nemesis' || f !== 'ryw_read');
 }
 
-function byKey(all: readonly Operation[], ignoresCasCodes = false): Register[] {
+function byKey(all: readonly RecordedOperation[], ignoresCasCodes = false): Register[] {
   const registers = new Map<string, Register>();
   for (const operation of all) {
     const name = canonicalJson(operation.key);

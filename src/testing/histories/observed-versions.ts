@@ -1,5 +1,5 @@
 import { canonicalJson } from './json.ts';
-import type { Operation } from './operations.ts';
+import type { RecordedOperation } from './operations.ts';
 import { NEED, type Step, stepOf } from './register.ts';
 import { ABSENCE, type Bounds, KeyVersions, type Version } from './versions.ts';
 
@@ -20,14 +20,14 @@ const ANYWHERE: Bounds = { low: 1, high: Number.POSITIVE_INFINITY };
 
 export class ObservedVersions {
   readonly #keys = new Map<string, KeyVersions>();
-  readonly #versions = new Map<Operation, Version>();
-  readonly #observations = new Map<Operation, Step>();
+  readonly #versions = new Map<RecordedOperation, Version>();
+  readonly #observations = new Map<RecordedOperation, Step>();
 
   /**
    * @param all the operations of a history, in the order of their invocations
    * @throws HistoryError when an operation is not a read, ryw_read, write or cas, or its value is missing
    */
-  constructor(all: readonly Operation[]) {
+  constructor(all: readonly RecordedOperation[]) {
     const shown = highestShownBefore(all);
     const byKey = new Map<string, Version[]>();
     for (const operation of all) {
@@ -49,28 +49,28 @@ export class ObservedVersions {
   }
 
   /** The version that a write created; undefined for other operations, and for writes that did not happen. */
-  versionOf(operation: Operation): Version | undefined {
+  versionOf(operation: RecordedOperation): Version | undefined {
     return this.#versions.get(operation);
   }
 
   /** Whether the operation observed the value of its key. */
-  isObservation(operation: Operation): boolean {
+  isObservation(operation: RecordedOperation): boolean {
     return this.#observations.has(operation);
   }
 
   /** The latest version of the operation's key that is known to have an index up to `index`. */
-  lastAt(operation: Operation, index: number): Version {
+  lastAt(operation: RecordedOperation, index: number): Version {
     return this.#keys.get(canonicalJson(operation.key))?.lastAt(index) ?? ABSENCE;
   }
 
   /** The versions with the value that the operation saw, as far as their writes had begun when it ended. */
-  sourcesOf(operation: Operation): readonly Version[] {
+  sourcesOf(operation: RecordedOperation): readonly Version[] {
     const step = this.#observations.get(operation);
     return (step && this.#keys.get(canonicalJson(operation.key))?.sourcesOf(step)) ?? [];
   }
 
   /** The version that the operation saw. Undefined if it observed nothing, or no write can explain what it saw. */
-  of(operation: Operation): ObservedVersion | undefined {
+  of(operation: RecordedOperation): ObservedVersion | undefined {
     const step = this.#observations.get(operation);
     if (step === undefined) return undefined;
     const claim = claimOf(operation);
@@ -104,13 +104,13 @@ export class ObservedVersions {
  * The index of the state that an operation has read, according to its reply. A cas reads the state before its own
  * entry.
  */
-export function claimOf(operation: Operation): number | undefined {
+export function claimOf(operation: RecordedOperation): number | undefined {
   const shown = operation.completion?.shownIndex;
   if (operation.outcome !== 'ok' || shown === undefined) return undefined;
   return operation.f === 'cas' ? shown - 1 : shown;
 }
 
-function versionOf(step: Step, shownBefore: Operation | undefined): Version | undefined {
+function versionOf(step: Step, shownBefore: RecordedOperation | undefined): Version | undefined {
   const { operation, calledAt, needed, need } = step;
   // A cas from a value to itself still writes an entry, with the same value.
   const value = step.written ?? (operation.f === 'cas' && need === NEED.value ? needed : undefined);
@@ -127,13 +127,15 @@ function versionOf(step: Step, shownBefore: Operation | undefined): Version | un
  *
  * @param all in the order of their invocations
  */
-export function highestShownBefore(all: readonly Operation[]): ReadonlyMap<Operation, Operation | undefined> {
-  const before = new Map<Operation, Operation | undefined>();
+export function highestShownBefore(
+  all: readonly RecordedOperation[],
+): ReadonlyMap<RecordedOperation, RecordedOperation | undefined> {
+  const before = new Map<RecordedOperation, RecordedOperation | undefined>();
   const shown = all
     .filter((operation) => operation.outcome === 'ok' && operation.completion?.shownIndex !== undefined)
     .sort((a, b) => (a.completion?.index ?? 0) - (b.completion?.index ?? 0));
   let next = 0;
-  let highest: Operation | undefined;
+  let highest: RecordedOperation | undefined;
   for (const operation of all) {
     for (; next < shown.length; next += 1) {
       const candidate = shown[next]!;

@@ -2,7 +2,7 @@ import { HistoryError, type HistoryEvent, type Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
 
 /** An invocation with its completion. */
-export type Operation = {
+export type RecordedOperation = {
   readonly process: number;
   readonly f: string;
   readonly key: Json;
@@ -28,7 +28,7 @@ type Pair = {
  * back, a completion without an invocation or for another operation or session, a process with two open operations or
  * one that continues after an `info`, or an invalid log index
  */
-export function operations(events: readonly HistoryEvent[], haveKeys = true): readonly Operation[] {
+export function operations(events: readonly HistoryEvent[], haveKeys = true): readonly RecordedOperation[] {
   const found: Pair[] = [];
   for (const pair of pairings(events, haveKeys)) found[pair.position] = pair;
   return found.map(toOperation);
@@ -62,12 +62,12 @@ export function* pairings(events: Iterable<HistoryEvent>, haveKeys: boolean): It
   }
 }
 
-export function toOperation({ invocation, completion }: Omit<Pair, 'position'>): Operation {
+export function toOperation({ invocation, completion }: Omit<Pair, 'position'>): RecordedOperation {
   const { f, key = null } = invocation;
   const process = invocation.process as number;
   return completion === undefined
     ? { process, f, key, outcome: 'info', invocation }
-    : { process, f, key, outcome: completion.type as Operation['outcome'], invocation, completion };
+    : { process, f, key, outcome: completion.type as RecordedOperation['outcome'], invocation, completion };
 }
 
 function checkPlace(event: HistoryEvent, previous: HistoryEvent | undefined): void {
@@ -149,11 +149,11 @@ export function placeOf(event: HistoryEvent): string {
 }
 
 /** `client c3`, as the nodes know it; `process 2` in a history that has no names of clients. */
-export function clientOf({ process, invocation }: Pick<Operation, 'process' | 'invocation'>): string {
+export function clientOf({ process, invocation }: Pick<RecordedOperation, 'process' | 'invocation'>): string {
   return invocation.client === undefined ? `process ${process}` : `client ${invocation.client}`;
 }
 
 /** Names the session of an operation at the start of a sentence. */
-export function sessionOf({ invocation: { client, session } }: Operation): string {
+export function sessionOf({ invocation: { client, session } }: RecordedOperation): string {
   return client === undefined ? `Session ${show(session)}` : `The session of client ${client}`;
 }

@@ -1,5 +1,5 @@
 import type { Contradiction } from './contradictions.ts';
-import { clientOf, type Operation } from './operations.ts';
+import { clientOf, type RecordedOperation } from './operations.ts';
 import type { Verdict } from './search.ts';
 
 /** An anomaly with the operations that show it. Its `type` is a name such as `lost-write` or `G1c`. */
@@ -18,7 +18,7 @@ export type CheckResult = {
 };
 
 /** An operation that shows an anomaly, with a few words on the part of it that matters. */
-export type Evidence = readonly [operation: Operation, label: string];
+export type Evidence = readonly [operation: RecordedOperation, label: string];
 
 const KEPT_OF_A_TYPE = 3;
 
@@ -60,7 +60,7 @@ export function contradiction(title: string, others: readonly Evidence[], culpri
 }
 
 /** `client c3 at n1, 120.5 to 122.0 ms, event 17` */
-export function originOf(operation: Operation): string {
+export function originOf(operation: RecordedOperation): string {
   const { outcome, invocation, completion } = operation;
   const end = outcome === 'info' ? 'ms, outcome unknown' : `to ${completion?.timeMs.toFixed(1)} ms`;
   const when = `${invocation.timeMs.toFixed(1)} ${end}${outcome === 'fail' ? ', failed' : ''}`;
@@ -69,6 +69,6 @@ export function originOf(operation: Operation): string {
 }
 
 /** The node that got the request, for a sentence. */
-export function nodeOf({ invocation }: Operation): string {
+export function nodeOf({ invocation }: RecordedOperation): string {
   return invocation.node ?? 'a node';
 }

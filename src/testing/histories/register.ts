@@ -6,7 +6,7 @@ import {
   PRECONDITION_FAILED,
 } from './history.ts';
 import { canonicalJson, show } from './json.ts';
-import { type Operation, placeOf } from './operations.ts';
+import { placeOf, type RecordedOperation } from './operations.ts';
 
 /** The state that an operation needs at the moment when it takes effect. The numbers are stored in typed arrays. */
 export const NEED = {
@@ -34,7 +34,7 @@ export type Need = (typeof NEED)[keyof typeof NEED];
  * it needs, and its effect. Values are canonical texts.
  */
 export type Step = {
-  readonly operation: Operation;
+  readonly operation: RecordedOperation;
   /** History index of the invocation. */
   readonly calledAt: number;
   /** History index of the completion; Infinity when the operation may take effect at any later time, or never. */
@@ -97,7 +97,7 @@ export function observes(step: Step, value: string): boolean {
  * @param ignoresCasCodes whether a refused cas shows only that the value was not `from`
  * @throws HistoryError when it is not an operation of a register, or its value is missing
  */
-export function stepOf(operation: Operation, ignoresCasCodes = false): Step | undefined {
+export function stepOf(operation: RecordedOperation, ignoresCasCodes = false): Step | undefined {
   switch (operation.f) {
     case 'read':
       return readStep(operation);
@@ -123,7 +123,7 @@ export function initialStep(key: Json, value: Json): Step {
   return writeStep({ ...write, outcome: 'ok', invocation, completion })!;
 }
 
-function readStep(operation: Operation): Step | undefined {
+function readStep(operation: RecordedOperation): Step | undefined {
   if (operation.outcome === 'fail' && operation.completion?.error === KEY_DOES_NOT_EXIST) {
     return step(operation, NEED.absent, '', undefined);
   }
@@ -133,14 +133,14 @@ function readStep(operation: Operation): Step | undefined {
   return step(operation, NEED.value, canonicalJson(value), undefined);
 }
 
-function writeStep(operation: Operation): Step | undefined {
+function writeStep(operation: RecordedOperation): Step | undefined {
   const value = requiredValue(operation.invocation, 'the value to write');
   checkEcho(operation, value);
   if (operation.outcome === 'fail') return undefined;
   return step(operation, NEED.nothing, '', canonicalJson(value));
 }
 
-function casStep(operation: Operation, ignoresCodes: boolean): Step | undefined {
+function casStep(operation: RecordedOperation, ignoresCodes: boolean): Step | undefined {
   const value = requiredValue(operation.invocation, 'the pair [from, to]');
   if (!Array.isArray(value) || value.length !== 2) {
     const problem = `is ${show(value)}; a cas carries the pair [from, to]`;
@@ -158,7 +158,7 @@ function casStep(operation: Operation, ignoresCodes: boolean): Step | undefined 
 
 /** A cas that the register refused is an observation. */
 function refusalStep(
-  operation: Operation,
+  operation: RecordedOperation,
   from: string,
   creates: boolean,
   ignoresCodes: boolean,
@@ -171,7 +171,7 @@ function refusalStep(
   return step(operation, creates ? NEED.impossible : NEED.absent, '', undefined);
 }
 
-function step(operation: Operation, need: Need, needed: string, written: string | undefined): Step {
+function step(operation: RecordedOperation, need: Need, needed: string, written: string | undefined): Step {
   const returnedAt =
     operation.outcome === 'info' || operation.completion === undefined
       ? Number.POSITIVE_INFINITY
@@ -185,7 +185,7 @@ function requiredValue(event: HistoryEvent, meaning: string): Json {
 }
 
 /** A completion may leave the value out, but must not have another one. */
-function checkEcho({ invocation, completion }: Operation, value: Json): void {
+function checkEcho({ invocation, completion }: RecordedOperation, value: Json): void {
   if (completion?.value === undefined || canonicalJson(completion.value) === canonicalJson(value)) return;
   const problem = `is ${show(completion.value)}, but event ${invocation.index} began with ${show(value)}`;
   throw new HistoryError(placeOf(completion), 'value', problem);

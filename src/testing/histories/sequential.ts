@@ -2,7 +2,7 @@ import TinyQueue from 'tinyqueue';
 import type { Contradiction } from './contradictions.ts';
 import type { HistoryEvent, Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
-import { clientOf, type Operation, operations } from './operations.ts';
+import { clientOf, operations, type RecordedOperation } from './operations.ts';
 import { originOf } from './problems.ts';
 import type { Verdict } from './search.ts';
 
@@ -40,7 +40,7 @@ type Configuration<State> = {
   /** One bit for each placed operation whose outcome is unknown. */
   readonly unknown: bigint;
   readonly state: State;
-  readonly last: { readonly operation: Operation; readonly before: Configuration<State> } | null;
+  readonly last: { readonly operation: RecordedOperation; readonly before: Configuration<State> } | null;
   /** The number of required operations, less the costs of the unknown ones since it last was the longest. */
   readonly score: number;
 };
@@ -100,7 +100,7 @@ export function checkSequential<State>(
  * @returns `no linearization` if the history has none at all, and `undecided` if the search has reached its limit
  */
 export function canEndIn<State>(
-  all: readonly Operation[],
+  all: readonly RecordedOperation[],
   model: SequentialModel<State>,
   isWanted: (state: State) => boolean,
 ): boolean | 'no linearization' | 'undecided' {
@@ -118,10 +118,10 @@ export function canEndIn<State>(
 
 class Search<State> {
   /** The operations with a result, in the order of their completions. */
-  readonly required: readonly Operation[];
+  readonly required: readonly RecordedOperation[];
   /** The configuration with the most required operations so far. */
   longest: Configuration<State>;
-  readonly #unknown: readonly Operation[];
+  readonly #unknown: readonly RecordedOperation[];
   /** For each position, those from it on whose operations were invoked before the one at that position completed. */
   readonly #concurrent: number[][];
   readonly #model: SequentialModel<State>;
@@ -132,7 +132,11 @@ class Search<State> {
   #serial = 0;
 
   /** @param onEnd called with the last state of each complete linearization */
-  constructor(all: readonly Operation[], model: SequentialModel<State>, onEnd?: (state: State) => void) {
+  constructor(
+    all: readonly RecordedOperation[],
+    model: SequentialModel<State>,
+    onEnd?: (state: State) => void,
+  ) {
     this.#onEnd = onEnd;
     this.#model = model;
     this.#unknown = all.filter(({ outcome }) => outcome === 'info');
@@ -230,11 +234,11 @@ class Search<State> {
   }
 }
 
-function completedAt({ completion }: Operation): number {
+function completedAt({ completion }: RecordedOperation): number {
   return completion!.index;
 }
 
-function resultOf({ completion }: Operation): Result {
+function resultOf({ completion }: RecordedOperation): Result {
   return completion!.value as Result;
 }
 
@@ -246,7 +250,7 @@ function matches(expected: Result, actual: Result): boolean {
 /** Describes the end of the longest partial linearization, and why no operation can follow it. */
 function explain<State>(search: Search<State>, model: SequentialModel<State>): Contradiction {
   const { longest, required } = search;
-  const placed: { readonly operation: Operation; readonly remark: string }[] = [];
+  const placed: { readonly operation: RecordedOperation; readonly remark: string }[] = [];
   for (let at = longest; at.last !== null && placed.length < SHOWN_OPERATIONS; at = at.last.before)
     placed.unshift({
       operation: at.last.operation,
@@ -287,12 +291,12 @@ function explain<State>(search: Search<State>, model: SequentialModel<State>): C
 }
 
 /** `push {"value":3} → push_ok` */
-function describeCall(operation: Operation): string {
+function describeCall(operation: RecordedOperation): string {
   const request = describeRequest(operation);
   return operation.outcome === 'ok' ? `${request} → ${describeBody(resultOf(operation))}` : request;
 }
 
-function describeRequest({ f, invocation }: Operation): string {
+function describeRequest({ f, invocation }: RecordedOperation): string {
   return describeBody({ ...(invocation.value as Result), type: f });
 }
 

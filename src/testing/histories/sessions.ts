@@ -2,7 +2,7 @@ import { describe } from './explanation.ts';
 import type { HistoryEvent, Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
 import { claimOf, type ObservedVersion, ObservedVersions } from './observed-versions.ts';
-import { type Operation, operations, sessionOf } from './operations.ts';
+import { operations, type RecordedOperation, sessionOf } from './operations.ts';
 import type { Verdict } from './search.ts';
 
 /** The four guarantees of "Session Guarantees for Weakly Consistent Replicated Data" (Terry et al. 1994). */
@@ -18,7 +18,7 @@ export type SessionViolation = {
   readonly guarantee: Guarantee;
   readonly session: string;
   /** The earlier operation of the session, and the one that violates the guarantee. */
-  readonly operations: readonly [Operation, Operation];
+  readonly operations: readonly [RecordedOperation, RecordedOperation];
   /** A multi-line, human-readable description. */
   readonly text: string;
 };
@@ -50,7 +50,7 @@ export type SessionsOptions = {
 };
 
 /** An earlier operation of a session, and its log index. Later operations must not return an older state. */
-type Predecessor = { readonly operation: Operation; readonly index: number };
+type Predecessor = { readonly operation: RecordedOperation; readonly index: number };
 
 /** The earlier operations that count for an operation, as of its invocation. */
 type Predecessors = {
@@ -113,7 +113,7 @@ class SessionsChecker {
   readonly #maxViolations: number;
   readonly #guarantees: readonly Guarantee[];
   readonly #sessions = new Map<string, Session>();
-  readonly #predecessors = new Map<Operation, Predecessors>();
+  readonly #predecessors = new Map<RecordedOperation, Predecessors>();
   readonly #violations: SessionViolation[] = [];
   readonly #checkedCounts = each(() => 0);
   readonly #violationCounts = each(() => 0);
@@ -127,7 +127,7 @@ class SessionsChecker {
     this.#guarantees = guarantees;
   }
 
-  began(operation: Operation): void {
+  began(operation: RecordedOperation): void {
     const { session: name } = operation.invocation;
     if (name === undefined) return;
     const session = this.#session(name);
@@ -142,7 +142,7 @@ class SessionsChecker {
     });
   }
 
-  ended(operation: Operation): void {
+  ended(operation: RecordedOperation): void {
     const predecessors = this.#predecessors.get(operation);
     if (predecessors === undefined) return;
     this.#predecessors.delete(operation);
@@ -178,7 +178,7 @@ class SessionsChecker {
    */
   #checkRead(
     guarantee: Guarantee,
-    read: Operation,
+    read: RecordedOperation,
     observed: ObservedVersion | undefined,
     shown: Predecessor | undefined,
     held: Predecessor | undefined,
@@ -203,7 +203,7 @@ class SessionsChecker {
 
   #checkWrite(
     guarantee: Guarantee,
-    write: Operation,
+    write: RecordedOperation,
     index: number,
     predecessors: readonly (Predecessor | undefined)[],
   ): void {
@@ -216,7 +216,7 @@ class SessionsChecker {
     this.#report(guarantee, broken.operation, write, problem);
   }
 
-  #report(guarantee: Guarantee, first: Operation, second: Operation, problem: string): void {
+  #report(guarantee: Guarantee, first: RecordedOperation, second: RecordedOperation, problem: string): void {
     this.#violationCounts[guarantee] += 1;
     if (this.#violations.length >= this.#maxViolations) return;
     const session = second.invocation.session!;
@@ -244,14 +244,19 @@ class SessionsChecker {
   }
 }
 
-function learnRead(session: Session, operation: Operation, { claim, low }: ObservedVersion): void {
+function learnRead(session: Session, operation: RecordedOperation, { claim, low }: ObservedVersion): void {
   if (claim !== undefined) session.read = later(session.read, { operation, index: claim });
   const saw = { operation, index: low };
   session.saw = later(session.saw, saw);
   learnKey(session.sawKeys, operation.key, saw);
 }
 
-function learnWrite(session: Session, operation: Operation, index: number, placeKnown: boolean): void {
+function learnWrite(
+  session: Session,
+  operation: RecordedOperation,
+  index: number,
+  placeKnown: boolean,
+): void {
   const wrote = { operation, index };
   if (placeKnown) session.write = later(session.write, wrote);
   learnKey(session.wroteKeys, operation.key, wrote);

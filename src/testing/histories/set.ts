@@ -1,7 +1,7 @@
 import type { Contradiction } from './contradictions.ts';
 import { HistoryError, type HistoryEvent, type Json } from './history.ts';
 import { identity, show } from './json.ts';
-import { type Operation, operations, placeOf } from './operations.ts';
+import { operations, placeOf, type RecordedOperation } from './operations.ts';
 import { type CheckResult, contradiction, type Evidence, nodeOf, Problems } from './problems.ts';
 
 export type SetResult = CheckResult & {
@@ -16,12 +16,12 @@ export type SetResult = CheckResult & {
 };
 
 type Element = {
-  readonly add: Operation;
+  readonly add: RecordedOperation;
   /** The first operation to end that shows that the element exists: its add, or a read. */
-  known: Operation | undefined;
+  known: RecordedOperation | undefined;
   /** The last reads to begin with and without the element. */
-  lastPresent?: Operation;
-  lastAbsent?: Operation;
+  lastPresent?: RecordedOperation;
+  lastAbsent?: RecordedOperation;
 };
 
 /**
@@ -34,7 +34,7 @@ type Element = {
  */
 export function checkSet(events: readonly HistoryEvent[], noun = 'element'): SetResult {
   const elements = new Map<unknown, Element>();
-  const reads: Operation[] = [];
+  const reads: RecordedOperation[] = [];
   for (const one of operations(events, false)) {
     const known = one.outcome === 'ok' ? one : undefined;
     if (!one.f.endsWith('read')) elements.set(identity(one.invocation.value ?? null), { add: one, known });
@@ -67,7 +67,7 @@ export function checkSet(events: readonly HistoryEvent[], noun = 'element'): Set
 
 /** Records a read, which began before all that were recorded so far. @returns its elements */
 function takeRead(
-  read: Operation,
+  read: RecordedOperation,
   elements: ReadonlyMap<unknown, Element>,
   problems: Problems,
 ): Set<Element> {
@@ -91,9 +91,9 @@ function takeRead(
   return present;
 }
 
-function lossOf({ add, lastPresent }: Element, absent: Operation, noun: string): Contradiction {
+function lossOf({ add, lastPresent }: Element, absent: RecordedOperation, noun: string): Contradiction {
   const value = show(add.invocation.value);
-  const shown = (read: Operation, verb: string): Evidence => [
+  const shown = (read: RecordedOperation, verb: string): Evidence => [
     read,
     `${read.f.replace('_', ' ')} ${verb} ${value}`,
   ];
@@ -104,6 +104,6 @@ function lossOf({ add, lastPresent }: Element, absent: Operation, noun: string):
   );
 }
 
-function endOf({ completion }: Operation): HistoryEvent {
+function endOf({ completion }: RecordedOperation): HistoryEvent {
   return completion!;
 }

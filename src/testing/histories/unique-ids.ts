@@ -1,6 +1,6 @@
 import type { HistoryEvent } from './history.ts';
 import { canonicalJson, show } from './json.ts';
-import { type Operation, operations } from './operations.ts';
+import { operations, type RecordedOperation } from './operations.ts';
 import { type CheckResult, contradiction, Problems } from './problems.ts';
 
 export type UniqueIdsResult = CheckResult & {
@@ -14,7 +14,7 @@ export type UniqueIdsResult = CheckResult & {
  */
 export function checkUniqueIds(events: readonly HistoryEvent[]): UniqueIdsResult {
   const problems = new Problems();
-  const firsts = new Map<string, Operation>();
+  const firsts = new Map<string, RecordedOperation>();
   for (const operation of operations(events, false)) {
     if (operation.outcome !== 'ok') continue;
     const id = operation.completion?.value ?? null;

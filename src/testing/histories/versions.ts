@@ -1,4 +1,4 @@
-import type { Operation } from './operations.ts';
+import type { RecordedOperation } from './operations.ts';
 import { isEnabled, type Step } from './register.ts';
 
 /**
@@ -7,7 +7,7 @@ import { isEnabled, type Step } from './register.ts';
  */
 export type Version = {
   /** The write; undefined for the absence of the key before any write. */
-  readonly operation: Operation | undefined;
+  readonly operation: RecordedOperation | undefined;
   /** The canonical text of the value; undefined for an absent key. */
   readonly value: string | undefined;
   /** History index of the write's invocation. */

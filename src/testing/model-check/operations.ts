@@ -6,7 +6,7 @@ import { checkLinearizability } from '../histories/linearizability.ts';
  * number of operations that had completed when one began, and `until` is its own position among the completions. Real
  * times would make equivalent runs look like different states.
  */
-export type Operation = {
+export type ModelOperation = {
   readonly kind: 'write' | 'read';
   /** Numbers the operations of a kind from 1. A write writes its number. */
   readonly number: number;
@@ -16,17 +16,17 @@ export type Operation = {
   /** Null while the operation is open. */
   readonly until: number | null;
 };
-export type Operations = readonly Operation[];
+export type Operations = readonly ModelOperation[];
 
 /** Begins an operation. */
-export function invoke(operations: Operations, kind: Operation['kind'], number: number): Operations {
+export function invoke(operations: Operations, kind: ModelOperation['kind'], number: number): Operations {
   return [...operations, { kind, number, value: null, since: countCompleted(operations), until: null }];
 }
 
 /** Completes an operation, if it is still open. */
 export function complete(
   operations: Operations,
-  kind: Operation['kind'],
+  kind: ModelOperation['kind'],
   number: number,
   value: number | null,
 ): Operations {

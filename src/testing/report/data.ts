@@ -4,7 +4,7 @@ import { type Asked, type Service, serviceOf } from '../../util/availability.ts'
 import { formatNumber, shortened } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { ALL_FAULTS } from '../faults/index.ts';
-import { isServed, type Json, type Operation, operations } from '../histories/index.ts';
+import { isServed, type Json, operations, type RecordedOperation } from '../histories/index.ts';
 import type { RunSource } from './source.ts';
 import { endOf } from './summary.ts';
 import { type Level, levelsOf, type Outcome } from './windows.ts';
@@ -118,13 +118,13 @@ export function dataOf(source: RunSource, share = 1): RunData {
   };
 }
 
-type Lane = { readonly client: string | null; readonly operations: readonly Operation[] };
+type Lane = { readonly client: string | null; readonly operations: readonly RecordedOperation[] };
 
 /**
  * Gives each named client a lane. Without names, consecutive processes share a lane, because a client continues with a
  * new process number after an operation of unknown outcome.
  */
-function assignLanes(all: readonly Operation[], runEndMs: number): Lane[] {
+function assignLanes(all: readonly RecordedOperation[], runEndMs: number): Lane[] {
   const clients = group(all, ({ invocation }) => invocation.client ?? '');
   if (!clients.has('') && clients.size <= MAX_NAMED_LANES) {
     return [...clients]
@@ -141,7 +141,7 @@ function assignLanes(all: readonly Operation[], runEndMs: number): Lane[] {
 }
 
 function shownOperations(
-  all: readonly Operation[],
+  all: readonly RecordedOperation[],
   lanes: readonly Lane[],
   runEndMs: number,
 ): ShownOperation[] {
@@ -195,12 +195,12 @@ function keptOperations(all: readonly ShownOperation[], most: number): readonly 
 }
 
 /** The outcome of an operation in the report, where refused operations are separate. */
-export function outcomeOf({ outcome, completion }: Operation): Outcome {
+export function outcomeOf({ outcome, completion }: RecordedOperation): Outcome {
   return outcome === 'fail' && completion !== undefined && isServed(completion) ? 'refused' : outcome;
 }
 
 /** An operation in a few letters: `write 5`, `cas 1 → 2`, `read → 3`. */
-export function actionOf({ f, outcome, invocation, completion }: Operation): string {
+export function actionOf({ f, outcome, invocation, completion }: RecordedOperation): string {
   const name = f.replaceAll('_', ' ');
   if (f.endsWith('read')) {
     const seen = completion?.value ?? null;

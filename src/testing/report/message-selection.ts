@@ -1,5 +1,5 @@
 import type { LoggedMessage, MessageLog } from '../../util/message-log.ts';
-import type { Contradiction, Operation } from '../histories/index.ts';
+import type { Contradiction, RecordedOperation } from '../histories/index.ts';
 import type { RunSource } from './source.ts';
 
 /** Selects the few messages of a run that its Lamport diagram shows. */
@@ -80,7 +80,7 @@ function aroundContradiction({ operations, culprits }: Contradiction, log: Messa
 }
 
 /** The messages of an operation; undefined if the log ends before it. Its request is sent right after its invocation. */
-function callOf(operation: Operation, log: MessageLog) {
+function callOf(operation: RecordedOperation, log: MessageLog) {
   const { invocation, completion } = operation;
   const end = log.firstFrom((completion?.timeMs ?? Number.POSITIVE_INFINITY) + ROUNDING_MS);
   let request: LoggedMessage | undefined;

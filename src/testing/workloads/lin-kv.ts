@@ -22,11 +22,11 @@ import {
   type Headline,
   listKinds,
   type Mix,
-  type Operation,
   type Outcome,
   type Probe,
   type ProtocolWorkload,
   type Reply,
+  type RequestedOperation,
   VALIDITY,
   type Verdict,
 } from './workload.ts';
@@ -191,7 +191,7 @@ export class RegisterClients implements Clients {
  * The outcome of an operation, by Maelstrom's rules. A read changes nothing, so one that did not succeed is always
  * `fail`. Any other operation without a definite reply is `info`.
  */
-export function outcomeOf({ f }: Operation, reply: Reply): Outcome {
+export function outcomeOf({ f }: RequestedOperation, reply: Reply): Outcome {
   const isRead = f === 'read' || f === 'ryw_read';
   const open = isRead || f === 'echo' ? 'fail' : 'info';
   if (typeof reply === 'string') return { type: open, error: reply };

@@ -25,11 +25,11 @@ import {
   type Headline,
   listKinds,
   type Mix,
-  type Operation,
   type Outcome,
   type Probe,
   type ProtocolWorkload,
   type Reply,
+  type RequestedOperation,
   VALIDITY,
   type Verdict,
 } from './workload.ts';
@@ -263,7 +263,7 @@ function createWrite(
 
 /** The outcome of an operation, and what its client has learned. A read without a result is `fail`. */
 function observe(
-  { value = null, saw }: Operation,
+  { value = null, saw }: RequestedOperation,
   reply: Reply,
 ): { outcome: Outcome; observation: Observation | null } {
   const isRead = saw === undefined;
@@ -282,7 +282,7 @@ function observe(
   };
 }
 
-function toOperations(call: ClientCall, history: readonly ClientCall[], mode: Mode): Operation[] {
+function toOperations(call: ClientCall, history: readonly ClientCall[], mode: Mode): RequestedOperation[] {
   const { type, key = null } = call.request;
   if (type === 'kv_read' || type === 'vv_read') return [{ f: 'read', key }];
   requireUniqueWrites(history.flatMap(listWrites).map(({ value }) => [null, value ?? null]));
@@ -291,7 +291,7 @@ function toOperations(call: ClientCall, history: readonly ClientCall[], mode: Mo
 }
 
 /** Each entry of a `kv_merge` counts as a write with its own timestamp. */
-function listWrites({ client, start, request }: ClientCall): Operation[] {
+function listWrites({ client, start, request }: ClientCall): RequestedOperation[] {
   const { type, key = null, value = null } = request;
   if (type === 'write' || type === 'vv_write') return [{ f: 'write', key, value }];
   if (type === 'kv_delete' || type === 'vv_delete')

@@ -10,10 +10,10 @@ import type {
   Clients,
   ClientsOptions,
   Headline,
-  Operation,
   Outcome,
   Reply,
   Request,
+  RequestedOperation,
   Verdict,
   Workload,
 } from './workload.ts';
@@ -112,7 +112,7 @@ export function updatingClients(
 }
 
 /** The operation for a request of such clients. `field` has the argument of an update of the type `update`. */
-export function toUpdateOperations(request: Request, update: string, field: string): Operation[] {
+export function toUpdateOperations(request: Request, update: string, field: string): RequestedOperation[] {
   if (request.type === 'read') return [{ f: 'read' }];
   return request.type === update ? [{ f: update, value: request[field] as Json }] : [];
 }

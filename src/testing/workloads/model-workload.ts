@@ -14,7 +14,7 @@ import { stateText } from '../../runtime/plain-data.ts';
 import { counted, messageOf, shortened } from '../../util/format.ts';
 import { UsageError } from '../../util/usage.ts';
 import type { HistoryEvent, Json } from '../histories/history.ts';
-import { operations, type Operation as RecordedOperation } from '../histories/operations.ts';
+import { operations, type RecordedOperation } from '../histories/operations.ts';
 import { canEndIn, checkSequential, type Result, type SequentialModel } from '../histories/sequential.ts';
 import { errorOutcome, nodeOf } from './maelstrom.ts';
 import { isResult, toScriptedReply } from './requests.ts';
@@ -23,9 +23,9 @@ import {
   type Clients,
   type ClientsOptions,
   type Headline,
-  type Operation,
   type ProtocolWorkload,
   type Request,
+  type RequestedOperation,
   VALIDITY,
   type Verdict,
 } from './workload.ts';
@@ -74,7 +74,7 @@ export function createModelWorkload(
   };
 }
 
-function toOperation({ type, ...fields }: Request): Operation {
+function toOperation({ type, ...fields }: Request): RequestedOperation {
   return { f: type, value: fields as Json };
 }
 

@@ -22,11 +22,11 @@ import {
   type Figure,
   type Headline,
   type Mix,
-  type Operation,
   type Outcome,
   type Probe,
   type ProtocolWorkload,
   type Reply,
+  type RequestedOperation,
   VALIDITY,
   type Verdict,
   worstOf,
@@ -106,7 +106,7 @@ export const rywKv: ProtocolWorkload = {
 };
 
 /** A token binds a node only if an earlier reply has shown that index. A read with too low a token has no session. */
-function toOperations(call: ClientCall, history: readonly ClientCall[]): Operation[] {
+function toOperations(call: ClientCall, history: readonly ClientCall[]): RequestedOperation[] {
   const { client: session, request, start } = call;
   if (request.type !== 'ryw_read')
     return linKv.toOperations(call, history).map((operation) => ({ ...operation, session }));

@@ -7,7 +7,7 @@ import type {
   Contradiction,
   HistoryEvent,
   Json,
-  Operation as RecordedOperation,
+  RecordedOperation,
 } from '../histories/index.ts';
 import type { ReplyBody, ReplyShapes } from './replies.ts';
 import type { Topology } from './topologies.ts';
@@ -73,7 +73,7 @@ export type ProtocolWorkload = Workload & {
    * @param history all calls so far, including this one
    * @throws UsageError if the checker could not tell this request from another one
    */
-  toOperations(call: ClientCall, history: readonly ClientCall[]): readonly Operation[];
+  toOperations(call: ClientCall, history: readonly ClientCall[]): readonly RequestedOperation[];
   /** A form of a request that a correct cluster can always serve again. Default: the request itself. */
   toProbe?(request: Request): Request;
   /** What differs if the protocol has a client chart, which does a part of the clients' work itself. */
@@ -99,7 +99,7 @@ export type Settings = {
 };
 
 /** A requested operation, with the fields of the invocation in the history. */
-export type Operation = Pick<
+export type RequestedOperation = Pick<
   HistoryEvent,
   'f' | 'key' | 'value' | 'createIfNotExists' | 'session' | 'token' | 'saw' | 'ts'
 >;
@@ -116,7 +116,11 @@ export type Request = { readonly type: string; readonly [field: string]: unknown
 export type Reply = ReplyBody | 'no reply' | 'malformed reply';
 
 /** One operation: the node that gets it, its record for the history, and the request. */
-export type Call = { readonly node: string; readonly operation: Operation; readonly request: Request };
+export type Call = {
+  readonly node: string;
+  readonly operation: RequestedOperation;
+  readonly request: Request;
+};
 
 /** A call that tests whether one kind of operation is served. `variant` tells kinds of one type apart: `with a write`. */
 export type Probe = Omit<Call, 'node'> & { readonly variant?: string };

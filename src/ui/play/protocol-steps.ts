@@ -3,7 +3,7 @@ import { fromJson, type Json } from '../../../machines/json.ts';
 import { isClient } from '../../maelstrom/protocol/node-actor.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { canonicalJson } from '../../testing/histories/json.ts';
-import type { Operation } from '../../testing/histories/operations.ts';
+import type { RecordedOperation } from '../../testing/histories/operations.ts';
 import {
   isProtocolActor,
   SERVICE_NAMES,
@@ -78,7 +78,7 @@ export class ProtocolSteps {
    * @param sinceMs when the first operation in dispute began
    */
   select(
-    operations: readonly Operation[],
+    operations: readonly RecordedOperation[],
     nodes: readonly string[],
     sinceMs: number,
     untilMs: number,
@@ -185,7 +185,7 @@ export class ProtocolSteps {
 /** The steps in which a node gets the request or sends the reply, and the last ones of that node between them. */
 function selectHandling(
   steps: readonly ProtocolStep[],
-  { invocation, completion }: Operation,
+  { invocation, completion }: RecordedOperation,
 ): ProtocolStep[] {
   const { client = '', node, timeMs } = invocation;
   const during = steps.filter(({ atMs }) => atMs >= timeMs && atMs <= (completion?.timeMs ?? timeMs));
@@ -200,7 +200,10 @@ function selectHandling(
  * The chain of messages that ends with the step in which a client chart completes the operation, and the latest steps
  * in which its messages have changed a node. The chain may pass through nodes that the client never talks to.
  */
-function selectRoute(steps: readonly ProtocolStep[], { invocation, completion }: Operation): ProtocolStep[] {
+function selectRoute(
+  steps: readonly ProtocolStep[],
+  { invocation, completion }: RecordedOperation,
+): ProtocolStep[] {
   const { client = '' } = invocation;
   const [fromMs, toMs] = [
     roundTime(invocation.timeMs),

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { HistoryEvent, Json } from '../../../src/testing/histories/history.ts';
-import { type Operation, operations } from '../../../src/testing/histories/operations.ts';
+import { operations, type RecordedOperation } from '../../../src/testing/histories/operations.ts';
 import {
   checkSequential,
   type Result,
@@ -73,7 +73,7 @@ function generate(seed: number, shape: Shape): HistoryEvent[] {
 }
 
 /** Tries every order, without remembering or skipping anything. */
-function isLinearizable(left: readonly Operation[], state: string): boolean {
+function isLinearizable(left: readonly RecordedOperation[], state: string): boolean {
   const required = left.filter(({ outcome }) => outcome === 'ok');
   if (required.length === 0) return true;
   return left.some((operation) => {

@@ -1,6 +1,6 @@
 import { excerpt, fromJson, type Json, sameJson, withoutTypes } from '../../../../machines/json.ts';
 import type { HistoryEvent } from '../../../testing/histories/history.ts';
-import { type Operation, operations } from '../../../testing/histories/operations.ts';
+import { operations, type RecordedOperation } from '../../../testing/histories/operations.ts';
 import type { Headline, Verdict } from '../../../testing/workloads/workload.ts';
 import { counted } from '../../../util/format.ts';
 import { parseView } from '../../actors/model/record.ts';
@@ -91,15 +91,15 @@ export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]
   };
 }
 
-const nameOf = ({ invocation }: Operation) => (invocation.value as Sent).name;
+const nameOf = ({ invocation }: RecordedOperation) => (invocation.value as Sent).name;
 
 /** Such an attempt has failed for certain, and has no record under its name. */
-function isPlainRefusal({ f, invocation, completion }: Operation): boolean {
+function isPlainRefusal({ f, invocation, completion }: RecordedOperation): boolean {
   return f === 'send' && (invocation.value as Sent).isPlain === true && completion?.value === 'refused';
 }
 
 /** Once a client knows that an event was applied, its repetitions get that response. */
-function checkPlainRefusals(all: readonly Operation[]): void {
+function checkPlainRefusals(all: readonly RecordedOperation[]): void {
   const appliedByMs = new Map<string, number>();
   for (const operation of all) {
     if (operation.f !== 'send' || operation.outcome !== 'ok') continue;
@@ -113,19 +113,19 @@ function checkPlainRefusals(all: readonly Operation[]): void {
 }
 
 /** An operation in words. */
-function formatOperation(operation: Operation): string {
+function formatOperation(operation: RecordedOperation): string {
   const { f, key, invocation } = operation;
   const what = f === 'send' ? `${excerpt((invocation.value as Sent).event)} for` : 'the read of';
   return `${what} ${key} (at ${invocation.node}, ${Math.round(invocation.timeMs)} ms)`;
 }
 
 /** No operation takes effect before one that had ended when it began, and no event is applied that could not be. */
-function checkOrder(replay: Replay, asked: readonly Operation[]): void {
-  const indexOf = (one: Operation) =>
+function checkOrder(replay: Replay, asked: readonly RecordedOperation[]): void {
+  const indexOf = (one: RecordedOperation) =>
     one.f === 'send' ? replay.requests.get(nameOf(one))?.index : one.completion?.shownIndex;
   const ended = asked.filter(({ outcome }) => outcome === 'ok').sort((a, b) => endOf(a) - endOf(b));
   const unexplained = new Map(replay.requests);
-  let latest: { readonly index: number; readonly operation?: Operation } = { index: 0 };
+  let latest: { readonly index: number; readonly operation?: RecordedOperation } = { index: 0 };
   let position = 0;
   for (const operation of asked) {
     for (let one = ended[position]; one && endOf(one) < operation.invocation.index; one = ended[++position]) {
@@ -150,9 +150,9 @@ function checkOrder(replay: Replay, asked: readonly Operation[]): void {
   }
 }
 
-const endOf = ({ completion }: Operation) => completion?.index ?? 0;
+const endOf = ({ completion }: RecordedOperation) => completion?.index ?? 0;
 
-function checkResponse(replay: Replay, operation: Operation): void {
+function checkResponse(replay: Replay, operation: RecordedOperation): void {
   const { f, key, outcome, completion } = operation;
   if (outcome !== 'ok' || completion === undefined) return;
   const actor = String(key);
@@ -193,7 +193,7 @@ function checkResponse(replay: Replay, operation: Operation): void {
 }
 
 /** A subscriber sees every state, once and in order. */
-function checkWatch(replay: Replay, { key, completion }: Operation): void {
+function checkWatch(replay: Replay, { key, completion }: RecordedOperation): void {
   const actor = String(key);
   const { after, through, snapshots: got } = completion!.value as Watched;
   const wanted = replay

@@ -1,7 +1,7 @@
 import { formatMs, shortened } from '../../../util/format.ts';
 import { element, escaped, line, rounded, text } from '../../../util/html/markup.ts';
 import { svg } from '../../../util/html/plot.ts';
-import { type Contradiction, KEY_DOES_NOT_EXIST, type Operation } from '../../histories/index.ts';
+import { type Contradiction, KEY_DOES_NOT_EXIST, type RecordedOperation } from '../../histories/index.ts';
 import { clientOf } from '../../histories/operations.ts';
 import { actionOf, outcomeOf } from '../data.ts';
 
@@ -26,7 +26,7 @@ const MAX_LABEL_LETTERS = 100;
 const MAX_NODE_LETTERS = 10;
 
 type Bar = {
-  readonly operation: Operation;
+  readonly operation: RecordedOperation;
   readonly kind: string;
   /** The operation, and below it the node and the outcome. */
   readonly label: string;
@@ -43,7 +43,7 @@ type Bar = {
 export function drawContradiction({ title, operations, culprits, labels }: Contradiction): string {
   const shown = operations.slice(0, MOST);
   const processes = [...new Set(shown.map(({ process }) => process))];
-  const labelOf = (one: Operation) =>
+  const labelOf = (one: RecordedOperation) =>
     shortened(labels?.[shown.indexOf(one)] ?? actionOf(one), MAX_LABEL_LETTERS);
   const { places, end } = placesOf(shown, labelOf);
   const bars = shown.map((operation): Bar => {
@@ -79,14 +79,17 @@ export function drawContradiction({ title, operations, culprits, labels }: Contr
 }
 
 /** The index of the event that ended the operation; undefined if its outcome is unknown. */
-function endOf({ outcome, completion }: Operation): number | undefined {
+function endOf({ outcome, completion }: RecordedOperation): number | undefined {
   return outcome === 'info' ? undefined : completion?.index;
 }
 
 /** The position of every event by its index, as close as the labels allow, and the end of the picture. */
-function placesOf(operations: readonly Operation[], labelOf: (operation: Operation) => string) {
+function placesOf(
+  operations: readonly RecordedOperation[],
+  labelOf: (operation: RecordedOperation) => string,
+) {
   const places = new Map<number, number>();
-  const leastEnd = (operation: Operation): number => {
+  const leastEnd = (operation: RecordedOperation): number => {
     const letters = Math.max(labelOf(operation).length * LETTER, detailOf(operation).length * SMALL_LETTER);
     return (places.get(operation.invocation.index) ?? 0) + letters + 16;
   };
@@ -102,7 +105,7 @@ function placesOf(operations: readonly Operation[], labelOf: (operation: Operati
 }
 
 /** The node, the outcome as far as the label does not show it, and the index or timestamp in the reply. */
-function detailOf(operation: Operation): string {
+function detailOf(operation: RecordedOperation): string {
   const { node, token } = operation.invocation;
   const { ts, shownIndex, error } = operation.completion ?? {};
   const outcome = outcomeOf(operation);
@@ -160,11 +163,11 @@ function arrow(writer: Bar, reader: Bar): string {
 }
 
 /** Only in conflict stores, writes have a list of the values that they replace, and reads return a list of values. */
-function isOfStore({ invocation }: Operation): boolean {
+function isOfStore({ invocation }: RecordedOperation): boolean {
   return invocation.saw !== undefined;
 }
 
-function isReadBy(writer: Operation, { completion }: Operation): boolean {
+function isReadBy(writer: RecordedOperation, { completion }: RecordedOperation): boolean {
   const { f, invocation } = writer;
   if (f !== 'write' && f !== 'cas') return false;
   const written = f === 'cas' && Array.isArray(invocation.value) ? invocation.value[1] : invocation.value;

@@ -5,8 +5,8 @@ import {
   type HistoryEvent,
   type Json,
   type MicroOperation,
-  type Operation,
   operations,
+  type RecordedOperation,
 } from '../../../../src/testing/histories/index.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 import { MORE } from '../../../support/more.ts';
@@ -16,7 +16,7 @@ import { perform, type State, type Steps, simulateTransactions } from './databas
 /** Compares the checker with a search through all orders of commits. */
 
 type Write = 'w' | 'append';
-type Precedes = (a: Operation, b: Operation) => boolean;
+type Precedes = (a: RecordedOperation, b: RecordedOperation) => boolean;
 
 const inRealTime: Precedes = (a, b) =>
   a.outcome === 'ok' && (a.completion?.index as number) < b.invocation.index;
@@ -27,10 +27,14 @@ const MODELS = [
   ['strict-serializable', (all) => hasSerialOrder(all, inRealTime)],
   ['strong-session-snapshot-isolation', (all) => hasSnapshots(all, inProcess)],
   ['strong-snapshot-isolation', (all) => hasSnapshots(all, inRealTime)],
-] as const satisfies readonly (readonly [ConsistencyModel, (all: readonly Operation[]) => boolean])[];
+] as const satisfies readonly (readonly [ConsistencyModel, (all: readonly RecordedOperation[]) => boolean])[];
 
 /** Whether some order of all committed transactions, and any of unknown outcome, gives the same replies. */
-function hasSerialOrder(left: readonly Operation[], precedes: Precedes, state: State = new Map()): boolean {
+function hasSerialOrder(
+  left: readonly RecordedOperation[],
+  precedes: Precedes,
+  state: State = new Map(),
+): boolean {
   if (left.every(({ outcome }) => outcome !== 'ok')) return true;
   return left.some((next) => {
     if (next.outcome === 'fail' || left.some((other) => precedes(other, next))) return false;
@@ -45,13 +49,17 @@ function hasSerialOrder(left: readonly Operation[], precedes: Precedes, state: S
   });
 }
 
-type Commit = { readonly operation: Operation; readonly after: State };
+type Commit = { readonly operation: RecordedOperation; readonly after: State };
 
 /**
  * The same for snapshot isolation (Berenson et al. 1995, section 4.2). A transaction reads the state after some commit.
  * No later commit before its own may precede it, or write one of its keys.
  */
-function hasSnapshots(left: readonly Operation[], precedes: Precedes, log: readonly Commit[] = []): boolean {
+function hasSnapshots(
+  left: readonly RecordedOperation[],
+  precedes: Precedes,
+  log: readonly Commit[] = [],
+): boolean {
   if (left.every(({ outcome }) => outcome !== 'ok')) return true;
   return left.some((next) => {
     if (next.outcome === 'fail' || left.some((other) => precedes(other, next))) return false;
@@ -72,7 +80,7 @@ function hasSnapshots(left: readonly Operation[], precedes: Precedes, log: reado
   });
 }
 
-function keysWrittenBy({ invocation }: Operation): Json[] {
+function keysWrittenBy({ invocation }: RecordedOperation): Json[] {
   return [...new Set((invocation.value as Steps).flatMap(([f, key]) => (f === 'r' ? [] : [key])))];
 }
 
