@@ -22,7 +22,7 @@ import {
   type Members,
   type MembershipChange,
   transferLeadership,
-} from '../../replica/raft/index.ts';
+} from '../../replica/membership-changes.ts';
 import { formatBytes } from '../../util/format.ts';
 import { isUsageError, UsageError } from '../../util/usage.ts';
 import { isFields } from '../../wire/values.ts';

@@ -6,7 +6,7 @@ import {
   changeMembers,
   fetchMembers,
   transferLeadership,
-} from '../../replica/raft/membership-changes.ts';
+} from '../../replica/membership-changes.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import type { FaultyCluster, FaultyNode, MemberChange } from '../faults/fault.ts';
 import type { Reply, Request } from '../workloads/workload.ts';

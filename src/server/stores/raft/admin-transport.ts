@@ -1,7 +1,7 @@
 import { monotonicMs, sleep } from '../../../host/clock.ts';
 import type { HttpAddress } from '../../../host/http-address.ts';
 import { requestJson } from '../../../host/request-json.ts';
-import type { AdminTransport } from '../../../replica/raft/index.ts';
+import type { AdminTransport } from '../../../replica/membership-changes.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { isFields } from '../../../wire/values.ts';
 

@@ -4,7 +4,7 @@ import {
   changeMembers,
   fetchMembers,
   listMembers,
-} from '../../../replica/raft/index.ts';
+} from '../../../replica/membership-changes.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { isFields } from '../../../wire/values.ts';
 import type { Invitation } from './served-node.ts';

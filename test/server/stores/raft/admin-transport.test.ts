@@ -3,7 +3,7 @@ import {
   changeMembers,
   fetchMembers,
   transferLeadership,
-} from '../../../../src/replica/raft/membership-changes.ts';
+} from '../../../../src/replica/membership-changes.ts';
 import { httpTransport, identifyStore } from '../../../../src/server/stores/raft/admin-transport.ts';
 import { startServer, type TestServer } from '../../../server/test-server.ts';
 

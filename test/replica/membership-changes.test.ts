@@ -7,9 +7,9 @@ import {
   fetchMembers,
   type Members,
   transferLeadership,
-} from '../../../src/replica/raft/membership-changes.ts';
-import { joinCluster } from '../../../src/server/stores/raft/joining.ts';
-import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
+} from '../../src/replica/membership-changes.ts';
+import { joinCluster } from '../../src/server/stores/raft/joining.ts';
+import { ScriptedCluster } from '../maelstrom/golden/cluster.ts';
 
 /** Complete changes in a simulated cluster, in virtual time. */
 
