@@ -1,14 +1,14 @@
 import type { DescMessage, DescMethod, MessageInitShape as Init, MessageShape } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { lengthOf } from '../../../machines/json.ts';
-import { TTL_MS } from '../../../machines/keys/lease.machine.ts';
-import { type Step, transactionOf } from '../../../machines/keys/transactions.ts';
 import { membersOf } from '../../../machines/raft/membership.ts';
+import { TTL_MS } from '../../../machines/server/lease.machine.ts';
 import { randomLeaseId } from '../../host/entropy.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { bytesToText } from '../../wire/key-bytes.ts';
 import { readInSlices } from '../routes/raft-requests.ts';
 import { createByteBudget, type NamePage } from '../stores/raft/keys/leases.ts';
+import { type Step, transactionOf } from '../wire/transactions.ts';
 import { etcdError, RpcError, unimplemented } from './errors.ts';
 import { campaign, findLeader, lock, observe, proclaim, resign, unlock } from './locks.ts';
 import { idOf, MAX_RESPONSE_BYTES, type Member } from './member.ts';

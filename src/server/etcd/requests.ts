@@ -2,6 +2,15 @@ import { isUtf8 } from 'node:buffer';
 import { status } from '@grpc/grpc-js';
 import { parseJson } from '../../../machines/json.ts';
 import {
+  type Bytes,
+  type Content,
+  isInRange,
+  type KeyRange,
+  rangeOfKey,
+} from '../../../machines/register/values.ts';
+import { findJsonFault, nestsTooDeep } from '../../wire/values.ts';
+import { KEY_LIMIT_BYTES } from '../http/headers.ts';
+import {
   type Bounds,
   type Comparison,
   type DeleteStep,
@@ -10,16 +19,7 @@ import {
   type ReadStep,
   type Step,
   type Transaction,
-} from '../../../machines/keys/transactions.ts';
-import {
-  type Bytes,
-  type Content,
-  isInRange,
-  type KeyRange,
-  rangeOfKey,
-} from '../../../machines/keys/values.ts';
-import { findJsonFault, nestsTooDeep } from '../../wire/values.ts';
-import { KEY_LIMIT_BYTES } from '../http/headers.ts';
+} from '../wire/transactions.ts';
 import { etcdError, RpcError } from './errors.ts';
 import * as pb from './rpc_pb.ts';
 

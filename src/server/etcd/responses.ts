@@ -1,14 +1,13 @@
 import { isAscii } from 'node:buffer';
-import type { StepResult } from '../../../machines/keys/transactions.ts';
-import type { Bytes, Content, KeyValue } from '../../../machines/keys/values.ts';
-import { valueSizeOf } from '../../replica/raft/registers/key-items.ts';
-import { estimateSize } from '../../replica/raft/state-items.ts';
+import type { Bytes, Content, KeyValue } from '../../../machines/register/values.ts';
+import { estimateSize, valueSizeOf } from '../../replica/raft/index.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
-import type { KeyItem } from '../../wire/key-page.ts';
+import { decodeKey, type KeyItem } from '../../wire/key-item.ts';
 import { decodeBytes } from '../../wire/packing.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { KeyView } from '../stores/raft/keys/key-view.ts';
 import type { UnreadKey } from '../stores/raft/keys/transaction.ts';
+import type { StepResult } from '../wire/transactions.ts';
 import { ReverseWriter } from './reverse-writer.ts';
 
 /**
@@ -183,7 +182,7 @@ function writeValue(writer: ReverseWriter, content: Content): void {
 
 function writeStoredValue(writer: ReverseWriter, keys: KeyView, item: KeyItem): void {
   const value = keys.peekValue(item);
-  const encoding = item[5] ?? null;
+  const { encoding } = decodeKey(item);
   if (!(value instanceof Uint8Array)) writeValue(writer, { value, encoding });
   // The bytes of a text are its code units, which are its UTF-8 only if they are ASCII.
   else if (encoding === 'binary' || (encoding !== 'base64' && isAscii(value))) writer.writeBytes(5, value);

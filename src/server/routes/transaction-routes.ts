@@ -3,26 +3,14 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import * as v from 'valibot';
 import { fromJson, type Json } from '../../../machines/json.ts';
 import {
-  type Comparison,
-  isReadOnly,
-  listSteps,
-  MAX_STEPS,
-  OPERATORS,
-  type Step,
-  type StepResult,
-  type Transaction,
-  type TransactionResult,
-  transactionOf,
-} from '../../../machines/keys/transactions.ts';
-import {
   isSingleKey,
   type KeyRange,
   type KeyValue,
   rangeOfKey,
   rangeOfPrefix,
   viewOf,
-} from '../../../machines/keys/values.ts';
-import type { KeyEntry } from '../../replica/raft/registers/key-items.ts';
+} from '../../../machines/register/values.ts';
+import type { KeyEntry } from '../../replica/raft/index.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { bytesToText, isTextOfBytes, textToBytes } from '../../wire/key-bytes.ts';
 import { isLeaseId } from '../../wire/key-shapes.ts';
@@ -35,6 +23,18 @@ import { addClientResource, type RouteContext } from '../http/route-context.ts';
 import { failure, refuseConditions } from '../http/route-helpers.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { malformed } from '../util/http-error.ts';
+import {
+  type Comparison,
+  isReadOnly,
+  listSteps,
+  MAX_STEPS,
+  OPERATORS,
+  type Step,
+  type StepResult,
+  type Transaction,
+  type TransactionResult,
+  transactionOf,
+} from '../wire/transactions.ts';
 import { admitLease, discloseLease } from './lease-routes.ts';
 import { awaitReadable, commit, readInSlices } from './raft-requests.ts';
 

@@ -1,10 +1,11 @@
 import { invariant } from '../../../../machines/assert.ts';
-import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../machines/keys/values.ts';
+import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../machines/register/values.ts';
 import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { fmix32, hash } from '../../../util/hash.ts';
 import type { Sliced } from '../../../util/sliced.ts';
 import { type SortedMap, sortedMap } from '../../../util/sorted-map.ts';
-import { encodeRecord, type KeyItem, type KeyPage, PageReader } from '../../../wire/key-page.ts';
+import type { KeyItem } from '../../../wire/key-item.ts';
+import { encodeRecord, type KeyPage, PageReader } from '../../../wire/key-page.ts';
 import { isKeyPage } from '../../../wire/key-shapes.ts';
 import { type ItemReader, type StateItems, walkItems } from '../state-items.ts';
 import type { KeyEntry } from './key-items.ts';

@@ -1,5 +1,3 @@
-import type { ActorSummary } from '../../../../machines/durable/changes.ts';
-import { decodeListing } from '../../../../machines/durable/encoding.ts';
 import { fromJson } from '../../../../machines/json.ts';
 import {
   type ActorFilter,
@@ -12,6 +10,8 @@ import {
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
+import type { ActorSummary } from '../../wire/actor-changes.ts';
+import { decodeListing } from '../../wire/actor-encoding.ts';
 import { type FieldCondition, fieldPrefix } from '../../wire/index-entries.ts';
 import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
 import { selectTexts, TEXT_BYTES } from './schema.ts';

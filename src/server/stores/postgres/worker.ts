@@ -1,5 +1,4 @@
 import { ReplaySubject, Subject } from 'rxjs';
-import type { ActorChange } from '../../../../machines/durable/changes.ts';
 import {
   type Claim,
   type OwnershipEffect,
@@ -7,7 +6,7 @@ import {
   ownershipMachine,
   shareOf,
   splitSurplus,
-} from '../../../../machines/durable/ownership.machine.ts';
+} from '../../../../machines/server/ownership.machine.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '../../../host/clock.ts';
 import { randomId } from '../../../host/entropy.ts';
 import type { Logger } from '../../../host/log.ts';
@@ -19,6 +18,7 @@ import { Owner } from '../../actors/owner/owner.ts';
 import type { EmittedProgress, OwnerHost } from '../../actors/owner/ports.ts';
 import type { StopTimeout } from '../../actors/owner/wind-down.ts';
 import { unavailable } from '../../util/http-error.ts';
+import type { ActorChange } from '../../wire/actor-changes.ts';
 import { type Code, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { DatabaseClock } from './database-clock.ts';

@@ -1,14 +1,13 @@
 import type { Observable } from 'rxjs';
-import type { ClientOperation } from '../../../../machines/operations.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
-import type { ReadObstacle } from '../../../replica/raft/read-gate.ts';
-import type { FrozenItems } from '../../../replica/raft/state-items.ts';
+import type { FrozenItems, ReadObstacle } from '../../../replica/raft/index.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import type { Addresses, PeerState } from '../../transport/peer-transport.ts';
+import type { ClientOperation } from '../../wire/operations.ts';
 import type { ProgressRelay } from '../progress-relay.ts';
 import type { Compaction } from './compaction.ts';
 import type { ClusterHealth } from './health.ts';

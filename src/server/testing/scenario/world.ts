@@ -1,5 +1,4 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
-import type { ActorRow, OutboxMessage } from '../../../../machines/durable/changes.ts';
 import { fromJson } from '../../../../machines/json.ts';
 import { inWords, UsageError } from '../../../util/usage.ts';
 import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
@@ -8,6 +7,7 @@ import { resolveNodes, snapshotOf } from '../../actors/model/xstate-internals.ts
 import { LiveActor, type StepContext } from '../../actors/step/live-actor.ts';
 import { load } from '../../actors/step/restore.ts';
 import { step } from '../../actors/step/step.ts';
+import type { ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
 import type { InFlight } from './scenario.ts';
 import { type Actors, type Copy, CREATE, type Past, type Roles, type Scenario } from './scenario.ts';
 

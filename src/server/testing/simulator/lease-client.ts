@@ -1,9 +1,7 @@
 import type { Subscription } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
-import { transactionOf } from '../../../../machines/keys/transactions.ts';
-import { type KeyValue, rangeOfPrefix } from '../../../../machines/keys/values.ts';
-import type { ClientOperation } from '../../../../machines/operations.ts';
-import { unlessCorrupt } from '../../../replica/raft/state-items.ts';
+import { type KeyValue, rangeOfPrefix } from '../../../../machines/register/values.ts';
+import { unlessCorrupt } from '../../../replica/raft/index.ts';
 import { type Schedule, simulatedTimers } from '../../../testing/simulator/schedule.ts';
 import type { Prng } from '../../../util/prng.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
@@ -12,6 +10,8 @@ import { LIMITS } from '../../http/limits.ts';
 import type { KeyWatch } from '../../stores/raft/keys/watches.ts';
 import type { NetworkNode } from '../../stores/raft/network-node.ts';
 import { findStreamObstacle } from '../../stores/raft/readiness.ts';
+import type { ClientOperation } from '../../wire/operations.ts';
+import { transactionOf } from '../../wire/transactions.ts';
 
 const PREFIX = 'client/';
 const LOCK = `${PREFIX}lock/`;

@@ -5,19 +5,20 @@ import {
   isSingleKey,
   type KeyRange,
   type KeyValue,
-} from '../../../../../machines/keys/values.ts';
+} from '../../../../../machines/register/values.ts';
 import {
   BOUNDS_ITEM,
   type BoundsItem,
+  type ItemReader,
   type KeyWrite,
   loadKey,
-  valueIdOf,
+  type StateItems,
+  type ValueId,
   valueSizeOf,
-} from '../../../../replica/raft/registers/key-items.ts';
-import type { ValueId } from '../../../../replica/raft/registers/value-blocks.ts';
-import { type ItemReader, type StateItems, walkItems } from '../../../../replica/raft/state-items.ts';
+  walkItems,
+} from '../../../../replica/raft/index.ts';
 import { runToEnd, type Sliced } from '../../../../util/sliced.ts';
-import type { KeyItem } from '../../../../wire/key-page.ts';
+import { type KeyItem, valueIdOf } from '../../../../wire/key-item.ts';
 
 /** The size of a served cluster's history. It decides the outcomes of entries, so all nodes must agree on it. */
 export const HISTORY_BYTES = 32 * 1024 * 1024;

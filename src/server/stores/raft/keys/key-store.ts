@@ -1,34 +1,34 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../../machines/assert.ts';
-import { LEASE_NOT_FOUND } from '../../../../../machines/keys/lease.machine.ts';
+import type { ReadOperation, RegisterOperation } from '../../../../../machines/operations.ts';
+import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/register/values.ts';
+import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
 import {
-  MAX_STEPS,
-  type Transaction,
-  type TransactionResult,
-} from '../../../../../machines/keys/transactions.ts';
-import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/keys/values.ts';
+  type Footprint,
+  type ItemReader,
+  KeyRegisters,
+  KeyTable,
+  type KeyWrite,
+  LONG_PAGE,
+  nameOfKey,
+  type StateItems,
+  stringKeyOf,
+} from '../../../../replica/raft/index.ts';
+import type { ActorStep } from '../../../../runtime/chart-actor.ts';
+import { costOf, runToEnd, type Sliced, Slicer } from '../../../../util/sliced.ts';
+import { bytesToText } from '../../../../wire/key-bytes.ts';
+import { encodeKey, type KeyItem, leaseOf } from '../../../../wire/key-item.ts';
 import type {
   CompactOperation,
   KeepAliveOperation,
   KeyOperation,
   LeaseOperation,
-  Operation,
   Outcome,
   PurgeOperation,
   ReadLeaseOperation,
-  ReadOperation,
   Stamps,
-} from '../../../../../machines/operations.ts';
-import { encodeKey, type KeyWrite, leaseOf } from '../../../../replica/raft/registers/key-items.ts';
-import { KeyRegisters, nameOfKey } from '../../../../replica/raft/registers/key-registers.ts';
-import { KeyTable, stringKeyOf } from '../../../../replica/raft/registers/key-table.ts';
-import { LONG_PAGE } from '../../../../replica/raft/registers/pages.ts';
-import type { ItemReader, StateItems } from '../../../../replica/raft/state-items.ts';
-import type { Footprint } from '../../../../replica/raft/state-machine.ts';
-import type { ActorStep } from '../../../../runtime/chart-actor.ts';
-import { costOf, runToEnd, type Sliced, Slicer } from '../../../../util/sliced.ts';
-import { bytesToText } from '../../../../wire/key-bytes.ts';
-import type { KeyItem } from '../../../../wire/key-page.ts';
+} from '../../../wire/operations.ts';
+import { MAX_STEPS, type Transaction, type TransactionResult } from '../../../wire/transactions.ts';
 import { DeletedBytes, estimateLargePage } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';
 import { CompactedError, KeyView } from './key-view.ts';
@@ -386,7 +386,7 @@ export class KeyStore {
   }
 
   /** Sends a client's operation to its register, and stores the new state. */
-  #perform(op: Operation): Outcome {
+  #perform(op: RegisterOperation): Outcome {
     const name = nameOfKey(op.key);
     const before = this.table.find(name);
     const { outcome, state } = this.#registers.perform(op, this.#writeRevision, before);
@@ -405,7 +405,7 @@ export class KeyStore {
   #write([bytes, planned, replaced]: KeyWrite): number {
     const key = bytesToText(bytes);
     const before = replaced === 'unknown' ? this.#findKey(bytes) : replaced;
-    const op: Operation =
+    const op: RegisterOperation =
       planned === null
         ? { type: 'delete', key }
         : { type: 'write', key, value: planned.value, encoding: planned.encoding, lease: planned.lease };

@@ -4,19 +4,18 @@ import {
   isSingleKey,
   type KeyRange,
   type KeyValue,
-} from '../../../../../machines/keys/values.ts';
+} from '../../../../../machines/register/values.ts';
 import {
+  type ItemReader,
   type KeyEntry,
   loadKey,
   loadValue,
-  valueIdOf,
-} from '../../../../replica/raft/registers/key-items.ts';
-import type { PageView } from '../../../../replica/raft/registers/pages.ts';
-import { peekValue } from '../../../../replica/raft/registers/value-blocks.ts';
-import type { ItemReader } from '../../../../replica/raft/state-items.ts';
+  type PageView,
+  peekValue,
+} from '../../../../replica/raft/index.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import { merged } from '../../../../util/sorted-map.ts';
-import type { KeyItem } from '../../../../wire/key-page.ts';
+import { decodeKey, type KeyItem, valueIdOf } from '../../../../wire/key-item.ts';
 import type { KeyHistory } from './history.ts';
 
 /** Thrown by a read of a past revision that the history does not have, or has dropped during the read. */
@@ -72,7 +71,9 @@ export class KeyView {
   /** Reads only the value of a key. A string of bytes may come as those bytes, which the next read overwrites. */
   peekValue(item: KeyItem): Json | Uint8Array {
     const id = valueIdOf(item);
-    return id === undefined || item[5] === null ? loadValue(this.#items, item) : peekValue(this.#items, id);
+    return id === undefined || decodeKey(item).encoding === null
+      ? loadValue(this.#items, item)
+      : peekValue(this.#items, id);
   }
 
   /** @throws CompactedError */

@@ -1,18 +1,17 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
+import type { Bytes } from '../../../../../machines/register/values.ts';
 import {
   type LeaseEffect,
   type LeaseEvent,
   leaseMachine,
-} from '../../../../../machines/keys/lease.machine.ts';
-import type { Bytes } from '../../../../../machines/keys/values.ts';
-import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../../../machines/operations.ts';
-import type { PageView } from '../../../../replica/raft/registers/pages.ts';
-import type { StateItems } from '../../../../replica/raft/state-items.ts';
+} from '../../../../../machines/server/lease.machine.ts';
+import type { PageView, StateItems } from '../../../../replica/raft/index.ts';
 import { type ActorStep, emit } from '../../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../../runtime/step.ts';
 import { DueQueue } from '../../../../util/due-queue.ts';
 import { costOf, type Sliced } from '../../../../util/sliced.ts';
+import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../wire/operations.ts';
 import { DueLeases } from './due-leases.ts';
 import { LeaseClock } from './lease-clock.ts';
 import { countLeases, moveLeaseToTerm, NO_TERM, readTerm } from './lease-items.ts';

@@ -1,6 +1,39 @@
 import TinyQueue from 'tinyqueue';
 import { canonical, fromJson } from '../../../../../machines/json.ts';
-import { LEASE_NOT_FOUND } from '../../../../../machines/keys/lease.machine.ts';
+import { ERROR } from '../../../../../machines/operations.ts';
+import {
+  ABSENT,
+  type Bytes,
+  isInRange,
+  type KeyRange,
+  type KeyState,
+  type KeyValue,
+  overwrite,
+  rangeOfKey,
+  viewOf,
+} from '../../../../../machines/register/values.ts';
+import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
+import {
+  decodeMetadata,
+  estimateSize,
+  type KeyEntry,
+  type KeyWrite,
+  valueSizeOf,
+} from '../../../../replica/raft/index.ts';
+import { isObject } from '../../../../util/containers.ts';
+import { counted } from '../../../../util/format.ts';
+import { costOf, type Sliced } from '../../../../util/sliced.ts';
+import { merged, sortedMap } from '../../../../util/sorted-map.ts';
+import {
+  decodeKey,
+  encodeKey,
+  inlineValueOf,
+  type KeyItem,
+  leaseOf,
+  valueIdOf,
+} from '../../../../wire/key-item.ts';
+import { contentToBytes, toPrintable } from '../../../wire/content.ts';
+import type { Outcome } from '../../../wire/operations.ts';
 import {
   type Bounds,
   type Comparison,
@@ -13,35 +46,7 @@ import {
   type StepResult,
   type Transaction,
   type TransactionResult,
-} from '../../../../../machines/keys/transactions.ts';
-import {
-  ABSENT,
-  type Bytes,
-  isInRange,
-  type KeyRange,
-  type KeyState,
-  type KeyValue,
-  overwrite,
-  rangeOfKey,
-  viewOf,
-} from '../../../../../machines/keys/values.ts';
-import { ERROR, type Outcome } from '../../../../../machines/operations.ts';
-import {
-  decodeMetadata,
-  encodeKey,
-  type KeyEntry,
-  type KeyWrite,
-  leaseOf,
-  valueIdOf,
-  valueSizeOf,
-} from '../../../../replica/raft/registers/key-items.ts';
-import { estimateSize } from '../../../../replica/raft/state-items.ts';
-import { isObject } from '../../../../util/containers.ts';
-import { counted } from '../../../../util/format.ts';
-import { costOf, type Sliced } from '../../../../util/sliced.ts';
-import { merged, sortedMap } from '../../../../util/sorted-map.ts';
-import type { KeyItem } from '../../../../wire/key-page.ts';
-import { contentToBytes, toPrintable } from '../../../wire/content.ts';
+} from '../../../wire/transactions.ts';
 import type { KeyView } from './key-view.ts';
 
 /** The maximum length of a transaction's result. The result of a logged one must fit into a message between nodes. */
@@ -369,7 +374,7 @@ class TransactionDraft {
       const state = this.#decode(key, item, field === 'value');
       const ranked = {
         key,
-        stored: isObject(item[1]) ? JSON.stringify(item) : item,
+        stored: isObject(inlineValueOf(item)) ? JSON.stringify(item) : item,
         rank: field === 'value' ? contentToBytes(state) : state[field],
         length: RESULT_OVERHEAD_LENGTH + key.length + (field === 'value' ? valueSizeOf(item) : 0),
       };
@@ -441,7 +446,7 @@ class TransactionDraft {
 
   #write(key: Bytes, state: KeyValue | null, before: KeyItem | undefined): void {
     // A large deletion keeps no parsed objects, which take many times the memory of their text.
-    const isKept = !this.#writtenItems.has(key) && !isObject(before?.[1]);
+    const isKept = !this.#writtenItems.has(key) && !isObject(inlineValueOf(before));
     this.writes.push([key, state, isKept ? before : 'unknown']);
     if (this.#stepsLeft > 1) this.#writtenItems.set(key, state === null ? undefined : encodeKey(state));
   }
@@ -525,9 +530,10 @@ class TransactionDraft {
   }
 }
 
-function passesFilters(key: Bytes, [writtenRevision, , created, , lease]: KeyItem, step: ReadStep): boolean {
+function passesFilters(key: Bytes, item: KeyItem, step: ReadStep): boolean {
+  const { written, created, lease } = decodeKey(item);
   if (step.contenders && (!lease || key !== step.range.from + BigInt(lease).toString(16))) return false;
-  return isWithin(writtenRevision, step.written) && isWithin(created, step.created);
+  return isWithin(written, step.written) && isWithin(created, step.created);
 }
 
 function isWithin(revision: number, bounds: Bounds | undefined): boolean {

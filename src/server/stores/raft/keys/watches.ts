@@ -1,6 +1,11 @@
 import { invariant } from '../../../../../machines/assert.ts';
-import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../../machines/keys/values.ts';
-import { estimateSize, isCorruption } from '../../../../replica/raft/state-items.ts';
+import {
+  type Bytes,
+  isInRange,
+  isSingleKey,
+  type KeyRange,
+} from '../../../../../machines/register/values.ts';
+import { estimateSize, isCorruption } from '../../../../replica/raft/index.ts';
 import { costOf, SLICE_COST, type Sliced, Slicer } from '../../../../util/sliced.ts';
 import { type KeyChange, type KeyHistory, partitionPoint } from './history.ts';
 import { RangeIndex } from './range-index.ts';

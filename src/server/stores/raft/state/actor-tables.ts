@@ -1,27 +1,17 @@
-import type {
-  ActorChange,
-  ActorRow,
-  ActorSummary,
-  TextDelta,
-} from '../../../../../machines/durable/changes.ts';
-import {
-  decodeRow,
-  type EncodedRow,
-  encodeRow,
-  encodeStep,
-} from '../../../../../machines/durable/encoding.ts';
 import type { Json, JsonText } from '../../../../../machines/json.ts';
 import {
   type FrozenItems,
   type ItemReader,
   type StateItems,
   walkItems,
-} from '../../../../replica/raft/state-items.ts';
+} from '../../../../replica/raft/index.ts';
 import type { ScannedItem } from '../../../../runtime/ports.ts';
 import { hash } from '../../../../util/hash.ts';
 import { SLICE_COST, type Sliced } from '../../../../util/sliced.ts';
 import { sortedMap } from '../../../../util/sorted-map.ts';
 import { fromSortable, toSortable } from '../../../util/sortable.ts';
+import type { ActorChange, ActorRow, ActorSummary, TextDelta } from '../../../wire/actor-changes.ts';
+import { decodeRow, type EncodedRow, encodeRow, encodeStep } from '../../../wire/actor-encoding.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { measureDelta } from '../../../wire/delta.ts';
 import { diffEntries, type FieldCondition, fieldPrefix } from '../../../wire/index-entries.ts';

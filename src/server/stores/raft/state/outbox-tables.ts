@@ -1,9 +1,3 @@
-import type {
-  ActorChange,
-  MailboxCounts,
-  MessageQuery,
-  OutboxMessage,
-} from '../../../../../machines/durable/changes.ts';
 import type { Json } from '../../../../../machines/json.ts';
 import {
   hasItem,
@@ -11,9 +5,10 @@ import {
   type StateItems,
   takeExisting,
   walkItems,
-} from '../../../../replica/raft/state-items.ts';
+} from '../../../../replica/raft/index.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import { toSortable } from '../../../util/sortable.ts';
+import type { ActorChange, MailboxCounts, MessageQuery, OutboxMessage } from '../../../wire/actor-changes.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { keyOfMessage } from '../../../wire/idempotency.ts';
 import { timeField } from '../../../wire/stored-actors.ts';
