@@ -21,7 +21,8 @@ export function isUsageError(error: unknown): error is UsageError {
 
 /** For a caller other than the CLI, which would not see the hint: makes that of a `UsageError` part of its message. */
 export function withHint(error: unknown): unknown {
-  return isUsageError(error) ? new Error(`${error.message}; ${error.hint}`) : error;
+  if (!isUsageError(error)) return error;
+  return new Error(`${error.message}; ${error.hint}`, 'cause' in error ? { cause: error.cause } : {});
 }
 
 /** A list for a sentence: `a, b or c`. */

@@ -63,12 +63,9 @@ export class Histories {
     return calls;
   }
 
-  /** The most calls that a client has begun in any history. */
-  countCalls(client: string): number {
-    let most = 0;
-    for (const { calls } of this.#known.values())
-      most = Math.max(most, calls.filter((call) => call.client === client).length);
-    return most;
+  /** The calls of each history so far. */
+  listAll(): (readonly ClientCall[])[] {
+    return Array.from(this.#known.values(), ({ calls }) => calls);
   }
 
   intern(calls: readonly ClientCall[]): History {

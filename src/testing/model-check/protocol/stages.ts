@@ -1,14 +1,16 @@
 import type { AnyEventObject } from 'xstate';
-import type {
-  ClusterStatus,
-  NodeSnapshots,
-  ProtocolDefinition,
-  RoleSnapshots,
+import {
+  type ClientCall,
+  type ClusterStatus,
+  hasTransitionFor,
+  type NodeSnapshots,
+  type ProtocolDefinition,
+  type RoleSnapshots,
 } from '../../../maelstrom/protocol/definition.ts';
 import { always } from '../../../maelstrom/protocol/properties.ts';
 import { counted } from '../../../util/format.ts';
 import { refuseUnknownOptions, UsageError, withHint } from '../../../util/usage.ts';
-import { countNodes } from '../../workloads/user-protocol.ts';
+import { callPredicate, countNodes, listRequestTypes } from '../../workloads/user-protocol.ts';
 import { conclude, held, limited } from '../../workloads/verdict.ts';
 import { type Conclusion, ProtocolCheck } from './check.ts';
 import {
@@ -58,7 +60,7 @@ export type SearchPoint = {
    * Searches all states that the stage allows.
    * @returns the verdict, which says that only this part was searched
    * @throws Error with the whole run if a property is violated, if the search is cut off, or if the stage allows no step or
-   * keeps a client from sending its requests
+   * keeps a client from sending its requests; also if neither the workload nor a node knows the type of a request
    */
   explore(name: string, options?: StageOptions): string;
 };
@@ -68,6 +70,8 @@ type Prefix = {
   /** The protocol, with the requests of all these stages. */
   readonly protocol: ProtocolDefinition;
   readonly nodes: number;
+  /** The types of the protocol's own requests, which no stage sends. */
+  readonly requestTypes: readonly string[];
   /** The choices that processes have made at their start. */
   readonly starts: readonly ProtocolStep[];
   readonly stages: readonly { readonly name: string; readonly steps: readonly ProtocolStep[] }[];
@@ -99,7 +103,13 @@ export function startSearch(
     if (!Number.isInteger(nodes) || nodes < 1)
       throw new UsageError(`"nodes" of startSearch() is ${nodes}`, 'it takes a whole number from 1');
     const properties = protocol.properties.filter(({ kind }) => kind === 'always');
-    return toPoint({ protocol: { ...protocol, requests: [], properties }, nodes, starts: [], stages: [] });
+    return toPoint({
+      protocol: { ...protocol, requests: [], properties },
+      nodes,
+      requestTypes: listRequestTypes(protocol),
+      starts: [],
+      stages: [],
+    });
   });
 }
 
@@ -147,11 +157,11 @@ class StageSearch {
       goal === null
         ? []
         : [
-            always(this.#goalName, (nodes: NodeSnapshots, status: ClusterStatus) => {
-              const isReached: unknown = goal(nodes, this.#toGoalStatus(status));
-              // The check refuses a promise, which the negation would hide.
-              return isReached instanceof Promise ? (isReached as never) : !isReached;
-            }),
+            always(
+              this.#goalName,
+              (nodes: NodeSnapshots, status: ClusterStatus) =>
+                !callPredicate(this.#goalName, nodes, () => goal(nodes, this.#toGoalStatus(status))),
+            ),
           ];
     this.#check = new ProtocolCheck(
       { ...protocol, within: within ?? protocol.within, properties: [...protocol.properties, ...invariants] },
@@ -166,14 +176,14 @@ class StageSearch {
   }
 
   reach(): Prefix {
-    const conclusion = this.#check.run();
+    const conclusion = this.#search();
     if (conclusion.type === 'counterexample' && conclusion.counterexample.property === this.#goalName)
       return this.#extend(conclusion.counterexample);
     throw this.#toError(conclusion);
   }
 
   explore(): string {
-    const conclusion = this.#check.run();
+    const conclusion = this.#search();
     if (conclusion.type !== 'holds') throw this.#toError(conclusion);
     const omission = this.#findOmission();
     if (omission !== null) throw this.#describeProblem(omission);
@@ -186,13 +196,47 @@ class StageSearch {
     return `${conclude([held('no node fails'), limited('the search', 'bound', part), ...sampled]).line}.`;
   }
 
+  /** @throws UsageError if a client has sent a request that tests nothing. Only a search shows those that are computed. */
+  #search(): Conclusion {
+    const conclusion = this.#check.run();
+    const calls = this.#check.model.histories.listAll().flat();
+    for (const call of new Map(calls.map((one) => [one.request.type, one])).values()) {
+      const problem = this.#findUnknownType(call);
+      if (problem !== null)
+        throw new UsageError(
+          `${call.client} sends "${call.request.type}" in the stage "${this.#name}", but ${problem}`,
+          'check its spelling. A request that is not one of the workload needs a transition of its own in a node, or an item in "requests" of the protocol',
+        );
+    }
+    return conclusion;
+  }
+
+  #findUnknownType(call: ClientCall): string | null {
+    const { protocol, requestTypes } = this.#prefix;
+    const { workloadChecker } = this.#check;
+    const { type } = call.request;
+    const charts = protocol.roles.map(({ node }) => node);
+    // A client chart may wrap each request in another message, and a wildcard takes any type.
+    const isKnown =
+      protocol.workload === null ||
+      workloadChecker.listOperations(call).length > 0 ||
+      requestTypes.includes(type) ||
+      charts.some(({ events }) => events.includes(type));
+    if (!isKnown) return `the workload ${workloadChecker.workload.name} has no such request`;
+    const isTaken = protocol.client !== null || charts.some((chart) => hasTransitionFor(chart, type));
+    return isTaken ? null : 'no node has a transition for it';
+  }
+
   /** Why a complete search has not tested what its stage asks for; null if it has. */
   #findOmission(): string | null {
     const { model, reactions, progress } = this.#check;
     const messages = [...reactions.messages.values()];
     for (const [client, earlierCalls] of this.#rules.senders) {
       const hasLink = messages.some((one) => one.src === client && this.#rules.allows(one.dest, one));
-      if (!hasLink || model.histories.countCalls(client) <= earlierCalls)
+      const hasCalled = model.histories
+        .listAll()
+        .some((calls) => calls.filter((call) => call.client === client).length > earlierCalls);
+      if (!hasLink || !hasCalled)
         return `has not tested the requests of ${client}, because none of them can arrive; "links" must include ${client}, and its earlier requests must get their replies`;
     }
     return progress.steps === 0

@@ -1,11 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { assign, createMachine } from 'xstate';
+import { type AnyStateMachine, assign, createMachine } from 'xstate';
+import type { ScriptedRequest } from '../../../../src/maelstrom/protocol/definition.ts';
 import { always, protocol, reply, send } from '../../../../src/maelstrom/protocol/index.ts';
 import {
   type SearchGoal,
   type StageOptions,
   startSearch,
 } from '../../../../src/testing/model-check/index.ts';
+import { soakOnly } from '../../../support/more.ts';
 
 /** A register whose owner copies it to its peers. Every node serves reads, so a read can be stale. */
 const node = createMachine({
@@ -25,6 +27,7 @@ const node = createMachine({
         reply({ type: 'write_ok' }),
       ],
     },
+    cas: { guard: () => false, actions: reply({ type: 'cas_ok' }) },
     copy: { actions: assign({ value: ({ event }) => event.value }) },
     read: { actions: reply(({ context }) => ({ type: 'read_ok', value: context.value })) },
   },
@@ -50,7 +53,8 @@ const has =
   (nodes) =>
     nodes[name]!.context.value === 7;
 
-describe.each([{ duplicating: true }, { duplicating: false }, { ordered: true }])(
+// Messages in flight are either duplicable or queued, and the gate has a network of each kind.
+describe.each([{ duplicating: true }, ...soakOnly({ duplicating: false }), { ordered: true }])(
   'a search in stages, on a network %j',
   (network) => {
     const register = protocol({ node, workload: 'lin-kv', network });
@@ -158,6 +162,38 @@ describe('a stage', () => {
     expect(start.explore('ticks', { timers: ['n2'], within: ({ n2 }) => n2!.context.ticks < 9 })).toContain(
       'no violation',
     );
+  });
+
+  it('names a goal that throws, and keeps its error as the cause', () => {
+    const cause = new TypeError('no log');
+    const goal = () => {
+      throw cause;
+    };
+    expect(() => start.reach('a log', goal)).toThrow(
+      expect.objectContaining({
+        message: expect.stringMatching(/^the goal of the stage "a log" throws: no log; it gets /),
+        cause,
+      }),
+    );
+  });
+
+  it('refuses a request that neither the workload nor a node knows', () => {
+    const wildcard = createMachine({ on: { '*': { actions: () => {} }, join: { actions: () => {} } } });
+    const explore = (chart: AnyStateMachine, workload: 'lin-kv' | null, body: ScriptedRequest[1]) => () =>
+      startSearch(
+        protocol({ node: chart, ...(workload && { workload }), properties: [always('true', () => true)] }),
+      ).explore('a request', {
+        requests: { c1: [['n1', body]] },
+        timers: [],
+      });
+    const unknown = 'c1 sends "reed" in the stage "a request", but the workload lin-kv has no such request';
+    expect(explore(node, 'lin-kv', { type: 'reed' })).toThrow(unknown);
+    expect(explore(wildcard, 'lin-kv', () => ({ type: 'reed' }))).toThrow(unknown);
+    expect(explore(node, null, { type: 'reed' })).toThrow('no node has a transition for it');
+    expect(explore(createMachine({}), 'lin-kv', { type: 'read', key: 0 })).toThrow(
+      'no node has a transition',
+    );
+    expect(explore(wildcard, 'lin-kv', { type: 'join' })).not.toThrow();
   });
 
   it('refuses an async goal, and arguments in the wrong places', () => {
