@@ -1,4 +1,5 @@
 import type { Prng } from '../../util/prng.ts';
+import { crashesNode } from '../faults/assumptions.ts';
 import { listOutages, mayReturn, Outage } from '../faults/outage.ts';
 import type { FaultScheduler } from '../faults/scheduler.ts';
 import type { HistoryEvent } from '../histories/history.ts';
@@ -247,8 +248,16 @@ export class Recovery {
     const run = this.#run;
     const recorder = this.#recorder;
     const { monitor, workload } = run;
-    const isFault = ({ process, f }: HistoryEvent) => process === 'nemesis' && f !== 'request';
-    const lastFault = recorder.events.findLast(isFault)?.index ?? -1;
+    const findLastFault = (matches: (fault: string) => boolean) =>
+      recorder.events.findLast(({ process, f }) => process === 'nemesis' && matches(f.replace(/-end$/, '')))
+        ?.index ?? -1;
+    const lastFault = findLastFault((fault) => fault !== 'request');
+    const lastLoss = findLastFault(losesRepliesOfOneNode);
+    const isAfterFaults = (index: number) => {
+      if (run.countMessages() === 0) return index > lastLoss;
+      // A cluster may still change its leader after the last fault, and so lose a reply.
+      return run.faults.bands.length === 0 || (run.nodes.length === 1 && index > lastFault);
+    };
     return {
       ...run,
       servers: this.#listServers(),
@@ -260,10 +269,12 @@ export class Recovery {
       isOver: () => run.isAbandoned() || monitor?.hasLeft === true,
       begin: (client, call) => run.begin(client, call, recorder),
       history: () => recorder.events,
-      // A cluster may still change its leader after the last fault, and so lose a reply.
-      isUndisturbed: ({ index, client }) =>
-        (run.faults.bands.length === 0 || (run.nodes.length === 1 && index > lastFault)) &&
-        !run.hasLateReply(client!),
+      isUndisturbed: ({ index, client }) => isAfterFaults(index) && !run.hasLateReply(client!),
     };
   }
+}
+
+/** Whether a fault can lose the reply of a node that sends no message to another one. */
+function losesRepliesOfOneNode(fault: string): boolean {
+  return crashesNode(fault) || fault === 'client-loss';
 }

@@ -22,6 +22,7 @@ import {
   type CheckContext,
   type Clients,
   type ClientsOptions,
+  type Doubt,
   type Headline,
   type Operation,
   type ProtocolWorkload,
@@ -68,8 +69,9 @@ export function createModelWorkload(
     check: (history, context) => withoutConsole(() => judge(protocol, options, history, context)),
     mustWait(calls, history, mayTakeEffect) {
       const waiting = calls.map(({ client, request }) => ({ ...toOperation(request), client }));
-      const before = operations(history, false).filter((one) => one.outcome !== 'info' || mayTakeEffect(one));
-      return withoutConsole(() => mustWait(protocol, options, waiting, before));
+      const all = operations(history, false);
+      const possible = all.filter((one) => one.outcome !== 'info' || mayTakeEffect(one));
+      return withoutConsole(() => mustWait(protocol, options, waiting, { all, possible }));
     },
   };
 }
@@ -211,21 +213,27 @@ function judge(
   }
 }
 
+/** `possible` lacks those of all operations that cannot have taken effect unless they hang. */
 function mustWait(
   protocol: ProtocolDefinition,
   options: WorkloadOptions,
   waiting: readonly Invocation[],
-  before: readonly RecordedOperation[],
-): boolean {
+  { all, possible }: Record<'all' | 'possible', readonly RecordedOperation[]>,
+): boolean | Doubt {
   try {
     const model = new ChartModel(protocol, options);
     const blocksAll = (state: ModelState) => waiting.every((one) => model.apply(state, one) === null);
-    const result = canEndIn(before, model, blocksAll);
+    const mayBlock = canEndIn(possible, model, blocksAll);
     // A search that gives up has met so many states that the calls block in one of them, if they block at all.
-    if (result === 'undecided') return model.listStates().some(blocksAll);
-    // The check of the history reports one that has no linearization, and also a faulty model.
-    return result !== false;
+    if (mayBlock === 'undecided') return model.listStates().some(blocksAll) && 'search limit';
+    // The check of the history reports one that has no linearization at all.
+    if (mayBlock === 'no linearization') return canEndIn(all, model, () => true) === 'no linearization';
+    if (!mayBlock || possible.every(({ outcome }) => outcome !== 'info')) return mayBlock;
+    const mayProceed = canEndIn(possible, model, (state) => !blocksAll(state));
+    if (mayProceed === 'undecided') return 'search limit';
+    return mayProceed === true ? 'unknown outcome' : true;
   } catch (error) {
+    // The check of the history reports a faulty model.
     if (error instanceof ChartError) return true;
     throw error;
   }

@@ -4,12 +4,12 @@ import { inWords } from '../../util/usage.ts';
 import { isTolerated, listOutages } from '../faults/outage.ts';
 import { type HistoryEvent, isServed } from '../histories/history.ts';
 import { held, type Judgement, limited, unjudged, waived } from './verdict.ts';
-import type { Call, Clients, Outcome, Probe, Request, Workload } from './workload.ts';
+import type { Call, Clients, Doubt, Outcome, Probe, Request, Workload } from './workload.ts';
 
 /**
  * The definition of progress, for `check`, `sim` and `test`. When the faults have ended, every open operation completes,
  * and every kind of operation is served again. Only an operation that must wait is excused. With `tolerates`, the same
- * holds while some nodes stay away.
+ * holds while some nodes stay away. If the history leaves open whether an operation must wait, the verdict says so.
  */
 
 export const RECOVERY_RULE = 'the cluster serves requests again';
@@ -26,6 +26,12 @@ const PAUSE_MS = { first: 100, most: 1600 };
 const PATIENCE_MS = 1000;
 /** The most operations that a client performs only to get to a kind that depends on its earlier replies. */
 const MAX_DETOURS = 20;
+
+/** Completes "progress was not fully judged, because …". */
+const DOUBTS: { readonly [doubt in Doubt]: string } = {
+  'unknown outcome': 'an operation either hangs or waits for a request of unknown outcome',
+  'search limit': 'too many operations overlap to tell whether one hangs or must wait',
+};
 
 /** The caller lets the cluster run for this time, or until `isDone` holds. */
 export type Wait = { readonly ms: number; readonly isDone?: () => boolean };
@@ -117,8 +123,10 @@ export class ProgressCheck {
   hasExcused = false;
   readonly #cluster: ProbedCluster;
   readonly #served = new Set<string>();
-  /** The kinds that must wait, until another kind has been served. */
-  readonly #blocked = new Set<string>();
+  /** The kinds that are excused until another kind has been served. */
+  readonly #blocked = new Map<string, true | Doubt>();
+  /** What excuses the operations that client charts keep open; false if there are none. */
+  #openExcuse: boolean | Doubt = false;
   /** The failed attempts at each kind since it was last served. */
   readonly #failures = new Map<
     string,
@@ -139,6 +147,9 @@ export class ProgressCheck {
       (yield* this.awaitOperations()) ?? (yield* this.#serveEachKind()) ?? (yield* this.#hearEachNode());
     if (this.#cluster.isOver()) return outsideAssumption(rule);
     if (failure !== null) return failure;
+    const doubt = [this.#openExcuse, ...this.#blocked.values()].find((one) => typeof one === 'string');
+    if (doubt !== undefined)
+      return limited(rule, 'excuse', `progress was not fully judged, because ${DOUBTS[doubt]}`);
     const missing = this.#listMissingKinds().map((kind) => `"${kind}"`);
     if (missing.length === 0) return held(rule);
     return limited(rule, 'no operation', `no client could send ${inWords(missing)} after the faults`);
@@ -155,6 +166,7 @@ export class ProgressCheck {
       cluster
         .listOpen()
         .filter(({ node }) => cluster.workload.needs !== 'one' || !cluster.away.includes(node));
+    this.#openExcuse = false;
     for (let open = listOpen(); open.length > 0 && !cluster.isOver(); open = listOpen()) {
       const isSame = (one: OpenCall, index: number) =>
         one.client === open[index]!.client && one.request === open[index]!.request;
@@ -165,7 +177,8 @@ export class ProgressCheck {
       const patienceMs = Math.min(PATIENCE_MS, cluster.limitMs);
       yield { ms: patienceMs, isDone: hasChanged };
       if (hasChanged()) continue;
-      if (this.#mustWait(open)) return null;
+      this.#openExcuse = this.#mustWait(open);
+      if (this.#openExcuse) return null;
       yield { ms: cluster.limitMs - patienceMs, isDone: hasChanged };
       if (hasChanged()) continue;
       const { client, request } = open.find((one) => !this.#mustWait([one])) ?? open[0]!;
@@ -204,8 +217,9 @@ export class ProgressCheck {
       const isLate = failures.count >= servers.length && cluster.nowMs() >= failures.deadlineMs;
       // Looking for an excuse is a search through the history, so the rounds in between go without.
       const mayBeExcused = failures.count === servers.length || isLate;
-      if (outcome === null || (mayBeExcused && this.#mustWait([...cluster.listOpen(), call]))) {
-        this.#blocked.add(kind);
+      const excuse = outcome === null || (mayBeExcused && this.#mustWait([...cluster.listOpen(), call]));
+      if (excuse) {
+        this.#blocked.set(kind, excuse);
         this.#failures.delete(kind);
         this.#client = null;
       } else if (isLate)
@@ -297,7 +311,7 @@ export class ProgressCheck {
    * Whether all these calls block after one linearization of the history. None of them has taken effect in it, or else
    * two calls could excuse each other. Nor has a request that was ignored although no fault disturbed it.
    */
-  #mustWait(calls: readonly OpenCall[]): boolean {
+  #mustWait(calls: readonly OpenCall[]): boolean | Doubt {
     const cluster = this.#cluster;
     if (cluster.workload.mustWait === undefined) return false;
     const charts = cluster.listOpen().map(({ client }) => client);
@@ -306,7 +320,7 @@ export class ProgressCheck {
       const isUnanswered = completion === undefined || completion.error === 'no reply';
       return !(isUnanswered && cluster.isUndisturbed(invocation));
     });
-    this.hasExcused ||= mustWait;
+    this.hasExcused ||= mustWait !== false;
     return mustWait;
   }
 }

@@ -7,7 +7,7 @@ import { type Headline, headlineText, type Validity, type Verdict } from './work
  */
 
 /** What has kept a command from looking. */
-export type Obstacle = 'bound' | 'sample' | 'assumption' | 'no operation';
+export type Obstacle = 'bound' | 'sample' | 'assumption' | 'no operation' | 'excuse';
 
 /** What a command knows about one property. It is JSON, because a worker process may report it. */
 export type Judgement = { readonly property: string } & (
@@ -46,6 +46,13 @@ export function unjudged(property: string, obstacle: Obstacle, text: string): Ju
 
 export function waived(property: string, text: string): Judgement {
   return { property, status: 'waived', text };
+}
+
+/** Whether a property has held only by an excuse that may be wrong. Other runs in which it held do not make up for that. */
+export function isExcuse(
+  judgement: Judgement | null,
+): judgement is Judgement & { readonly obstacle: 'excuse'; readonly text: string } {
+  return judgement?.status === 'limited' && judgement.obstacle === 'excuse';
 }
 
 /**
@@ -128,6 +135,7 @@ const OBSTACLES: { readonly [obstacle in Obstacle]: string } = {
   sample: 'were only sampled',
   assumption: 'left the assumption',
   'no operation': 'lacked the operations for a verdict',
+  excuse: 'excused an operation',
 };
 
 /** Sums up the judgements of many runs, none of which has failed. */
@@ -136,6 +144,7 @@ export class Campaign {
   /** The runs in which every claimed property was judged. */
   #judgedRuns = 0;
   readonly #obstacles = new Map<Obstacle, number>();
+  readonly #excuses = new Map<string, number>();
   readonly #waivers = new Map<string, number>();
   /** The limits that all judged runs have, by their properties. */
   #limits: Judgement[] | null = null;
@@ -154,13 +163,19 @@ export class Campaign {
     // A run that has left the assumption may lack operations only for that reason.
     count(this.#obstacles, obstacles.includes('assumption') ? ['assumption'] : obstacles.slice(0, 1));
     count(
+      this.#excuses,
+      judgements.filter(isExcuse).map(({ text }) => text),
+    );
+    count(
       this.#waivers,
       judgements.flatMap((one) => (one.status === 'waived' ? one.text : [])),
     );
     for (const { property, status } of judgements) if (status === 'held') this.#held.add(property);
     if (conclude(judgements).valid !== true) return;
     this.#judgedRuns += 1;
-    const limits = judgements.filter((one) => one.status === 'limited' && one.obstacle !== 'assumption');
+    const limits = judgements.filter(
+      (one) => one.status === 'limited' && one.obstacle !== 'assumption' && one.obstacle !== 'excuse',
+    );
     this.#limits = (this.#limits ?? limits).filter((known) =>
       limits.some((one) => one.property === known.property),
     );
@@ -171,11 +186,14 @@ export class Campaign {
     const obstacles = [...this.#obstacles].map(([obstacle, runs]) =>
       limited('the runs', obstacle, `${counted(runs, 'run')} ${OBSTACLES[obstacle]}`),
     );
+    const excuses = [...this.#excuses].map(([text, runs]) =>
+      limited('the runs', 'excuse', `in ${counted(runs, 'run')}, ${text}`),
+    );
     const waivers = [...this.#waivers].map(([text, runs]) =>
       waived('the runs', runs === this.#runs ? text : `in ${counted(runs, 'run')}, ${text}`),
     );
     const limits = (this.#limits ?? []).filter(({ property }) => !this.#held.has(property));
-    return [...limits, ...obstacles, ...waivers];
+    return [...limits, ...obstacles, ...excuses, ...waivers];
   }
 
   /**

@@ -54,15 +54,19 @@ export type Workload = {
    * Whether all these calls block after some linearization of the history, as they do for a lock that is held. Only a
    * user's model has operations that block.
    * @param mayTakeEffect whether an operation of unknown outcome may be a part of that linearization
+   * @returns a doubt if they may have to wait, but may also hang
    */
   mustWait?(
     calls: readonly { readonly client: string; readonly request: Request }[],
     history: readonly HistoryEvent[],
     mayTakeEffect: (operation: RecordedOperation) => boolean,
-  ): boolean;
+  ): boolean | Doubt;
   /** What differs for users' charts and programs, if Actorum's own store offers more than the problem asks for. */
   readonly basic?: Partial<Pick<Workload, 'replies' | 'mix' | 'clients' | 'check'>>;
 };
+
+/** Why a history does not tell whether an operation must wait. */
+export type Doubt = 'unknown outcome' | 'search limit';
 
 /** A workload that a protocol can name. The model checker applies it to the protocol's own requests. */
 export type ProtocolWorkload = Workload & {

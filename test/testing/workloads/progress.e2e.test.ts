@@ -82,6 +82,35 @@ it.each([false, true])(
   },
 );
 
+describe('a request without a reply', () => {
+  const DOUBT = 'progress was not fully judged, because an operation either hangs or waits for a request';
+
+  it('excuses no hang in a run of check that has lost no message', async () => {
+    expect(await judge('check', 'forwardedLock(false)')).toMatchObject(failing('served no "acquire"'));
+  });
+
+  it('limits the verdict of check if a message may be lost, and only then', async () => {
+    expect(await judge('check', 'forwardedLock(true)')).toMatchObject(passing(DOUBT));
+    expect(await judge('check', 'forwardedLock(false, { ordered: true })')).toMatchObject(passing(DOUBT));
+    expect(await judge('check', 'forwardedLock(true, { lossy: false })')).toMatchObject({
+      status: 0,
+      verdict: expect.not.stringContaining('not fully judged'),
+    });
+  });
+
+  const simulate = (call: string, nemesis: string) =>
+    run('sim', call, `--test-count 2 --nemesis ${nemesis}@5 --time-limit 3 --rate 20`);
+
+  it('excuses no hang in sim if the faults cannot have reached it', async () => {
+    expect(await simulate('semaphore(true)', 'partition')).toMatchObject(failing('served no "take"'));
+    expect(await simulate('semaphore(false)', 'partition')).toMatchObject(passing('every property held'));
+  });
+
+  it('limits the verdict of sim if they can', async () => {
+    expect(await simulate('forwardedLock(false)', 'partition')).toMatchObject(passing(`in 2 runs, ${DOUBT}`));
+  });
+});
+
 describe.each(['check', 'sim'] as const)('%s keeps each tolerated node away', (command) => {
   it.each([
     ['from a service', 'echo(?, { tolerates: 1 })', /served no "echo".* while n1 was away/],

@@ -61,6 +61,14 @@ describe('a campaign', () => {
     expect(sumUp([UNSEEN], [LINEARIZABLE])).toBe('OK: every property held in 2 runs (seeds), 9 s');
   });
 
+  it('counts the runs with a doubtful excuse, although others had none', () => {
+    const doubt = limited('progress', 'excuse', 'it may hang');
+    expect(sumUp([held('progress')], [doubt])).toBe(
+      'OK: no violation in 2 runs (seeds), 9 s, but in 1 run, it may hang',
+    );
+    expect(sumUp([doubt], [doubt])).toMatch(/9 s, but in 2 runs, it may hang$/);
+  });
+
   it('of real processes is unknown if a test did not run', () => {
     expect(concludeTests([[LINEARIZABLE]], 2, []).line).toBe(
       'UNKNOWN: 1 of 2 tests were valid; 1 did not run',

@@ -119,8 +119,10 @@ function withLegalExcuses(workload: ProtocolWorkload): ProtocolWorkload {
   if (mustWait === undefined) return workload;
   return {
     ...workload,
-    mustWait: (calls, history, mayTakeEffect) =>
-      mustWait(calls, history, mayTakeEffect) &&
-      check(history, { isCancelled: () => false, circumstances: {} }).valid !== false,
+    mustWait(calls, history, mayTakeEffect) {
+      const excuse = mustWait(calls, history, mayTakeEffect);
+      const isLegal = () => check(history, { isCancelled: () => false, circumstances: {} }).valid !== false;
+      return excuse !== false && isLegal() && excuse;
+    },
   };
 }

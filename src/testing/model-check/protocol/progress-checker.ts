@@ -13,7 +13,7 @@ import {
 } from '../../workloads/progress.ts';
 import { nextRequest } from '../../workloads/requests.ts';
 import { isLiveness, type ProtocolProperty, workloadOf } from '../../workloads/user-protocol.ts';
-import { held, type Judgement } from '../../workloads/verdict.ts';
+import { held, isExcuse, type Judgement } from '../../workloads/verdict.ts';
 import type { Probe } from '../../workloads/workload.ts';
 import { type Budget, COSTS } from './budget.ts';
 import { CalmRun, classifyForCalmRun, isTransient, mayBeCalm } from './calm-run.ts';
@@ -52,7 +52,7 @@ export class ProgressChecker {
   readonly rule: ProgressRule;
   /** Whether a run has started from every state. */
   isComplete = false;
-  /** The best result so far of a run that has not failed; null if no state has required progress. */
+  /** A doubtful excuse of any run, or else the best result so far; null if no state has required progress. */
   judgement: Judgement | null = null;
   /** The reason why some state did not require progress. */
   waiver: Judgement | null = null;
@@ -71,7 +71,8 @@ export class ProgressChecker {
   #goals: readonly ProtocolProperty[] | undefined;
   /** Whether a verdict has depended on the history, so that equal nodes with another history need their own run. */
   #needsHistory: boolean;
-  #losesReplies = false;
+  /** What the steps of the nodes have shown so far. */
+  #ofNodes = { hasMessages: false, hasTimers: false };
   #spent = 0;
 
   /** One checker for each rule that the protocol claims. */
@@ -122,11 +123,7 @@ export class ProgressChecker {
     let path = isLast && !search.isComplete ? this.#sampleRandomRuns((spent + limit) / 2) : null;
     path ??= this.#scanStates(search, this.#shapes, limit);
     if (path === null && isLast) {
-      path = this.#scanStates(
-        search,
-        new Combinations((local) => classifyForCalmRun(this.#model, local)),
-        limit,
-      );
+      path = this.#scanStates(search, new Combinations((local) => this.#classify(local)), limit);
       this.isComplete = search.isComplete && this.#budget.spent <= limit;
     }
     this.#spent += this.#budget.spent - spent;
@@ -159,20 +156,19 @@ export class ProgressChecker {
     return outages;
   }
 
-  #probe(
-    locals: readonly Local[],
-    { history, crashesLeft }: Shared,
-    outage: readonly string[],
-  ): MissedGoal | null {
-    const { nodes, protocol } = this.#model.reactions.cluster;
-    const run = new CalmRun(this.#model, NO_GOAL, locals, history, outage);
-    const hasCrashed = crashesLeft < this.#model.limits.crashes;
+  /** A lost message can excuse an operation, so a state without one needs its own run. */
+  #classify(local: Local): string | null {
+    const name = classifyForCalmRun(this.#model, local);
+    const { client } = this.#model.reactions.cluster.protocol;
+    const mayExcuse = client === null && this.#workloadChecker.workload.mustWait !== undefined;
+    return name !== null && mayExcuse && this.#losesMessage(local) ? `${name} loses` : name;
+  }
+
+  #probe(locals: readonly Local[], shared: Shared, outage: readonly string[]): MissedGoal | null {
+    const run = new CalmRun(this.#model, NO_GOAL, locals, shared.history, outage);
     const probed = this.#workloadChecker.probe(run, {
       clients: this.#createClients(),
-      mayHaveLostReply: (client) =>
-        nodes.length > 1
-          ? hasCrashed || outage.length > 0 || this.#mayLoseWithoutCrash()
-          : hasCrashed && indexOfClient(client) < protocol.requests.length,
+      mayHaveLostReply: (client) => outage.length > 0 || this.#mayHaveLostReply(client, locals, shared),
     });
     const check = new ProgressCheck(probed);
     const result = probed.play(check.judge(this.rule));
@@ -182,26 +178,40 @@ export class ProgressChecker {
     if (probed.error !== null) return { property: probed.error, miss: run.summarize() };
     if ('problem' in result)
       return { property: this.rule, explanation: `${describeStall(result)}.`, miss: run.summarize() };
-    if (this.judgement?.status !== 'held') this.judgement = result;
+    if (isExcuse(result) || !(isExcuse(this.judgement) || this.judgement?.status === 'held'))
+      this.judgement = result;
     const { settling } = this.#workloadChecker;
     if (settling === null || this.rule === RECOVERY_RULE) return null;
     return this.#workloadChecker.readFinally(
       this.#model,
       locals,
-      history,
+      shared.history,
       this.#listPassed(settling),
       outage,
     );
   }
 
-  /** Nodes that cooperate can lose a reply with a message between them, or when a timeout changes their leader. */
-  #mayLoseWithoutCrash(): boolean {
+  /**
+   * Nodes that cooperate can lose any reply when a timeout changes their leader. A crash or a lost message affects only
+   * the protocol's own requests, because the probes begin later.
+   */
+  #mayHaveLostReply(client: string, locals: readonly Local[], { crashesLeft, lossesLeft }: Shared): boolean {
     const { reactions, isLossy, limits } = this.#model;
-    const { hasMessages, hasTimers } = reactions.ofNodes;
+    const { network, requests } = reactions.cluster.protocol;
     // A run that is repeated for a counterexample must get the same verdict.
-    if (this.#budget.isEnforced)
-      this.#losesReplies = hasMessages && (hasTimers || isLossy || Boolean(limits.losses));
-    return this.#losesReplies;
+    if (this.#budget.isEnforced) this.#ofNodes = { ...reactions.ofNodes };
+    const { hasMessages, hasTimers } = this.#ofNodes;
+    if (hasMessages && hasTimers) return true;
+    if (indexOfClient(client) >= requests.length) return false;
+    if (crashesLeft < limits.crashes || lossesLeft < (limits.losses ?? 0)) return true;
+    // On these networks, a state does not show which messages have arrived.
+    if (network.duplicating || network.ordered) return isLossy && hasMessages;
+    return locals.some((local) => this.#losesMessage(local));
+  }
+
+  /** Whether a message in flight to this process is lost when a run without faults begins. */
+  #losesMessage({ queue }: Local): boolean {
+    return queue.some((message) => this.#model.mayLose(message));
   }
 
   /** Without a workload, the service of a protocol is to reach its goals. */

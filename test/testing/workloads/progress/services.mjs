@@ -70,9 +70,8 @@ function createLock({ frees = true, isDeafToRelease = false } = {}) {
   });
 }
 
-/** @param flaws `frees: false` confirms a release without effect, and `isDeafToRelease` ignores it after a while */
-export function lock(hasClientChart, flaws, { otherRoles, network } = {}) {
-  const model = createMachine({
+const LOCK_WORKLOAD = {
+  model: createMachine({
     context: { holder: null },
     on: {
       acquire: {
@@ -86,22 +85,84 @@ export function lock(hasClientChart, flaws, { otherRoles, network } = {}) {
         ],
       },
     },
-  });
-  const turn = [
-    ['server', { type: 'acquire' }],
-    ['server', { type: 'release' }],
-  ];
+  }),
+  operations: [({ replies }) => ({ type: replies.at(-1)?.type === 'acquire_ok' ? 'release' : 'acquire' })],
+};
+
+const takeTurn = (node) => [
+  [node, { type: 'acquire' }],
+  [node, { type: 'release' }],
+];
+
+/** @param flaws `frees: false` confirms a release without effect, and `isDeafToRelease` ignores it after a while */
+export function lock(hasClientChart, flaws, { otherRoles, network } = {}) {
   return protocol({
     roles: { server: { node: createLock(flaws), failures: 'none' }, ...otherRoles },
     ...(network && { network }),
     ...(hasClientChart && { client: retrying }),
-    requests: [turn, turn],
-    workload: {
-      model,
-      operations: [
-        ({ replies }) => ({ type: replies.at(-1)?.type === 'acquire_ok' ? 'release' : 'acquire' }),
-      ],
+    requests: [takeTurn('server'), takeTurn('server')],
+    workload: LOCK_WORKLOAD,
+  });
+}
+
+/** Two nodes forward their requests to n1 on a lossy network. It queues the waiting clients, and may forget to wake them. */
+export function forwardedLock(wakes, network) {
+  const grant = (request) => send(request.via, { type: 'done', request });
+  const forward = { actions: send('n1', ({ event }) => ({ type: `peer_${event.type}`, request: event })) };
+  const node = createMachine({
+    context: { queue: [] },
+    on: {
+      acquire: forward,
+      release: forward,
+      peer_acquire: {
+        actions: enqueueActions(({ context: { queue }, event, enqueue }) => {
+          const request = { ...event.request, via: event.src };
+          enqueue.assign({ queue: [...queue, request] });
+          if (queue.length === 0) enqueue(grant(request));
+        }),
+      },
+      peer_release: {
+        actions: enqueueActions(({ context, event, enqueue }) => {
+          const [holder, ...queue] = context.queue;
+          enqueue(grant({ ...event.request, via: event.src }));
+          if (holder?.src !== event.request.src) return;
+          enqueue.assign({ queue });
+          if (wakes && queue.length > 0) enqueue(grant(queue[0]));
+        }),
+      },
+      done: {
+        actions: reply(
+          ({ event }) => event.request,
+          ({ event }) => ({ type: `${event.request.type}_ok` }),
+        ),
+      },
     },
+  });
+  return protocol({
+    roles: { server: { node, count: 2, failures: 'none' } },
+    network: { duplicating: false, ...network },
+    requests: [takeTurn('n1'), ['n2', { type: 'acquire' }]],
+    workload: LOCK_WORKLOAD,
+  });
+}
+
+/** A semaphore beside an idle node. Its server may begin to ignore `take`. */
+export function semaphore(hangs) {
+  const change = (by) => [
+    assign({ permits: ({ context }) => context.permits + by }),
+    reply(({ event }) => ({ type: `${event.type}_ok` })),
+  ];
+  const config = {
+    context: { permits: 0, isDeaf: false },
+    on: {
+      give: { actions: change(1) },
+      take: { guard: ({ context }) => context.permits > 0 && !context.isDeaf, actions: change(-1) },
+    },
+  };
+  const node = createMachine({ ...config, after: { 200: { actions: assign({ isDeaf: hangs }) } } });
+  return protocol({
+    roles: { server: { node, failures: 'none' }, other: { node: createMachine({}), failures: 'none' } },
+    workload: { model: createMachine(config), operations: [{ type: 'give' }, { type: 'take' }] },
   });
 }
 
