@@ -951,8 +951,8 @@ export const MUTANTS: readonly Mutant[] = [
     title: '',
   },
   {
-    name: 'reduction: calm runs ignore the queues',
-    file: 'src/testing/model-check/protocol/calm-run.ts',
+    name: 'reduction: fault-free runs ignore the queues',
+    file: 'src/testing/model-check/protocol/fault-free-run.ts',
     search: '[state.id, isDown, messages,',
     replace: '[state.id, isDown,',
     test: 'test/testing/model-check/protocol/reductions.test.ts',

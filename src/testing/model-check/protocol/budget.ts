@@ -3,7 +3,7 @@ import { isMemoryNearlyFull } from '../../../host/memory.ts';
 import { CutOff } from './reactions.ts';
 
 /** The cost of each kind of work, in machine-independent units. `poll` is the work between two checks of the limits. */
-export const COSTS = { knownStep: 1, move: 4, calmRun: 16, newStep: 32, poll: 4096 };
+export const COSTS = { knownStep: 1, move: 4, faultFreeRun: 16, newStep: 32, poll: 4096 };
 export const BATCH = 1000;
 /** The number of edges that the symbolic search may build per explicit move, which gives it most of the time. */
 const EDGES_PER_MOVE = 2000;

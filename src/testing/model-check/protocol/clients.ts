@@ -25,7 +25,7 @@ export class Histories {
   /** Whether the search records histories, which it does only if a workload or a property reads them. */
   readonly isKept: boolean;
   /** Whether properties may read it. */
-  readonly isShown: boolean;
+  readonly isVisible: boolean;
   readonly empty: History;
   /** Whether a history records the order among the calls of different clients. */
   readonly #isOrdered: boolean;
@@ -33,11 +33,11 @@ export class Histories {
   readonly #recordsServers: boolean;
   readonly #known = new Map<string, History>();
 
-  constructor(protocol: ProtocolDefinition, isShown: boolean) {
-    this.isKept = isShown || protocol.workload !== null;
-    this.isShown = isShown;
+  constructor(protocol: ProtocolDefinition, isVisible: boolean) {
+    this.isKept = isVisible || protocol.workload !== null;
+    this.isVisible = isVisible;
     // Nodes that serve without a majority cannot respect real time, so such a workload does not require that.
-    this.#isOrdered = isShown || workloadOf(protocol).needs === 'majority';
+    this.#isOrdered = isVisible || workloadOf(protocol).needs === 'majority';
     this.#recordsServers = protocol.client !== null && hasFinalReads(workloadOf(protocol));
     this.empty = this.intern([]);
   }
@@ -58,8 +58,8 @@ export class Histories {
    * The calls for a property.
    * @throws HistoryNeeded if the search has to start again, and keep all details
    */
-  show({ calls }: History): readonly ClientCall[] {
-    if (!this.isShown) throw new HistoryNeeded();
+  read({ calls }: History): readonly ClientCall[] {
+    if (!this.isVisible) throw new HistoryNeeded();
     return calls;
   }
 
@@ -138,7 +138,7 @@ function listChartCalls(reactions: Reactions, { before, input, after }: Reaction
  * Whether a process of the search acts on a message. A default client does so only for a reply after which it has another
  * request.
  */
-export function isAwaited(cluster: Cluster, { dest, body }: Message): boolean {
+export function isConsumed(cluster: Cluster, { dest, body }: Message): boolean {
   if (!isClient(dest)) return true;
   const requests = listClients(cluster.protocol)[indexOfClient(dest)];
   if (requests === undefined) return false;

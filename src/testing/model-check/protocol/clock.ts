@@ -4,15 +4,16 @@
  * Requests and crashes come at any time, so the due times are known only within bounds. Times are whole milliseconds.
  *
  * Time cannot pass a timer that is due, so a node that has used up its timeouts would stop the clock of all nodes. To
- * drop its timers would pause it, which this network rules out. So it takes extra timeouts while a node with timeouts
- * left awaits a timer. Timers that start after an extra timeout are not awaited, or heartbeats would never end.
+ * drop its timers would pause it, which this network rules out. So it takes extra timeouts while another timer is
+ * within the bound: its node has timeouts left, and it has not started after an extra timeout. Without the second
+ * condition, heartbeats would never end.
  */
 export type Clock = {
   /** Ordered by process, and then by age. */
   readonly timers: readonly {
     readonly process: number;
     readonly name: string;
-    readonly isAwaited: boolean;
+    readonly isWithinBound: boolean;
   }[];
   /** Whether the latest timeout was an extra one. */
   readonly isInExtraTime: boolean;
@@ -28,7 +29,7 @@ export type Timing = {
   /** Whether that timeout is beyond the bound of its node. */
   readonly isExtra: boolean;
   /** Whether other nodes take extra timeouts for the timers of this process. */
-  readonly mayAwait: boolean;
+  readonly hasTimeoutsLeft: boolean;
   /** The delays of the timers that the step has set; null for those that it has ended. */
   readonly changes: readonly (readonly [name: string, delayMs: number | null])[];
 };
@@ -44,21 +45,23 @@ export function letTimePass(clock: Clock): Clock {
 /** The clock after a step; null if the timer that has caused it cannot be due now. */
 export function applyTiming(
   clock: Clock,
-  { process, fired, isExtra, mayAwait, changes }: Timing,
+  { process, fired, isExtra, hasTimeoutsLeft, changes }: Timing,
 ): Clock | null {
-  if (isExtra && !clock.timers.some(({ isAwaited }) => isAwaited)) return null;
+  if (isExtra && !clock.timers.some(({ isWithinBound }) => isWithinBound)) return null;
   const isInExtraTime = fired === null ? clock.isInExtraTime : isExtra;
   const lagsMs = fired === null ? clock.lagsMs : assumeDue(clock, process, fired, isExtra);
   if (lagsMs === null) return null;
   // Each moment of the result is a known moment plus a delay.
   const kept = clock.timers
-    .map((timer) => (timer.process === process && !mayAwait ? { ...timer, isAwaited: false } : timer))
+    .map((timer) =>
+      timer.process === process && !hasTimeoutsLeft ? { ...timer, isWithinBound: false } : timer,
+    )
     .map((timer, index) => ({ timer, base: index + 1, delayMs: 0 }))
     .filter(({ timer }) => timer.process !== process || !changes.some(([name]) => name === timer.name));
   const started = changes.flatMap(([name, delayMs]) =>
     Number.isFinite(delayMs)
       ? {
-          timer: { process, name, isAwaited: mayAwait && !isInExtraTime },
+          timer: { process, name, isWithinBound: hasTimeoutsLeft && !isInExtraTime },
           base: 0,
           delayMs: Math.ceil(Number(delayMs)),
         }
@@ -80,7 +83,10 @@ export function listRemaining({ timers, lagsMs }: Clock, process: number): [name
   );
 }
 
-/** Of two timers of one process that are due together, the older one fires first. So does an awaited one before an extra one. */
+/**
+ * Of two timers of one process that are due together, the older one fires first. So does one within the bound before an
+ * extra one.
+ */
 function assumeDue(
   { timers, lagsMs }: Clock,
   process: number,
@@ -91,7 +97,7 @@ function assumeDue(
   if (due === 0) return null;
   const row = lagsMs.map((_, other) => {
     const isOlder = other < due && timers[other - 1]?.process === process;
-    const goesFirst = isOlder || (isExtra && timers[other - 1]?.isAwaited);
+    const goesFirst = isOlder || (isExtra && timers[other - 1]?.isWithinBound);
     return Math.min(lagOf(lagsMs, due, other), goesFirst ? -1 : 0);
   });
   return tighten(lagsMs.with(due, row));

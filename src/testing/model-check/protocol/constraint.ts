@@ -18,7 +18,7 @@ export class Constraint {
   /** Whether the search has found a state outside. */
   wasReached = false;
   /** Whether a run without faults has left the assumption before its verdict was known. */
-  hasCutCalmRun = false;
+  hasCutFaultFreeRun = false;
   readonly #protocol: ProtocolDefinition;
   readonly #nodes: readonly string[];
   readonly #view: View;
@@ -74,9 +74,9 @@ export class Constraint {
     return memoize(this.#verdicts, locals.map((local) => this.classOf(local)).join(), () => {
       const view = this.#view;
       const { readCount, readsDown } = view;
-      const broken = this.#findBroken(view.showSnapshots(locals), {
+      const broken = this.#findBroken(view.observeSnapshots(locals), {
         get down() {
-          return view.showDown(locals);
+          return view.observeDown(locals);
         },
       });
       if (view.readCount === readCount && view.readsDown === readsDown) {

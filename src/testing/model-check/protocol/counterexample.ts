@@ -4,8 +4,8 @@ import { CHECK_STEP_MS, type TraceSink } from '../../../trace/format.ts';
 import { Tracer } from '../../../trace/tracer.ts';
 import { isSame } from '../digest.ts';
 import { jsonText } from '../model.ts';
-import type { Miss } from './calm-run.ts';
-import { isAwaited, listCalls } from './clients.ts';
+import { isConsumed, listCalls } from './clients.ts';
+import type { Miss } from './fault-free-run.ts';
 import type { Beginning, ProtocolModel, Transition, World } from './model.ts';
 import { type Message, nameOfProcess, type Process, READINGS } from './processes.ts';
 import { Nondeterminism, type ProcessState, type Reaction, repeatChoices } from './reactions.ts';
@@ -28,13 +28,13 @@ export type ProtocolStep = {
   readonly choices?: readonly { readonly source: string; readonly value: number }[];
 };
 
-/** A step of the search or of a calm run. */
+/** A step of the search or of a fault-free run. */
 export type Happening = Pick<Transition, 'cause' | 'reaction' | 'choices'> & {
   readonly before: ProcessState;
 };
 
 /** The number of steps to show of a run that neither ends nor repeats. */
-const SHOWN_CALM_STEPS = 24;
+const MAX_FAULT_FREE_STEPS = 24;
 
 function happeningOf({ cause, reaction, choices, from }: Transition): Happening {
   return { cause, reaction, choices, before: from.state };
@@ -43,17 +43,17 @@ function happeningOf({ cause, reaction, choices, from }: Transition): Happening 
 /** The parts of a counterexample. A start is a step only if it has made a choice. */
 export function listHappenings({ run, miss }: Counterexample) {
   const starts = run.beginning.starts.filter(({ choices }) => choices.length > 0);
-  const calm = (miss?.steps ?? []).map((reaction) => ({
+  const faultFree = (miss?.steps ?? []).map((reaction) => ({
     cause: reaction.input,
     reaction,
     choices: reaction.choices,
     before: reaction.before,
   }));
-  const end = miss?.loopStart ?? (miss?.steps.at(-1)?.error ? calm.length : SHOWN_CALM_STEPS);
+  const end = miss?.loopStart ?? (miss?.steps.at(-1)?.error ? faultFree.length : MAX_FAULT_FREE_STEPS);
   return {
     history: [...starts, ...run.transitions].map(happeningOf),
-    calm: calm.slice(0, end),
-    loop: miss?.loopStart == null ? [] : calm.slice(end),
+    faultFree: faultFree.slice(0, end),
+    loop: miss?.loopStart == null ? [] : faultFree.slice(end),
   };
 }
 
@@ -185,7 +185,7 @@ export function tallyMessages(model: ProtocolModel, { beginning, transitions }: 
   };
 }
 
-/** Plays a counterexample on new actors, and records it for the inspector. Its steps are numbered as in the terminal. */
+/** Replays a counterexample on new actors, and records it for the inspector. Its steps are numbered as in the terminal. */
 export function recordTrace(
   model: ProtocolModel,
   found: Counterexample,
@@ -193,15 +193,15 @@ export function recordTrace(
   sink: TraceSink,
 ): void {
   const { run, miss } = found;
-  const { calm, loop } = listHappenings(found);
+  const { faultFree, loop } = listHappenings(found);
   const recorder = new Recorder(model, sink);
   const isQueued = (message: Message, { locals }: World) =>
     locals[model.indexOf(message.dest)]?.queue.includes(message);
-  for (const start of run.beginning.starts) recorder.play(happeningOf(start));
+  for (const start of run.beginning.starts) recorder.replay(happeningOf(start));
   let { world } = run.beginning;
   for (const [index, transition] of run.transitions.entries()) {
     world = run.worlds[index + 1]!;
-    recorder.play(happeningOf(transition));
+    recorder.replay(happeningOf(transition));
     recorder.lose((message) => !isQueued(message, world) && !world.duplicable.has(message));
   }
   if (miss !== null) {
@@ -210,12 +210,13 @@ export function recordTrace(
       'The faults end. From here on, messages arrive promptly, and timers fire when they are due.',
     );
     if (miss.away.length > 0) recorder.announce(`The cluster must do without ${miss.away.join(', ')}.`);
-    for (const happening of calm) recorder.play(happening);
+    for (const happening of faultFree) recorder.replay(happening);
     if (loop.length > 0) recorder.announce('The loop begins.');
-    for (const happening of loop) recorder.play(happening);
+    for (const happening of loop) recorder.replay(happening);
     if (loop.length > 0) recorder.announce('The loop ends, and repeats forever.');
     else if (miss.loopStart !== null) recorder.announce('Nothing more can happen.');
-    else if (calm.length < miss.steps.length) recorder.announce(`And so on, for ${miss.steps.length} steps.`);
+    else if (faultFree.length < miss.steps.length)
+      recorder.announce(`And so on, for ${miss.steps.length} steps.`);
   }
   if (found.explanation !== undefined) recorder.announce(found.explanation);
   const t = recorder.nowMs;
@@ -243,7 +244,7 @@ class Recorder {
     this.#tracer = new Tracer(sink, () => this.nowMs);
   }
 
-  play(happening: Happening): void {
+  replay(happening: Happening): void {
     const { cause, reaction, choices } = happening;
     const { actor } = toStep(this.#model, happening);
     if (cause.type !== 'start' || choices.length > 0) this.nowMs += CHECK_STEP_MS;
@@ -307,7 +308,7 @@ class Recorder {
       const hasReceiver =
         this.#processes[this.#model.indexOf(message.dest)] !== undefined &&
         !this.#model.isOfDefaultClient(message);
-      if (hasReceiver || isAwaited(this.#model.reactions.cluster, message)) this.#inFlight.set(id, message);
+      if (hasReceiver || isConsumed(this.#model.reactions.cluster, message)) this.#inFlight.set(id, message);
       else this.#tracer.received(id);
     }
   }

@@ -24,7 +24,7 @@ export class SearchCoverage {
   /** The transitions of the search itself, after which it has checked the invariants. */
   readonly #searched = new Set<AnyTransitionDefinition>();
   /** The transitions of the runs without faults, which have no bound on timeouts. */
-  readonly #played = new Set<AnyTransitionDefinition>();
+  readonly #simulated = new Set<AnyTransitionDefinition>();
   /** The events of the timers that have fired in the search. */
   readonly #firedEvents = new Set<string>();
   /** The states with a running timer, and those of them in which a node had no timeouts left. */
@@ -43,12 +43,12 @@ export class SearchCoverage {
     if (timeoutsLeft === 0) this.#waiting.timeouts.add(after);
   }
 
-  addPlayed({ taken }: Step): void {
-    for (const transition of taken) this.#played.add(transition);
+  addSimulated({ taken }: Step): void {
+    for (const transition of taken) this.#simulated.add(transition);
   }
 
   get transitions(): TransitionCoverage {
-    return measureCoverage(this.#charts, new Set([...this.#searched, ...this.#played]));
+    return measureCoverage(this.#charts, new Set([...this.#searched, ...this.#simulated]));
   }
 
   /**

@@ -3,10 +3,15 @@ import { UsageError } from '../../../util/usage.ts';
 import { isLiveness, type ProtocolProperty } from '../../workloads/user-protocol.ts';
 import type { Progress } from '../result.ts';
 import { BATCH, type Budget, COSTS } from './budget.ts';
-import { CalmRun, classifyForCalmRun, isTransient, mayBeCalm } from './calm-run.ts';
 import type { History } from './clients.ts';
 import { Combinations } from './combinations.ts';
 import { type Counterexample, findDroppedCopy, type Run, shrink } from './counterexample.ts';
+import {
+  classifyForFaultFreeRun,
+  FaultFreeRun,
+  isTransient,
+  mayStartFaultFreeRun,
+} from './fault-free-run.ts';
 import type { Limits, Local, ProtocolModel, World } from './model.ts';
 import type { Message } from './processes.ts';
 import { ProgressChecker } from './progress-checker.ts';
@@ -207,7 +212,8 @@ export class Exploration {
   #checkRecovery(search: ProtocolSearch, isLast: boolean): Counterexample | null {
     for (const checker of this.progressCheckers) {
       const path = checker.findMiss(search, isLast);
-      if (path !== null) return this.#explainMiss(path, ({ locals, shared }) => checker.play(locals, shared));
+      if (path !== null)
+        return this.#explainMiss(path, ({ locals, shared }) => checker.checkFrom(locals, shared));
     }
     return null;
   }
@@ -316,27 +322,27 @@ export class Exploration {
     const combination = goal.combinations.find(
       sets,
       this.#needsHistory(goal) ? history : this.model.histories.empty,
-      (locals) => this.#play(goal, locals, history) !== null,
+      (locals) => this.#checkGoal(goal, locals, history) !== null,
     );
     return combination && search.findPath(state, combination);
   }
 
   #needsHistory({ property }: Goal): boolean {
-    return this.model.limits.showsHistory || property === this.workloadChecker.settling;
+    return this.model.limits.isHistoryVisible || property === this.workloadChecker.settling;
   }
 
   #holds({ property }: Goal, locals: readonly Local[], history: History): boolean {
-    return new CalmRun(this.model, property, locals, history).holds;
+    return new FaultFreeRun(this.model, property, locals, history).holds;
   }
 
-  #play(goal: Goal, locals: readonly Local[], history: History): MissedGoal | null {
+  #checkGoal(goal: Goal, locals: readonly Local[], history: History): MissedGoal | null {
     const { property, passed } = goal;
     this.#budget.spend(COSTS.move);
     if (property === this.workloadChecker.settling)
       return this.workloadChecker.readFinally(this.model, locals, history, passed);
-    const run = new CalmRun(this.model, property, locals, this.#needsHistory(goal) ? history : null);
+    const run = new FaultFreeRun(this.model, property, locals, this.#needsHistory(goal) ? history : null);
     if (!run.holds) this.exercised.add(property);
-    const miss = run.play(passed);
+    const miss = run.simulate(passed);
     if (!run.hasLeft || (property.kind === 'eventually' && run.lastHeld >= 0)) this.decided.add(property);
     return miss && { property: run.error ?? property.name, miss };
   }
@@ -346,16 +352,18 @@ export class Exploration {
       const hasHeld = () => worlds.some((world) => this.#holds(goal, world.locals, world.shared.history));
       return this.#transientGoals.includes(goal) && hasHeld()
         ? null
-        : this.#play({ ...goal, passed: new Set() }, locals, shared.history);
+        : this.#checkGoal({ ...goal, passed: new Set() }, locals, shared.history);
     });
   }
 
-  /** @param play makes the run without faults that follows a run */
-  #explainMiss(path: Path, play: (last: World, run: Run) => MissedGoal | null): Counterexample {
+  /** @param simulate makes the run without faults that follows a run */
+  #explainMiss(path: Path, simulate: (last: World, run: Run) => MissedGoal | null): Counterexample {
     this.#budget.isEnforced = false;
     const findMiss = (run: Run) => {
       const last = run.worlds.at(-1)!;
-      return last.locals.every((local) => mayBeCalm(this.model, local)) ? play(last, run) : null;
+      return last.locals.every((local) => mayStartFaultFreeRun(this.model, local))
+        ? simulate(last, run)
+        : null;
     };
     const run = shrink(this.model, path, (one) => findMiss(one) !== null);
     const dropped = findDroppedCopy(this.model, run);
@@ -364,7 +372,7 @@ export class Exploration {
   }
 
   #createGoal(property: ProtocolProperty): Goal {
-    const combinations = new Combinations((local) => classifyForCalmRun(this.model, local));
+    const combinations = new Combinations((local) => classifyForFaultFreeRun(this.model, local));
     return { property, combinations, passed: new Set() };
   }
 }

@@ -57,7 +57,7 @@ export class GoalVerdicts {
     const holds = evaluate(this.#goal, snapshots, {
       down,
       get history() {
-        return histories.show(history);
+        return histories.read(history);
       },
     });
     const hasLeft = !satisfies(reactions.cluster.protocol, 'assuming', snapshots, { down });

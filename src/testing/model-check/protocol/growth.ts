@@ -72,7 +72,7 @@ export function predictBound({ reactions, limits }: ProtocolModel, shouldStop: (
     copies: Number.POSITIVE_INFINITY,
   });
   try {
-    playLongRun(model, shouldStop);
+    simulateLongRun(model, shouldStop);
   } catch (error) {
     // The search reports these when it gets there.
     if (!(error instanceof CutOff || error instanceof Nondeterminism)) throw error;
@@ -84,7 +84,7 @@ export function predictBound({ reactions, limits }: ProtocolModel, shouldStop: (
  * Takes random steps. When the run ends, it goes on from one of the last states of the longest run so far. It gives up
  * if that run no longer grows, as in any protocol that ends.
  */
-function playLongRun(model: ProtocolModel, shouldStop: () => boolean): void {
+function simulateLongRun(model: ProtocolModel, shouldStop: () => boolean): void {
   const prng = new Prng(1);
   const [beginning] = model.listBeginnings();
   if (beginning === undefined || beginning.starts.some(({ effect }) => effect?.error)) return;

@@ -24,7 +24,7 @@ export function judgeSearch(check: ProtocolCheck): Judgement[] {
   const others = moreUnseen.length > 0 ? ` and ${moreUnseen.length} more` : '';
   const hasLeft =
     constraint?.hasReached('assuming') ||
-    constraint?.hasCutCalmRun ||
+    constraint?.hasCutFaultFreeRun ||
     check.progressCheckers.some((one) => one.hasLeft);
   const limit = (isReached: unknown, obstacle: Parameters<typeof limited>[1], text: string) =>
     isReached ? [limited('the search', obstacle, text)] : [];
@@ -54,7 +54,7 @@ export function judgeSearch(check: ProtocolCheck): Judgement[] {
 function judgeProperty({ decided, model }: ProtocolCheck, property: ProtocolProperty): Judgement {
   const { name } = property;
   if (!isLiveness(property) || decided.has(property)) return held(name);
-  if (model.limits.constraint?.hasCutCalmRun) return outsideAssumption(name);
+  if (model.limits.constraint?.hasCutFaultFreeRun) return outsideAssumption(name);
   return unjudged(
     name,
     'bound',

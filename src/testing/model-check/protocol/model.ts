@@ -3,7 +3,7 @@ import type { Failures } from '../../../maelstrom/protocol/roles.ts';
 import { nextRequest } from '../../workloads/requests.ts';
 import { isLiveness, workloadOf } from '../../workloads/user-protocol.ts';
 import { hasFinalReads } from '../../workloads/workload.ts';
-import { Histories, type History, isAwaited, listCalls } from './clients.ts';
+import { Histories, type History, isConsumed, listCalls } from './clients.ts';
 import { applyTiming, type Clock, letTimePass, NO_TIMERS, type Timing } from './clock.ts';
 import type { Constraint } from './constraint.ts';
 import {
@@ -130,7 +130,7 @@ export type Limits = {
   readonly restarts: 'at once' | 'at once or never' | 'later';
   readonly constraint: Constraint | null;
   /** Whether properties may read the history of the clients. */
-  readonly showsHistory: boolean;
+  readonly isHistoryVisible: boolean;
   readonly stage: Stage | null;
 };
 
@@ -167,14 +167,14 @@ export class ProtocolModel {
     const { cluster } = reactions;
     const { network, properties } = cluster.protocol;
     this.reactions = reactions;
-    this.histories = new Histories(this.#protocol, limits.showsHistory);
+    this.histories = new Histories(this.#protocol, limits.isHistoryVisible);
     this.#nodes = cluster.nodes;
     this.limits = limits;
     this.hasLiveness = properties.some(isLiveness) || hasFinalReads(workloadOf(this.#protocol));
     const claimsProgress = this.#protocol.workload !== null && !this.#protocol.safetyOnly;
-    const showsLosses = network.ordered || network.synchronous || this.hasLiveness || claimsProgress;
+    const areLossesVisible = network.ordered || network.synchronous || this.hasLiveness || claimsProgress;
     // Otherwise nothing can tell a lost message from a late one.
-    this.isLossy = (network.lossy && limits.losses === null) || !showsLosses;
+    this.isLossy = (network.lossy && limits.losses === null) || !areLossesVisible;
     this.#failures = Array.from(
       { length: countProcesses(cluster) },
       (_, process) => roleOfProcess(cluster, process)?.failures ?? 'none',
@@ -533,7 +533,7 @@ export class ProtocolModel {
     const { sent = NONE, choices = NONE, error = null } = reaction ?? {};
     const duplicable = sent.filter((message) => this.#isDuplicable(message));
     const queued = sent.filter(
-      (one) => isAwaited(this.reactions.cluster, one) && !(this.isLossy && duplicable.includes(one)),
+      (one) => isConsumed(this.reactions.cluster, one) && !(this.isLossy && duplicable.includes(one)),
     );
     const calls = this.histories.isKept && reaction !== null ? listCalls(this.reactions, reaction) : NONE;
     const crashes = cause.type === 'crash' ? 1 : 0;
@@ -619,7 +619,7 @@ function findTiming(
     process: from.state.process,
     fired,
     isExtra,
-    mayAwait: hasExtraTimeouts && to.timeoutsLeft > 0,
+    hasTimeoutsLeft: hasExtraTimeouts && to.timeoutsLeft > 0,
     changes,
   };
 }

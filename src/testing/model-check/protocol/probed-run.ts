@@ -3,7 +3,7 @@ import type { ClientCall } from '../../../maelstrom/protocol/definition.ts';
 import type { HistoryEvent } from '../../histories/history.ts';
 import { type ProbedCluster, RECOVERY_MS, type Waiting } from '../../workloads/progress.ts';
 import type { Call, Clients, Outcome, ProtocolWorkload } from '../../workloads/workload.ts';
-import type { CalmRun } from './calm-run.ts';
+import type { FaultFreeRun } from './fault-free-run.ts';
 
 const CLIENT_TIMEOUT_MS = 1000;
 
@@ -27,14 +27,14 @@ export class ProbedRun implements ProbedCluster {
   readonly limitMs = RECOVERY_MS;
   readonly asksEveryNode = false;
   readonly extraProbes = [];
-  readonly #run: CalmRun;
+  readonly #run: FaultFreeRun;
   readonly #options: ProbedRunOptions;
   /** The names of the clients that have made a call, by their numbers. */
   readonly #names = new Map<number, string>();
   #reserved = 0;
   #malformed: string | null = null;
 
-  constructor(run: CalmRun, options: ProbedRunOptions) {
+  constructor(run: FaultFreeRun, options: ProbedRunOptions) {
     this.#run = run;
     this.#options = options;
     this.workload = withLegalExcuses(options.workload);
@@ -48,7 +48,7 @@ export class ProbedRun implements ProbedCluster {
     return this.#run.error ?? this.#malformed;
   }
 
-  play<Result>(waiting: Waiting<Result>): Result {
+  execute<Result>(waiting: Waiting<Result>): Result {
     this.#run.wait(0);
     for (let step = waiting.next(); ; step = waiting.next()) {
       if (step.done) return step.value;

@@ -16,8 +16,13 @@ import { isLiveness, type ProtocolProperty, workloadOf } from '../../workloads/u
 import { held, isExcuse, type Judgement } from '../../workloads/verdict.ts';
 import type { Probe } from '../../workloads/workload.ts';
 import { type Budget, COSTS } from './budget.ts';
-import { CalmRun, classifyForCalmRun, isTransient, mayBeCalm } from './calm-run.ts';
 import { Combinations } from './combinations.ts';
+import {
+  classifyForFaultFreeRun,
+  FaultFreeRun,
+  isTransient,
+  mayStartFaultFreeRun,
+} from './fault-free-run.ts';
 import type { Beginning, Local, ProtocolModel, Shared, Transition } from './model.ts';
 import type { ProbedRunOptions } from './probed-run.ts';
 import { indexOfClient } from './processes.ts';
@@ -98,10 +103,10 @@ export class ProgressChecker {
     this.#budget = budget;
     this.#createClients = prepareClients(model, workloadChecker);
     this.#needsHistory =
-      rule === TOLERANCE_RULE && (model.limits.showsHistory || workloadChecker.settling !== null);
+      rule === TOLERANCE_RULE && (model.limits.isHistoryVisible || workloadChecker.settling !== null);
     const shapes = new Map<ProcessState, string>();
     this.#shapes = new Combinations((local) =>
-      mayBeCalm(model, local)
+      mayStartFaultFreeRun(model, local)
         ? `${local.isDown} ${memoize(shapes, local.state, () => nameShape(local.state))}`
         : null,
     );
@@ -130,8 +135,8 @@ export class ProgressChecker {
     return path;
   }
 
-  /** Plays the runs without faults that the rule needs from one state. Returns how one fails, or null. */
-  play(locals: readonly Local[], shared: Shared): MissedGoal | null {
+  /** Simulates the runs without faults that the rule needs from one state. Returns how one fails, or null. */
+  checkFrom(locals: readonly Local[], shared: Shared): MissedGoal | null {
     const { nodes, protocol } = this.#model.reactions.cluster;
     const down = nodes.filter((_, i) => locals[i]!.isDown);
     const waiver = findWaiver(RECOVERY_RULE, protocol, nodes, down);
@@ -139,7 +144,7 @@ export class ProgressChecker {
     if (waiver !== null) return null;
     for (const outage of this.rule === RECOVERY_RULE ? [down] : this.#listOutages(down)) {
       if (this.#workloadChecker.servers.every((name) => outage.includes(name))) continue;
-      this.#budget.spend(COSTS.calmRun);
+      this.#budget.spend(COSTS.faultFreeRun);
       const miss =
         protocol.workload === null
           ? this.#reachGoals(locals, shared, outage)
@@ -158,20 +163,20 @@ export class ProgressChecker {
 
   /** A lost message can excuse an operation, so a state without one needs its own run. */
   #classify(local: Local): string | null {
-    const name = classifyForCalmRun(this.#model, local);
+    const name = classifyForFaultFreeRun(this.#model, local);
     const { client } = this.#model.reactions.cluster.protocol;
     const mayExcuse = client === null && this.#workloadChecker.workload.mustWait !== undefined;
     return name !== null && mayExcuse && this.#losesMessage(local) ? `${name} loses` : name;
   }
 
   #probe(locals: readonly Local[], shared: Shared, outage: readonly string[]): MissedGoal | null {
-    const run = new CalmRun(this.#model, NO_GOAL, locals, shared.history, outage);
+    const run = new FaultFreeRun(this.#model, NO_GOAL, locals, shared.history, outage);
     const probed = this.#workloadChecker.probe(run, {
       clients: this.#createClients(),
       mayHaveLostReply: (client) => outage.length > 0 || this.#mayHaveLostReply(client, locals, shared),
     });
     const check = new ProgressCheck(probed);
-    const result = probed.play(check.judge(this.rule));
+    const result = probed.execute(check.judge(this.rule));
     this.#needsHistory ||= check.hasExcused;
     this.hasLeft ||= run.hasLeft;
     if (run.hasLeft) return null;
@@ -221,8 +226,14 @@ export class ProgressChecker {
       (one) => isLiveness(one) && !isTransient(reactions, one),
     );
     for (const goal of this.#goals) {
-      const run = new CalmRun(this.#model, goal, locals, limits.showsHistory ? history : null, outage);
-      const miss = run.play(this.#listPassed(goal));
+      const run = new FaultFreeRun(
+        this.#model,
+        goal,
+        locals,
+        limits.isHistoryVisible ? history : null,
+        outage,
+      );
+      const miss = run.simulate(this.#listPassed(goal));
       const explanation = `The cluster did not reach this goal${describeAway(outage)}.`;
       if (miss !== null) return { property: run.error ?? goal.name, explanation, miss };
       this.hasLeft ||= run.hasLeft;
@@ -281,7 +292,7 @@ export class ProgressChecker {
     let isStuck = false;
     this.#budget.spend(COSTS.knownStep);
     const last = combinations.find(sets, { id: this.#needsHistory ? shared.id + 1 : 0 }, (locals) => {
-      isStuck = this.play(locals, shared) !== null;
+      isStuck = this.checkFrom(locals, shared) !== null;
       return isStuck || this.#budget.spent > limit;
     });
     return isStuck ? last : null;

@@ -81,7 +81,7 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
     trace: [],
     assumptions: describeAssumptions(reactions.cluster.protocol, model.limits.losses),
     bounds: describeBounds(check),
-    ...(constraint && { reachedConstraint: constraint.wasReached || constraint.hasCutCalmRun }),
+    ...(constraint && { reachedConstraint: constraint.wasReached || constraint.hasCutFaultFreeRun }),
   } as const;
   if (conclusion.type === 'holds') {
     const unexercised = [...findVacuous(check).keys(), ...listGaps(check)];
@@ -107,8 +107,8 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
     return { ...result, reason: describeNotFound(check, conclusion.property) };
   if (conclusion.type !== 'counterexample') return { ...result, property: conclusion.property };
   const { property, miss } = conclusion.counterexample;
-  const { history, calm, loop } = listHappenings(conclusion.counterexample);
-  const trace = [...history, ...calm].map((one) => toStep(model, one));
+  const { history, faultFree, loop } = listHappenings(conclusion.counterexample);
+  const trace = [...history, ...faultFree].map((one) => toStep(model, one));
   return { ...result, property, trace, ...(miss && { cycle: loop.map((one) => toStep(model, one)) }) };
 }
 
@@ -278,10 +278,10 @@ export function formatRun(
   const { property, run, miss, explanation } = found;
   const { cluster } = model.reactions;
   const kind = findKind(check, property);
-  const { history, calm, loop } = listHappenings(found);
+  const { history, faultFree, loop } = listHappenings(found);
   const { duplicates, undelivered } = tallyMessages(model, run);
   const { locals, shared } = run.worlds.at(-1)!;
-  const rows = formatSteps([...history, ...calm, ...loop].map((one) => describeHappening(model, one)));
+  const rows = formatSteps([...history, ...faultFree, ...loop].map((one) => describeHappening(model, one)));
   const lines = rows.splice(0, history.length - sum(stages, ({ steps }) => steps));
   for (const { text, steps } of stages) lines.push(text, ...rows.splice(0, steps));
   const note = (text: string) => lines.push(`      ${text}`);
@@ -292,9 +292,9 @@ export function formatRun(
       note(`${lost.dest}  never gets ${describeMessage(lost)}`);
     for (const name of miss.away) note(`${name}  goes down, or is cut off, for good`);
     if (rows.length > 0) note('from here on, messages arrive promptly, and timers fire when they are due');
-    lines.push(...foldRepeats(rows.splice(0, calm.length)));
+    lines.push(...foldRepeats(rows.splice(0, faultFree.length)));
     if (found.calls !== undefined) {
-      if (calm.length < miss.steps.length) note(`and so on, for ${durationText(miss.elapsedMs)}`);
+      if (faultFree.length < miss.steps.length) note(`and so on, for ${durationText(miss.elapsedMs)}`);
     } else if (miss.loopStart !== null)
       note(loop.length === 0 ? 'and nothing more can happen' : 'and then, forever:');
     else if (kind !== undefined)

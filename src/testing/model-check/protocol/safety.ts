@@ -32,8 +32,8 @@ export class SafetyChecker {
   readonly #status = Object.defineProperties(
     { down: [], history: [] },
     {
-      down: { get: () => this.view.showDown(this.#current.locals) },
-      history: { get: () => this.#histories.show(this.#current.history) },
+      down: { get: () => this.view.observeDown(this.#current.locals) },
+      history: { get: () => this.#histories.read(this.#current.history) },
       messages: {
         get: () => {
           this.#readsMessages = true;
@@ -57,7 +57,7 @@ export class SafetyChecker {
   /** Returns a combination of the local states of these leaves that violates an invariant, or null. */
   findViolation(leaves: readonly Leaf[], history: History): readonly Local[] | null {
     if (this.#invariants.length + this.unmet.size === 0) return null;
-    const visible = this.#histories.isShown ? history : this.#histories.empty;
+    const visible = this.#histories.isVisible ? history : this.#histories.empty;
     const readsMessages = this.#readsMessages;
     const context = readsMessages
       ? memoize(this.#networks, `${visible.id} ${leaves.map(({ inbox }) => inbox.id)}`, () => ({
@@ -93,7 +93,7 @@ export class SafetyChecker {
     const hasReadMore = () => this.view.readCount > readCount;
     const classify = {
       local: this.view.createClassifier(),
-      shared: ({ history }: Shared) => (this.#histories.isShown ? history.id : 0),
+      shared: ({ history }: Shared) => (this.#histories.isVisible ? history.id : 0),
     };
     try {
       const found = reachable.findCombination(classify, (locals, { history }) => {
@@ -116,7 +116,7 @@ export class SafetyChecker {
     listDuplicable = (): Iterable<Message> => [],
   ): ProtocolProperty | undefined {
     this.#current = { locals, history, listDuplicable };
-    const snapshots = this.view.showSnapshots(locals);
+    const snapshots = this.view.observeSnapshots(locals);
     for (const goal of this.unmet) if (evaluate(goal, snapshots, this.#status)) this.unmet.delete(goal);
     return this.#invariants.find((invariant) => !evaluate(invariant, snapshots, this.#status));
   }

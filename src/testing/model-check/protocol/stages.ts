@@ -196,7 +196,10 @@ class StageSearch {
     return `${conclude([held('no node fails'), limited('the search', 'bound', part), ...sampled]).line}.`;
   }
 
-  /** @throws UsageError if a client has sent a request that tests nothing. Only a search shows those that are computed. */
+  /**
+   * The types of requests are checked afterwards, because a request may be computed from a reply.
+   * @throws UsageError if a client has sent an unknown one
+   */
   #search(): Conclusion {
     const conclusion = this.#check.run();
     const calls = this.#check.model.histories.listAll().flat();
@@ -266,7 +269,7 @@ class StageSearch {
       losses: null,
       restarts: 'later',
       constraint: null,
-      showsHistory: true,
+      isHistoryVisible: true,
       stage: null,
     });
     const runs = [...followAll(model, [...starts, ...stages.flatMap(({ steps }) => steps), ...more])];

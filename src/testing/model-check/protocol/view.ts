@@ -18,7 +18,7 @@ const CONTEXT = Symbol('context');
 const STATES = Symbol('states');
 
 /**
- * Shows the nodes to functions of the user, and records what they read of each role. A pure function gives the same
+ * Passes the nodes to functions of the user, and records what they read of each role. A pure function gives the same
  * result on snapshots that agree in all that it has read, so those need one evaluation.
  */
 export class View {
@@ -39,7 +39,7 @@ export class View {
     });
   }
 
-  showSnapshots(locals: readonly Observable[]): NodeSnapshots {
+  observeSnapshots(locals: readonly Observable[]): NodeSnapshots {
     const snapshots: Record<string, AnyMachineSnapshot> = {};
     this.#nodes.forEach((name, i) => {
       const { state } = locals[i]!;
@@ -48,7 +48,7 @@ export class View {
     return snapshots;
   }
 
-  showDown(locals: readonly Observable[]): readonly string[] {
+  observeDown(locals: readonly Observable[]): readonly string[] {
     this.readsDown = true;
     return Object.freeze(this.#nodes.filter((_, i) => locals[i]?.isDown));
   }

@@ -28,8 +28,8 @@ import {
   hasFinalReads,
   type ProtocolWorkload,
 } from '../../workloads/workload.ts';
-import { CalmRun, type Miss } from './calm-run.ts';
 import type { History } from './clients.ts';
+import { FaultFreeRun, type Miss } from './fault-free-run.ts';
 import type { Local, ProtocolModel } from './model.ts';
 import { ProbedRun, type ProbedRunOptions } from './probed-run.ts';
 import { type Cluster, type Invocation, indexOfClient } from './processes.ts';
@@ -89,7 +89,7 @@ export class WorkloadChecker {
   }
 
   /** Presents a run without faults to the definition of progress. */
-  probe(run: CalmRun, options: Pick<ProbedRunOptions, 'clients' | 'mayHaveLostReply'>): ProbedRun {
+  probe(run: FaultFreeRun, options: Pick<ProbedRunOptions, 'clients' | 'mayHaveLostReply'>): ProbedRun {
     return new ProbedRun(run, {
       ...options,
       workload: this.workload,
@@ -101,12 +101,12 @@ export class WorkloadChecker {
   }
 
   /** Lets the client charts complete their operations before the final reads. Returns how one fails to, or null. */
-  #awaitClients(run: CalmRun): MissedGoal | null {
+  #awaitClients(run: FaultFreeRun): MissedGoal | null {
     const { protocol, nodes } = this.#cluster;
     if (protocol.client === null || findWaiver(RECOVERY_RULE, protocol, nodes, run.down) !== null)
       return null;
     const probed = this.probe(run, { clients: this.createClients(), mayHaveLostReply: () => true });
-    const stall = probed.play(new ProgressCheck(probed).awaitOperations());
+    const stall = probed.execute(new ProgressCheck(probed).awaitOperations());
     if (run.hasLeft) return null;
     if (run.error !== null) return { property: run.error, miss: run.summarize() };
     return (
@@ -144,7 +144,7 @@ export class WorkloadChecker {
   ): MissedGoal | null {
     if (!history.calls.some((call) => this.workload.toOperations(call, history.calls).length > 0))
       return null;
-    const run = new CalmRun(model, this.settling!, locals, history, outage);
+    const run = new FaultFreeRun(model, this.settling!, locals, history, outage);
     const stuck = this.#awaitClients(run);
     if (stuck !== null) return stuck;
     const failure = run.settle(passed);
@@ -157,7 +157,7 @@ export class WorkloadChecker {
     return violation && { ...violation, miss: settled };
   }
 
-  #makeFinalCalls(run: CalmRun): Violation | null {
+  #makeFinalCalls(run: FaultFreeRun): Violation | null {
     const { protocol } = this.#cluster;
     const calls = [...run.history.calls];
     const clients = this.createClients();

@@ -11,7 +11,7 @@ import { type generateProtocol, viewOf, viewOfHistory } from './random-protocol.
 
 type History = readonly { readonly cause: Cause; readonly coins: number }[];
 type Packet = { readonly src: string; readonly dest: string; readonly body: string };
-type Timers = readonly (readonly [name: string, remainingMs: number, isAwaited: boolean])[];
+type Timers = readonly (readonly [name: string, remainingMs: number, isWithinBound: boolean])[];
 
 type Node = { chart: Chart; timers: Timers; timeoutsLeft: number; isDown: boolean };
 type State = {
@@ -200,13 +200,13 @@ class System {
   #take(state: State, index: number, cause: Cause, changes: Partial<Node> = {}): State[] {
     const node = { ...state.nodes[index], ...changes } as Node;
     return this.#react(cause.type === 'start' ? null : node.chart, cause).map((chart) => {
-      const mayAwait = this.#network.synchronous && node.timeoutsLeft > 0;
+      const hasTimeoutsLeft = this.#network.synchronous && node.timeoutsLeft > 0;
       const started: Timers = [...chart.step.timers].flatMap(([name, ms]) =>
-        ms === null ? [] : [[name, ms, mayAwait && !state.isInExtraTime]],
+        ms === null ? [] : [[name, ms, hasTimeoutsLeft && !state.isInExtraTime]],
       );
       const kept: Timers = node.timers
         .filter(([name]) => !chart.step.timers.has(name))
-        .map(([name, ms, isAwaited]) => [name, ms, isAwaited && mayAwait]);
+        .map(([name, ms, isWithinBound]) => [name, ms, isWithinBound && hasTimeoutsLeft]);
       const timers = [...kept, ...started].sort((a, b) => a[1] - b[1]);
       const src = this.#names[index]!;
       const sent = chart.step.sent
@@ -249,8 +249,10 @@ class System {
     if (first === undefined || first[1] > 0) return [];
     const isInExtraTime = timeoutsLeft === 0;
     // A node without timeouts goes on only if the clock would otherwise stop before the timers that others await.
-    const awaited = state.nodes.flatMap(({ timers }) => timers.filter(([, , isAwaited]) => isAwaited));
-    if (isInExtraTime && (awaited.length === 0 || awaited.some(([, ms]) => ms === 0))) return [];
+    const withinBound = state.nodes.flatMap(({ timers }) =>
+      timers.filter(([, , isWithinBound]) => isWithinBound),
+    );
+    if (isInExtraTime && (withinBound.length === 0 || withinBound.some(([, ms]) => ms === 0))) return [];
     const changes = { timeoutsLeft: Math.max(0, timeoutsLeft - 1) };
     return this.#take({ ...state, isInExtraTime }, index, { type: 'timer', name: first[0] }, changes);
   }
@@ -259,7 +261,7 @@ class System {
   #advanceTime(state: State): State[] {
     const tick = (node: Node): Node => ({
       ...node,
-      timers: node.timers.map(([name, ms, isAwaited]) => [name, Math.max(0, ms - 1), isAwaited]),
+      timers: node.timers.map(([name, ms, isWithinBound]) => [name, Math.max(0, ms - 1), isWithinBound]),
     });
     if (!this.#network.synchronous) {
       return state.nodes.flatMap((node, index) =>

@@ -14,15 +14,15 @@ import {
 } from '../../../../src/maelstrom/protocol/index.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
 import {
-  CalmRun,
-  classifyForCalmRun,
-  isTransient,
-} from '../../../../src/testing/model-check/protocol/calm-run.ts';
-import {
   ProtocolCheck,
   type ProtocolCheckOptions,
 } from '../../../../src/testing/model-check/protocol/check.ts';
 import { Combinations } from '../../../../src/testing/model-check/protocol/combinations.ts';
+import {
+  classifyForFaultFreeRun,
+  FaultFreeRun,
+  isTransient,
+} from '../../../../src/testing/model-check/protocol/fault-free-run.ts';
 import type { Local, ProtocolModel, World } from '../../../../src/testing/model-check/protocol/model.ts';
 import { isDefaultClient, rootOf } from '../../../../src/testing/model-check/protocol/processes.ts';
 import { CutOff } from '../../../../src/testing/model-check/protocol/reactions.ts';
@@ -85,7 +85,7 @@ export function compareSafety(generated: Generated): boolean {
   return true;
 }
 
-/** The verdict on liveness must be that of a calm run from every single state. */
+/** The verdict on liveness must be that of a fault-free run from every single state. */
 export function compareLiveness(generated: Generated): boolean {
   const { seed } = generated;
   const field = seed % 3 === 0 ? 'x' : 'y';
@@ -185,15 +185,18 @@ function countWorlds(model: ProtocolModel): number {
   return names.size;
 }
 
-/** Plays a calm run from every single state of the cluster. Null if there are too many. */
+/** Simulates a fault-free run from every single state of the cluster. Null if there are too many. */
 function missesGoal(model: ProtocolModel, goal: ProtocolProperty): boolean | null {
   const stopsAtGoal = isTransient(model.reactions, goal);
   const worlds = new Map<string, World>([...model.listBeginnings()].map(({ world }, i) => [`${i}`, world]));
   for (const world of worlds.values()) {
     if (worlds.size > MAX_STATES) return null;
-    const run = new CalmRun(model, goal, world.locals, null);
+    const run = new FaultFreeRun(model, goal, world.locals, null);
     if (model.limits.constraint?.holdsIn(world.locals) === false || (stopsAtGoal && run.holds)) continue;
-    if (world.locals.every((local) => classifyForCalmRun(model, local) !== null) && run.play() !== null)
+    if (
+      world.locals.every((local) => classifyForFaultFreeRun(model, local) !== null) &&
+      run.simulate() !== null
+    )
       return true;
     for (const [index, local] of world.locals.entries()) {
       const inbox = [...world.duplicable].filter(({ dest }) => model.indexOf(dest) === index);

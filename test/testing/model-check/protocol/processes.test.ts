@@ -148,7 +148,7 @@ describe('the view of a property', () => {
       (process) => reactions.react(reactions.stopped(process), START, chooseFirst).after,
     );
     const view = new View(cluster);
-    read(view.showSnapshots(starts.map((state) => ({ state, isDown: false }))));
+    read(view.observeSnapshots(starts.map((state) => ({ state, isDown: false }))));
     const classify = view.createClassifier();
     const noticed = starts.flatMap((state, process) =>
       ['b', 'x', 'y', 'z'].flatMap((type) => {

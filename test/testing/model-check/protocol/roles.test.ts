@@ -12,9 +12,9 @@ import {
   sometimes,
 } from '../../../../src/maelstrom/protocol/index.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
-import { findTransientGoals } from '../../../../src/testing/model-check/protocol/calm-run.ts';
 import { type ProtocolBounds, ProtocolCheck } from '../../../../src/testing/model-check/protocol/check.ts';
 import { recordTrace } from '../../../../src/testing/model-check/protocol/counterexample.ts';
+import { findTransientGoals } from '../../../../src/testing/model-check/protocol/fault-free-run.ts';
 import { formatResult } from '../../../../src/testing/model-check/protocol/report.ts';
 import { replay } from '../../../../src/testing/model-check/replay.ts';
 import { RECOVERY_RULE } from '../../../../src/testing/workloads/progress.ts';

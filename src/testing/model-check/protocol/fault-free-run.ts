@@ -7,7 +7,7 @@ import { Prng } from '../../../util/prng.ts';
 import type { OpenCall } from '../../workloads/progress.ts';
 import { withoutIds } from '../../workloads/requests.ts';
 import { livenessHorizon, type ProtocolProperty } from '../../workloads/user-protocol.ts';
-import { type History, isAwaited, listCalls } from './clients.ts';
+import { type History, isConsumed, listCalls } from './clients.ts';
 import { listRemaining } from './clock.ts';
 import { GoalVerdicts } from './goal-verdicts.ts';
 import { type Beginning, type Local, ProtocolModel } from './model.ts';
@@ -57,11 +57,11 @@ const RANDOM_VALUES = 32;
  */
 const STALE_READS_PER_CALL = 8;
 
-export class CalmRun {
+export class FaultFreeRun {
   /** The nodes that are down or kept away. */
   readonly down: readonly string[];
   history: History;
-  /** Whether `play` has ended in a situation that another run has passed. */
+  /** Whether `simulate` has ended in a situation that another run has passed. */
   hasJoinedPassed = false;
   /** Whether the run has left the protocol's assumption. Nothing that follows counts against it. */
   hasLeft = false;
@@ -241,7 +241,7 @@ export class CalmRun {
    * @param passed the situations from which this goal is known to be reached. The run adds its own
    * @returns null if the goal is reached
    */
-  play(passed = new Set<string>()): Miss | null {
+  simulate(passed = new Set<string>()): Miss | null {
     const visited = new Map<string, number>();
     while (!this.#isGoalSatisfied()) {
       this.#deliverMessages();
@@ -263,15 +263,15 @@ export class CalmRun {
       this.#fireTimers();
     }
     const { constraint } = this.#model.limits;
-    if (constraint !== null && this.hasLeft && !this.#hasMetGoal) constraint.hasCutCalmRun = true;
+    if (constraint !== null && this.hasLeft && !this.#hasMetGoal) constraint.hasCutFaultFreeRun = true;
     else for (const situation of visited.keys()) passed.add(situation);
     return null;
   }
 
-  /** Like `play`, but it goes on as long as a choice may still change the nodes. */
+  /** Like `simulate`, but it goes on as long as a choice may still change the nodes. */
   settle(passed: Set<string>): Miss | null {
     this.#isSettling = true;
-    return this.play(passed);
+    return this.simulate(passed);
   }
 
   get #hasMetGoal(): boolean {
@@ -333,7 +333,7 @@ export class CalmRun {
   #step(process: number, input: Input): void {
     if (this.#steps.at(-1)?.error) return;
     const reaction = this.#model.reactions.react(this.#states[process]!, input, this.#choose);
-    this.#model.reactions.coverage.addPlayed(reaction);
+    this.#model.reactions.coverage.addSimulated(reaction);
     this.#steps.push(reaction);
     this.#states[process] = reaction.after;
     const { history } = this;
@@ -350,7 +350,7 @@ export class CalmRun {
 
   #hasReceiver(message: Message): boolean {
     const { cluster } = this.#model.reactions;
-    if (isAwaited(cluster, message)) return true;
+    if (isConsumed(cluster, message)) return true;
     // The search does not know the client charts that this run has added.
     return Boolean(this.#states[this.#model.indexOf(message.dest)]?.session);
   }
@@ -382,15 +382,15 @@ export class CalmRun {
   }
 }
 
-/** Whether the requests and faults of a process are over, so that a calm run can start. */
-export function mayBeCalm(model: ProtocolModel, { state, isDown, queue }: Local): boolean {
+/** Whether the requests and faults of a process are over, so that a fault-free run can start. */
+export function mayStartFaultFreeRun(model: ProtocolModel, { state, isDown, queue }: Local): boolean {
   if (isDown && model.recovers(state.process)) return false;
   return !state.session?.next && !queue.some((message) => model.isOfDefaultClient(message));
 }
 
-/** Names what a calm run needs of a local state. Null if none can start. */
-export function classifyForCalmRun(model: ProtocolModel, local: Local): string | null {
-  if (!mayBeCalm(model, local)) return null;
+/** Names what a fault-free run needs of a local state. Null if none can start. */
+export function classifyForFaultFreeRun(model: ProtocolModel, local: Local): string | null {
+  if (!mayStartFaultFreeRun(model, local)) return null;
   const { state, zone, clock, isDown, queue } = local;
   const messages = queue.filter((message) => !model.mayLose(message)).map(({ id }) => id);
   const timers = zone.map(({ name, remainingMs }) => [name, remainingMs]);
@@ -427,12 +427,12 @@ export function isTransient(reactions: Reactions, goal: ProtocolProperty): boole
     copies: Number.POSITIVE_INFINITY,
     restarts: 'at once',
     constraint: null,
-    showsHistory: true,
+    isHistoryVisible: true,
     stage: null,
   });
   const { world, starts } = model.listBeginnings().next().value as Beginning;
   if (starts.some(({ effect }) => effect?.error)) return false;
-  const run = new CalmRun(
+  const run = new FaultFreeRun(
     model,
     { ...goal, name: goal.name, kind: 'eventuallyAlways' } as ProtocolProperty,
     world.locals,
@@ -440,7 +440,7 @@ export function isTransient(reactions: Reactions, goal: ProtocolProperty): boole
   );
   if (run.holds) return false;
   const sent = starts.flatMap(({ reaction }) => reaction?.sent ?? []);
-  const miss = run.keep(sent.filter((message) => model.mayLose(message))).play();
+  const miss = run.keep(sent.filter((message) => model.mayLose(message))).simulate();
   if (miss === null || run.lastHeld < 0 || run.holds) return false;
   return run.lastHeld < (miss.loopStart ?? miss.steps.length / 2);
 }
