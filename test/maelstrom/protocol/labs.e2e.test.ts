@@ -6,33 +6,42 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { checkCommand } from '../../../src/cli/check.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { runCommand } from '../../support/command.ts';
-import { SOAK } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
+
+/** The bugs of each lab, in the order of its page. The soak finds each with `check`, and with a campaign of 200 runs. */
+const BUGS = {
+  'primary-backup': [
+    'local-read',
+    'no-ack',
+    'early-ack',
+    'promote-idle',
+    'no-dedup',
+    'table-stays',
+    'state-twice',
+    'no-failover',
+    'gives-up',
+  ],
+  'sharded-kv': [
+    'serves-early',
+    'serves-late',
+    'table-stays',
+    'installs-twice',
+    'deletes-early',
+    'skips-config',
+  ],
+};
+const ALL_BUGS = Object.entries(BUGS).flatMap(([lab, bugs]) => bugs.map((bug) => [lab, bug] as const));
 
 /**
- * The bugs of each lab, with a seed that finds it. After a change to the simulator, `--test-count 200` prints a new one.
- * The soak runs that campaign for each bug.
+ * The gate has one short run for each kind of failure. After a change to the simulator, `--test-count 200` prints a new
+ * seed.
  */
-const LABS = {
-  'primary-backup': {
-    'local-read': 20,
-    'no-ack': 3,
-    'early-ack': 6,
-    'promote-idle': 13,
-    'no-dedup': 1,
-    'table-stays': 14,
-    'state-twice': 1,
-    'no-failover': 1,
-    'gives-up': 1,
-  },
-  'sharded-kv': {
-    'serves-early': 3,
-    'serves-late': 9,
-    'table-stays': 22,
-    'installs-twice': 4,
-    'deletes-early': 1,
-    'skips-config': 1,
-  },
-};
+const SHORT_RUNS = [
+  ['primary-backup', 'early-ack', '--seed 6 --time-limit 4', /^NOT LINEARIZABLE/],
+  ['primary-backup', 'no-failover', '--seed 1 --time-limit 2', /while n[23] was away/],
+  ['sharded-kv', 'serves-early', '--seed 3', /^NOT LINEARIZABLE|does not hold/],
+  ['sharded-kv', 'deletes-early', '--seed 1', /does not hold/],
+] as const;
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-labs-'));
 mkdirSync(join(folder, 'node_modules'));
@@ -55,38 +64,42 @@ function simulate(lab: string, bug: string, options: string) {
   return runCommand(simCommand, args.split(' '), folder);
 }
 
-describe.each(Object.entries(LABS))('the lab %s', (lab, seeds) => {
-  it.each(Object.entries(seeds))('fails with the bug %s', async (bug, seed) => {
-    const { status, stdout } = await simulate(
-      lab,
-      bug,
-      SOAK ? '--quiet --seed 1 --test-count 200' : `--quiet --seed ${seed}`,
-    );
-    expect({ status, stdout }).toEqual({
-      status: 1,
-      stdout: expect.stringMatching(
-        bug === 'no-failover' ? /while n[23] was away/ : /NOT LINEARIZABLE|does not hold/,
-      ),
-    });
-  });
+it.each(SHORT_RUNS)('the lab %s fails with the bug %s, and %s', async (lab, bug, options, failure) => {
+  // Only the text output repeats the run for a diagnosis.
+  const { status, stdout } = await simulate(lab, bug, `--json ${options}`);
+  expect([status, JSON.parse(stdout).failure]).toEqual([1, expect.stringMatching(failure)]);
+});
 
-  // The first bug is the one that the page shows with `check`.
-  it.each(Object.keys(seeds).slice(0, SOAK ? undefined : 1))('fails check with the bug %s', async (bug) => {
+it.each(soakOnly(...ALL_BUGS))('the lab %s fails a campaign with the bug %s', async (lab, bug) => {
+  const { status, stdout } = await simulate(lab, bug, '--quiet --seed 1 --test-count 200');
+  expect({ status, stdout }).toEqual({
+    status: 1,
+    stdout: expect.stringMatching(
+      bug === 'no-failover' ? /while n[23] was away/ : /NOT LINEARIZABLE|does not hold/,
+    ),
+  });
+});
+
+it.each(SOAK ? ALL_BUGS : [['sharded-kv', 'serves-early'] as const])(
+  'the lab %s fails check with the bug %s',
+  async (lab, bug) => {
     const args = [`./${saveWithBug(lab, bug)}`, '--max-states', '100000', '--quiet'];
     const { status, stdout } = await runCommand(checkCommand, args, folder);
     expect({ status, stdout }).toEqual({ status: 1, stdout: expect.stringContaining('does not hold') });
-  });
+  },
+);
 
+describe.each(Object.entries(BUGS))('the lab %s', (lab, bugs) => {
   it('passes without a bug', async () => {
-    const { status, stdout } = await simulate(lab, 'none', `--seed 1 --test-count ${SOAK ? 200 : 6}`);
+    const { status, stdout } = await simulate(lab, 'none', `--seed 1 --test-count ${SOAK ? 200 : 3}`);
     expect(status, stdout).toBe(0);
   });
 
   it('has the bugs that its page lists', () => {
     const listed = readFileSync(`docs/learn/${lab}.md`, 'utf8').match(/(?<=^\| `)[\w-]+/gm);
     const planted = readFileSync(`examples/protocols/${lab}.ts`, 'utf8').match(/(?<=BUG === ')[\w-]+/g);
-    expect(listed).toEqual(Object.keys(seeds));
-    expect(planted?.sort()).toEqual(Object.keys(seeds).sort());
+    expect(listed).toEqual(bugs);
+    expect(planted?.sort()).toEqual(bugs.toSorted());
   });
 });
 
@@ -95,20 +108,16 @@ describe('a failure shows', () => {
     const { stdout } = await simulate(
       'sharded-kv',
       'table-stays',
-      `--seed ${LABS['sharded-kv']['table-stays']}`,
+      '--seed 39 --time-limit 5 --rate 15 --nemesis client-loss,loss@3,partition',
     );
     expect(stdout).toMatch(/roles +controller n1; group n2, n3/);
     expect(stdout).toMatch(
-      /n2 {2}command from (c\d) (\S+) [^\n]*cas_ok.*n3 {2}handoff from n2.*n3 {2}command from \1 \2 .* \1 {2}result from n3 \S*"code":22/s,
+      /n2 {2}command from (c\d) (\S+) [^\n]*cas_ok.*n2 {2}handoff from n3.*n2 {2}command from \1 \2 .* \1 {2}result from n2 \S*"code":22/s,
     );
   });
 
   it('the steps of a backup, to which no client talks, and the failovers', async () => {
-    const { stdout } = await simulate(
-      'primary-backup',
-      'no-ack',
-      `--seed ${LABS['primary-backup']['no-ack']}`,
-    );
+    const { stdout } = await simulate('primary-backup', 'no-ack', '--seed 3');
     expect(stdout).toMatch(/forward from n\d .* sends forward_ok/);
     for (const node of ['n2', 'n3'])
       expect(stdout).toMatch(new RegExp(`${node}  view from n1 .*role\\.primary`));

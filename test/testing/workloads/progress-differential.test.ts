@@ -7,9 +7,7 @@ import { drawService } from './progress/random-service.ts';
 import { type Expected, Reference } from './progress/reference.ts';
 
 /** The gate has a few small services of each verdict. */
-const SEEDS = SOAK
-  ? Array.from({ length: 500 }, (_, index) => index + 1)
-  : [4, 6, 14, 23, 26, 27, 32, 39, 56];
+const SEEDS = SOAK ? Array.from({ length: 500 }, (_, index) => index + 1) : [6, 24, 27, 28, 32];
 const MAX_STATES = 4000;
 const LINEARIZABLE = 'the replies are linearizable';
 

@@ -1,20 +1,21 @@
 import { describe, expect, it } from 'vitest';
-import { soakOnly } from '../../support/more.ts';
+import { SOAK, soakOnly } from '../../support/more.ts';
 import { type Command, openProject } from './progress/project.ts';
 
 const run = openProject('services.mjs');
 
+const RUNS = SOAK ? 6 : 2;
 const OPTIONS = {
   check: '',
-  sim: '--test-count 6 --nemesis none --time-limit 1 --rate 20',
+  sim: `--test-count ${RUNS} --nemesis none --time-limit 1 --rate 20`,
   test: '--time-limit 1 --rate 20 --settle-time 1 --recovery-timeout 3',
 };
 /** Real processes wait for the recovery timeout, so the gate has only a few of their cases. */
 const COMMANDS: Command[] = ['check', 'sim', ...soakOnly('test' as const)];
 
-function judge(command: Command, call: string, nodes = 'n1') {
+function judge(command: Command, call: string, nodes = 'n1', options = '') {
   const more = { check: nodes === 'n1' ? '' : '--timeouts 1', sim: '', test: `--nodes ${nodes}` }[command];
-  return run(command, call, `${OPTIONS[command]} ${more}`);
+  return run(command, call, `${OPTIONS[command]} ${more} ${options}`);
 }
 
 const failing = (text: string | RegExp) => ({ status: 1, text: expect.stringMatching(text) });
@@ -113,16 +114,20 @@ describe('a request without a reply', () => {
 
 describe.each(['check', 'sim'] as const)('%s keeps each tolerated node away', (command) => {
   it.each([
-    ['from a service', 'echo(?, { tolerates: 1 })', /served no "echo".* while n1 was away/],
-    ['from nodes that must converge', 'gossip(?)', /n1 {2}goes down|did not converge, while n1 was away/],
+    ['from a service', 'echo(?, { tolerates: 1 })', 2, /served no "echo".* while n1 was away/],
+    ['from nodes that must converge', 'gossip(?)', 1, /n1 {2}goes down|did not converge, while n1 was away/],
     [
       'from the goals of a protocol without a workload',
       'rumor(?)',
+      2,
       /the rumor stays fresh.* while n1 was away/s,
     ],
-  ])('%s', async (_, call, failure) => {
-    expect(await judge(command, call.replace('?', 'false'), 'n1,n2,n3')).toMatchObject({ status: 0 });
-    expect(await judge(command, call.replace('?', 'true'), 'n1,n2,n3')).toMatchObject(failing(failure));
+  ])('%s', async (_, call, seed, failure) => {
+    // The gate simulates only a seed that keeps n1 away.
+    const options = command === 'sim' && !SOAK ? `--seed ${seed} --test-count 1` : '';
+    const judgeWith = (flaw: boolean) => judge(command, call.replace('?', String(flaw)), 'n1,n2,n3', options);
+    expect(await judgeWith(false)).toMatchObject({ status: 0 });
+    expect(await judgeWith(true)).toMatchObject(failing(failure));
   });
 });
 
@@ -150,7 +155,7 @@ describe('a bound', () => {
 describe('an assumption', () => {
   it.each([
     ['check', 'but some runs left "assuming"'],
-    ['sim', 'but 6 runs left the assumption'],
+    ['sim', `but ${RUNS} runs left the assumption`],
   ] as const)('ends the checks of %s, whose last line says so', async (command, verdict) => {
     expect(await judge(command, "counter('assuming', 2)")).toMatchObject(passing(verdict));
   });
@@ -166,7 +171,9 @@ describe('an assumption', () => {
   it('that is false at the start leaves a campaign without a verdict', async () => {
     expect(await judge('sim', "counter('assuming', -1)")).toMatchObject({
       status: 2,
-      verdict: expect.stringMatching(/^UNKNOWN: none of the 6 runs .* 6 runs left the assumption/),
+      verdict: expect.stringMatching(
+        `^UNKNOWN: none of the ${RUNS} runs .* ${RUNS} runs left the assumption`,
+      ),
     });
   });
 });
