@@ -13,11 +13,16 @@ import {
 } from '../../workloads/progress.ts';
 import { nextRequest } from '../../workloads/requests.ts';
 import { isLiveness, type ProtocolProperty, workloadOf } from '../../workloads/user-protocol.ts';
-import { held, type Judgement } from '../../workloads/verdict.ts';
+import { held, isExcuse, type Judgement } from '../../workloads/verdict.ts';
 import type { Probe } from '../../workloads/workload.ts';
 import { type Budget, COSTS } from './budget.ts';
-import { CalmRun, classifyForCalmRun, isTransient, mayBeCalm } from './calm-run.ts';
 import { Combinations } from './combinations.ts';
+import {
+  classifyForFaultFreeRun,
+  FaultFreeRun,
+  isTransient,
+  mayStartFaultFreeRun,
+} from './fault-free-run.ts';
 import type { Beginning, Local, ProtocolModel, Shared, Transition } from './model.ts';
 import type { ProbedRunOptions } from './probed-run.ts';
 import { indexOfClient } from './processes.ts';
@@ -52,7 +57,7 @@ export class ProgressChecker {
   readonly rule: ProgressRule;
   /** Whether a run has started from every state. */
   isComplete = false;
-  /** The best result so far of a run that has not failed; null if no state has required progress. */
+  /** A doubtful excuse of any run, or else the best result so far; null if no state has required progress. */
   judgement: Judgement | null = null;
   /** The reason why some state did not require progress. */
   waiver: Judgement | null = null;
@@ -71,7 +76,8 @@ export class ProgressChecker {
   #goals: readonly ProtocolProperty[] | undefined;
   /** Whether a verdict has depended on the history, so that equal nodes with another history need their own run. */
   #needsHistory: boolean;
-  #losesReplies = false;
+  /** What the steps of the nodes have shown so far. */
+  #ofNodes = { hasMessages: false, hasTimers: false };
   #spent = 0;
 
   /** One checker for each rule that the protocol claims. */
@@ -97,10 +103,10 @@ export class ProgressChecker {
     this.#budget = budget;
     this.#createClients = prepareClients(model, workloadChecker);
     this.#needsHistory =
-      rule === TOLERANCE_RULE && (model.limits.showsHistory || workloadChecker.settling !== null);
+      rule === TOLERANCE_RULE && (model.limits.isHistoryVisible || workloadChecker.settling !== null);
     const shapes = new Map<ProcessState, string>();
     this.#shapes = new Combinations((local) =>
-      mayBeCalm(model, local)
+      mayStartFaultFreeRun(model, local)
         ? `${local.isDown} ${memoize(shapes, local.state, () => nameShape(local.state))}`
         : null,
     );
@@ -122,19 +128,15 @@ export class ProgressChecker {
     let path = isLast && !search.isComplete ? this.#sampleRandomRuns((spent + limit) / 2) : null;
     path ??= this.#scanStates(search, this.#shapes, limit);
     if (path === null && isLast) {
-      path = this.#scanStates(
-        search,
-        new Combinations((local) => classifyForCalmRun(this.#model, local)),
-        limit,
-      );
+      path = this.#scanStates(search, new Combinations((local) => this.#classify(local)), limit);
       this.isComplete = search.isComplete && this.#budget.spent <= limit;
     }
     this.#spent += this.#budget.spent - spent;
     return path;
   }
 
-  /** Plays the runs without faults that the rule needs from one state. Returns how one fails, or null. */
-  play(locals: readonly Local[], shared: Shared): MissedGoal | null {
+  /** Simulates the runs without faults that the rule needs from one state. Returns how one fails, or null. */
+  checkFrom(locals: readonly Local[], shared: Shared): MissedGoal | null {
     const { nodes, protocol } = this.#model.reactions.cluster;
     const down = nodes.filter((_, i) => locals[i]!.isDown);
     const waiver = findWaiver(RECOVERY_RULE, protocol, nodes, down);
@@ -142,7 +144,7 @@ export class ProgressChecker {
     if (waiver !== null) return null;
     for (const outage of this.rule === RECOVERY_RULE ? [down] : this.#listOutages(down)) {
       if (this.#workloadChecker.servers.every((name) => outage.includes(name))) continue;
-      this.#budget.spend(COSTS.calmRun);
+      this.#budget.spend(COSTS.faultFreeRun);
       const miss =
         protocol.workload === null
           ? this.#reachGoals(locals, shared, outage)
@@ -159,49 +161,62 @@ export class ProgressChecker {
     return outages;
   }
 
-  #probe(
-    locals: readonly Local[],
-    { history, crashesLeft }: Shared,
-    outage: readonly string[],
-  ): MissedGoal | null {
-    const { nodes, protocol } = this.#model.reactions.cluster;
-    const run = new CalmRun(this.#model, NO_GOAL, locals, history, outage);
-    const hasCrashed = crashesLeft < this.#model.limits.crashes;
+  /** A lost message can excuse an operation, so a state without one needs its own run. */
+  #classify(local: Local): string | null {
+    const name = classifyForFaultFreeRun(this.#model, local);
+    const { client } = this.#model.reactions.cluster.protocol;
+    const mayExcuse = client === null && this.#workloadChecker.workload.mustWait !== undefined;
+    return name !== null && mayExcuse && this.#losesMessage(local) ? `${name} loses` : name;
+  }
+
+  #probe(locals: readonly Local[], shared: Shared, outage: readonly string[]): MissedGoal | null {
+    const run = new FaultFreeRun(this.#model, NO_GOAL, locals, shared.history, outage);
     const probed = this.#workloadChecker.probe(run, {
       clients: this.#createClients(),
-      mayHaveLostReply: (client) =>
-        nodes.length > 1
-          ? hasCrashed || outage.length > 0 || this.#mayLoseWithoutCrash()
-          : hasCrashed && indexOfClient(client) < protocol.requests.length,
+      mayHaveLostReply: (client) => outage.length > 0 || this.#mayHaveLostReply(client, locals, shared),
     });
     const check = new ProgressCheck(probed);
-    const result = probed.play(check.judge(this.rule));
+    const result = probed.execute(check.judge(this.rule));
     this.#needsHistory ||= check.hasExcused;
     this.hasLeft ||= run.hasLeft;
     if (run.hasLeft) return null;
     if (probed.error !== null) return { property: probed.error, miss: run.summarize() };
     if ('problem' in result)
       return { property: this.rule, explanation: `${describeStall(result)}.`, miss: run.summarize() };
-    if (this.judgement?.status !== 'held') this.judgement = result;
+    if (isExcuse(result) || !(isExcuse(this.judgement) || this.judgement?.status === 'held'))
+      this.judgement = result;
     const { settling } = this.#workloadChecker;
     if (settling === null || this.rule === RECOVERY_RULE) return null;
     return this.#workloadChecker.readFinally(
       this.#model,
       locals,
-      history,
+      shared.history,
       this.#listPassed(settling),
       outage,
     );
   }
 
-  /** Nodes that cooperate can lose a reply with a message between them, or when a timeout changes their leader. */
-  #mayLoseWithoutCrash(): boolean {
+  /**
+   * Nodes that cooperate can lose any reply when a timeout changes their leader. A crash or a lost message affects only
+   * the protocol's own requests, because the probes begin later.
+   */
+  #mayHaveLostReply(client: string, locals: readonly Local[], { crashesLeft, lossesLeft }: Shared): boolean {
     const { reactions, isLossy, limits } = this.#model;
-    const { hasMessages, hasTimers } = reactions.ofNodes;
+    const { network, requests } = reactions.cluster.protocol;
     // A run that is repeated for a counterexample must get the same verdict.
-    if (this.#budget.isEnforced)
-      this.#losesReplies = hasMessages && (hasTimers || isLossy || Boolean(limits.losses));
-    return this.#losesReplies;
+    if (this.#budget.isEnforced) this.#ofNodes = { ...reactions.ofNodes };
+    const { hasMessages, hasTimers } = this.#ofNodes;
+    if (hasMessages && hasTimers) return true;
+    if (indexOfClient(client) >= requests.length) return false;
+    if (crashesLeft < limits.crashes || lossesLeft < (limits.losses ?? 0)) return true;
+    // On these networks, a state does not show which messages have arrived.
+    if (network.duplicating || network.ordered) return isLossy && hasMessages;
+    return locals.some((local) => this.#losesMessage(local));
+  }
+
+  /** Whether a message in flight to this process is lost when a run without faults begins. */
+  #losesMessage({ queue }: Local): boolean {
+    return queue.some((message) => this.#model.mayLose(message));
   }
 
   /** Without a workload, the service of a protocol is to reach its goals. */
@@ -211,8 +226,14 @@ export class ProgressChecker {
       (one) => isLiveness(one) && !isTransient(reactions, one),
     );
     for (const goal of this.#goals) {
-      const run = new CalmRun(this.#model, goal, locals, limits.showsHistory ? history : null, outage);
-      const miss = run.play(this.#listPassed(goal));
+      const run = new FaultFreeRun(
+        this.#model,
+        goal,
+        locals,
+        limits.isHistoryVisible ? history : null,
+        outage,
+      );
+      const miss = run.simulate(this.#listPassed(goal));
       const explanation = `The cluster did not reach this goal${describeAway(outage)}.`;
       if (miss !== null) return { property: run.error ?? goal.name, explanation, miss };
       this.hasLeft ||= run.hasLeft;
@@ -271,7 +292,7 @@ export class ProgressChecker {
     let isStuck = false;
     this.#budget.spend(COSTS.knownStep);
     const last = combinations.find(sets, { id: this.#needsHistory ? shared.id + 1 : 0 }, (locals) => {
-      isStuck = this.play(locals, shared) !== null;
+      isStuck = this.checkFrom(locals, shared) !== null;
       return isStuck || this.#budget.spent > limit;
     });
     return isStuck ? last : null;
