@@ -1,5 +1,5 @@
 import { monotonicMs, sleep } from '../src/host/clock.ts';
-import { isServed } from '../src/testing/histories/index.ts';
+import { hasDefiniteResult } from '../src/testing/histories/index.ts';
 import { ClientRunner, type Observer } from '../src/testing/processes/clients.ts';
 import { Cluster } from '../src/testing/processes/cluster.ts';
 import { LeaderWatch } from '../src/testing/processes/leader-watch.ts';
@@ -54,7 +54,7 @@ class Meter implements Observer {
   began(): void {}
 
   ended(_process: number, _call: Call, outcome: Outcome, latencyMs: number): void {
-    if (isServed(outcome)) this.latenciesMs.push(latencyMs);
+    if (hasDefiniteResult(outcome)) this.latenciesMs.push(latencyMs);
     else this.failed += 1;
   }
 
@@ -147,7 +147,7 @@ export class Subject {
     const untilMs = monotonicMs() + READY_TIMEOUT_MS;
     for (const [client, node] of this.#nodes.entries()) {
       const perform = runner.performer(client);
-      while (!isServed(await perform(clients.next(client)))) {
+      while (!hasDefiniteResult(await perform(clients.next(client)))) {
         if (monotonicMs() > untilMs)
           throw new Error(`${node} serves no ${name} within ${READY_TIMEOUT_MS} ms`);
         await sleep(RETRY_MS);

@@ -8,7 +8,7 @@ import { listClients, type ProtocolDefinition } from '../maelstrom/protocol/defi
 import { loadProtocol } from '../maelstrom/protocol/load.ts';
 import { checkTargets, type Injection, isMemberFault } from '../testing/faults/grammar.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
-import { Seeds } from '../testing/simulator/coverage.ts';
+import { GuidedSeeds } from '../testing/simulator/coverage.ts';
 import {
   MOST_DRAWN_NODES,
   replayCommand,
@@ -169,7 +169,7 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
  */
 async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Promise<number> {
   const { runs, json, verbose, tail } = given;
-  const seeds = new Seeds(seed, mostAhead(runs), (one) => optionsFor(given, one));
+  const seeds = new GuidedSeeds(seed, mostAhead(runs), (one) => optionsFor(given, one));
   const optionsOf = (index: number) => seeds.optionsOf(index);
   const progress = new Progress();
   const showsProgress = !json && !given.quiet && !verbose && !tail;

@@ -13,7 +13,7 @@ import { ClusterActorRef, type Emission, listen } from './ref.ts';
 import type { Request } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import { checkArguments } from './signatures.ts';
-import { ActorSnapshot, ExplainedSnapshot, HistoryStep } from './snapshots.ts';
+import { ActorSnapshot, DetailedSnapshot, HistoryStep } from './snapshots.ts';
 import { follow } from './stream.ts';
 import { AT_ONCE, type Demand, Watch } from './watch.ts';
 import {
@@ -313,11 +313,11 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   }
 
   /** Fetches the current snapshot, or undefined if the actor does not exist. Unlike in XState, this is asynchronous. */
-  async getSnapshot(options: ReadOptions = {}): Promise<ExplainedSnapshot<M> | undefined> {
+  async getSnapshot(options: ReadOptions = {}): Promise<DetailedSnapshot<M> | undefined> {
     checkArguments('actor.getSnapshot', { options });
     const { key, path } = this.#target;
     const { status, body } = await read(this.#connection, { key, path, type: 'getSnapshot' }, options);
-    return status === 404 ? undefined : new ExplainedSnapshot<M>(body as never);
+    return status === 404 ? undefined : new DetailedSnapshot<M>(body as never);
   }
 
   /**
@@ -341,7 +341,7 @@ async function readActor<M extends AnyStateMachine>(
   { key, path }: Target,
   options: ReadOptions,
 ): Promise<{
-  snapshot: ExplainedSnapshot<M> | undefined;
+  snapshot: DetailedSnapshot<M> | undefined;
   index: number;
   since: Cursor['since'];
   base: Cursor['base'];
@@ -352,7 +352,7 @@ async function readActor<M extends AnyStateMachine>(
   const base = status === 404 ? undefined : deriveBase(body as object);
   return {
     base,
-    snapshot: status === 404 ? undefined : new ExplainedSnapshot<M>(body as never),
+    snapshot: status === 404 ? undefined : new DetailedSnapshot<M>(body as never),
     index,
     since: cursor ?? index,
     isExplicit: (body as { readonly creation?: string } | null)?.creation === 'explicit',

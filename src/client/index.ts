@@ -49,7 +49,7 @@ export type { Siblings } from './siblings.ts';
 export type {
   ActorSnapshot,
   DeadLetter,
-  ExplainedSnapshot,
+  DetailedSnapshot,
   HistoryStep,
   OpenInvocation,
   PendingTimer,

@@ -8,7 +8,7 @@ const GROWTH_PERCENT = { actors: 200, grpc: 100, keys: 40 } as const;
 const BUFFER_POOL_BYTES = 64 * 1024;
 
 /** The limit of the heap for long-lived data. V8's own figure includes the young generation: 192 MiB on Node 24. */
-export const HEAP_BYTES = Math.min(getHeapStatistics().heap_size_limit, readOldSpaceOption());
+export const HEAP_LIMIT_BYTES = Math.min(getHeapStatistics().heap_size_limit, readOldSpaceOption());
 
 function readOldSpaceOption(): number {
   const options = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');

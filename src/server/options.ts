@@ -4,7 +4,7 @@ import { MODES, type Mode } from '../../machines/conflict-store/operations.ts';
 import { DEFAULT_LIMITS } from '../../machines/raft/settings.ts';
 import type { Machines } from '../client/wire/machine-types.ts';
 import { randomId } from '../host/entropy.ts';
-import { HEAP_BYTES } from '../host/heap.ts';
+import { HEAP_LIMIT_BYTES } from '../host/heap.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
 import { inWords, UsageError } from '../util/usage.ts';
@@ -339,7 +339,7 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
       // The checkpoint interval is a trade-off. A short one rewrites hot keys more often. A long one holds more changes
       // in memory, and makes log replay at start-up slower.
       checkpointEntries: 50_000,
-      checkpointBytes: Math.min(6 * 1024 * 1024, Math.floor(HEAP_BYTES / 128)),
+      checkpointBytes: Math.min(6 * 1024 * 1024, Math.floor(HEAP_LIMIT_BYTES / 128)),
       // Caps the log that the leader keeps on disk for a follower that is catching up.
       retainedBytes: 1024 * 1024 * 1024,
       graceChecks: Math.ceil(CATCH_UP_GRACE_MS / electionTimeoutMs),

@@ -5,7 +5,7 @@
 export type Sliced<T = void> = Generator<number, T, undefined>;
 
 /** The cost of one slice: about 10 ms. */
-export const SLICE_COST = 2000;
+export const SLICE_BUDGET = 2000;
 /** A slice also ends after this time. A cold file cache, or V8's incremental marking, makes steps many times slower. */
 export const SLICE_MS = 25;
 /** `advance` looks at the clock after each part of this cost. */
@@ -63,7 +63,7 @@ export class Slicer {
    * Until this call, each task runs to its end at once.
    * @param host its `defer` calls back after the node has handled its waiting input
    */
-  pace(host: { defer(run: () => void): void; nowMs(): number }, sliceCost = SLICE_COST): void {
+  pace(host: { defer(run: () => void): void; nowMs(): number }, sliceCost = SLICE_BUDGET): void {
     this.#defer = host.defer;
     this.#nowMs = host.nowMs;
     this.#sliceCost = sliceCost;
@@ -126,7 +126,7 @@ export class Slicer {
   /** The returned cost is raised to the time that the work has taken. */
   #attempt({ work, fail }: Task, budget: number): { readonly done: boolean; readonly cost: number } {
     const startMs = this.#nowMs();
-    const measureCost = () => ((this.#nowMs() - startMs) * SLICE_COST) / SLICE_MS;
+    const measureCost = () => ((this.#nowMs() - startMs) * SLICE_BUDGET) / SLICE_MS;
     try {
       const { done = false, cost } = advance(work, budget, () => measureCost() >= budget);
       return { done, cost: Math.max(cost, measureCost()) };

@@ -3,7 +3,7 @@ import { isKeyItem, isKeyPage } from './key-shapes.ts';
 import { isCount, isListOf, isStorable } from './values.ts';
 
 /** Checks the items whose names begin with a prefix. */
-export type ItemShape = readonly [prefix: string, isValid: (item: unknown, name: string) => boolean];
+export type ItemValidator = readonly [prefix: string, isValid: (item: unknown, name: string) => boolean];
 
 const count = v.custom<number>(isCount);
 
@@ -11,7 +11,7 @@ const count = v.custom<number>(isCount);
 const ORIGIN_ITEM = shapeOf('origin/', v.tuple([count, count, v.array(count)]));
 
 /** All other items of a Maelstrom node. */
-export const REGISTER_ITEMS: readonly ItemShape[] = [
+export const REGISTER_ITEMS: readonly ItemValidator[] = [
   ['key/', isKeyItem],
   ...shapesOfPages('page'),
   ['values/', (item) => isListOf(item, isStorable)],
@@ -25,7 +25,7 @@ export const REGISTER_ITEMS: readonly ItemShape[] = [
   ),
 ];
 
-export function shapeOf(prefix: string, schema: v.GenericSchema): ItemShape {
+export function shapeOf(prefix: string, schema: v.GenericSchema): ItemValidator {
   return [prefix, (item) => (isIndexedValue(item) || isStorable(item)) && v.is(schema, item)];
 }
 
@@ -38,7 +38,7 @@ export function isIndexedValue(item: unknown): boolean {
  * Whether this is an item of a snapshot: a name, and a value of the first shape for that name. A follower writes items to
  * its disk before it uses them, so a malformed one would end the node at every start.
  */
-export function isStateItem(value: unknown, shapes: readonly ItemShape[]): boolean {
+export function isStateItem(value: unknown, shapes: readonly ItemValidator[]): boolean {
   if (!isPair(value)) return false;
   const [name, item] = value;
   if (typeof name !== 'string') return false;
@@ -46,7 +46,7 @@ export function isStateItem(value: unknown, shapes: readonly ItemShape[]): boole
 }
 
 /** Returns the shape for an item of Raft itself, or of the state machine with these shapes. */
-export function findItemShape(name: string, shapes: readonly ItemShape[]): ItemShape | undefined {
+export function findItemShape(name: string, shapes: readonly ItemValidator[]): ItemValidator | undefined {
   return name.startsWith(ORIGIN_ITEM[0]) ? ORIGIN_ITEM : shapes.find(([prefix]) => name.startsWith(prefix));
 }
 
@@ -55,7 +55,7 @@ function isPair(value: unknown): value is readonly [unknown, unknown] {
 }
 
 /** The shapes of the pages of a table, and of their index. */
-export function shapesOfPages(table: string): ItemShape[] {
+export function shapesOfPages(table: string): ItemValidator[] {
   return [
     [`${table}/`, (item, name) => isPair(item) && isKeyPage(item[1], name.slice(table.length + 1))],
     shapeOf(`${table}-index/`, v.tuple([v.array(v.string()), v.array(count)])),

@@ -1,5 +1,5 @@
 import { isPlainWrite, isRegisterWrite } from './key-shapes.ts';
-import { type ItemShape, REGISTER_ITEMS } from './state-items.ts';
+import { type ItemValidator, REGISTER_ITEMS } from './state-items.ts';
 import { type Fields, isCount, isOptionalCount, isStorable, isText } from './values.ts';
 
 /**
@@ -16,7 +16,7 @@ export type StateMachineShapes = {
   isCall(op: Fields): boolean;
   /** The outcome of a successful command or query. */
   isOutcome(outcome: Fields): boolean;
-  readonly items: readonly ItemShape[];
+  readonly items: readonly ItemValidator[];
 };
 
 /** The shapes of `RegisterStore`. */

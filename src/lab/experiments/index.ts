@@ -1,6 +1,6 @@
 import { commitWait } from './commit-wait.ts';
 import type { Experiment } from './experiment.ts';
-import { metadata } from './metadata.ts';
+import { metadataExperiment } from './metadata.ts';
 import { amnesia, backwardStep, causalSkew, skewLoss, tombstone } from './schedules.ts';
 import { siblings } from './siblings.ts';
 
@@ -10,7 +10,7 @@ export const EXPERIMENTS: readonly Experiment[] = [
   causalSkew,
   backwardStep,
   tombstone,
-  metadata,
+  metadataExperiment,
   siblings,
   commitWait,
   amnesia,

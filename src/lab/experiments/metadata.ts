@@ -121,7 +121,7 @@ const EXPECTED: Expected = {
   others: ['dropped'],
 };
 
-export const metadata: Experiment = {
+export const metadataExperiment: Experiment = {
   name: 'metadata',
   title: 'The cost of tracking causality',
   question:

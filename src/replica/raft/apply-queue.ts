@@ -1,5 +1,5 @@
 import type { Timers } from '../../runtime/ports.ts';
-import { advance, SLICE_COST, SLICE_MS, type Sliced } from '../../util/sliced.ts';
+import { advance, SLICE_BUDGET, SLICE_MS, type Sliced } from '../../util/sliced.ts';
 import { unlessCorrupt } from './state-items.ts';
 
 /** An upper bound for the time that an ordinary entry takes, even on a busy machine. */
@@ -30,7 +30,7 @@ export class ApplyQueue {
   /** The cost that is left in the current slice. During a pause, it is the size of the next slice. */
   #remainingBudget: number;
 
-  constructor(host: ApplyQueueHost, sliceCost = SLICE_COST) {
+  constructor(host: ApplyQueueHost, sliceCost = SLICE_BUDGET) {
     this.#host = host;
     this.#sliceCost = sliceCost;
     this.#remainingBudget = sliceCost;

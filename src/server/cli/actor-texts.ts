@@ -1,12 +1,7 @@
 import ms from 'ms';
 import type { ActorCount, ListedActor } from '../../client/actor-list.ts';
 import { RequestFailed } from '../../client/request-failed.ts';
-import type {
-  ActorSnapshot,
-  ExplainedSnapshot,
-  HistoryStep,
-  OpenInvocation,
-} from '../../client/snapshots.ts';
+import type { ActorSnapshot, DetailedSnapshot, HistoryStep, OpenInvocation } from '../../client/snapshots.ts';
 import type { BulkResult } from '../../client/wire/actor-lists.ts';
 import { utcText, wallMs } from '../../host/clock.ts';
 import { stateText } from '../../runtime/plain-data.ts';
@@ -142,7 +137,7 @@ export function headline(title: string, { value, status }: ActorSnapshot): strin
 const SHOWN_FRAMES = 10;
 
 /** Explains why an actor is in its state. @param steps its latest ones */
-export function explanationText(title: string, snapshot: ExplainedSnapshot, steps: readonly Step[]): string {
+export function explanationText(title: string, snapshot: DetailedSnapshot, steps: readonly Step[]): string {
   const { status, since, error, stack, timers, invocations, accepts, version, context, output } = snapshot;
   const isHalted = status === 'paused' || status === 'error';
   const frames = innerFrames(stack, SHOWN_FRAMES).map((frame) => `  ${frame}`);
@@ -172,7 +167,7 @@ export function explanationText(title: string, snapshot: ExplainedSnapshot, step
 /** `--json` has more. */
 const SHOWN_DEAD_LETTERS = 10;
 
-function deadLetterLines({ deadLetters, deadLetterCount }: ExplainedSnapshot): readonly string[] {
+function deadLetterLines({ deadLetters, deadLetterCount }: DetailedSnapshot): readonly string[] {
   const lines = deadLetters
     .slice(0, SHOWN_DEAD_LETTERS)
     .map(({ from, event }) => `${event.type} from ${from}`);

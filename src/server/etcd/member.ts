@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { fromJson, type Json } from '../../../machines/json.ts';
 import { ERROR } from '../../../machines/operations.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
-import { HEAP_BYTES } from '../../host/heap.ts';
+import { HEAP_LIMIT_BYTES } from '../../host/heap.ts';
 import { estimateSize } from '../../replica/raft/index.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
@@ -20,7 +20,7 @@ import { etcdError, toRpcError } from './errors.ts';
 import { encodeResult } from './responses.ts';
 
 /** Several reads build their results at the same time, so each gets only a part of a small heap. */
-export const MAX_RESPONSE_BYTES = Math.min(128 * 1024 * 1024, Math.floor(HEAP_BYTES / 16));
+export const MAX_RESPONSE_BYTES = Math.min(128 * 1024 * 1024, Math.floor(HEAP_LIMIT_BYTES / 16));
 /** Clients of etcd list whole ranges without pages, or ask for pages of 10,000 keys of any size. */
 const READ_RESULT = { isJson: false, maxLength: MAX_RESPONSE_BYTES, pageLength: MAX_RESPONSE_BYTES / 8 };
 const DEFERRED_RESULT = { ...READ_RESULT, defersValues: true };

@@ -1,4 +1,4 @@
-import { HEAP_BYTES } from '../../host/heap.ts';
+import { HEAP_LIMIT_BYTES } from '../../host/heap.ts';
 
 /** The limits of the HTTP port. The etcd port has the same, and responds with etcd's errors. */
 export type Limits = {
@@ -42,7 +42,7 @@ export const LIMITS: Limits = {
   bodyBytes: 1024 * 1024,
   etcdRequestBytes: 1.5 * 1024 * 1024,
   openRequests: 10_000,
-  inFlightBytes: Math.min(128 * 1024 * 1024, HEAP_BYTES / 4),
+  inFlightBytes: Math.min(128 * 1024 * 1024, HEAP_LIMIT_BYTES / 4),
   requestsPerSecond: Number.POSITIVE_INFINITY,
   stalledMs: 5000,
   streams: 10_000,

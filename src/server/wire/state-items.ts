@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { parseJson } from '../../../machines/json.ts';
 import { isKeyItem, isLeaseId, isWritable } from '../../wire/key-shapes.ts';
 import {
-  type ItemShape,
+  type ItemValidator,
   isIndexedValue,
   REGISTER_ITEMS,
   shapeOf,
@@ -86,7 +86,7 @@ const SCHEMAS: readonly (readonly [prefix: string, schema: v.GenericSchema])[] =
 ];
 
 /** The items of `ServedState`. Those without a shape of their own are entries of indexes. */
-export const SERVED_ITEMS: readonly ItemShape[] = [
+export const SERVED_ITEMS: readonly ItemValidator[] = [
   ...REGISTER_ITEMS,
   ...shapesOfPages('lease-page'),
   ['replaced/', (item) => isListOf(item, (one) => one === null || isKeyItem(one))],

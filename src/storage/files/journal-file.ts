@@ -13,7 +13,7 @@ import {
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { invariant } from '../../../machines/assert.ts';
-import { HEAP_BYTES } from '../../host/heap.ts';
+import { HEAP_LIMIT_BYTES } from '../../host/heap.ts';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';
@@ -92,7 +92,7 @@ export function trimJournals(directory: string): void {
 class DirectoryJournal implements JournalFiles {
   readonly paths: readonly [string, string];
   readonly flushBytes: number;
-  readonly maxMemoryBytes = Math.min(MAX_JOURNAL_BYTES, HEAP_BYTES / 4);
+  readonly maxMemoryBytes = Math.min(MAX_JOURNAL_BYTES, HEAP_LIMIT_BYTES / 4);
   readonly #directory: string;
   readonly #space: JournalSpace;
   /** The files that are open for appending, each with its preallocated size and the end of its last frame. */

@@ -76,7 +76,7 @@ export const PRECONDITION_FAILED = 'precondition-failed';
 /**
  * Whether the cluster served the operation: it took effect, or the register refused it (see {@link HistoryEvent}).
  */
-export function isServed({ type, error }: Pick<HistoryEvent, 'type' | 'error'>): boolean {
+export function hasDefiniteResult({ type, error }: Pick<HistoryEvent, 'type' | 'error'>): boolean {
   return (
     type === 'ok' || (type === 'fail' && (error === KEY_DOES_NOT_EXIST || error === PRECONDITION_FAILED))
   );

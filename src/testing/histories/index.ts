@@ -14,7 +14,7 @@ export type { CounterResult, Range as CounterRange } from './counter.ts';
 export { checkCounter } from './counter.ts';
 export type { Violation } from './explanation.ts';
 export type { EventType, HistoryEvent, Json } from './history.ts';
-export { HistoryError, isServed, KEY_DOES_NOT_EXIST, PRECONDITION_FAILED } from './history.ts';
+export { HistoryError, hasDefiniteResult, KEY_DOES_NOT_EXIST, PRECONDITION_FAILED } from './history.ts';
 export type { IndexViolation, IndicesResult } from './indices.ts';
 export { checkIndices } from './indices.ts';
 export type { Entry as KafkaEntry, KafkaResult, Offsets, Polled } from './kafka.ts';

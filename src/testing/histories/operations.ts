@@ -30,12 +30,12 @@ type Pair = {
  */
 export function operations(events: readonly HistoryEvent[], haveKeys = true): readonly RecordedOperation[] {
   const found: Pair[] = [];
-  for (const pair of pairings(events, haveKeys)) found[pair.position] = pair;
+  for (const pair of streamOperations(events, haveKeys)) found[pair.position] = pair;
   return found.map(toOperation);
 }
 
 /** As {@link operations}, for a stream. Yields each pair at its invocation, and again at its completion. */
-export function* pairings(events: Iterable<HistoryEvent>, haveKeys: boolean): Iterable<Pair> {
+export function* streamOperations(events: Iterable<HistoryEvent>, haveKeys: boolean): Iterable<Pair> {
   const open = new Map<number, Pair>();
   let position = 0;
   let previous: HistoryEvent | undefined;

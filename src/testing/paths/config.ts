@@ -109,15 +109,18 @@ export function setTransitions(
 }
 
 /** Creates a machine from a config, with the implementations of another machine. */
-export function build<M extends AnyStateMachine>(config: StateConfig, { implementations }: M): M {
+export function createMachineFromConfig<M extends AnyStateMachine>(
+  config: StateConfig,
+  { implementations }: M,
+): M {
   return createMachine(config as never, implementations as never) as unknown as M;
 }
 
 /** As for the node of a protocol. A correct chart may count in eventless transitions. */
 const MAX_MICROSTEPS = 10_000;
 
-/** Like `build`, for a chart that may be faulty. XState throws if its eventless transitions do not end. */
+/** Like `createMachineFromConfig`, for a chart that may be faulty. XState throws on endless eventless transitions. */
 export function buildBounded<M extends AnyStateMachine>(config: StateConfig, machine: M): M {
   const options = { maxIterations: MAX_MICROSTEPS, ...(config.options as object | undefined) };
-  return build({ ...config, options }, machine);
+  return createMachineFromConfig({ ...config, options }, machine);
 }

@@ -8,7 +8,7 @@ import {
 } from 'xstate';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import type { Step } from '../../runtime/step.ts';
-import { build, configOf, setTransitions, transitionList } from './config.ts';
+import { configOf, createMachineFromConfig, setTransitions, transitionList } from './config.ts';
 import type { ChartRun, Driver } from './model.ts';
 import {
   initialStatesOf,
@@ -122,7 +122,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
       const list = transitionList(config, node, event);
       setTransitions(config, node, event, list.with(index, { ...list[index], guard: name }));
     }
-    return build(config, machine).provide({ guards } as never) as M;
+    return createMachineFromConfig(config, machine).provide({ guards } as never) as M;
   }
 
   /** @param own the result of the same step in the stepper of this project */

@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import { truncated } from '../../util/format.ts';
-import { isServed } from '../histories/history.ts';
+import { hasDefiniteResult } from '../histories/history.ts';
 import type { Sample } from '../report/summary.ts';
 import type { OpenCall } from '../workloads/progress.ts';
 import { Recorder } from '../workloads/recorder.ts';
@@ -300,7 +300,7 @@ export class SamplingRecorder extends Recorder implements Observer {
       beganMs,
       latencyMs,
       type: outcome.type,
-      served: isServed(outcome),
+      served: hasDefiniteResult(outcome),
     });
     super.ended(process, call, outcome);
   }

@@ -1,5 +1,5 @@
 import { sleep, sleepActive } from '../../host/clock.ts';
-import { isServed, type Json } from '../histories/index.ts';
+import { hasDefiniteResult, type Json } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
 import type { Wait, Waiting } from '../workloads/progress.ts';
 import type { Call, Clients, Outcome } from '../workloads/workload.ts';
@@ -97,7 +97,7 @@ export async function awaitReplies(
   for (const call of clients.finalCalls(node)) {
     const untilMs = nowMs() + leftMs;
     let isSilent = true;
-    for (let outcome = await perform(call); !isServed(outcome); outcome = await perform(call)) {
+    for (let outcome = await perform(call); !hasDefiniteResult(outcome); outcome = await perform(call)) {
       // A reply that Maelstrom would reject is already a finding, and a retry would not help.
       if (abandoned.aborted || outcome.error === 'malformed reply') return false;
       const { f, key } = call.operation;

@@ -1,6 +1,6 @@
 import { counted, formatMs, formatShare } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
-import { isServed } from '../histories/index.ts';
+import { hasDefiniteResult } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
 import {
   held,
@@ -82,7 +82,7 @@ export function recoveryMsOf({
 }: Pick<Run, 'faults' | 'members'> & { readonly recorder: Pick<Run['recorder'], 'events'> }): number | null {
   const never = Number.POSITIVE_INFINITY;
   const endMs = Math.max(...faults.map(({ toMs }) => toMs ?? never));
-  const served = recorder.events.filter((event) => event.timeMs > endMs && isServed(event));
+  const served = recorder.events.filter((event) => event.timeMs > endMs && hasDefiniteResult(event));
   const servedMs = members.map((name) => served.find(({ node }) => node === name)?.timeMs ?? never);
   const tookMs = Math.max(...servedMs) - endMs;
   return Number.isFinite(tookMs) ? tookMs : null;

@@ -4,7 +4,7 @@ import { type Asked, type Service, serviceOf } from '../../util/availability.ts'
 import { formatNumber, shortened } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { ALL_FAULTS } from '../faults/index.ts';
-import { isServed, type Json, operations, type RecordedOperation } from '../histories/index.ts';
+import { hasDefiniteResult, type Json, operations, type RecordedOperation } from '../histories/index.ts';
 import type { RunSource } from './source.ts';
 import { endOf } from './summary.ts';
 import { type Level, levelsOf, type Outcome } from './windows.ts';
@@ -196,7 +196,9 @@ function keptOperations(all: readonly ShownOperation[], most: number): readonly 
 
 /** The outcome of an operation in the report, where refused operations are separate. */
 export function outcomeOf({ outcome, completion }: RecordedOperation): Outcome {
-  return outcome === 'fail' && completion !== undefined && isServed(completion) ? 'refused' : outcome;
+  return outcome === 'fail' && completion !== undefined && hasDefiniteResult(completion)
+    ? 'refused'
+    : outcome;
 }
 
 /** An operation in a few letters: `write 5`, `cas 1 → 2`, `read → 3`. */

@@ -1,6 +1,6 @@
 import { formatNumber } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
-import { type HistoryEvent, isServed } from '../histories/history.ts';
+import { type HistoryEvent, hasDefiniteResult } from '../histories/history.ts';
 import { show } from '../histories/json.ts';
 import type { RunSource } from './source.ts';
 import type { Counts } from './summary.ts';
@@ -26,7 +26,8 @@ export class Recording {
     for (const counts of [all, byType[f]]) {
       // The outcome of an operation is unknown until it ends.
       counts.info += type === 'invoke' ? 1 : -1;
-      counts[type === 'invoke' ? 'total' : type === 'fail' && isServed(event) ? 'refused' : type] += 1;
+      counts[type === 'invoke' ? 'total' : type === 'fail' && hasDefiniteResult(event) ? 'refused' : type] +=
+        1;
     }
   }
 

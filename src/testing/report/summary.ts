@@ -4,7 +4,7 @@ import { formatMs, formatNumber, formatShare } from '../../util/format.ts';
 import { type Percentiles, percentilesOf } from '../../util/percentiles.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { FAULTS } from '../faults/index.ts';
-import { isServed, operations } from '../histories/index.ts';
+import { hasDefiniteResult, operations } from '../histories/index.ts';
 import type { Figure } from '../workloads/workload.ts';
 import type { RunSource } from './source.ts';
 
@@ -72,7 +72,7 @@ export function summaryOf(source: RunSource): Summary {
     if (beganMs > load.toMs) return [];
     const latencyMs = (completion?.timeMs ?? endMs) - beganMs;
     const error = completion?.error;
-    const served = completion !== undefined && isServed(completion);
+    const served = completion !== undefined && hasDefiniteResult(completion);
     return [{ f, type: outcome, served, beganMs, latencyMs, ...(error === undefined ? {} : { error }) }];
   });
   const all = countsOf(samples);

@@ -3,7 +3,7 @@ import type { Json } from '../../../machines/json.ts';
 import type { ChartClient } from '../../maelstrom/protocol/chart-client.ts';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import type { Prng } from '../../util/prng.ts';
-import { isServed } from '../histories/history.ts';
+import { hasDefiniteResult } from '../histories/history.ts';
 import type { OpenCall } from '../workloads/progress.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { drawRequestTimes, nextRequest, toScriptedReply } from '../workloads/requests.ts';
@@ -242,7 +242,7 @@ export class Clients {
       if (call === undefined) return done();
       if (isStopped) return;
       const onOutcome = (outcome: Outcome) => {
-        if (isServed(outcome)) next(calls.next().value);
+        if (hasDefiniteResult(outcome)) next(calls.next().value);
         else if (this.#options.maelstrom) this.#schedule.after(REPEAT_MS, () => next(call));
         else next(call);
       };

@@ -10,7 +10,7 @@ import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { counted, formatNumber } from '../../util/format.ts';
 import type { DiskCopy } from '../faults/fault.ts';
-import { isServed } from '../histories/history.ts';
+import { hasDefiniteResult } from '../histories/history.ts';
 import type { Figure } from '../workloads/workload.ts';
 import { NodeAvailability } from './availability.ts';
 import { CLIENT_TIMEOUT_MS, type EndedCall } from './clients.ts';
@@ -201,7 +201,7 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
       f: call.operation.f,
       node: call.node,
       startedMs,
-      isServed: isServed(outcome),
+      isServed: hasDefiniteResult(outcome),
     });
   }
 

@@ -53,7 +53,7 @@ const LATEST_SHARE = 0.1;
  * A choice depends only on runs that are at least `ahead` places before it. These have ended by then, however many
  * processes there are, so the number of processes does not change the choices.
  */
-export class Seeds {
+export class GuidedSeeds {
   readonly #first: number;
   readonly #ahead: number;
   readonly #optionsOf: (seed: number) => SimulationOptions;

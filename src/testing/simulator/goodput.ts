@@ -1,7 +1,7 @@
 import { invariant } from '../../../machines/assert.ts';
 import { someFault } from '../faults/grammar.ts';
 import { isLoadFault } from '../faults/load.ts';
-import { isServed } from '../histories/history.ts';
+import { hasDefiniteResult } from '../histories/history.ts';
 import { availabilityLimitMs } from './availability.ts';
 import type { EndedCall } from './clients.ts';
 import type { SimulationOptions } from './options.ts';
@@ -33,7 +33,7 @@ export class GoodputChecker {
   onEnd({ startedMs, outcome }: EndedCall): void {
     if (startedMs < this.untilMs - WINDOW_MS) return;
     this.#counts.ended += 1;
-    if (isServed(outcome)) this.#counts.served += 1;
+    if (hasDefiniteResult(outcome)) this.#counts.served += 1;
   }
 
   check(): void {

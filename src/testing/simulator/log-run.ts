@@ -9,7 +9,7 @@ import type { TraceSink } from '../../trace/format.ts';
 import { counted, formatNumber } from '../../util/format.ts';
 import { runToEnd } from '../../util/sliced.ts';
 import { someFault } from '../faults/grammar.ts';
-import { isServed } from '../histories/history.ts';
+import { hasDefiniteResult } from '../histories/history.ts';
 import { checkQuorums } from '../model-check/models/raft-derived-state.ts';
 import type { Figure } from '../workloads/workload.ts';
 import { Availability, availabilityLimitMs } from './availability.ts';
@@ -111,7 +111,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
     // An operation that the client's own link has lost says nothing about the cluster.
     if (isLost || this.schedule.nowMs > this.options.seconds * 1000) return;
     const { f } = call.operation;
-    this.#availability.ended({ f, node: call.node, startedMs, isServed: isServed(outcome) });
+    this.#availability.ended({ f, node: call.node, startedMs, isServed: hasDefiniteResult(outcome) });
   }
 
   protected override onFault(): void {

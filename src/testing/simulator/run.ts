@@ -10,7 +10,7 @@ import { isUsageError } from '../../util/usage.ts';
 import { isFields } from '../../wire/values.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { hasCrashes } from '../faults/grammar.ts';
-import { type HistoryEvent, isServed } from '../histories/history.ts';
+import { type HistoryEvent, hasDefiniteResult } from '../histories/history.ts';
 import type { Leadership } from '../report/source.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
@@ -312,7 +312,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
         /** Includes the operations that were still open when a failure ended the run. */
         info: count('invoke') - count('ok') - count('fail'),
         /** Operations that took effect or that the register refused, of `ok + fail + info`. */
-        served: requests.filter(isServed).length,
+        served: requests.filter(hasDefiniteResult).length,
         messages: Object.fromEntries([...this.network.sent.totals].sort(([a], [b]) => (a < b ? -1 : 1))),
         lost: this.network.lost,
         duplicated: this.network.duplicated,

@@ -8,7 +8,7 @@ import {
   updatingClients,
   verdictOf,
 } from './maelstrom.ts';
-import { list } from './replies.ts';
+import { listRule } from './replies.ts';
 import type { ProtocolWorkload } from './workload.ts';
 
 /** Maelstrom's `g-set`. */
@@ -36,7 +36,7 @@ export function setWorkload(
     rule: `every ${noun} reaches every node`,
     replies: {
       [add]: [{ type: `${add}_ok`, fields: {} }],
-      read: [{ type: 'read_ok', fields: { [field]: list } }],
+      read: [{ type: 'read_ok', fields: { [field]: listRule } }],
     },
     needs: 'one',
     settles: true,

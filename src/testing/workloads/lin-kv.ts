@@ -5,7 +5,7 @@ import {
   checkLinearizability,
   contradictionsIn,
   type HistoryEvent,
-  isServed,
+  hasDefiniteResult,
   type Json,
   KEY_DOES_NOT_EXIST,
   linearizableEvents,
@@ -113,7 +113,7 @@ export class RegisterClients implements Clients {
     const outcome = outcomeOf(operation, reply);
     const { f, key = null, value } = operation;
     if (f === 'cas' && this.#cas !== 'served' && outcome.type !== 'info')
-      this.#cas = isServed(outcome) ? 'served' : 'refused';
+      this.#cas = hasDefiniteResult(outcome) ? 'served' : 'refused';
     const used = this.#keys.find((one) => one.key === key);
     if (outcome.type === 'info' && used !== undefined) used.open += 1;
     if (outcome.type === 'ok') {
@@ -240,7 +240,7 @@ export function checkRegisters(
       text: `${count}, counting the final reads but not failed operations; ${reason}`,
     },
     illegal: { kind: 'bad', mark: 'NOT LINEARIZABLE', text: reason },
-    unknown: { kind: 'fair', mark: 'UNKNOWN', text: reason, isUndecided: history.some(isServed) },
+    unknown: { kind: 'fair', mark: 'UNKNOWN', text: reason, isUndecided: history.some(hasDefiniteResult) },
   };
   return {
     valid: VALIDITY[verdict],

@@ -1,7 +1,7 @@
 import { isDefinite } from '../../../machines/operations.ts';
 import { formatNumber } from '../../util/format.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
-import { type CheckResult, type HistoryEvent, isServed, type Json } from '../histories/index.ts';
+import { type CheckResult, type HistoryEvent, hasDefiniteResult, type Json } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
 import type { ReplyBody } from './replies.ts';
 import type {
@@ -43,7 +43,7 @@ export function successesIn({ script }: Workload, history: readonly HistoryEvent
   for (const event of history) {
     if (script !== undefined || event.process === 'nemesis') continue;
     const kind = event.f.replace(/^final_/, '');
-    successes[kind] ||= isServed(event) || (kind === 'cas' && event.type === 'fail');
+    successes[kind] ||= hasDefiniteResult(event) || (kind === 'cas' && event.type === 'fail');
   }
   return successes;
 }

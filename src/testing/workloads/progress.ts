@@ -2,7 +2,7 @@ import { CLIENT_MUST_COMPLETE } from '../../maelstrom/protocol/chart-client.ts';
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { inWords } from '../../util/usage.ts';
 import { isTolerated, listOutages } from '../faults/outage.ts';
-import { type HistoryEvent, isServed } from '../histories/history.ts';
+import { type HistoryEvent, hasDefiniteResult } from '../histories/history.ts';
 import { held, type Judgement, limited, unjudged, waived } from './verdict.ts';
 import type { Call, Clients, Doubt, Outcome, Probe, Request, Workload } from './workload.ts';
 
@@ -202,7 +202,7 @@ export class ProgressCheck {
       const position = (failures.firstNode + failures.count) % servers.length;
       const { name, outcome, failure } = yield* this.#attempt(this.#client!, probe, servers[position]!);
       if (failure !== null) return failure;
-      if (outcome !== null && isServed(outcome)) {
+      if (outcome !== null && hasDefiniteResult(outcome)) {
         if (!this.#served.has(kind)) this.#blocked.clear();
         this.#served.add(kind);
         this.#failures.delete(kind);

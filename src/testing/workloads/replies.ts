@@ -23,7 +23,7 @@ export const index: FieldRule = (value) =>
 export const integer: FieldRule = (value) =>
   Number.isSafeInteger(value) ? undefined : 'an integer below 2^53';
 /** Maelstrom takes null for an empty list, which is how Go writes one. */
-export const list: FieldRule = (value) => (value === null || Array.isArray(value) ? undefined : 'a list');
+export const listRule: FieldRule = (value) => (value === null || Array.isArray(value) ? undefined : 'a list');
 const names: FieldRule = (value) =>
   Array.isArray(value) && value.every((name) => typeof name === 'string') ? undefined : 'a list of names';
 

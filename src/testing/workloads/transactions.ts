@@ -15,7 +15,7 @@ import {
   requireUniqueWrites,
   verdictOf,
 } from './maelstrom.ts';
-import { anything, type FieldRule, list } from './replies.ts';
+import { anything, type FieldRule, listRule } from './replies.ts';
 import { draw, listKinds, type ProtocolWorkload, type Settings, type Verdict } from './workload.ts';
 
 /** Far above the values that a protocol's own requests write. */
@@ -23,7 +23,7 @@ const PROBE_OFFSET = 1_000_000;
 
 /** Maelstrom's `txn-list-append`. */
 export const txnListAppend: ProtocolWorkload = {
-  ...transactions('txn-list-append', 'read lists and append to them', 'append', list),
+  ...transactions('txn-list-append', 'read lists and append to them', 'append', listRule),
   recorded: { detectedBy: 'append', elleModels: ['list-append'] },
 };
 

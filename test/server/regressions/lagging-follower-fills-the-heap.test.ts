@@ -71,7 +71,7 @@ it('a follower whose snapshots are aborted repeatedly counts as too slow', () =>
 
 it('the heap limit excludes the young generation', () => {
   const script =
-    "import('./src/host/heap.ts').then((heap) => console.log(String(heap.HEAP_BYTES / 2 ** 20)))";
+    "import('./src/host/heap.ts').then((heap) => console.log(String(heap.HEAP_LIMIT_BYTES / 2 ** 20)))";
   const options = { env: { ...process.env, NODE_OPTIONS: SMALL_HEAP }, encoding: 'utf8' } as const;
   expect(execFileSync(process.execPath, ['--import', 'tsx', '-e', script], options)).toBe('256\n');
 });

@@ -3,7 +3,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
 import { ChecksumCodec } from '../../../src/storage/records.ts';
-import { SLICE_COST } from '../../../src/util/sliced.ts';
+import { SLICE_BUDGET } from '../../../src/util/sliced.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -62,6 +62,6 @@ it.each([
     const compare = [{ ...all, target: 'VALUE', result: 'NOT_EQUAL', value: '' }];
     const { responses } = await client.call('kv/txn', { compare, success: [least] });
     expect(responses[0].response_range).toMatchObject({ count, kvs: [{ key: encode(`${keys - 1}`) }] });
-    expect(Math.max(...turns)).toBeLessThan(4 * SLICE_COST);
+    expect(Math.max(...turns)).toBeLessThan(4 * SLICE_BUDGET);
   },
 );

@@ -7,11 +7,11 @@ import { DueTimers } from '../../../src/server/stores/due-timers.ts';
 import { applyRestore } from '../../../src/server/stores/raft/state/backup.ts';
 import { ServedState } from '../../../src/server/stores/raft/state/served-state.ts';
 import { timeField } from '../../../src/server/wire/stored-actors.ts';
-import { advance, runToEnd, SLICE_COST } from '../../../src/util/sliced.ts';
+import { advance, runToEnd, SLICE_BUDGET } from '../../../src/util/sliced.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 import { servedStateOf } from '../support/served-state.ts';
 
-const MANY = SLICE_COST + 100;
+const MANY = SLICE_BUDGET + 100;
 
 /** Returns a state in which one item follows many removed ones. */
 function createState(nameOf: (number: number) => string): ServedState {
@@ -40,7 +40,7 @@ it('a poll for timers can stop among removed ones, and the next poll continues t
   const { actorTables: tables } = createState((dueMs) => `timers/${timeField(dueMs)}/t/a`);
   const timers = new DueTimers<string>();
   const poll = (nowMs: number) => timers.take(nowMs, 10, tables.timers(timers.position));
-  const paused = [[], 999 + SLICE_COST];
+  const paused = [[], 999 + SLICE_BUDGET];
   expect([poll(0), poll(9000), poll(9000)]).toEqual([paused, paused, [['t/a'], null]]);
 });
 
@@ -65,7 +65,7 @@ it('a new leader takes over its mailboxes in several turns', async () => {
   await cluster.run();
 
   expect(turns.reduce((sum, count) => sum + count, 0)).toBe(MANY);
-  expect(Math.max(...turns)).toBeLessThanOrEqual(SLICE_COST);
+  expect(Math.max(...turns)).toBeLessThanOrEqual(SLICE_BUDGET);
 });
 
 it('a list pauses between the groups of actors that it merges', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { formatNemesis, readNemesis } from '../../../src/testing/faults/grammar.ts';
-import { Seeds } from '../../../src/testing/simulator/coverage.ts';
+import { GuidedSeeds } from '../../../src/testing/simulator/coverage.ts';
 import { CALM, drawOptions, type SimulationOptions } from '../../../src/testing/simulator/options.ts';
 
 const AHEAD = 8;
@@ -22,7 +22,7 @@ function reachedBy(options: SimulationOptions, index: number): readonly string[]
 
 /** @param lag how many runs are in progress at the same time */
 function choose(lag: number): number[] {
-  const seeds = new Seeds(1000, AHEAD, optionsOf);
+  const seeds = new GuidedSeeds(1000, AHEAD, optionsOf);
   const chosen: number[] = [];
   for (let index = 0; index < RUNS; index += 1) {
     if (index >= lag) seeds.learn(index - lag, reachedBy(seeds.optionsOf(index - lag), index - lag));

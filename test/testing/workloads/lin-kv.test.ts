@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { isServed } from '../../../src/testing/histories/index.ts';
+import { hasDefiniteResult } from '../../../src/testing/histories/index.ts';
 import { linKv, outcomeOf } from '../../../src/testing/workloads/lin-kv.ts';
 import { replyProblem } from '../../../src/testing/workloads/replies.ts';
 import { rywKv } from '../../../src/testing/workloads/ryw-kv.ts';
@@ -46,8 +46,8 @@ describe('the outcome that a reply implies', () => {
     expect(missing).toEqual({ type: 'fail', error: 'key-does-not-exist' });
     expect(outcome('read', error(20))).toEqual(missing);
     expect(other).toEqual({ type: 'fail', error: 'precondition-failed' });
-    expect([missing, other].map(isServed)).toEqual([true, true]);
-    expect(isServed(outcome('cas', error(11)))).toBe(false);
+    expect([missing, other].map(hasDefiniteResult)).toEqual([true, true]);
+    expect(hasDefiniteResult(outcome('cas', error(11)))).toBe(false);
     // Only a cas can meet another value than it asks for.
     expect(outcome('write', error(22))).toEqual({ type: 'fail', error: 'code 22: why' });
   });

@@ -10,7 +10,7 @@ import { describeError } from '../model/values.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import type { AttemptOutcome, TracedAttempt } from '../step/actor-monitor.ts';
 import { createIdleContext, LiveActor, type LiveChild, type StepContext } from '../step/live-actor.ts';
-import { attach, load } from '../step/restore.ts';
+import { bindActorToRow, load } from '../step/restore.ts';
 import type { InvocationUpdate } from '../step/result.ts';
 import { save } from '../step/save.ts';
 import { formatName, isCurrent } from '../step/step.ts';
@@ -207,7 +207,7 @@ export class Attempts {
     const live = new LiveActor(types, type, name, { ...context, sendLater });
     let loaded: LiveChild | undefined;
     try {
-      attach(live, this.#upgradeRow(type, name, row));
+      bindActorToRow(live, this.#upgradeRow(type, name, row));
       loaded = live.loadChild(child.key);
     } catch (error) {
       // The actor cannot be loaded, so retrying is pointless. The step that receives this error will log the problem.

@@ -94,7 +94,7 @@ function isJsonContainer(value: object): boolean {
  * Restores the listed values, in place, and returns them.
  * @throws Error if they have an instance of an unregistered class
  */
-export function applyExactValues(
+export function restoreNonJsonValues(
   codec: Codec,
   root: object,
   { places, bytes = [], unset, tagged }: ExactValues,

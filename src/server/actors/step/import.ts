@@ -8,7 +8,7 @@ import type { Issue } from '../model/schemas.ts';
 import { describeError, Unstorable } from '../model/values.ts';
 import type { Actor, Snapshot } from '../model/xstate-internals.ts';
 import * as xstate from '../model/xstate-internals.ts';
-import { applyExactValues, EXACT_VALUES_SCHEMA } from './exact-values.ts';
+import { EXACT_VALUES_SCHEMA, restoreNonJsonValues } from './exact-values.ts';
 import { EXPORT_VERSION } from './export.ts';
 import type { LiveActor } from './live-actor.ts';
 import { checkValue, markLost, restore, startStateWork } from './restore.ts';
@@ -394,7 +394,7 @@ class Importer {
     if (values === undefined) return;
     const path = [...root.path, 'actorum', 'values'];
     try {
-      const restored = applyExactValues(this.#live.types.codec, body as object, values, {
+      const restored = restoreNonJsonValues(this.#live.types.codec, body as object, values, {
         addressOf: () => undefined,
         refOf: ([marker = '']) => this.#reviveRefs(root, fromJson(marker), path),
       });

@@ -77,7 +77,7 @@ export function restore(live: LiveActor, row: ActorRow, replacement?: Replacemen
  * Connects an in-memory actor to a row that the current code has stored, for an invocation. Not even the root is loaded
  * before its first use, and the actor takes no step.
  */
-export function attach(live: LiveActor, row: ActorRow): void {
+export function bindActorToRow(live: LiveActor, row: ActorRow): void {
   new Loader(live, row, undefined).attach();
 }
 

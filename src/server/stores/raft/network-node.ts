@@ -6,7 +6,7 @@ import { hasActiveMajority } from '../../../../machines/raft/replication.ts';
 import type { RaftSettings } from '../../../../machines/raft/settings.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, pause, pollUntil, wallMs } from '../../../host/clock.ts';
 import { freshSeed, randomId } from '../../../host/entropy.ts';
-import { HEAP_BYTES } from '../../../host/heap.ts';
+import { HEAP_LIMIT_BYTES } from '../../../host/heap.ts';
 import type { Line } from '../../../host/lines.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';
 import { unlessCorrupt } from '../../../replica/raft/index.ts';
@@ -126,7 +126,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   constructor(options: NetworkNodeOptions) {
     const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
-    const { space = null, isManualInit = false, heapBytes = HEAP_BYTES, simulated } = options;
+    const { space = null, isManualInit = false, heapBytes = HEAP_LIMIT_BYTES, simulated } = options;
     const streams = simulated?.streams ?? new NodeStreams();
     const syncs = new Subject<number>();
     const { clock = createHostClock((delays) => this.#expectsLateMessages(delays)) } = options;
@@ -247,7 +247,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#watchHealth();
       this.#health.tick();
       this.#interruptStreams();
-      this.#compactor?.tick(this.#options.heapBytes ?? HEAP_BYTES);
+      this.#compactor?.tick(this.#options.heapBytes ?? HEAP_LIMIT_BYTES);
       if (this.#compactor !== null) this.#watchScrubs();
       this.#freeHistory();
       const { progress } = this.replica.raft.snapshot.context;

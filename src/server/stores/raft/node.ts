@@ -15,7 +15,7 @@ import type {
 } from '../../../replica/replica.ts';
 import { type ActorStep, emit, listen } from '../../../runtime/chart-actor.ts';
 import type { Ports } from '../../../runtime/ports.ts';
-import { advance, SLICE_COST, type Sliced, type Slicer } from '../../../util/sliced.ts';
+import { advance, SLICE_BUDGET, type Sliced, type Slicer } from '../../../util/sliced.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
@@ -500,7 +500,7 @@ export class ClusterNode implements NodeCore {
     this.#ports.timers.set('idempotency', delayMs, () => {
       if (this.failure !== null) return;
       this.#expireRecords();
-      if (unlessCorrupt(() => advance(check, SLICE_COST))?.done === false) this.#expireRecords(0, check);
+      if (unlessCorrupt(() => advance(check, SLICE_BUDGET))?.done === false) this.#expireRecords(0, check);
     });
   }
 

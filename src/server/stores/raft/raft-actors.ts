@@ -6,7 +6,7 @@ import type { Result } from '../../../../machines/requests/events.ts';
 import { isCorruption, unlessCorrupt } from '../../../replica/raft/index.ts';
 import type { NodeStreams } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
-import { advance, SLICE_COST, type Sliced } from '../../../util/sliced.ts';
+import { advance, SLICE_BUDGET, type Sliced } from '../../../util/sliced.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
 import { Owner } from '../../actors/owner/owner.ts';
@@ -256,7 +256,7 @@ export class RaftActors implements ActorHooks {
     const { actorTables } = this.#replica.stateMachine;
     if (actorTables.outbox.countsOf(to).deadLetters === 0) return outcome;
     const read = actorTables.view((view) => addDeadLetters(view, to, outcome));
-    const { value = null } = advance(read, SLICE_COST);
+    const { value = null } = advance(read, SLICE_BUDGET);
     // Closes the view of an unfinished read.
     read.return(outcome);
     return value;
@@ -288,7 +288,7 @@ export class RaftActors implements ActorHooks {
   #continueTakeover(): void {
     const takeover = this.#takeover;
     if (takeover === null) return;
-    if (unlessCorrupt(() => advance(takeover, SLICE_COST))?.done) this.#takeover = null;
+    if (unlessCorrupt(() => advance(takeover, SLICE_BUDGET))?.done) this.#takeover = null;
     else this.#host.wake();
   }
 

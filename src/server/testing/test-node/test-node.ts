@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { fromJson } from '../../../../machines/json.ts';
 import { createChecker, fields } from '../../../client/argument-checks.ts';
 import { NAME } from '../../../client/signatures.ts';
-import { ExplainedSnapshot } from '../../../client/snapshots.ts';
+import { DetailedSnapshot } from '../../../client/snapshots.ts';
 import type { MachineOf, Machines } from '../../../client/wire/machine-types.ts';
 import { createLogger } from '../../../host/log.ts';
 import {
@@ -55,7 +55,7 @@ export type TestNode<A extends Machines = Machines> = Omit<EmbeddedNode<A>, 'url
   get<T extends keyof A & string>(
     type: T,
     id: string,
-  ): Promise<ExplainedSnapshot<MachineOf<A, T>> | undefined>;
+  ): Promise<DetailedSnapshot<MachineOf<A, T>> | undefined>;
   /**
    * Advances the clock. Timers, retries and timeouts fire in order, and the machine sees each one's due time in `Date`.
    * `advance(0)` only waits for running promises.
@@ -111,7 +111,7 @@ export async function openTestNode(given: TestNodeOptions, time: VirtualTime): P
       const { text } = await callAsApplication(node.http.actors, async (caller) =>
         readActor(await admit(caller, 'read', type, String(id)), null),
       );
-      return text === null ? undefined : new ExplainedSnapshot(fromJson(text));
+      return text === null ? undefined : new DetailedSnapshot(fromJson(text));
     },
     advance: (duration) =>
       turns.run('advance', async () => {

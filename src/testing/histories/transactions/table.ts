@@ -1,7 +1,7 @@
 import { Column } from '../column.ts';
 import type { HistoryEvent, Json } from '../history.ts';
 import { identity } from '../json.ts';
-import { pairings, type RecordedOperation, toOperation } from '../operations.ts';
+import { type RecordedOperation, streamOperations, toOperation } from '../operations.ts';
 import type { Evidence } from '../problems.ts';
 import {
   FUNCTIONS,
@@ -61,7 +61,7 @@ export class Table {
    * @throws HistoryError when the events are not a valid history of transactions
    */
   constructor(events: Iterable<HistoryEvent>, onChanged: (operation: RecordedOperation) => void) {
-    for (const pair of pairings(events, false)) {
+    for (const pair of streamOperations(events, false)) {
       if (pair.completion === undefined) this.#begin(pair.invocation);
       else if (this.#end(pair.position, pair.invocation, pair.completion) === 'changed')
         onChanged(toOperation(pair));

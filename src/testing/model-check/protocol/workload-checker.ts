@@ -2,7 +2,7 @@ import { type ClientCall, hasTransitionFor, listClients } from '../../../maelstr
 import { eventuallyAlways } from '../../../maelstrom/protocol/properties.ts';
 import { Prng } from '../../../util/prng.ts';
 import { UsageError } from '../../../util/usage.ts';
-import { HistoryError, type HistoryEvent, isServed } from '../../histories/history.ts';
+import { HistoryError, type HistoryEvent, hasDefiniteResult } from '../../histories/history.ts';
 import {
   describeAway,
   describeStall,
@@ -177,7 +177,7 @@ export class WorkloadChecker {
         const property = this.findMalformed(calls.at(-1)!);
         if (property !== null) return { property, calls };
         const outcome = clients.ended(-1, call, reply ?? 'no reply');
-        if (isServed(outcome)) {
+        if (hasDefiniteResult(outcome)) {
           recorder.began(process, call, client);
           recorder.ended(process, call, outcome);
           return null;
@@ -259,7 +259,7 @@ export class WorkloadChecker {
         circumstances: {},
         isUnfinished,
       });
-      this.hasJudged ||= events.some(isServed);
+      this.hasJudged ||= events.some(hasDefiniteResult);
       this.isExercised ||= valid === true && hasEvidence(name, events);
       if (valid !== false) return null;
       return { property, explanation: anomalies.slice(0, 1).map(explain).join(), calls };

@@ -13,7 +13,7 @@ import { SERVED_ITEMS } from '../../../../src/server/wire/state-items.ts';
 import { type Step, transactionOf } from '../../../../src/server/wire/transactions.ts';
 import type { DurableDisk } from '../../../../src/storage/durable-disk.ts';
 import { Prng } from '../../../../src/util/prng.ts';
-import { runToEnd, SLICE_COST } from '../../../../src/util/sliced.ts';
+import { runToEnd, SLICE_BUDGET } from '../../../../src/util/sliced.ts';
 import { encodeRecord } from '../../../../src/wire/key-page.ts';
 import { isStateItem } from '../../../../src/wire/state-items.ts';
 import { createServerState, type ServerState } from '../../../server/support/served-state.ts';
@@ -236,7 +236,7 @@ it('a checkpoint is loaded in slices, while readers still see the earlier state'
   }
   // Each item of the history, of the index and of the usage of blocks has a pause of its own.
   expect(costs.length).toBeGreaterThanOrEqual(scannedCount - 5);
-  expect(Math.max(...costs)).toBeLessThan(SLICE_COST / 4);
+  expect(Math.max(...costs)).toBeLessThan(SLICE_BUDGET / 4);
   expect([receiver.stateMachine.keys.count, receiver.stateMachine.keys.history.bytes]).toEqual([
     8000,
     replica.state.stateMachine.keys.history.bytes,

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { bodyOf, plainText, revive, richText } from '../../../../src/client/wire/rich-json.ts';
 import { Codec, type Refs } from '../../../../src/server/actors/model/values.ts';
-import { applyExactValues, listExactValues } from '../../../../src/server/actors/step/exact-values.ts';
+import { listExactValues, restoreNonJsonValues } from '../../../../src/server/actors/step/exact-values.ts';
 import { MORE } from '../../../support/more.ts';
 import { buildGraph, CLASSES, describeGraph, Labelled, recipes } from '../../support/random-values.ts';
 
@@ -22,7 +22,7 @@ const TRANSPORTS = {
 function copy(context: object, transport: (root: object) => { context: object }): object {
   const values = listExactValues(codec, { context }, NO_REFS);
   const root = transport({ context });
-  if (values !== undefined) applyExactValues(codec, root, JSON.parse(JSON.stringify(values)), NO_REFS);
+  if (values !== undefined) restoreNonJsonValues(codec, root, JSON.parse(JSON.stringify(values)), NO_REFS);
   return root.context;
 }
 

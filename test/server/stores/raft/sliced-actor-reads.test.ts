@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine, fromCallback } from 'xstate';
 import type { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
 import { ActorTables } from '../../../../src/server/stores/raft/state/actor-tables.ts';
-import { runToEnd, SLICE_COST } from '../../../../src/util/sliced.ts';
+import { runToEnd, SLICE_BUDGET } from '../../../../src/util/sliced.ts';
 import { RaftCluster } from './raft-cluster.ts';
 
 async function start(onInvoke = () => {}): Promise<RaftCluster> {
@@ -37,7 +37,7 @@ it('a new leader serves keys while it searches for unfinished actors, and then r
     this: ActorTables,
   ) {
     const answers = cluster.begin({ type: 'write', key: 'k', value: 1 });
-    for (let slice = 0; slice < 1000 && answers.length === 0; slice += 1) yield SLICE_COST;
+    for (let slice = 0; slice < 1000 && answers.length === 0; slice += 1) yield SLICE_BUDGET;
     answeredMeanwhile = [...answers];
     return yield* listActorsToRecover.call(this);
   });

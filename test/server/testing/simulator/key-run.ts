@@ -53,7 +53,7 @@ const DISK_PAUSE_MS = 250;
 /** The longest pause between two slices of an entry, and the share of pauses that get a fault of their own. */
 const PAUSES = { maxMs: 3, faultShare: 0.02 } as const;
 /** Nearly every read takes several slices. */
-const SLICE_COST = 2;
+const SLICE_BUDGET = 2;
 const TYPES = new ActorTypes([]);
 
 /** Simulates the nodes of `actorum serve` under a seed's faults, with clients of transactions, locks and watches. */
@@ -379,7 +379,7 @@ export class KeyRun extends LogRun {
     await awaitReadable({ id: node.id, status: () => node.status(), request, reaches }, seen);
     const work = node.keys.query(transaction);
     while (nodeOf(host) === node) {
-      const slice = unlessCorrupt(() => advance(work, SLICE_COST));
+      const slice = unlessCorrupt(() => advance(work, SLICE_BUDGET));
       if (slice?.value?.type === 'txn') return slice.value;
       if (slice === null || slice.done) break;
       await this.#sleep(maxPauseMs);

@@ -6,7 +6,7 @@ import {
   type KeyRange,
 } from '../../../../../machines/register/values.ts';
 import { estimateSize, isCorruption } from '../../../../replica/raft/index.ts';
-import { costOf, SLICE_COST, type Sliced, Slicer } from '../../../../util/sliced.ts';
+import { costOf, SLICE_BUDGET, type Sliced, Slicer } from '../../../../util/sliced.ts';
 import { type KeyChange, type KeyHistory, partitionPoint } from './history.ts';
 import { RangeIndex } from './range-index.ts';
 
@@ -187,7 +187,7 @@ export class KeyWatches {
     const batches = new Map<Watcher, KeyChange[]>();
     let cost = 0;
     for (const link of history.changesBetween(this.#publishedRevision, history.revision)) {
-      if (cost > SLICE_COST) return null;
+      if (cost > SLICE_BUDGET) return null;
       const watchers = this.#findSynced(link.key);
       this.#matchCount += watchers.length;
       cost += MATCH_COST * (1 + watchers.length);

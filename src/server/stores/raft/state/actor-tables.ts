@@ -7,7 +7,7 @@ import {
 } from '../../../../replica/raft/index.ts';
 import type { ScannedItem } from '../../../../runtime/ports.ts';
 import { hash } from '../../../../util/hash.ts';
-import { SLICE_COST, type Sliced } from '../../../../util/sliced.ts';
+import { SLICE_BUDGET, type Sliced } from '../../../../util/sliced.ts';
 import { sortedMap } from '../../../../util/sorted-map.ts';
 import { fromSortable, toSortable } from '../../../util/sortable.ts';
 import type { ActorChange, ActorRow, ActorSummary, TextDelta } from '../../../wire/actor-changes.ts';
@@ -421,7 +421,7 @@ export class ActorTables {
     for (const [item, value] of this.#items.scanWithRemovals(TIMERS_PREFIX, from)) {
       if (value === undefined) {
         removedItemCount += 1;
-        if (removedItemCount % SLICE_COST !== 0 || !item.startsWith(TIMERS_PREFIX)) continue;
+        if (removedItemCount % SLICE_BUDGET !== 0 || !item.startsWith(TIMERS_PREFIX)) continue;
       }
       const position = item.slice(TIMERS_PREFIX.length);
       const name = value === undefined ? null : fromSortable(position.slice(TIME_DIGITS + 1));
