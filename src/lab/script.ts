@@ -9,10 +9,10 @@ export type Script = {
   readonly skewMs: { readonly [node: string]: number };
   /** The time that a message between replicas takes. */
   readonly latencyMs: number;
-  readonly steps: readonly Step[];
+  readonly steps: readonly ScriptStep[];
 };
 
-export type Step = When & Action;
+export type ScriptStep = When & Action;
 
 type When = {
   /** The earliest time at which a step begins. */
@@ -52,9 +52,9 @@ export function after(id: string, ms: number): When {
 }
 
 /** Every replica sends its state to every other one. */
-export function exchange(nodes: readonly string[], when: When): Step[] {
+export function exchange(nodes: readonly string[], when: When): ScriptStep[] {
   return nodes.flatMap((from) =>
-    nodes.filter((to) => to !== from).map((to): Step => ({ type: 'send', ...when, from, to })),
+    nodes.filter((to) => to !== from).map((to): ScriptStep => ({ type: 'send', ...when, from, to })),
   );
 }
 
@@ -62,10 +62,10 @@ export function exchange(nodes: readonly string[], when: When): Step[] {
  * Distributes all states with fewer messages, for many nodes: all replicas send their state to the first one, which
  * then sends the result to all.
  */
-export function gather(nodes: readonly string[], atMs: number, latencyMs: number): Step[] {
+export function gather(nodes: readonly string[], atMs: number, latencyMs: number): ScriptStep[] {
   const [first, ...others] = nodes as [string, ...string[]];
   return [
-    ...others.map((from): Step => ({ type: 'send', atMs, from, to: first })),
-    ...others.map((to): Step => ({ type: 'send', atMs: atMs + 2 * latencyMs, from: first, to })),
+    ...others.map((from): ScriptStep => ({ type: 'send', atMs, from, to: first })),
+    ...others.map((to): ScriptStep => ({ type: 'send', atMs: atMs + 2 * latencyMs, from: first, to })),
   ];
 }

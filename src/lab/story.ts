@@ -3,7 +3,7 @@ import type { VersionVector } from '../../machines/clocks/version-vector.ts';
 import type { Json } from '../../machines/json.ts';
 import { DueQueue } from '../util/due-queue.ts';
 import { type Anomalies, findAnomalies, pastOf, type TrueWrite, type TrueWrites } from './causality.ts';
-import { EPOCH_MS, type Script, type Step } from './script.ts';
+import { EPOCH_MS, type Script, type ScriptStep } from './script.ts';
 import type { Context, Replica, Strategy, StrategySettings, Version } from './strategies/strategy.ts';
 
 /** The run of a script under one strategy: all events, and the versions at the end. */
@@ -79,7 +79,7 @@ class ScriptRunner {
   readonly #settings: StrategySettings;
   readonly #queue = new DueQueue<() => void>();
   /** For each write that has not ended, the steps that wait for it. */
-  readonly #waiting = new Map<string, Step[]>();
+  readonly #waiting = new Map<string, ScriptStep[]>();
   readonly #endedMs = new Map<string, number>();
   readonly #nodes = new Map<string, Node>();
   readonly #clients = new Map<string, Client>();
@@ -126,7 +126,7 @@ class ScriptRunner {
     };
   }
 
-  #plan(step: Step): void {
+  #plan(step: ScriptStep): void {
     const { atMs, after } = step;
     const endedMs = after === undefined ? 0 : this.#endedMs.get(after.id);
     if (after !== undefined && endedMs === undefined) {
@@ -134,7 +134,7 @@ class ScriptRunner {
     } else this.#queue.add(Math.max(atMs, (endedMs ?? 0) + (after?.ms ?? 0)), () => this.#do(step));
   }
 
-  #do(step: Step): void {
+  #do(step: ScriptStep): void {
     switch (step.type) {
       case 'write':
         return this.#write(step);
@@ -154,7 +154,7 @@ class ScriptRunner {
     }
   }
 
-  #write(step: Extract<Step, { type: 'write' }>): void {
+  #write(step: Extract<ScriptStep, { type: 'write' }>): void {
     const { node, client, id, deletes = false, restarted = false, aheadMs = 0 } = step;
     const knows = restarted ? KNOWS_NOTHING : this.#client(client);
     const number = knows.writes + 1;

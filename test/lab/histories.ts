@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { gather, type Script, type Step } from '../../src/lab/script.ts';
+import { gather, type Script, type ScriptStep } from '../../src/lab/script.ts';
 import type { Story } from '../../src/lab/story.ts';
 import type { StrategySettings } from '../../src/lab/strategies/strategy.ts';
 
@@ -45,7 +45,7 @@ export function scriptOf(actions: readonly Action[]): Script {
   };
 }
 
-function stepOf(one: Action, number: number): Step {
+function stepOf(one: Action, number: number): ScriptStep {
   const atMs = number * PACE_MS;
   switch (one.type) {
     case 'write':

@@ -1,6 +1,6 @@
 import { mean, sum } from 'd3-array';
 import { Prng } from '../../util/prng.ts';
-import { after, type Script, type Step } from '../script.ts';
+import { after, type Script, type ScriptStep } from '../script.ts';
 import { type Story, tell } from '../story.ts';
 import type { Strategy } from '../strategies/strategy.ts';
 import {
@@ -27,7 +27,7 @@ const UNCERTAINTIES_MS = [0, 1, 2, 5, 10, 20, 50, 100, 200];
 export function chainScript(nodes: number, errorMs: number, seed: number): Script {
   const prng = new Prng(seed);
   const names = namesOf(nodes);
-  const steps = Array.from({ length: LINKS }, (_, i): Step => {
+  const steps = Array.from({ length: LINKS }, (_, i): ScriptStep => {
     const action = { type: 'write', node: prng.pick(names), client: `c${i + 1}`, id: `w${i + 1}` } as const;
     const ms = 1 + prng.below(10);
     return { ...(i === 0 ? { atMs: 0 } : after(`w${i}`, ms)), ...action };

@@ -1,6 +1,6 @@
 import { groups, sum } from 'd3-array';
 import { Prng } from '../../util/prng.ts';
-import { gather, type Script, type Step } from '../script.ts';
+import { gather, type Script, type ScriptStep } from '../script.ts';
 import { tell } from '../story.ts';
 import type { Strategy } from '../strategies/strategy.ts';
 import {
@@ -34,7 +34,7 @@ export function metadataScript(nodes: number, replicas: number, seed: number): S
   const prng = new Prng(seed);
   const holders = namesOf(replicas);
   const [hub] = holders as [string, ...string[]];
-  const steps: Step[] = [];
+  const steps: ScriptStep[] = [];
   const writes = WRITES_PER_CLIENT * nodes;
   for (let i = 1; i <= writes; i += 1) {
     const atMs = i * PACE_MS;

@@ -1,5 +1,5 @@
 import { Prng } from '../../util/prng.ts';
-import { after, exchange, type Step } from '../script.ts';
+import { after, exchange, type ScriptStep } from '../script.ts';
 import { tell } from '../story.ts';
 import type { Strategy, StrategySettings } from '../strategies/strategy.ts';
 import {
@@ -20,7 +20,7 @@ type Schedule = Omit<Experiment, 'run'> & {
    * At the end, all replicas exchange their states.
    * @param first two of the nodes, which the seed chooses
    */
-  steps(options: LabOptions, first: string, second: string): readonly Step[];
+  steps(options: LabOptions, first: string, second: string): readonly ScriptStep[];
   expected(options: LabOptions): Expected;
   settings?(options: LabOptions): Partial<StrategySettings>;
   /** Variants of a strategy that run, too. */

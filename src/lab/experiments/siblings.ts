@@ -1,5 +1,5 @@
 import { Prng } from '../../util/prng.ts';
-import { after, exchange, type Script, type Step } from '../script.ts';
+import { after, exchange, type Script, type ScriptStep } from '../script.ts';
 import { type Story, tell } from '../story.ts';
 import {
   type Experiment,
@@ -18,7 +18,7 @@ const ROUNDS_DRAWN = 3;
 function siblingsScript({ nodes: count, seed }: LabOptions, rounds: number): Script {
   const nodes = namesOf(count);
   const node = new Prng(seed).pick(nodes);
-  const steps = Array.from({ length: rounds }, (_, i): Step[] => {
+  const steps = Array.from({ length: rounds }, (_, i): ScriptStep[] => {
     const [round, atMs] = [i + 1, (i + 1) * 100];
     const turn = i === 0 ? {} : after(`b${i}`, 1);
     return [

@@ -1,7 +1,7 @@
 import type { JsonEvent } from '../../../machines/operations.ts';
 import type { Readings } from '../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from './definition.ts';
-import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-actor.ts';
+import { type Cause, NodeActor, type NodeActorOptions, type NodeStep } from './node-actor.ts';
 
 type Request = { readonly type: string; readonly [field: string]: unknown };
 
@@ -13,7 +13,7 @@ export type ChartClientHost = Pick<NodeActorOptions, 'isStrict' | 'isAccelerated
   after(delayMs: number, fire: () => void): () => void;
   send(dest: string, body: JsonEvent): void;
   /** Called after each step, before its messages are sent. */
-  onStep(cause: Cause, step: Step, actor: NodeActor): void;
+  onStep(cause: Cause, step: NodeStep, actor: NodeActor): void;
   /** Called if the chart fails. It then gets no more events. */
   onError(error: unknown): void;
 };
@@ -93,7 +93,7 @@ export class ChartClient {
     onCompletion(step.completion, cause.type === 'message' && asked.has(cause.src) ? cause.src : node);
   }
 
-  #tryStep(cause: Cause): Step | null {
+  #tryStep(cause: Cause): NodeStep | null {
     if (this.#hasStopped) return null;
     try {
       const step = this.#actor.step(cause, this.#host.read);

@@ -5,7 +5,7 @@ import { SERVICE_NAMES } from '../../trace/format.ts';
 import { listWorkloadRequests } from '../../wire/messages.ts';
 import { ChartClient } from './chart-client.ts';
 import { hasTransitionFor, listClients, type ProtocolDefinition } from './definition.ts';
-import type { Step } from './node-actor.ts';
+import type { NodeStep } from './node-actor.ts';
 import { roleOf } from './roles.ts';
 
 /**
@@ -26,7 +26,7 @@ export type GatewayHost = {
   send(dest: string, body: JsonEvent): void;
   /** Sends the queued messages. Called after a timer. */
   endTurn(): void;
-  onStep(step: Step): void;
+  onStep(step: NodeStep): void;
   /** Called if a client chart fails. */
   onError(error: unknown): void;
 };

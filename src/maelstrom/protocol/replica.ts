@@ -16,7 +16,7 @@ import { DueQueue } from '../../util/due-queue.ts';
 import { Prng } from '../../util/prng.ts';
 import { ClientGateway } from './client-gateway.ts';
 import type { ProtocolDefinition } from './definition.ts';
-import { type Cause, NodeActor, type NodeActorOptions, type Step } from './node-actor.ts';
+import { type Cause, NodeActor, type NodeActorOptions, type NodeStep } from './node-actor.ts';
 import { roleOf } from './roles.ts';
 
 export type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
@@ -34,7 +34,7 @@ export type ProtocolHost = NodeActorOptions & {
   /** Returns 32 random bits, which differ between nodes and between restarts. */
   drawSeed(): number;
   /** Called after each step, before its messages are sent. */
-  onStep?(id: string, cause: Cause, step: Step, actor: NodeActor): void;
+  onStep?(id: string, cause: Cause, step: NodeStep, actor: NodeActor): void;
   /** Called if no transition takes a message of a client. */
   onIgnoredRequest?(id: string, client: string, type: string, actor: NodeActor): void;
   /** Called if the chart fails. It then gets no more events. */
@@ -66,7 +66,7 @@ export class ProtocolReplica implements Replica, NodeCore {
   readonly #timersByName = new Map<string, ChartTimer>();
   readonly #timersByDueTime = new DueQueue<ChartTimer>();
   /** The messages to send at the end of this turn. */
-  #outbox: Step['sent'] = [];
+  #outbox: NodeStep['sent'] = [];
   /** The number of the sync that makes the latest write durable. */
   #requiredSync = 0;
   #hasStopped = false;
@@ -167,7 +167,7 @@ export class ProtocolReplica implements Replica, NodeCore {
     });
   }
 
-  #step(cause: Cause, onStep?: (step: Step) => void): void {
+  #step(cause: Cause, onStep?: (step: NodeStep) => void): void {
     this.#runUnlessStopped(() => {
       const step = this.#actor.step(cause, this.#readSource);
       this.#emitTransitions(step);
@@ -181,7 +181,7 @@ export class ProtocolReplica implements Replica, NodeCore {
     });
   }
 
-  #emitTransitions({ transitions }: Step): void {
+  #emitTransitions({ transitions }: NodeStep): void {
     if (this.#steps.observed) for (const transition of transitions) emit(this.#steps, transition);
   }
 
@@ -205,7 +205,7 @@ export class ProtocolReplica implements Replica, NodeCore {
       this.#requiredSync = this.#outputQueue.write({ type: 'store', changes, counters: {} });
   }
 
-  #updateTimers(changes: Step['timers']): void {
+  #updateTimers(changes: NodeStep['timers']): void {
     const nowMs = this.#ports.nowMs();
     const queue = this.#timersByDueTime;
     for (const [name, delayMs] of changes) {

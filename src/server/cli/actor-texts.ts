@@ -9,7 +9,6 @@ import { counted, formatNumber, innerFrames, shortened } from '../../util/format
 
 /** What `actorum actors` prints for people. */
 
-export type Step = HistoryStep;
 export type CountedGroup = ActorCount['groups'][number] & { readonly type: string };
 
 export const LIST_COLUMNS = ['ID', 'STATE', 'STATUS', 'VERSION', 'FOR', 'FIELDS'];
@@ -91,7 +90,7 @@ export function stepRow({
   status,
   error,
   followsGap,
-}: Step): readonly string[] {
+}: HistoryStep): readonly string[] {
   const { type, ...fields } = event;
   const notes = [
     type.startsWith('actorum.') ? '' : type,
@@ -137,7 +136,11 @@ export function headline(title: string, { value, status }: ActorSnapshot): strin
 const SHOWN_FRAMES = 10;
 
 /** Explains why an actor is in its state. @param steps its latest ones */
-export function explanationText(title: string, snapshot: DetailedSnapshot, steps: readonly Step[]): string {
+export function explanationText(
+  title: string,
+  snapshot: DetailedSnapshot,
+  steps: readonly HistoryStep[],
+): string {
   const { status, since, error, stack, timers, invocations, accepts, version, context, output } = snapshot;
   const isHalted = status === 'paused' || status === 'error';
   const frames = innerFrames(stack, SHOWN_FRAMES).map((frame) => `  ${frame}`);

@@ -21,6 +21,7 @@ import { Cluster } from '../../client/cluster.ts';
 import { Connection } from '../../client/connection.ts';
 import { settingsOf } from '../../client/options.ts';
 import { RequestFailed } from '../../client/request-failed.ts';
+import type { HistoryStep } from '../../client/snapshots.ts';
 import {
   type BulkResult,
   FILTER_NAMES,
@@ -330,7 +331,7 @@ async function show({ cluster, given, print }: Session, type: string, id: string
   const actor = cluster.actor(type, id);
   const snapshot = await actor.getSnapshot();
   if (snapshot === undefined) throw new NotDone(`${type} ${id} does not exist`);
-  const steps: texts.Step[] = [];
+  const steps: HistoryStep[] = [];
   if (!given.json)
     for await (const step of actor.history()) if (steps.push(step) > LATEST_STEPS) steps.shift();
   await print(snapshot, () => texts.explanationText(`${type} ${id}`, snapshot, steps));

@@ -5,7 +5,7 @@ import { messageOf } from '../../util/format.ts';
 import { change, useAction } from './api.ts';
 import { isSame } from './history.ts';
 import { Problem, Sheet } from './parts.tsx';
-import type { Actor, Step } from './responses.ts';
+import type { Actor, SentStep } from './responses.ts';
 
 /** The forms that change an actor. */
 
@@ -59,7 +59,7 @@ export function JsonForm({ label, verb, text, placeholder, setText, submit, chil
 type SendProps = {
   readonly path: string;
   readonly accepts: readonly string[];
-  readonly steps: readonly Step[];
+  readonly steps: readonly SentStep[];
 };
 
 export function Send({ path, accepts, steps }: SendProps) {

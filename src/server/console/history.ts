@@ -1,5 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
-import type { Step } from './responses.ts';
+import type { SentStep } from './responses.ts';
 
 /** What the console makes of a history: the changes of the context, and a test. */
 
@@ -61,13 +61,13 @@ type Recorded = {
   readonly id: string;
   /** The modules of the machines, from the node's working directory. */
   readonly files: readonly string[];
-  readonly steps: readonly Step[];
+  readonly steps: readonly SentStep[];
   /** The history has lost its first steps. */
   readonly isTruncated: boolean;
 };
 
 /** Steps with these causes run an event, or set the state. */
-const REPLAYED: Step['cause'][] = ['create', 'send', 'message', 'timer', 'invocation', 'fire', 'replace'];
+const REPLAYED: SentStep['cause'][] = ['create', 'send', 'message', 'timer', 'invocation', 'fire', 'replace'];
 
 /** The source of a vitest test that replays a history. Data of the actor appears only in literals, never in comments. */
 export function testOf({ type, id, files, steps, isTruncated }: Recorded): string {
@@ -110,7 +110,7 @@ ${lines.join('\n')}
 }
 
 /** The state after a step, with the types of its dates and maps. */
-function stateOf({ value, context, $types: all = [] }: Step): object {
+function stateOf({ value, context, $types: all = [] }: SentStep): object {
   const $types = all.filter(([, field]) => field === 'context');
   return { value, context, ...($types.length > 0 && { $types }) };
 }

@@ -18,7 +18,7 @@ export type Group = CountGroup<StateValue>;
 export type Page<Item, Next> = { readonly items: readonly Item[]; readonly next: Next | null };
 
 type Snapshot = SentSnapshot & { readonly output: Json };
-export type Step = Snapshot & SentCause;
+export type SentStep = Snapshot & SentCause;
 
 /** The dead letters of an actor. Both fields are left out without any. */
 export type DeadLetterFields = Pick<SentExplanation, 'deadLetters' | 'deadLetterCount'>;

@@ -7,18 +7,18 @@ import { timeText } from './clock.ts';
 import { type Change, changesOf, pathText, testOf } from './history.ts';
 import { marked } from './kinds.ts';
 import { Problem, Sheet, statesText } from './parts.tsx';
-import type { Page, Step } from './responses.ts';
+import type { Page, SentStep } from './responses.ts';
 
 /** The history of an actor. */
 
-export type ShownStep = Step & { readonly changes: readonly Change[] };
+export type ShownStep = SentStep & { readonly changes: readonly Change[] };
 
 /** The page keeps so many of the latest steps. A test gets all of them. */
 const MAX_SHOWN = 500;
 
 async function* pagesOf(path: string, after: number, options: Parameters<typeof request>[1]) {
   for (let next: number | null = after; next !== null; ) {
-    const page: Page<Step, number> & { truncated: boolean } = await request(
+    const page: Page<SentStep, number> & { truncated: boolean } = await request(
       `${path}/history?limit=1000&after=${next}`,
       options,
     );
@@ -28,7 +28,7 @@ async function* pagesOf(path: string, after: number, options: Parameters<typeof 
 }
 
 export async function withLaterSteps(path: string, known: readonly ShownStep[], signal: AbortSignal) {
-  let steps: readonly (Step | ShownStep)[] = known;
+  let steps: readonly (SentStep | ShownStep)[] = known;
   for await (const { items, truncated } of pagesOf(path, known.at(-1)?.index ?? 0, { ...RICH, signal })) {
     const later = items.map((step) => ({ ...marked(step), event: marked(step.event) }));
     // After a gap, or a new actor with the same id, the earlier steps do not lead to these.
@@ -113,13 +113,13 @@ export function Steps(props: StepsProps) {
   );
 }
 
-function outcomeText({ status, ignored, value }: Step): string {
+function outcomeText({ status, ignored, value }: SentStep): string {
   if (status === 'error') return 'suspended';
   return ignored ? 'ignored' : statesText(value).replace(/^./, '→ $&');
 }
 
 /** Where the event of a step came from, unless a client has sent it. */
-function sourceText({ cause, from, event, earlierEvents }: Step): string {
+function sourceText({ cause, from, event, earlierEvents }: SentStep): string {
   if (earlierEvents !== undefined) return `${earlierEvents.length + 1} results`;
   if (cause === 'message') return `from ${from}`;
   if (cause === 'fire') return 'fired early';
@@ -159,7 +159,7 @@ function Changes({ step: { event, changes, status, output } }: { readonly step: 
 }
 
 async function download({ type, id, files }: StepsProps): Promise<void> {
-  let steps: Step[] = [];
+  let steps: SentStep[] = [];
   let isTruncated = false;
   for await (const { items, truncated } of pagesOf(pathOf(type, id), 0, RICH)) {
     if (truncated) [steps, isTruncated] = [[], true];

@@ -7,8 +7,8 @@ import {
   type Comparison,
   type PutStep,
   type ReadStep,
-  type Step,
   type TransactionResult,
+  type TransactionStep,
   transactionOf,
 } from '../wire/transactions.ts';
 import { RpcError } from './errors.ts';
@@ -199,7 +199,7 @@ function put(key: Bytes, value: Uint8Array, lease: string): PutStep {
   return { type: 'put', key, content: toContent(value), lease, returnsPrevious: false };
 }
 
-function remove(key: Bytes): Step {
+function remove(key: Bytes): TransactionStep {
   return { type: 'delete', range: rangeOfKey(key), returnsPrevious: false };
 }
 
@@ -207,7 +207,11 @@ function compare(key: Bytes, field: 'created' | 'written', operand: number): Com
   return { range: rangeOfKey(key), field, operator: '=', operand };
 }
 
-function runIf(member: Member, condition: Comparison, ...steps: Step[]): Promise<TransactionResult> {
+function runIf(
+  member: Member,
+  condition: Comparison,
+  ...steps: TransactionStep[]
+): Promise<TransactionResult> {
   return member.evaluate({ ...transactionOf(...steps), compare: [condition] });
 }
 

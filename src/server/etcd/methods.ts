@@ -8,7 +8,7 @@ import type { Sliced } from '../../util/sliced.ts';
 import { bytesToText } from '../../wire/key-bytes.ts';
 import { readInSlices } from '../routes/raft-requests.ts';
 import { createByteBudget, type NamePage } from '../stores/raft/keys/leases.ts';
-import { type Step, transactionOf } from '../wire/transactions.ts';
+import { type TransactionStep, transactionOf } from '../wire/transactions.ts';
 import { etcdError, RpcError, unimplemented } from './errors.ts';
 import { campaign, findLeader, lock, observe, proclaim, resign, unlock } from './locks.ts';
 import { idOf, MAX_RESPONSE_BYTES, type Member } from './member.ts';
@@ -113,7 +113,7 @@ export const METHODS = [
   lasting(pb.Health.method.watch, null, watchHealth),
 ];
 
-function runStep(member: Member, step: Step, timeoutMs: number, isSerializable = false) {
+function runStep(member: Member, step: TransactionStep, timeoutMs: number, isSerializable = false) {
   return member.transact(transactionOf(step), isSerializable, ({ results }) => results[0]!, timeoutMs);
 }
 

@@ -17,8 +17,8 @@ import {
   MAX_STEPS,
   type PutStep,
   type ReadStep,
-  type Step,
   type Transaction,
+  type TransactionStep,
 } from '../wire/transactions.ts';
 import { etcdError, RpcError } from './errors.ts';
 import * as pb from './rpc_pb.ts';
@@ -152,7 +152,7 @@ function toNested({ compare, success, failure }: pb.TxnRequest, maxSteps: number
   };
 }
 
-function toStep({ request }: pb.RequestOp, maxSteps: number): Step {
+function toStep({ request }: pb.RequestOp, maxSteps: number): TransactionStep {
   switch (request.case) {
     case 'requestRange':
       return toRead(request.value);
@@ -190,7 +190,7 @@ function toComparison(compare: pb.Compare): Comparison {
   return { range, operator, field, operand: toNumber(number) };
 }
 
-function countParts(step: Step): number {
+function countParts(step: TransactionStep): number {
   if (step.type !== 'txn') return 1;
   return [...step.success, ...step.failure].reduce(
     (sum, one) => sum + countParts(one),
@@ -199,7 +199,10 @@ function countParts(step: Step): number {
 }
 
 /** Collects what a branch may write. Throws if it may put a key twice, or put one that it deletes. */
-function collectWrites(steps: readonly Step[]): { readonly puts: Set<Bytes>; readonly deletes: KeyRange[] } {
+function collectWrites(steps: readonly TransactionStep[]): {
+  readonly puts: Set<Bytes>;
+  readonly deletes: KeyRange[];
+} {
   const puts = new Set<Bytes>();
   // etcd overlooks deletes without an upper end.
   const deletes = steps.flatMap((step) =>

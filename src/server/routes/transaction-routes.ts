@@ -29,10 +29,10 @@ import {
   listSteps,
   MAX_STEPS,
   OPERATORS,
-  type Step,
   type StepResult,
   type Transaction,
   type TransactionResult,
+  type TransactionStep,
   transactionOf,
 } from '../wire/transactions.ts';
 import { admitLease, discloseLease } from './lease-routes.ts';
@@ -214,7 +214,7 @@ function questionToRead(range: KeyRange): Question {
   return { action: isSingleKey(range) ? 'kv.read' : 'kv.list', key: bytesToText(range.from) };
 }
 
-function questionsOf(step: Exclude<Step, Transaction>): Question[] {
+function questionsOf(step: Exclude<TransactionStep, Transaction>): Question[] {
   if (step.type === 'get') return [questionToRead(step.range)];
   if (step.type === 'delete')
     return [
@@ -259,7 +259,7 @@ function toComparison(
   return { ...common, field: 'value', operand: { value: fields.value as Json, encoding: null } };
 }
 
-function toStep(step: v.InferOutput<typeof STEP>, path: string): Step {
+function toStep(step: v.InferOutput<typeof STEP>, path: string): TransactionStep {
   if (step.type === 'put') {
     const content = { value: step.value, encoding: null };
     return { type: 'put', key: step.key, content, lease: step.lease ?? null, returnsPrevious: false };

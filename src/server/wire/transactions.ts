@@ -4,8 +4,8 @@ import type { Bytes, Content, KeyRange, KeyValue } from '../../../machines/regis
 export type Transaction = {
   readonly type: 'txn';
   readonly compare: readonly Comparison[];
-  readonly success: readonly Step[];
-  readonly failure: readonly Step[];
+  readonly success: readonly TransactionStep[];
+  readonly failure: readonly TransactionStep[];
 };
 
 export const OPERATORS = ['=', '!=', '<', '>'] as const;
@@ -27,7 +27,7 @@ export type Comparison = { readonly range: KeyRange; readonly operator: Comparis
   | { readonly field: 'value'; readonly operand: Content }
 );
 
-export type Step = ReadStep | PutStep | DeleteStep | Transaction;
+export type TransactionStep = ReadStep | PutStep | DeleteStep | Transaction;
 
 /** The lowest and the highest revision, both included. */
 export type Bounds = readonly [min: number, max: number];
@@ -97,12 +97,12 @@ export type RefusalReason =
 export const MAX_STEPS = 128;
 
 /** Returns the transaction that always runs these steps. */
-export function transactionOf(...steps: readonly Step[]): Transaction {
+export function transactionOf(...steps: readonly TransactionStep[]): Transaction {
   return { type: 'txn', compare: [], success: steps, failure: [] };
 }
 
 /** Lists the reads, puts and deletes of all branches, nested ones included. */
-export function listSteps(step: Step): Exclude<Step, Transaction>[] {
+export function listSteps(step: TransactionStep): Exclude<TransactionStep, Transaction>[] {
   if (step.type !== 'txn') return [step];
   const steps = [...step.success, ...step.failure];
   // `flatMap` is slow, and few transactions are nested.

@@ -1,7 +1,7 @@
 import type { Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
 import { clientOf, type RecordedOperation } from './operations.ts';
-import { INITIAL_PROCESS, isEnabled, NEED, type Step } from './register.ts';
+import { INITIAL_PROCESS, isEnabled, NEED, type RegisterStep } from './register.ts';
 import { shrink } from './shrink.ts';
 
 /** Why a register's history is not linearizable. */
@@ -27,7 +27,11 @@ const SHOWN_CORE = 30;
  *
  * @param found the longest partial linearization that the search found
  */
-export function explain(key: Json, steps: readonly Step[], found: readonly Step[]): Violation {
+export function explain(
+  key: Json,
+  steps: readonly RegisterStep[],
+  found: readonly RegisterStep[],
+): Violation {
   const order = extended(found, steps);
   const state = stateAfter(order);
   const stuck = nextOnes(steps, new Set(order));
@@ -36,7 +40,8 @@ export function explain(key: Json, steps: readonly Step[], found: readonly Step[
   const core =
     refused === undefined ? smallest : [refused, ...smallest].sort((a, b) => a.calledAt - b.calledAt);
   const sentence = refused === undefined ? sentenceOf(key, core) : explainRefusedValue(key, smallest[0]!);
-  const required = (some: readonly Step[]) => some.filter((step) => Number.isFinite(step.returnedAt)).length;
+  const required = (some: readonly RegisterStep[]) =>
+    some.filter((step) => Number.isFinite(step.returnedAt)).length;
   const text = [
     `Key ${show(key)} is not linearizable${sentence === null ? '' : `. ${sentence}`}.`,
     '',
@@ -67,7 +72,7 @@ export function explain(key: Json, steps: readonly Step[], found: readonly Step[
  * One sentence for the simple case: a reply contradicts earlier writes, which had completed before. Null for all
  * other cases.
  */
-function sentenceOf(key: Json, core: readonly Step[]): string | null {
+function sentenceOf(key: Json, core: readonly RegisterStep[]): string | null {
   const [last, latest] = [core.at(-1), core.at(-2)];
   if (last === undefined) return null;
   if (latest === undefined) return explainUnwrittenValue(key, last);
@@ -97,7 +102,7 @@ function sentenceOf(key: Json, core: readonly Step[]): string | null {
 }
 
 /** The sentence for a single impossible reply: it refers to a value that was never written. */
-function explainUnwrittenValue(key: Json, { need, needed, operation }: Step): string | null {
+function explainUnwrittenValue(key: Json, { need, needed, operation }: RegisterStep): string | null {
   const { node = 'a node' } = operation.invocation;
   if (need === NEED.value) {
     return `${node} found ${needed} at key ${show(key)}, which no client had written`;
@@ -110,7 +115,10 @@ function explainUnwrittenValue(key: Json, { need, needed, operation }: Step): st
  * If the core is a single operation that has found an unwritten value, the refused cas that would have written it. A
  * server that executes a repeated cas twice refuses the second copy, although the first one has taken effect.
  */
-function findRefusedWriter([reader, ...others]: readonly Step[], steps: readonly Step[]): Step | undefined {
+function findRefusedWriter(
+  [reader, ...others]: readonly RegisterStep[],
+  steps: readonly RegisterStep[],
+): RegisterStep | undefined {
   if (reader?.need !== NEED.value || others.length > 0) return undefined;
   return steps.findLast(
     ({ calledAt, operation: { f, outcome, invocation } }) =>
@@ -122,7 +130,7 @@ function findRefusedWriter([reader, ...others]: readonly Step[], steps: readonly
   );
 }
 
-function explainRefusedValue(key: Json, { needed, operation }: Step): string {
+function explainRefusedValue(key: Json, { needed, operation }: RegisterStep): string {
   const { node = 'a node' } = operation.invocation;
   return `${node} found ${needed} at key ${show(key)}, although the cas that would have written it was refused`;
 }
@@ -131,7 +139,7 @@ function explainRefusedValue(key: Json, { needed, operation }: Step): string {
  * Adds operations while one is possible. The search gives up an order as soon as it cannot succeed, often before the
  * operation that explains the problem.
  */
-function extended(found: readonly Step[], steps: readonly Step[]): readonly Step[] {
+function extended(found: readonly RegisterStep[], steps: readonly RegisterStep[]): readonly RegisterStep[] {
   const order = [...found];
   for (;;) {
     const state = stateAfter(order);
@@ -142,18 +150,21 @@ function extended(found: readonly Step[], steps: readonly Step[]): readonly Step
   }
 }
 
-function stateAfter(order: readonly Step[]): string | undefined {
+function stateAfter(order: readonly RegisterStep[]): string | undefined {
   return order.findLast((step) => step.written !== undefined)?.written;
 }
 
 /** The required steps that may come next: no other remaining step had returned before they were called. */
-function nextOnes(steps: readonly Step[], placed: ReadonlySet<Step>): readonly Step[] {
+function nextOnes(
+  steps: readonly RegisterStep[],
+  placed: ReadonlySet<RegisterStep>,
+): readonly RegisterStep[] {
   const left = steps.filter((step) => Number.isFinite(step.returnedAt) && !placed.has(step));
   const barrier = left.reduce((least, step) => Math.min(least, step.returnedAt), Number.POSITIVE_INFINITY);
   return left.filter((step) => step.calledAt < barrier);
 }
 
-function obstacle(step: Step, state: string | undefined): string {
+function obstacle(step: RegisterStep, state: string | undefined): string {
   const held = state === undefined ? 'there is no such key' : `the register holds ${state}`;
   switch (step.need) {
     case NEED.value:
@@ -173,7 +184,7 @@ function obstacle(step: Step, state: string | undefined): string {
 }
 
 /** The last steps of an order, each with the value after it if it may have changed the register. */
-function describeOrder(order: readonly Step[]): string[] {
+function describeOrder(order: readonly RegisterStep[]): string[] {
   const shown = order.slice(-SHOWN_EFFECTS).map(({ operation }, i, last) => {
     const value = stateAfter(order.slice(0, order.length - last.length + i + 1));
     const isChange = operation.f !== 'read' && operation.outcome !== 'fail';
@@ -184,7 +195,7 @@ function describeOrder(order: readonly Step[]): string[] {
 }
 
 /** The operations, each with a bar from its invocation to its completion. */
-function describeCore(core: readonly Step[]): string[] {
+function describeCore(core: readonly RegisterStep[]): string[] {
   const lines = core.map(({ operation }) => `  ${describe(operation)}`);
   // The impossible operation is usually the last one, so the earlier ones are left out.
   if (core.length > SHOWN_CORE)

@@ -2,7 +2,7 @@ import { explain, type Violation } from './explanation.ts';
 import type { HistoryEvent, Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
 import { operations, type RecordedOperation } from './operations.ts';
-import { initialStep, isEnabled, type Step, stepOf } from './register.ts';
+import { initialStep, isEnabled, type RegisterStep, stepOf } from './register.ts';
 import { type SearchResult, search, type Verdict } from './search.ts';
 
 export type LinearizabilityOptions = {
@@ -56,7 +56,7 @@ const FIRST_PASS_STATES = 10_000;
 const MAX_STATES_PER_KEY = 1_000_000;
 const MAX_STATES = 10_000_000;
 
-type Register = { readonly key: Json; readonly steps: Step[]; result?: SearchResult; states: number };
+type Register = { readonly key: Json; readonly steps: RegisterStep[]; result?: SearchResult; states: number };
 
 /**
  * Checks whether each register of a history (read, write, cas) is linearizable: every operation takes effect at a
@@ -131,7 +131,7 @@ function isOpen(result: SearchResult | undefined, limit: number): boolean {
 }
 
 function searchRegister(
-  steps: readonly Step[],
+  steps: readonly RegisterStep[],
   maxStates: number,
   cancelled: (() => boolean) | undefined,
 ): SearchResult {
@@ -147,7 +147,7 @@ function searchRegister(
  *
  * @throws Error when the order is not a linearization, which is a bug in the search
  */
-function assertLinearization(steps: readonly Step[], order: readonly Step[]): void {
+function assertLinearization(steps: readonly RegisterStep[], order: readonly RegisterStep[]): void {
   const placed = new Set(order);
   const missing = steps.find((step) => Number.isFinite(step.returnedAt) && !placed.has(step));
   const known = new Set(steps);

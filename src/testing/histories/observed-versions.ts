@@ -1,6 +1,6 @@
 import { canonicalJson } from './json.ts';
 import type { RecordedOperation } from './operations.ts';
-import { NEED, type Step, stepOf } from './register.ts';
+import { NEED, type RegisterStep, stepOf } from './register.ts';
 import { ABSENCE, type Bounds, KeyVersions, type Version } from './versions.ts';
 
 /**
@@ -21,7 +21,7 @@ const ANYWHERE: Bounds = { low: 1, high: Number.POSITIVE_INFINITY };
 export class ObservedVersions {
   readonly #keys = new Map<string, KeyVersions>();
   readonly #versions = new Map<RecordedOperation, Version>();
-  readonly #observations = new Map<RecordedOperation, Step>();
+  readonly #observations = new Map<RecordedOperation, RegisterStep>();
 
   /**
    * @param all the operations of a history, in the order of their invocations
@@ -88,7 +88,7 @@ export class ObservedVersions {
   }
 
   /** If only one write of unknown index can explain an observation, this narrows the bounds of its index. */
-  #learnFrom(step: Step): void {
+  #learnFrom(step: RegisterStep): void {
     const claim = claimOf(step.operation);
     const key = this.#keys.get(canonicalJson(step.operation.key));
     if (claim === undefined || key === undefined || step.need === NEED.presentButNot) return;
@@ -110,7 +110,7 @@ export function claimOf(operation: RecordedOperation): number | undefined {
   return operation.f === 'cas' ? shown - 1 : shown;
 }
 
-function versionOf(step: Step, shownBefore: RecordedOperation | undefined): Version | undefined {
+function versionOf(step: RegisterStep, shownBefore: RecordedOperation | undefined): Version | undefined {
   const { operation, calledAt, needed, need } = step;
   // A cas from a value to itself still writes an entry, with the same value.
   const value = step.written ?? (operation.f === 'cas' && need === NEED.value ? needed : undefined);

@@ -33,7 +33,7 @@ export type Need = (typeof NEED)[keyof typeof NEED];
  * An operation on one register, reduced to what the search needs: the period in which it takes effect, the state that
  * it needs, and its effect. Values are canonical texts.
  */
-export type Step = {
+export type RegisterStep = {
   readonly operation: RecordedOperation;
   /** History index of the invocation. */
   readonly calledAt: number;
@@ -51,7 +51,7 @@ export type Step = {
  * @param state the value of the register; undefined when the key is absent
  */
 export function isEnabled(
-  { need, needed }: Pick<Step, 'need' | 'needed'>,
+  { need, needed }: Pick<RegisterStep, 'need' | 'needed'>,
   state: string | undefined,
 ): boolean {
   switch (need) {
@@ -75,7 +75,7 @@ export function isEnabled(
 }
 
 /** Whether the step can observe that the register has this value. */
-export function observes(step: Step, value: string): boolean {
+export function observes(step: RegisterStep, value: string): boolean {
   switch (step.need) {
     case NEED.value:
     case NEED.absentOr:
@@ -97,7 +97,7 @@ export function observes(step: Step, value: string): boolean {
  * @param ignoresCasCodes whether a refused cas shows only that the value was not `from`
  * @throws HistoryError when it is not an operation of a register, or its value is missing
  */
-export function stepOf(operation: RecordedOperation, ignoresCasCodes = false): Step | undefined {
+export function stepOf(operation: RecordedOperation, ignoresCasCodes = false): RegisterStep | undefined {
   switch (operation.f) {
     case 'read':
       return readStep(operation);
@@ -116,14 +116,14 @@ export function stepOf(operation: RecordedOperation, ignoresCasCodes = false): S
 export const INITIAL_PROCESS = -1;
 
 /** A write of the register's initial value, which ends before the history begins. */
-export function initialStep(key: Json, value: Json): Step {
+export function initialStep(key: Json, value: Json): RegisterStep {
   const write = { process: INITIAL_PROCESS, f: 'write', key };
   const invocation = { ...write, value, type: 'invoke', index: -2, timeMs: 0 } as const;
   const completion = { ...invocation, type: 'ok', index: -1 } as const;
   return writeStep({ ...write, outcome: 'ok', invocation, completion })!;
 }
 
-function readStep(operation: RecordedOperation): Step | undefined {
+function readStep(operation: RecordedOperation): RegisterStep | undefined {
   if (operation.outcome === 'fail' && operation.completion?.error === KEY_DOES_NOT_EXIST) {
     return step(operation, NEED.absent, '', undefined);
   }
@@ -133,14 +133,14 @@ function readStep(operation: RecordedOperation): Step | undefined {
   return step(operation, NEED.value, canonicalJson(value), undefined);
 }
 
-function writeStep(operation: RecordedOperation): Step | undefined {
+function writeStep(operation: RecordedOperation): RegisterStep | undefined {
   const value = requiredValue(operation.invocation, 'the value to write');
   checkEcho(operation, value);
   if (operation.outcome === 'fail') return undefined;
   return step(operation, NEED.nothing, '', canonicalJson(value));
 }
 
-function casStep(operation: RecordedOperation, ignoresCodes: boolean): Step | undefined {
+function casStep(operation: RecordedOperation, ignoresCodes: boolean): RegisterStep | undefined {
   const value = requiredValue(operation.invocation, 'the pair [from, to]');
   if (!Array.isArray(value) || value.length !== 2) {
     const problem = `is ${show(value)}; a cas carries the pair [from, to]`;
@@ -162,7 +162,7 @@ function refusalStep(
   from: string,
   creates: boolean,
   ignoresCodes: boolean,
-): Step | undefined {
+): RegisterStep | undefined {
   const error = operation.completion?.error;
   if (ignoresCodes && !creates && (error === PRECONDITION_FAILED || error === KEY_DOES_NOT_EXIST))
     return step(operation, NEED.not, from, undefined);
@@ -171,7 +171,12 @@ function refusalStep(
   return step(operation, creates ? NEED.impossible : NEED.absent, '', undefined);
 }
 
-function step(operation: RecordedOperation, need: Need, needed: string, written: string | undefined): Step {
+function step(
+  operation: RecordedOperation,
+  need: Need,
+  needed: string,
+  written: string | undefined,
+): RegisterStep {
   const returnedAt =
     operation.outcome === 'info' || operation.completion === undefined
       ? Number.POSITIVE_INFINITY

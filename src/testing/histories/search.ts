@@ -1,4 +1,4 @@
-import { isEnabled, NEED, observes, type Step } from './register.ts';
+import { isEnabled, NEED, observes, type RegisterStep } from './register.ts';
 
 export type Verdict = 'ok' | 'illegal' | 'unknown';
 
@@ -17,7 +17,7 @@ export type SearchResult = {
   readonly stopped?: 'budget' | 'cancelled';
   readonly states: number;
   /** ok: a linearization. Otherwise the longest partial one that was found. */
-  readonly order: readonly Step[];
+  readonly order: readonly RegisterStep[];
 };
 
 const STATES_BETWEEN_CANCEL_CHECKS = 1024;
@@ -39,7 +39,7 @@ const IMPOSSIBLE_MAX_STATES = 2000;
  * Each rule turns a linearization into one that is not longer and still follows the other rules, so they can be
  * combined. Besides, no step may make another one impossible (`#losesDemand`).
  */
-export function search(steps: readonly Step[], limits: SearchLimits): SearchResult {
+export function search(steps: readonly RegisterStep[], limits: SearchLimits): SearchResult {
   const search = new Search(steps);
   if (!search.hasImpossibleStep) return search.run(limits);
   if (limits.verdictOnly === true) return { verdict: 'illegal', states: 0, order: [] };
@@ -52,7 +52,7 @@ export function search(steps: readonly Step[], limits: SearchLimits): SearchResu
 
 /** A step, and its place in the list of the remaining required steps. */
 type Node = {
-  readonly step: Step;
+  readonly step: RegisterStep;
   /** Counted from 0 in the order of the calls. */
   readonly number: number;
   isPlaced: boolean;
@@ -74,7 +74,7 @@ class ByValue {
   }
 
   /** The first step that was called. */
-  first(value: string | undefined): Step | undefined {
+  first(value: string | undefined): RegisterStep | undefined {
     return this.#nodes.get(value)?.[0]?.step;
   }
 
@@ -100,11 +100,11 @@ class Search {
   #state: string | undefined;
   /** The number of remaining required steps. */
   #left: number;
-  #best: readonly Step[] = [];
+  #best: readonly RegisterStep[] = [];
   #bestLeft = Number.POSITIVE_INFINITY;
 
-  constructor(steps: readonly Step[]) {
-    const end = { calledAt: Number.POSITIVE_INFINITY, returnedAt: Number.POSITIVE_INFINITY } as Step;
+  constructor(steps: readonly RegisterStep[]) {
+    const end = { calledAt: Number.POSITIVE_INFINITY, returnedAt: Number.POSITIVE_INFINITY } as RegisterStep;
     const ring = { step: end, number: -1, isPlaced: false } as Node;
     ring.previous = ring;
     ring.next = ring;
@@ -271,7 +271,7 @@ class Search {
     }
   }
 
-  get #order(): readonly Step[] {
+  get #order(): readonly RegisterStep[] {
     return this.#placed.map(({ node }) => node.step);
   }
 
@@ -288,6 +288,6 @@ function link(node: Node): void {
   node.next.previous = node;
 }
 
-function isAlike(a: Step, b: Step): boolean {
+function isAlike(a: RegisterStep, b: RegisterStep): boolean {
   return a.need === b.need && a.needed === b.needed && a.written === b.written;
 }

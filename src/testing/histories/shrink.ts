@@ -1,4 +1,4 @@
-import { observes, type Step } from './register.ts';
+import { observes, type RegisterStep } from './register.ts';
 import { search } from './search.ts';
 
 /**
@@ -16,7 +16,7 @@ const MAX_STATES_PER_TRY = 20_000;
  * - A write may be removed when no remaining step can observe its value. (Otherwise a read of this value would become
  *   a contradiction that the history does not have.)
  */
-export function shrink(steps: readonly Step[]): readonly Step[] {
+export function shrink(steps: readonly RegisterStep[]): readonly RegisterStep[] {
   const checker = new Checker();
   const core = removeGreedily(earliestIllegalPrefix(steps, checker), checker);
   const kept = new Set((withRead(core, steps, checker) ?? core).map((step) => step.operation));
@@ -27,7 +27,11 @@ export function shrink(steps: readonly Step[]): readonly Step[] {
  * A wrong read is easier to understand than a wrongly refused cas. So this returns a contradiction with a read, if
  * there is one with at most one more step.
  */
-function withRead(core: readonly Step[], steps: readonly Step[], checker: Checker): readonly Step[] | null {
+function withRead(
+  core: readonly RegisterStep[],
+  steps: readonly RegisterStep[],
+  checker: Checker,
+): readonly RegisterStep[] | null {
   if (core.some(isRead)) return null;
   const readsAndWrites = steps.filter((step) => step.written !== undefined || isRead(step));
   if (!checker.isIllegal(readsAndWrites)) return null;
@@ -35,14 +39,14 @@ function withRead(core: readonly Step[], steps: readonly Step[], checker: Checke
   return other.some(isRead) && other.length <= core.length + 1 ? other : null;
 }
 
-function isRead({ operation }: Step): boolean {
+function isRead({ operation }: RegisterStep): boolean {
   return operation.f === 'read';
 }
 
 class Checker {
   #work = 0;
 
-  isIllegal(steps: readonly Step[]): boolean {
+  isIllegal(steps: readonly RegisterStep[]): boolean {
     if (this.#work > MAX_WORK) return false;
     const { verdict, states } = search(steps, { maxStates: MAX_STATES_PER_TRY, verdictOnly: true });
     this.#work += steps.length + states;
@@ -51,7 +55,7 @@ class Checker {
 }
 
 /** Cuts after the earliest completion at which the history is illegal. All longer prefixes are illegal, too. */
-function earliestIllegalPrefix(steps: readonly Step[], checker: Checker): readonly Step[] {
+function earliestIllegalPrefix(steps: readonly RegisterStep[], checker: Checker): readonly RegisterStep[] {
   const returns = steps.map((step) => step.returnedAt).filter(Number.isFinite);
   returns.sort((a, b) => a - b);
   let low = 0;
@@ -66,14 +70,14 @@ function earliestIllegalPrefix(steps: readonly Step[], checker: Checker): readon
 }
 
 /** The history up to a moment. Operations that had not returned by then become optional. */
-function cutAfter(steps: readonly Step[], index: number): readonly Step[] {
+function cutAfter(steps: readonly RegisterStep[], index: number): readonly RegisterStep[] {
   return steps
     .filter((step) => step.calledAt < index && (step.returnedAt <= index || step.written !== undefined))
     .map((step) => (step.returnedAt <= index ? step : { ...step, returnedAt: Number.POSITIVE_INFINITY }));
 }
 
 /** Removes ever smaller runs of steps, and repeats this until no single step can be removed. */
-function removeGreedily(steps: readonly Step[], checker: Checker): readonly Step[] {
+function removeGreedily(steps: readonly RegisterStep[], checker: Checker): readonly RegisterStep[] {
   let core = steps;
   for (let size = core.length >>> 1; size >= 1; ) {
     const before = core.length;
@@ -89,7 +93,7 @@ function removeGreedily(steps: readonly Step[], checker: Checker): readonly Step
 }
 
 /** The steps without those of a run that may be removed. */
-function withoutRun(steps: readonly Step[], start: number, size: number): readonly Step[] {
+function withoutRun(steps: readonly RegisterStep[], start: number, size: number): readonly RegisterStep[] {
   const run = new Set(steps.slice(start, start + size));
   let rest = steps.filter((step) => !run.has(step) || step.written !== undefined);
   // Removing a cas can remove the last observer of a value, so writes are checked one after the other.

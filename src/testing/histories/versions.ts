@@ -1,5 +1,5 @@
 import type { RecordedOperation } from './operations.ts';
-import { isEnabled, type Step } from './register.ts';
+import { isEnabled, type RegisterStep } from './register.ts';
 
 /**
  * The value that a write left in the log. Its index is known if the reply to the write contained it. For a write of
@@ -58,7 +58,7 @@ export class KeyVersions {
   }
 
   /** The versions that the step can have seen in the state after the log's first `index` entries. */
-  candidates(step: Step, index: number): Version[] {
+  candidates(step: RegisterStep, index: number): Version[] {
     const last = this.lastAt(index);
     // A write that is certainly older than the last one was overwritten by it.
     const fits = ({ placeKnown, operation, low, high }: Version): boolean =>
@@ -70,7 +70,7 @@ export class KeyVersions {
    * The bounds of all versions that the step can have seen, at any index; undefined if there is none. Call this only
    * when the bounds of the versions no longer change.
    */
-  boundsOf(step: Step): Bounds | undefined {
+  boundsOf(step: RegisterStep): Bounds | undefined {
     const sources = this.sourcesOf(step);
     const seen = isEnabled(step, undefined) ? [ABSENCE, ...sources] : sources;
     if (seen.length === 0) return undefined;
@@ -81,7 +81,7 @@ export class KeyVersions {
   }
 
   /** All versions that the step can have seen, at any index, except for an absent key: their writes had begun. */
-  sourcesOf({ needed, need, returnedAt }: Step): readonly Version[] {
+  sourcesOf({ needed, need, returnedAt }: RegisterStep): readonly Version[] {
     // A read of null has no `needed` value. It sees an absent key, or a written null.
     const versions = this.#byValue.get(isEnabled({ need, needed }, 'null') ? 'null' : needed) ?? [];
     return versions.filter(({ calledAt }) => calledAt < returnedAt);

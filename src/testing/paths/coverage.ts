@@ -7,7 +7,7 @@ import {
   or,
 } from 'xstate';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
-import type { Step } from '../../runtime/step.ts';
+import type { ChartStep } from '../../runtime/step.ts';
 import { configOf, createMachineFromConfig, setTransitions, transitionList } from './config.ts';
 import type { ChartRun, Driver } from './model.ts';
 import {
@@ -126,7 +126,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
   }
 
   /** @param own the result of the same step in the stepper of this project */
-  #record(after: string, own: Step<M> | undefined, step: () => Step<M>): Step<M> {
+  #record(after: string, own: ChartStep<M> | undefined, step: () => ChartStep<M>): ChartStep<M> {
     this.#isStepping = true;
     try {
       const recorded = step();
@@ -142,7 +142,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
   }
 }
 
-function observed<M extends AnyStateMachine>({ snapshot, effects }: Step<M>) {
+function observed<M extends AnyStateMachine>({ snapshot, effects }: ChartStep<M>) {
   const { value, context, status } = snapshot as AnyMachineSnapshot;
   return { value, context, status, effects };
 }

@@ -5,7 +5,7 @@
  * @module
  */
 
-export type { Step } from '../../runtime/step.ts';
+export type { ChartStep } from '../../runtime/step.ts';
 export { Coverage, type Report } from './coverage.ts';
 export {
   type ChartRun,

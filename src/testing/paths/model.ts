@@ -1,5 +1,5 @@
 import type { AnyStateMachine, EmittedFrom, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
-import type { Step } from '../../runtime/step.ts';
+import type { ChartStep } from '../../runtime/step.ts';
 import { stepperOf } from './stepper.ts';
 
 /** The events and states of a chart, from which tests are generated. */
@@ -52,12 +52,12 @@ export type ObservedStep<M extends AnyStateMachine> = {
  */
 export type Reference<M extends AnyStateMachine> = (
   input: InputFrom<M>,
-  first: Step<M>,
+  first: ChartStep<M>,
 ) => (observed: ObservedStep<M>) => void;
 
 /** One run of a chart. */
 export type ChartRun<M extends AnyStateMachine> = {
-  readonly first: Step<M>;
+  readonly first: ChartStep<M>;
   /** @throws Error when the chart does not declare the event, or an invariant is broken */
   step(event: EventFromLogic<M>): ObservedStep<M>;
 };

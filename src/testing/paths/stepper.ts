@@ -11,7 +11,7 @@ import {
   type SnapshotFrom,
 } from 'xstate';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
-import { createStepper, type Step, type Stepper } from '../../runtime/step.ts';
+import { type ChartStep, createStepper, type Stepper } from '../../runtime/step.ts';
 import { statesOf, typeName } from './names.ts';
 
 export type PureStepper<M extends AnyStateMachine> = Pick<Stepper<M>, 'start' | 'step'>;
@@ -65,7 +65,7 @@ export function createXStateStepper<M extends AnyStateMachine>(
   const createSelf = () => createActor(IDLE, { id: machine.id, parent: createActor(IDLE, { inspect }) });
   let self = createSelf();
 
-  function run(before: unknown, compute: (scope: AnyActorScope) => unknown): Step<M> {
+  function run(before: unknown, compute: (scope: AnyActorScope) => unknown): ChartStep<M> {
     // A system refuses a `systemId` that another path has registered.
     if (Object.keys(self.system.getAll()).length > 0) self = createSelf();
     const { system } = self;

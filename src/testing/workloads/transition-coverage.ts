@@ -89,7 +89,7 @@ function hashDefinition({ root }: AnyStateMachine): string {
 /**
  * Names each transition by its state, event and guard, such as `collecting: vote [isNew]`. The copies of a machine that
  * an action creates have the same names.
- * @param taken as `Step` reports them
+ * @param taken as `NodeStep` reports them
  */
 export function nameTransitions(
   charts: Charts,
@@ -121,7 +121,7 @@ function describeConditions(branches: readonly AnyTransitionDefinition[]): strin
   );
 }
 
-/** @param taken as `Step` reports them */
+/** @param taken as `NodeStep` reports them */
 export function measureCoverage(
   charts: Charts,
   taken: ReadonlySet<AnyTransitionDefinition>,

@@ -6,7 +6,7 @@ import type { RestoredState } from '../../../machines/raft/context.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
-import type { Step } from '../../../src/runtime/step.ts';
+import type { ChartStep } from '../../../src/runtime/step.ts';
 import { driverOf, type ObservedStep, type Reference } from '../../../src/testing/paths/index.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
@@ -30,7 +30,7 @@ function watch<M extends AnyStateMachine>(
   input: InputFrom<M>,
   first: Pick<ActorStep, 'snapshot' | 'effects'>,
 ): Check {
-  const check = reference(input, first as Step<M>);
+  const check = reference(input, first as ChartStep<M>);
   let before = first.snapshot;
   return ({ event, snapshot, effects }) => {
     const observed = { before, event, after: snapshot, effects };

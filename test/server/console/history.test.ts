@@ -7,7 +7,7 @@ import { RICH_JSON } from '../../../src/client/wire/rich-json.ts';
 import { countsOf } from '../../../src/server/console/counts.ts';
 import { changesOf, pathText, testOf } from '../../../src/server/console/history.ts';
 import { actorLink, listLink, placeOf } from '../../../src/server/console/places.ts';
-import type { Step } from '../../../src/server/console/responses.ts';
+import type { SentStep } from '../../../src/server/console/responses.ts';
 import { replayHistory } from '../../../src/server/testing/scenario/replay-history.ts';
 import { ownNodes } from '../../server/own-nodes.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -36,7 +36,7 @@ it('makes tests that replay a history without its invocations, and fail where th
   const id = "*/ ');\nthrow 1 //";
   const path = `/actors/parcel/${encodeURIComponent(id)}`;
   const actor = async () => (await ask('GET', path)).body;
-  const steps = async (): Promise<Step[]> =>
+  const steps = async (): Promise<SentStep[]> =>
     (await ask('GET', `${path}/history`, undefined, { accept: RICH_JSON })).body.items;
   const test = async (skipped = 0) =>
     testOf({

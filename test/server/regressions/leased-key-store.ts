@@ -2,7 +2,7 @@ import type { Json } from '../../../machines/json.ts';
 import { rangeOfKey } from '../../../machines/register/values.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
-import type { Step } from '../../../src/server/wire/transactions.ts';
+import type { TransactionStep } from '../../../src/server/wire/transactions.ts';
 import { runToEnd } from '../../../src/util/sliced.ts';
 
 /**
@@ -36,6 +36,6 @@ export function createLeasedKeyStore(
   return { items, keys, apply, checkpoint };
 }
 
-export function deleteKey(key: string): Step {
+export function deleteKey(key: string): TransactionStep {
   return { type: 'delete', range: rangeOfKey(key), returnsPrevious: false };
 }

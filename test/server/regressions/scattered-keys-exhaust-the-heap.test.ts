@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
 import type { PageItem } from '../../../src/replica/raft/registers/pages.ts';
 import type { StateChange } from '../../../src/runtime/ports.ts';
-import { type Step, transactionOf } from '../../../src/server/wire/transactions.ts';
+import { type TransactionStep, transactionOf } from '../../../src/server/wire/transactions.ts';
 import { isBytes } from '../../../src/wire/key-bytes.ts';
 import { createLeasedKeyStore, deleteKey } from './leased-key-store.ts';
 
@@ -61,7 +61,7 @@ it('nested transactions cannot put keys into any number of pages', () => {
   const putAll = (keys: readonly string[]) =>
     transactionOf(
       ...keys.map(
-        (key): Step => ({
+        (key): TransactionStep => ({
           type: 'put',
           key,
           content: { value: NOTE, encoding: null },

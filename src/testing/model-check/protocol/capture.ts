@@ -1,5 +1,5 @@
 import type { AnyActorRef, AnyMachineSnapshot } from 'xstate';
-import type { NodeActor, Step } from '../../../maelstrom/protocol/node-actor.ts';
+import type { NodeActor, NodeStep } from '../../../maelstrom/protocol/node-actor.ts';
 import { isActorRef } from '../../../maelstrom/protocol/values.ts';
 import { memoize } from './tables.ts';
 
@@ -44,7 +44,7 @@ const names = new WeakMap<object, string>();
  * Names each new machine after the step that has started it. Two machines may differ only in their closures, and a
  * factory returns another object in each replay.
  */
-export function nameMachines(transitions: Step['transitions'], nameStep: () => string): void {
+export function nameMachines(transitions: NodeStep['transitions'], nameStep: () => string): void {
   for (const [index, { machine }] of transitions.entries())
     if (machine && !names.has(machine)) names.set(machine, `${nameStep()} ${index}`);
 }

@@ -7,7 +7,13 @@ import {
   type ProtocolDefinition,
   type ScriptedRequest,
 } from '../../../maelstrom/protocol/definition.ts';
-import { type Cause, isClient, NodeActor, ROOT, type Step } from '../../../maelstrom/protocol/node-actor.ts';
+import {
+  type Cause,
+  isClient,
+  NodeActor,
+  type NodeStep,
+  ROOT,
+} from '../../../maelstrom/protocol/node-actor.ts';
 import { type ProtocolRole, roleOf } from '../../../maelstrom/protocol/roles.ts';
 import { fmix32 } from '../../../util/hash.ts';
 import type { ConsistencyModel } from '../../histories/index.ts';
@@ -74,7 +80,7 @@ export const NEW_NODE: Survivor = { stored: '{}', calls: 0, draws: 0 };
 
 export type Process = {
   /** `isIdle` says that the state is certainly unchanged. */
-  step(input: Input, choose: Choose): Omit<Step, 'readings'> & { readonly isIdle: boolean };
+  step(input: Input, choose: Choose): Omit<NodeStep, 'readings'> & { readonly isIdle: boolean };
   observe(): Observation;
   /** Returns a function that takes this process back to its present state, unless a step has failed since. */
   checkpoint?(): Rewind;
@@ -334,7 +340,7 @@ class ServicesProcess implements Process {
 
   step(input: Input, choose: Choose) {
     const step = {
-      sent: [] as Step['sent'],
+      sent: [] as NodeStep['sent'],
       timers: new Map(),
       transitions: [],
       taken: [],
@@ -351,7 +357,7 @@ class ServicesProcess implements Process {
     return step;
   }
 
-  #continueClient(client: number, reply: JsonEvent): Step['sent'] {
+  #continueClient(client: number, reply: JsonEvent): NodeStep['sent'] {
     const replies = this.#replies[client] ?? [];
     if (reply.in_reply_to !== replies.length + 1) return [];
     replies.push(withoutIds(reply));

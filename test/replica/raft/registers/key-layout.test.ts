@@ -10,7 +10,7 @@ import { KeyStore } from '../../../../src/server/stores/raft/keys/key-store.ts';
 import { HASHED_PREFIXES } from '../../../../src/server/stores/raft/state/served-state.ts';
 import type { LoggedOperation, Stamps } from '../../../../src/server/wire/operations.ts';
 import { SERVED_ITEMS } from '../../../../src/server/wire/state-items.ts';
-import { type Step, transactionOf } from '../../../../src/server/wire/transactions.ts';
+import { type TransactionStep, transactionOf } from '../../../../src/server/wire/transactions.ts';
 import type { DurableDisk } from '../../../../src/storage/durable-disk.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 import { runToEnd, SLICE_BUDGET } from '../../../../src/util/sliced.ts';
@@ -84,7 +84,7 @@ class Replica {
   }
 }
 
-function put(key: string, content: Content): Step {
+function put(key: string, content: Content): TransactionStep {
   return { type: 'put', key, content, lease: null, returnsPrevious: false };
 }
 
@@ -106,7 +106,7 @@ function drawKey(prng: Prng): string {
   return digits.startsWith('1') ? `${digits.slice(0, 2)}/`.padEnd(1500, '\xff') + digits : digits;
 }
 
-function drawStep(prng: Prng): Step {
+function drawStep(prng: Prng): TransactionStep {
   if (prng.chance(0.8)) return put(drawKey(prng), drawContent(prng));
   const range = prng.chance(0.02) ? rangeOfPrefix(`${prng.below(30)}`) : rangeOfKey(drawKey(prng));
   return { type: 'delete', range, returnsPrevious: false };

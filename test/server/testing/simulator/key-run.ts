@@ -20,9 +20,9 @@ import { HttpError } from '../../../../src/server/util/http-error.ts';
 import { actorProtocol } from '../../../../src/server/wire/actor-messages.ts';
 import type { ClientOperation } from '../../../../src/server/wire/operations.ts';
 import {
-  type Step,
   type Transaction,
   type TransactionResult,
+  type TransactionStep,
   transactionOf,
 } from '../../../../src/server/wire/transactions.ts';
 import type { EventType, HistoryEvent } from '../../../../src/testing/histories/history.ts';
@@ -191,7 +191,7 @@ export class KeyRun extends LogRun {
     const steps = lists.map(({ key, item, element }) =>
       element === null ? get(key) : put(key, [...((item?.value ?? []) as Json[]), element]),
     );
-    const other: Step = this.#random.chance(0.3)
+    const other: TransactionStep = this.#random.chance(0.3)
       ? { type: 'delete', range: rangeOfPrefix('other/'), returnsPrevious: false }
       : put(`other/${this.#lastElement}`, `${this.#lastElement}`.padEnd(INLINE_BYTES));
     const compare = lists.flatMap(({ key, item, element }) =>
@@ -448,7 +448,7 @@ function get(key: string) {
   return { type: 'get', range: rangeOfKey(key), returns: 'values' } as const;
 }
 
-function put(key: string, value: Json, lease: string | null = null): Step {
+function put(key: string, value: Json, lease: string | null = null): TransactionStep {
   return { type: 'put', key, content: { value, encoding: null }, lease, returnsPrevious: false };
 }
 

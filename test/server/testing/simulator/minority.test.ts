@@ -17,7 +17,7 @@ import { SimulatedExecutor } from '../../../../src/server/testing/simulator/exec
 import type { Message } from '../../../../src/server/transport/peer-transport.ts';
 import { NO_PEERS } from '../../../../src/server/transport/peer-transport.ts';
 import type { ClientOperation } from '../../../../src/server/wire/operations.ts';
-import { type Step, transactionOf } from '../../../../src/server/wire/transactions.ts';
+import { type TransactionStep, transactionOf } from '../../../../src/server/wire/transactions.ts';
 import { CHECKED, SimulatedDrive } from '../../../../src/testing/simulator/drive.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 import { runToEnd } from '../../../../src/util/sliced.ts';
@@ -137,7 +137,7 @@ async function ask(node: NetworkNode, op: ClientOperation): Promise<StoreRespons
 async function performEveryOperation(node: NetworkNode, id: string): Promise<void> {
   const perform = (op: ClientOperation, isDone = () => false) =>
     until(`${JSON.stringify(op)} succeeds`, async () => isDone() || (await ask(node, op)).type !== 'error');
-  const put = (key: string): Step => {
+  const put = (key: string): TransactionStep => {
     return { type: 'put', key, content: { value: id, encoding: null }, lease: null, returnsPrevious: false };
   };
   const send = vi.fn();

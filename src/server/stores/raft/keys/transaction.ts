@@ -42,10 +42,10 @@ import {
   type PutStep,
   type ReadStep,
   type RefusalReason,
-  type Step,
   type StepResult,
   type Transaction,
   type TransactionResult,
+  type TransactionStep,
 } from '../../../wire/transactions.ts';
 import type { KeyView } from './key-view.ts';
 
@@ -194,7 +194,7 @@ type Branch = {
   readonly succeeded: boolean;
   readonly steps: readonly (LeafStep | Branch)[];
 };
-type LeafStep = Exclude<Step, Transaction>;
+type LeafStep = Exclude<TransactionStep, Transaction>;
 
 function listLeafSteps(step: LeafStep | Branch): readonly LeafStep[] {
   if (step.type !== 'txn') return [step];

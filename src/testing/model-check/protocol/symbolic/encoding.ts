@@ -28,7 +28,7 @@ export type Change = (value: number) => readonly number[];
 export type Label = Interned & { readonly changes: readonly (Change | undefined)[] };
 
 /** A transition between two values at the level of its process. */
-export type Step = {
+export type LocalStep = {
   readonly from: number;
   readonly to: number;
   readonly label: Label;
@@ -64,7 +64,7 @@ export class Encoding {
   readonly #labels = new Map<Effect | null, Map<string, Label>>();
   #labelCount = 0;
   /** For each local state, its steps for each message; under null, all others. */
-  readonly #steps: Map<Message | null, readonly Step[]>[] = [];
+  readonly #steps: Map<Message | null, readonly LocalStep[]>[] = [];
 
   constructor(model: ProtocolModel, links: readonly Ends[]) {
     this.model = model;
@@ -94,7 +94,7 @@ export class Encoding {
    * @param message null for timers, crashes and first requests
    * @throws MissingLink
    */
-  listSteps(from: number, message: Message | null): readonly Step[] {
+  listSteps(from: number, message: Message | null): readonly LocalStep[] {
     this.#steps[from] ??= new Map();
     const table = this.#steps[from];
     return table.get(message) ?? memoize(table, message, () => this.#computeSteps(from, message));
@@ -105,11 +105,11 @@ export class Encoding {
   }
 
   /** The steps from a local state that the search has needed so far. */
-  listKnownSteps(from: number): Step[] {
+  listKnownSteps(from: number): LocalStep[] {
     return [...(this.#steps[from]?.values() ?? NONE)].flat();
   }
 
-  #computeSteps(from: number, message: Message | null): Step[] {
+  #computeSteps(from: number, message: Message | null): LocalStep[] {
     this.work += 1;
     const local = this.locals[from]!;
     const transitions =

@@ -4,7 +4,7 @@ import type { Message } from '../processes.ts';
 import type { Path } from '../search.ts';
 import { memoize } from '../tables.ts';
 import { type Diagrams, EMPTY, UNIT } from './diagrams.ts';
-import { type Encoding, findEnds, type Level, type Step } from './encoding.ts';
+import { type Encoding, findEnds, type Level, type LocalStep } from './encoding.ts';
 import type { Saturation } from './saturation.ts';
 
 /** Selects states by the value at each level. */
@@ -14,14 +14,14 @@ export type Filter = (depth: number, value: number) => boolean;
 type Trail = {
   readonly vector: readonly number[];
   readonly rank: number;
-  readonly next: { readonly step: Step; readonly trail: Trail } | null;
+  readonly next: { readonly step: LocalStep; readonly trail: Trail } | null;
 };
 
 /** The result of a symbolic search: every reachable state, and the way to each. */
 export class ReachableStates {
   readonly #diagrams: Diagrams;
   readonly #encoding: Encoding;
-  readonly #failure: Step | null;
+  readonly #failure: LocalStep | null;
   readonly #root: number;
   readonly #beginnings: readonly Beginning[];
 
@@ -94,7 +94,7 @@ export class ReachableStates {
    * Finds the steps to a state that passes a filter. It walks back through the reachable states, early ones first.
    * @param lastStep a step to take in that state
    */
-  findPath(filter: Filter, lastStep?: Step): Path {
+  findPath(filter: Filter, lastStep?: LocalStep): Path {
     const beginnings = new Map(this.#beginnings.map((one) => [this.#encoding.encode(one).join(), one]));
     const { ranks, stepsTo } = this.#rankLocals();
     const listLocals = (vector: readonly number[]) =>
@@ -137,7 +137,7 @@ export class ReachableStates {
   /** For each local state, the fewest steps of its process that lead to it, and all steps that end in it. */
   #rankLocals() {
     const ranks = new Map(this.#beginnings.flatMap(({ starts }) => starts.map(({ to }) => [to.id, 0])));
-    const stepsTo = new Map<number, Step[]>();
+    const stepsTo = new Map<number, LocalStep[]>();
     // This loop also visits the states that it adds.
     for (const [id, rank] of ranks) {
       for (const step of this.#encoding.listKnownSteps(id)) {
@@ -150,7 +150,7 @@ export class ReachableStates {
   }
 
   /** Selects the states from which a step leads to this one. */
-  #selectSources(step: Step, target: readonly number[]): Filter {
+  #selectSources(step: LocalStep, target: readonly number[]): Filter {
     const top = this.#findDepth(step);
     return (depth, value) => {
       if (depth === top) return value === step.from;
@@ -158,7 +158,7 @@ export class ReachableStates {
     };
   }
 
-  #findDepth({ transition }: Step): number {
+  #findDepth({ transition }: LocalStep): number {
     const { process } = transition.to.state;
     return this.#encoding.levels.findIndex((level) => level.type === 'process' && level.process === process);
   }
@@ -184,7 +184,7 @@ export class ReachableStates {
   }
 
   /** Takes the steps of a trail in the model, where each message that a crash loses is a step of its own. */
-  #retrace(beginning: Beginning, first: Trail, lastStep: Step | undefined): Path {
+  #retrace(beginning: Beginning, first: Trail, lastStep: LocalStep | undefined): Path {
     const { model, levels } = this.#encoding;
     const transitions: Transition[] = [];
     let { world } = beginning;
@@ -193,7 +193,7 @@ export class ReachableStates {
       transitions.push(transition);
       world = model.apply(world, transition)!;
     };
-    const takeStep = ({ transition }: Step) =>
+    const takeStep = ({ transition }: LocalStep) =>
       take(transition.to.state.process, (one) => isSameStep(one, transition));
     /** Drops orphans until a link has as many messages as the encoded `value`. */
     const truncate = (level: Level, value: number) => {

@@ -3,7 +3,7 @@ import { PairMap } from '../../tables.ts';
 import type { Message } from '../processes.ts';
 import type { IdSet } from '../tables.ts';
 import { Diagrams, EDGE, EMPTY, UNIT } from './diagrams.ts';
-import type { Encoding, Label, Step } from './encoding.ts';
+import type { Encoding, Label, LocalStep } from './encoding.ts';
 
 /**
  * Computes all reachable states as one decision diagram (Ciardo, Lüttgen and Siminiceanu, "Saturation: An Efficient
@@ -24,7 +24,7 @@ export class Saturation {
   readonly diagrams = new Diagrams();
   readonly encoding: Encoding;
   /** A reachable step in which a chart fails. The diagram lacks its results. */
-  failure: Step | null = null;
+  failure: LocalStep | null = null;
   readonly #onWork: () => void;
   /** For each process, the level of its lowest incoming link. */
   readonly #lastInputs: readonly number[];
@@ -88,7 +88,7 @@ export class Saturation {
     const waiting = new Set(children.keys());
     // Older local states come first, because their steps mostly lead to newer ones.
     const queue = new TinyQueue([...waiting]);
-    const fire = (step: Step) => {
+    const fire = (step: LocalStep) => {
       const image = this.#applyLabel(depth + 1, children.get(step.from)!, step.label);
       if (image === EMPTY) return;
       this.encoding.model.cover(step.transition);

@@ -11,7 +11,11 @@ import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-item
 import { StateItems } from '../../../../../src/replica/raft/state-items.ts';
 import { HISTORY_BYTES } from '../../../../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../../../../src/server/stores/raft/keys/key-store.ts';
-import { type ReadStep, type Step, transactionOf } from '../../../../../src/server/wire/transactions.ts';
+import {
+  type ReadStep,
+  type TransactionStep,
+  transactionOf,
+} from '../../../../../src/server/wire/transactions.ts';
 import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
 import { advance, runToEnd, type Sliced } from '../../../../../src/util/sliced.ts';
 
@@ -20,7 +24,7 @@ const PAGE_KEYS = 4;
 
 type Operation = Parameters<KeyStore['apply']>[0];
 
-function put(key: string, digit = 0): Step {
+function put(key: string, digit = 0): TransactionStep {
   const value = `${digit}`.padEnd(digit % 2 === 0 ? INLINE_BYTES : 0);
   return { type: 'put', key, content: { value, encoding: 'text' }, lease: null, returnsPrevious: false };
 }
@@ -41,7 +45,7 @@ class Store {
     return this.keys.apply(op, ++this.#index);
   }
 
-  write(...steps: Step[]): void {
+  write(...steps: TransactionStep[]): void {
     runToEnd(this.keys.apply(transactionOf(...steps), ++this.#index));
   }
 
@@ -105,7 +109,7 @@ const range = fc.oneof(
 );
 const write = fc.oneof(
   { weight: 15, arbitrary: fc.tuple(key, fc.nat(9)).map((given) => put(...given)) },
-  range.map((range): Step => ({ type: 'delete', range, returnsPrevious: false })),
+  range.map((range): TransactionStep => ({ type: 'delete', range, returnsPrevious: false })),
 );
 const writes = fc.array(fc.tuple(fc.array(write, { maxLength: 8 }), fc.boolean()), { minLength: 2 });
 const read: fc.Arbitrary<ReadStep> = fc.record(
@@ -135,7 +139,7 @@ it('a read returns the state at its revision, whatever is written between its sl
   const reads = fc.array(fc.tuple(read, fc.nat()), { minLength: 3 });
   const property = fc.property(writes, reads, writes, (before, asked, during) => {
     const store = new Store();
-    const apply = ([steps, reloads]: [Step[], boolean]) => {
+    const apply = ([steps, reloads]: [TransactionStep[], boolean]) => {
       store.write(...steps);
       if (reloads) store.reload();
       store.keys.validate();
@@ -214,7 +218,7 @@ describe.each([
     const [store, unread] = [new Store(historyBytes), new Store(historyBytes)];
     for (const one of [store, unread]) {
       runToEnd(one.begin({ type: 'lease', action: 'grant', id: '1', ttlMs: 5000 }));
-      for (const [i, key] of names.entries()) one.write({ ...put(key, i), lease: '1' } as Step);
+      for (const [i, key] of names.entries()) one.write({ ...put(key, i), lease: '1' } as TransactionStep);
       runToEnd(one.begin({ type: 'renew_leases', ids: [], nowMs: 6000 }));
       if (isSaved) one.reload();
     }

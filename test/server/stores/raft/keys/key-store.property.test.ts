@@ -8,7 +8,7 @@ import { planRecovery } from '../../../../../src/server/stores/raft/state/recove
 import { isKeyOperation } from '../../../../../src/server/wire/key-operations.ts';
 import type { LoggedOperation } from '../../../../../src/server/wire/operations.ts';
 import { SERVED_ITEMS } from '../../../../../src/server/wire/state-items.ts';
-import { type Step, transactionOf } from '../../../../../src/server/wire/transactions.ts';
+import { type TransactionStep, transactionOf } from '../../../../../src/server/wire/transactions.ts';
 import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
 import { runToEnd } from '../../../../../src/util/sliced.ts';
 import { bytesToText, textToBytes } from '../../../../../src/wire/key-bytes.ts';
@@ -19,7 +19,7 @@ import { createServerState, type ServerState } from '../../../support/served-sta
 const ALL = rangeOfPrefix('');
 const LIMIT_BYTES = 8000;
 
-function put(key: string, value: number | string, lease: string | null = null): Step {
+function put(key: string, value: number | string, lease: string | null = null): TransactionStep {
   return { type: 'put', key, content: { value, encoding: null }, lease, returnsPrevious: false };
 }
 
@@ -47,7 +47,7 @@ const step = fc.oneof(
   },
   fc
     .oneof(key.map(rangeOfKey), key.map(rangeOfPrefix))
-    .map((range): Step => ({ type: 'delete', range, returnsPrevious: true })),
+    .map((range): TransactionStep => ({ type: 'delete', range, returnsPrevious: true })),
 );
 const operation: fc.Arbitrary<LoggedOperation> = fc.oneof(
   { weight: 12, arbitrary: fc.array(step, { maxLength: 3 }).map((steps) => transactionOf(...steps)) },
@@ -135,7 +135,7 @@ it('a deletion that overflows the key history leaks no stored values', () => {
 
 it('a transaction whose result would not fit into a message changes nothing', () => {
   const state = createServerState();
-  const reads = Array<Step>(5).fill({ type: 'get', range: ALL, returns: 'values' });
+  const reads = Array<TransactionStep>(5).fill({ type: 'get', range: ALL, returns: 'values' });
   expect(apply(state, transactionOf(put('a', 'x'.repeat(1e6)), ...reads))).toMatchObject({
     reason: 'tooLarge',
   });
@@ -162,7 +162,7 @@ it("the estimated size of a result includes reads, previous values and the trans
   const value = 'x'.repeat(1e5);
   apply(state, transactionOf(put('a', value), put('b', value)));
   const read = { type: 'get', range: ALL, returns: 'values' } as const;
-  const countValues = (...steps: Step[]) =>
+  const countValues = (...steps: TransactionStep[]) =>
     Math.round(state.stateMachine.keys.estimateResult(transactionOf(...steps)) / 1e5);
   expect(countValues(put('c', value), read, read)).toBe(6);
   expect(countValues({ ...read, limit: 1 }, { ...read, returns: 'count' })).toBe(1);
@@ -177,7 +177,7 @@ it('a transaction may scan a range of any size, but not repeatedly', () => {
   const value = 'x'.repeat(1e6);
   for (let i = 0; i < 300; i += 1) apply(state, { type: 'write', key: `k${i}`, value, encoding: 'binary' });
   const sort = { field: 'value', isDescending: false } as const;
-  const least: Step = { type: 'get', range: ALL, returns: 'keys', sort, limit: 1 };
+  const least: TransactionStep = { type: 'get', range: ALL, returns: 'keys', sort, limit: 1 };
   const differs = {
     range: ALL,
     field: 'value',
