@@ -8,7 +8,7 @@ import { Pace } from '../src/testing/processes/pace.ts';
 import type { Program } from '../src/testing/processes/program.ts';
 import { linKv } from '../src/testing/workloads/lin-kv.ts';
 import { clientTimeoutMs } from '../src/testing/workloads/maelstrom.ts';
-import type { Call, Clients, Outcome, Workload } from '../src/testing/workloads/workload.ts';
+import type { Call, CallOutcome, Clients, Workload } from '../src/testing/workloads/workload.ts';
 import { percentilesOf } from '../src/util/percentiles.ts';
 import { Prng } from '../src/util/prng.ts';
 import { cpuMsOf } from './cpu.ts';
@@ -53,7 +53,7 @@ class Meter implements Observer {
 
   began(): void {}
 
-  ended(_process: number, _call: Call, outcome: Outcome, latencyMs: number): void {
+  ended(_process: number, _call: Call, outcome: CallOutcome, latencyMs: number): void {
     if (hasDefiniteResult(outcome)) this.latenciesMs.push(latencyMs);
     else this.failed += 1;
   }

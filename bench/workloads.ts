@@ -1,6 +1,6 @@
 import type { Json } from '../src/testing/histories/index.ts';
 import { linKv, outcomeOf } from '../src/testing/workloads/lin-kv.ts';
-import type { Call, Clients, Outcome, Reply } from '../src/testing/workloads/workload.ts';
+import type { Call, CallOutcome, Clients, Reply } from '../src/testing/workloads/workload.ts';
 import { Prng } from '../src/util/prng.ts';
 
 /** One kind of operation at a time, so that each has a figure of its own. */
@@ -23,7 +23,7 @@ function clientsDoing(
 ): Clients {
   return {
     next: (client) => ({ node: nodes[client % nodes.length]!, ...next(client) }),
-    ended(client: number, { operation }: Call, reply: Reply): Outcome {
+    ended(client: number, { operation }: Call, reply: Reply): CallOutcome {
       const outcome = outcomeOf(operation, reply);
       if (outcome.type === 'ok') ended(client);
       return outcome;

@@ -20,9 +20,9 @@ import { checkNames, linkOf, optionsFor, summarizeProtocol } from '../testing/si
 import { describeOptions, failureLine, linesAboutFailure } from '../testing/simulator/report.ts';
 import {
   MODULE_RUNS,
-  type Outcome,
   type Reply,
   type Run,
+  type RunOutcome,
   replyTo,
   runTask,
   SERVED_NODES,
@@ -177,8 +177,8 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   let last = { index: 0, result: null as Reply | null };
   let virtualSeconds = 0;
   const campaign = new Campaign();
-  let unseen: Outcome['unseen'];
-  let transitions: Outcome['transitions'];
+  let unseen: RunOutcome['unseen'];
+  let transitions: RunOutcome['transitions'];
   let successes: Successes = {};
   /** Acknowledged writes of lww-kv over all runs. */
   const writes = new Map<Mode, Writes>();
@@ -305,7 +305,7 @@ function withDiagnosis(observers: Observers | null, diagnoser: Diagnoser): Trace
 function followUp(
   given: SimArguments,
   options: SimulationOptions,
-  { failure }: Outcome,
+  { failure }: RunOutcome,
   diagnoser: Diagnoser,
 ): void {
   if (failure === null) {
@@ -363,7 +363,7 @@ const THIS_PROCESS: WorkerPool = {
 async function watchAgain(
   given: SimArguments,
   options: SimulationOptions,
-  outcome: Outcome,
+  outcome: RunOutcome,
   diagnoser: Diagnoser,
 ): Promise<boolean> {
   const observers = await watch(given, options);

@@ -14,7 +14,7 @@ import { openReport, writeReport } from '../testing/report/file.ts';
 import { Recording } from '../testing/report/recording.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
 import { conclude, judgeHistory, withConclusion } from '../testing/workloads/verdict.ts';
-import type { CheckContext, Verdict } from '../testing/workloads/workload.ts';
+import type { CheckContext, HistoryVerdict } from '../testing/workloads/workload.ts';
 import { headlineText } from '../testing/workloads/workload.ts';
 import { counted, formatNumber, styleOf } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
@@ -89,7 +89,7 @@ async function verify(args: readonly string[]): Promise<number> {
   const { file, workload, out, json } = options;
   if (out !== undefined) openReport(out, '--out');
   const history = new HistoryFile(file, workload.name);
-  let verdict: Verdict;
+  let verdict: HistoryVerdict;
   try {
     verdict = check(history, options);
   } catch (error) {
@@ -210,7 +210,7 @@ function isSameFile(...paths: [string, string]): boolean {
   }
 }
 
-function check(history: HistoryFile, options: NonNullable<ReturnType<typeof readOptions>>): Verdict {
+function check(history: HistoryFile, options: NonNullable<ReturnType<typeof readOptions>>): HistoryVerdict {
   const { workload, settings, initialValue, budgetMs } = options;
   if (workload.checkStream !== undefined) {
     const stream =
@@ -232,7 +232,7 @@ function check(history: HistoryFile, options: NonNullable<ReturnType<typeof read
   return chosen.check(hasFinalReads ? withFinalRead(events) : events, context);
 }
 
-function printed(file: string, { operations }: Recording, verdict: Verdict, report: string): string {
+function printed(file: string, { operations }: Recording, verdict: HistoryVerdict, report: string): string {
   const { total, ok, refused, fail, info } = operations.all;
   const { anomalies, notes = [], headlines } = verdict;
   const style = styleOf(process.stdout, process.env.NO_COLOR);

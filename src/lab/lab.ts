@@ -1,4 +1,4 @@
-import type { Experiment, Finding, LabOptions, Verdict } from './experiments/experiment.ts';
+import type { Experiment, Finding, LabOptions, StrategyVerdict } from './experiments/experiment.ts';
 import { EXPERIMENTS } from './experiments/index.ts';
 
 /** The results of all experiments, which ran with the same options. */
@@ -7,7 +7,7 @@ export type Results = { readonly options: LabOptions; readonly found: readonly F
 export type Found = { readonly experiment: Experiment; readonly finding: Finding };
 
 /** Whether a verdict is what theory predicts. */
-export function holds({ outcome, expected }: Verdict): boolean {
+export function holds({ outcome, expected }: StrategyVerdict): boolean {
   return expected.includes(outcome);
 }
 

@@ -1,4 +1,9 @@
-import { type Finding, listDroppedWrites, type Outcome, type Verdict } from './experiments/experiment.ts';
+import {
+  type Finding,
+  listDroppedWrites,
+  type StrategyOutcome,
+  type StrategyVerdict,
+} from './experiments/experiment.ts';
 import { type Found, holds, type Results } from './lab.ts';
 import { titleOf } from './strategies/index.ts';
 
@@ -7,7 +12,7 @@ const STRATEGY_COLUMNS = 46;
 const DEMONSTRATIONS = ['skew-loss', 'tombstone'];
 
 /** The outcomes as sentences. */
-const WORDS: { readonly [outcome in Outcome]?: (clients: string, count: number) => string } = {
+const WORDS: { readonly [outcome in StrategyOutcome]?: (clients: string, count: number) => string } = {
   kept: () => 'the latest write is kept',
   siblings: () => 'both writes are kept side by side',
   concurrent: () => 'the delete is a concurrent version; the latest write is kept',
@@ -47,7 +52,7 @@ function experimentText({ experiment, finding }: Found, withDetails: boolean): s
 }
 
 /** Experiments without stories have measurements, which the summary of the verdict contains. */
-function outcomeText({ strategy, outcome, summary }: Verdict, { stories }: Finding): string {
+function outcomeText({ strategy, outcome, summary }: StrategyVerdict, { stories }: Finding): string {
   const story = stories.find((one) => one.strategy === strategy);
   const words = WORDS[outcome];
   if (story === undefined || words === undefined) return summary;

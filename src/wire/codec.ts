@@ -36,7 +36,7 @@ type ClientEvent = Extract<
 >;
 
 /** A message that cannot be carried out. `text` is for the error reply. */
-export type Refusal = Extract<ClientEvent, { readonly text: string }>;
+export type RefusedMessage = Extract<ClientEvent, { readonly text: string }>;
 
 /** One line, parsed and classified. */
 export type Decoded =
@@ -182,17 +182,17 @@ export function encode(src: string, dest: string, body: { readonly [name: string
 export function unknownToClients(
   { src, dest, msgId, messageType }: Extract<Decoded, { type: 'peer' }>,
   protocol: Protocol = LIN_KV,
-): Refusal {
+): RefusedMessage {
   return unknown({ src, dest }, msgId, messageType, protocol);
 }
 
-function unknown({ src, dest }: Envelope, msgId: ReplyTo, type: string, protocol: Protocol): Refusal {
+function unknown({ src, dest }: Envelope, msgId: ReplyTo, type: string, protocol: Protocol): RefusedMessage {
   const text = unknownType(type, protocol);
   return { type: 'invalid.received', client: src, dest, msgId, code: ERROR.notSupported, text };
 }
 
 /** The error 12 for a malformed message of a known type. */
-function refused({ src, dest }: Envelope, msgId: ReplyTo, text: string, isInit = false): Refusal {
+function refused({ src, dest }: Envelope, msgId: ReplyTo, text: string, isInit = false): RefusedMessage {
   if (isInit) return { type: 'init.malformed', client: src, dest, msgId, text };
   return { type: 'invalid.received', client: src, dest, msgId, code: ERROR.malformedRequest, text };
 }

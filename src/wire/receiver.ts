@@ -21,7 +21,7 @@ import {
   describeWrongMsgId,
   encode,
   isReply,
-  type Refusal,
+  type RefusedMessage,
   replyTo,
   unknownToClients,
 } from './codec.ts';
@@ -124,7 +124,7 @@ export function createReceiver(
     }
   }
 
-  function refuse(batch: Batch, event: Refusal): void {
+  function refuse(batch: Batch, event: RefusedMessage): void {
     const { client, msgId, text } = event;
     if (msgId === null) warn(`ignored a message without msg_id from ${quoted(client)}: ${text}`);
     batch.events.push(event);

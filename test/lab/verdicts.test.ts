@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { LabOptions, Outcome } from '../../src/lab/experiments/experiment.ts';
+import type { LabOptions, StrategyOutcome } from '../../src/lab/experiments/experiment.ts';
 import { gapOf } from '../../src/lab/experiments/schedules.ts';
 import { runLab, surprises } from '../../src/lab/lab.ts';
 import { STRATEGIES } from '../../src/lab/strategies/index.ts';
@@ -13,7 +13,7 @@ function options(some: Partial<LabOptions>): LabOptions {
   return { strategies: STRATEGIES, skewMs: 500, nodes: 3, seed: 1, ...some };
 }
 
-function outcome(experiment: string, strategy: string, some: Partial<LabOptions>): Outcome {
+function outcome(experiment: string, strategy: string, some: Partial<LabOptions>): StrategyOutcome {
   const strategies = STRATEGIES.filter(({ name }) => name === strategy);
   const { found } = runLab(options({ ...some, strategies }), [experiment]);
   const verdict = found[0]?.finding.verdicts[0];

@@ -8,9 +8,9 @@ import {
   type Experiment,
   type LabOptions,
   namesOf,
-  type Outcome,
+  type StrategyOutcome,
+  type StrategyVerdict,
   settingsFor,
-  type Verdict,
 } from './experiment.ts';
 import { skewLoss } from './schedules.ts';
 
@@ -61,13 +61,16 @@ function runChains(strategy: Strategy, options: LabOptions, errorMs: number, unc
   return { inversions: sum(stories, inversionsIn), latencyMs: mean(waits) ?? 0 };
 }
 
-function expectedOf({ name }: Strategy, { skewMs, epsilonMs = skewMs }: LabOptions): readonly Outcome[] {
+function expectedOf(
+  { name }: Strategy,
+  { skewMs, epsilonMs = skewMs }: LabOptions,
+): readonly StrategyOutcome[] {
   if (name !== 'commit-wait') return skewMs === 0 ? ['kept'] : ['lost'];
   // The pauses between the writes can hide a small excess.
   return skewMs <= epsilonMs ? ['kept'] : ['kept', 'lost'];
 }
 
-function verdictOn(strategy: Strategy, options: LabOptions): Verdict {
+function verdictOn(strategy: Strategy, options: LabOptions): StrategyVerdict {
   const { skewMs, epsilonMs = skewMs } = options;
   const within = runChains(strategy, options, skewMs, epsilonMs);
   const beyond = runChains(strategy, options, 3 * epsilonMs, epsilonMs);

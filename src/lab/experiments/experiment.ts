@@ -27,7 +27,7 @@ export type LabOptions = {
 
 export type Finding = {
   /** One for each strategy, in the order of the strategies. */
-  readonly verdicts: readonly Verdict[];
+  readonly verdicts: readonly StrategyVerdict[];
   /** The runs of the script under each strategy, which are drawn side by side. */
   readonly stories: readonly Story[];
   readonly curves: readonly Curve[];
@@ -72,13 +72,13 @@ export const OUTCOMES = {
   diverged: { kind: 'bad', word: 'diverged', meaning: 'replicas hold different values and cannot detect it' },
 } as const;
 
-export type Outcome = keyof typeof OUTCOMES;
+export type StrategyOutcome = keyof typeof OUTCOMES;
 
-export type Verdict = {
+export type StrategyVerdict = {
   readonly strategy: string;
-  readonly outcome: Outcome;
+  readonly outcome: StrategyOutcome;
   /** The outcomes that theory predicts. If a verdict differs, the lab fails. */
-  readonly expected: readonly Outcome[];
+  readonly expected: readonly StrategyOutcome[];
   /** A short text for the table. */
   readonly summary: string;
   /** The observations, one per line, such as the lost write and its acknowledgement. */
@@ -97,19 +97,19 @@ export type Curve = {
 
 /** The outcomes that theory predicts, by strategy; `others` for all that are not listed. */
 export type Expected = {
-  readonly [strategy: string]: readonly Outcome[];
-  readonly others: readonly Outcome[];
+  readonly [strategy: string]: readonly StrategyOutcome[];
+  readonly others: readonly StrategyOutcome[];
 };
 
 /** Determines the verdict from the versions that are left at the end of a run. */
-export function verdictOf(story: Story, expected: Expected): Verdict {
+export function verdictOf(story: Story, expected: Expected): StrategyVerdict {
   const { strategy, script, shown, events } = story;
   const outcome = outcomeOf(story);
   const left = shown[script.nodes[0]!] ?? [];
   const ids = left.map(({ id }) => id).join(' and ');
   const dropped = listDroppedWrites(story);
   const losses = dropped.map(({ id }) => `${id} ${outcome}`).join(', ');
-  const summaries: { readonly [outcome in Outcome]?: string } = {
+  const summaries: { readonly [outcome in StrategyOutcome]?: string } = {
     lost: losses,
     dropped: losses,
     diverged: 'the replicas diverge permanently',
@@ -170,7 +170,7 @@ function describeConcurrentDeletes({ events }: Story): string[] {
   );
 }
 
-function outcomeOf(story: Story): Outcome {
+function outcomeOf(story: Story): StrategyOutcome {
   const { anomalies, shown, events, converged } = story;
   if (!converged) return 'diverged';
   if (anomalies.lost.some(({ toOlder, toItsPast }) => toOlder || toItsPast)) return 'lost';

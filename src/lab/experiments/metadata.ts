@@ -8,8 +8,8 @@ import {
   type Expected,
   type Experiment,
   namesOf,
+  type StrategyVerdict,
   settingsFor,
-  type Verdict,
 } from './experiment.ts';
 
 /** The numbers of nodes in the curves. */
@@ -99,7 +99,7 @@ function tabulate(title: string, prices: readonly Price[]) {
   return { title: `Metadata of one key; ${title}`, rows: [['', 'nodes', ...SIZES.map(String)], ...rows] };
 }
 
-function verdictOn({ name }: Strategy, prices: readonly (readonly Price[])[]): Verdict {
+function verdictOn({ name }: Strategy, prices: readonly (readonly Price[])[]): StrategyVerdict {
   const own = prices.map((some) => some.filter(({ strategy }) => strategy === name));
   const missed = sum(own.flat(), (price) => price.missed);
   const wrong = sum(own.flat(), (price) => price.false);

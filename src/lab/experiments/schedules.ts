@@ -7,7 +7,7 @@ import {
   type Experiment,
   type LabOptions,
   namesOf,
-  type Outcome,
+  type StrategyOutcome,
   settingsFor,
   verdictOf,
 } from './experiment.ts';
@@ -69,7 +69,7 @@ export function gapOf({ seed }: Pick<LabOptions, 'seed'>): number {
  * The expected outcome with wall clock timestamps. If the skew is exactly the time between the writes, they are
  * equal, and both outcomes are possible.
  */
-function atSkew(options: LabOptions, otherwise: Outcome): readonly Outcome[] {
+function atSkew(options: LabOptions, otherwise: StrategyOutcome): readonly StrategyOutcome[] {
   const gapMs = gapOf(options);
   if (options.skewMs === gapMs) return ['lost', otherwise];
   return [options.skewMs > gapMs ? 'lost' : otherwise];

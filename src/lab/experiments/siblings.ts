@@ -5,8 +5,8 @@ import {
   type Experiment,
   type LabOptions,
   namesOf,
+  type StrategyVerdict,
   settingsFor,
-  type Verdict,
   verdictOf,
 } from './experiment.ts';
 
@@ -34,7 +34,7 @@ function siblingsScript({ nodes: count, seed }: LabOptions, rounds: number): Scr
   };
 }
 
-function verdictOfStory(story: Story): Verdict {
+function verdictOfStory(story: Story): StrategyVerdict {
   const verdict = verdictOf(story, {
     'server-vectors': ['explodes'],
     lamport: ['dropped', 'lost'],

@@ -1,6 +1,6 @@
 import { dataElement, htmlDocument } from '../../util/html/document.ts';
 import { escaped, table } from '../../util/html/markup.ts';
-import { OUTCOMES, type Verdict } from '../experiments/experiment.ts';
+import { OUTCOMES, type StrategyVerdict } from '../experiments/experiment.ts';
 import { EXPERIMENTS } from '../experiments/index.ts';
 import { dataOf, type Found, holds, type Results } from '../lab.ts';
 import type { Story } from '../story.ts';
@@ -120,7 +120,7 @@ ${story === undefined ? '' : inPage(drawStory(story))}<ul class="note">${lines.j
 </section>`;
 }
 
-function badge(verdict: Verdict): string {
+function badge(verdict: StrategyVerdict): string {
   const { kind, word } = OUTCOMES[verdict.outcome];
   const wrong = holds(verdict) ? '' : ` (expected: ${verdict.expected.join(' or ')})`;
   return ` <b class="${kind}">${word}${wrong}</b>`;

@@ -4,7 +4,7 @@ export type { Judgement, Obstacle } from '../workloads/verdict.ts';
 export type { Headline } from '../workloads/workload.ts';
 export { check } from './check.ts';
 export type { Renaming as Symmetry } from './digest.ts';
-export type { ExternalEvent, Model, Outcome, Property, Sent, Witness, World } from './model.ts';
+export type { EventOutcome, ExternalEvent, Model, Property, Sent, Witness, World } from './model.ts';
 export type { Limit as ProtocolLimit, ProtocolSearch } from './models/index.ts';
 export { PROTOCOLS, type Protocol } from './models/index.ts';
 export type { ProtocolBounds, ProtocolCheckOptions } from './protocol/check.ts';

@@ -4,7 +4,7 @@ import type { Renaming } from './digest.ts';
 export { stateText };
 
 /** What an event does to an actor. */
-export type Outcome<L, E> = {
+export type EventOutcome<L, E> = {
   /** The actor's next state; the same object if nothing changed. */
   readonly local: L;
   /** Messages for other actors, or for itself. */
@@ -36,10 +36,10 @@ export type Model<L = unknown, E = unknown, S = unknown> = {
   /** The permutations of actor names under which the system behaves the same. The first is the identity. */
   readonly symmetries: readonly Renaming[];
   /** The actor's first state, with the messages that it sends at once. */
-  start(actor: string): Outcome<L, E>;
+  start(actor: string): EventOutcome<L, E>;
   readonly shared: S;
   /** Returns the possible outcomes of an event: none if it is not enabled, and several if it is nondeterministic. */
-  step(actor: string, local: L, event: E): readonly Outcome<L, E>[];
+  step(actor: string, local: L, event: E): readonly EventOutcome<L, E>[];
   /** Events that the actor may get at any time without a message, such as timeouts. */
   timeouts(actor: string, local: L): readonly E[];
   externalEvents(shared: S): readonly ExternalEvent<E, S>[];

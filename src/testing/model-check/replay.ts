@@ -1,7 +1,7 @@
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { isUsageError } from '../../util/usage.ts';
 import { isSame } from './digest.ts';
-import type { Model, Outcome, Sent } from './model.ts';
+import type { EventOutcome, Model, Sent } from './model.ts';
 import { type ProtocolBounds, ProtocolCheck } from './protocol/check.ts';
 import type { ProtocolStep } from './protocol/counterexample.ts';
 
@@ -78,7 +78,7 @@ function withOutcome<L, E, S>(
   model: Model<L, E, S>,
   { actors, shared }: State<L, E, S>,
   actor: string,
-  { local, sent, note }: Outcome<L, E>,
+  { local, sent, note }: EventOutcome<L, E>,
   messages: readonly Sent<E>[],
 ): State<L, E, S> {
   return {

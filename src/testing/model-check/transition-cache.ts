@@ -1,6 +1,6 @@
 import { isUsageError, UsageError } from '../../util/usage.ts';
 import { digest } from './digest.ts';
-import type { Model, Outcome, Sent } from './model.ts';
+import type { EventOutcome, Model, Sent } from './model.ts';
 import { PairMap } from './tables.ts';
 
 /** Assigns an id to each distinct value, and stores its hash under each symmetry. */
@@ -134,7 +134,7 @@ export class TransitionCache<L, E, S> {
 
   #compute(actor: number, local: number, event: number): readonly Transition[] {
     const name = this.#model.actors[actor]!;
-    let outcomes: readonly Outcome<L, E>[];
+    let outcomes: readonly EventOutcome<L, E>[];
     try {
       const { event: content } = this.events.values[event]!;
       outcomes = this.#model.step(name, this.locals.values[local]!, content);

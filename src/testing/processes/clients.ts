@@ -7,7 +7,7 @@ import type { OpenCall } from '../workloads/progress.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
 import { nextRequest, toScriptedReply } from '../workloads/requests.ts';
-import type { Call, Clients, Outcome, Reply, Request } from '../workloads/workload.ts';
+import type { Call, CallOutcome, Clients, Reply, Request } from '../workloads/workload.ts';
 import type { Body } from './envelope.ts';
 import type { Network } from './network.ts';
 import type { Pace } from './pace.ts';
@@ -141,11 +141,11 @@ export class Client implements Connection {
 export type Observer = {
   began(process: number, call: Call, client: string): void;
   redirect?(process: number, node: string): void;
-  ended(process: number, call: Call, outcome: Outcome, latencyMs: number): void;
+  ended(process: number, call: Call, outcome: CallOutcome, latencyMs: number): void;
 };
 
 /** Performs an operation. @param observer replaces that of the runner */
-export type Perform = (call: Call, observer?: Observer) => Promise<Outcome>;
+export type Perform = (call: Call, observer?: Observer) => Promise<CallOutcome>;
 
 type Performer = { readonly perform: Perform; connection: Connection; isBusy: boolean };
 
@@ -231,7 +231,7 @@ export class ClientRunner {
   begin(client: number, call: Call, observer: Observer) {
     if (!this.#performers.has(client)) this.performer(client);
     const own = this.#performers.get(client)!;
-    let outcome: Outcome | null = null;
+    let outcome: CallOutcome | null = null;
     void own.perform(call, observer).then((ended) => {
       outcome = ended;
     });
@@ -293,7 +293,7 @@ export class ClientRunner {
 export class SamplingRecorder extends Recorder implements Observer {
   readonly samples: Sample[] = [];
 
-  override ended(process: number, call: Call, outcome: Outcome, latencyMs: number): void {
+  override ended(process: number, call: Call, outcome: CallOutcome, latencyMs: number): void {
     const beganMs = this.sinceStartMs() - latencyMs;
     this.samples.push({
       f: call.operation.f,

@@ -2,7 +2,7 @@ import { sleep, sleepActive } from '../../host/clock.ts';
 import { hasDefiniteResult, type Json } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
 import type { Wait, Waiting } from '../workloads/progress.ts';
-import type { Call, Clients, Outcome } from '../workloads/workload.ts';
+import type { Call, CallOutcome, Clients } from '../workloads/workload.ts';
 import type { Client } from './clients.ts';
 
 /** After the last fault the whole cluster must recover: every node replies, and stores hold the same data. */
@@ -91,7 +91,7 @@ export async function awaitReplies(
     onUnsupported,
   }: RecoveryOptions,
   node: string,
-  perform: (call: Call) => Promise<Outcome>,
+  perform: (call: Call) => Promise<CallOutcome>,
 ): Promise<boolean> {
   let leftMs = limitMs;
   for (const call of clients.finalCalls(node)) {
@@ -128,7 +128,7 @@ export async function awaitReplies(
 export async function awaitAllReplies(
   options: RecoveryOptions,
   nodes: readonly string[],
-  performer: () => (call: Call) => Promise<Outcome>,
+  performer: () => (call: Call) => Promise<CallOutcome>,
   onExcused?: (node: string, problem: string) => void,
 ): Promise<boolean[]> {
   const refusals: [node: string, problem: string][] = [];

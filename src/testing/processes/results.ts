@@ -11,7 +11,7 @@ import {
   violated,
   withConclusion,
 } from '../workloads/verdict.ts';
-import { headlineText, type Verdict, worstOf } from '../workloads/workload.ts';
+import { type HistoryVerdict, headlineText, worstOf } from '../workloads/workload.ts';
 import { describeFinding } from './findings.ts';
 import type { Run } from './run.ts';
 import type { Reported } from './terminal-report.ts';
@@ -41,7 +41,7 @@ export function combined(all: readonly Results[]) {
 }
 
 /** Describes a finished run. @param command the command that repeats it */
-export function sourceOf(run: Run, verdict: Verdict, command: string): RunSource {
+export function sourceOf(run: Run, verdict: HistoryVerdict, command: string): RunSource {
   const { options, recorder, network, leaders, faults, load } = run;
   const { nodes, workload, seed, concurrency, rate, latency, clockOffsetsMs } = options;
   const underLoad = faults.filter(({ fromMs }) => load === null || fromMs <= load.toMs);
@@ -161,12 +161,12 @@ const FAILURES = {
  */
 export function checkRun(
   run: Run,
-  verdict: Verdict,
+  verdict: HistoryVerdict,
   ofProperties: readonly Judgement[],
   servedShare: number | null,
   interrupted: boolean,
   availability: number | null,
-): { readonly verdict: Verdict; readonly judgements: readonly Judgement[] } {
+): { readonly verdict: HistoryVerdict; readonly judgements: readonly Judgement[] } {
   const { findings, load, options } = run;
   const { nemesis, program } = options;
   const share = servedShare ?? 0;

@@ -7,7 +7,7 @@ import { ALL_FAULTS } from '../faults/index.ts';
 import { hasDefiniteResult, type Json, operations, type RecordedOperation } from '../histories/index.ts';
 import type { RunSource } from './source.ts';
 import { endOf } from './summary.ts';
-import { type Level, levelsOf, type Outcome } from './windows.ts';
+import { type Level, levelsOf, type OutcomeKind } from './windows.ts';
 
 /**
  * What a run did, as the pictures of its report show it. The page contains this data, so its size is limited. Times are
@@ -55,7 +55,7 @@ export type ShownFault = {
 export type ShownOperation = Asked & {
   /** `write 5`, `cas 1 → 2`, `read → 3` */
   readonly action: string;
-  readonly outcome: Outcome;
+  readonly outcome: OutcomeKind;
   /** The reason of a failure or an unknown outcome; empty otherwise. */
   readonly error: string;
   /** Empty if the operation has none. */
@@ -195,7 +195,7 @@ function keptOperations(all: readonly ShownOperation[], most: number): readonly 
 }
 
 /** The outcome of an operation in the report, where refused operations are separate. */
-export function outcomeOf({ outcome, completion }: RecordedOperation): Outcome {
+export function outcomeOf({ outcome, completion }: RecordedOperation): OutcomeKind {
   return outcome === 'fail' && completion !== undefined && hasDefiniteResult(completion)
     ? 'refused'
     : outcome;

@@ -3,7 +3,7 @@ import type { MessageLog } from '../../util/message-log.ts';
 import type { Tallied } from '../../util/tally.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import type { Circumstances, HistoryEvent } from '../histories/index.ts';
-import type { Verdict } from '../workloads/workload.ts';
+import type { HistoryVerdict } from '../workloads/workload.ts';
 
 /** A run of real processes, of the simulator or from a file, and its result. Times are milliseconds since the run began. */
 export type RunSource = {
@@ -36,7 +36,7 @@ export type RunSource = {
   readonly settleMs?: number;
   /** The requested faults that did not begin and end under load, such as `no kill ended under load`. */
   readonly notExercised?: readonly string[];
-  readonly verdict: Verdict;
+  readonly verdict: HistoryVerdict;
   /** Only for a failed simulation. */
   readonly diagnosis?: Diagnosis;
 };

@@ -8,17 +8,17 @@ import { type Percentiles, percentilesOf } from '../../util/percentiles.ts';
  * - `fail`: it was not applied, and never will be.
  * - `info`: it is unknown whether it was applied.
  */
-export type Outcome = 'ok' | 'refused' | 'fail' | 'info';
+export type OutcomeKind = 'ok' | 'refused' | 'fail' | 'info';
 
 /** A run in windows of equal width. Each contains the operations that ended in it. */
 export type Level = {
   readonly widthMs: number;
-  readonly counts: { readonly [outcome in Outcome]: readonly number[] };
+  readonly counts: { readonly [outcome in OutcomeKind]: readonly number[] };
   /** The latency of served operations, in milliseconds; null for a window without any. */
   readonly latency: readonly (Percentiles | null)[];
 };
 
-type Ended = Asked & { readonly outcome: Outcome };
+type Ended = Asked & { readonly outcome: OutcomeKind };
 
 const MIN_WIDTH_MS = 50;
 const MAX_WINDOWS = 1000;

@@ -7,7 +7,7 @@ import { hasDefiniteResult } from '../histories/history.ts';
 import type { OpenCall } from '../workloads/progress.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { drawRequestTimes, nextRequest, toScriptedReply } from '../workloads/requests.ts';
-import type { Call, Clients as Drawn, Outcome, Reply, Request, Workload } from '../workloads/workload.ts';
+import type { Call, CallOutcome, Clients as Drawn, Reply, Request, Workload } from '../workloads/workload.ts';
 import type { Body, Network } from './network.ts';
 import type { Schedule } from './schedule.ts';
 
@@ -42,7 +42,7 @@ export type ClientsOptions = {
 export type EndedCall = {
   readonly call: Call;
   readonly startedMs: number;
-  readonly outcome: Outcome;
+  readonly outcome: CallOutcome;
   readonly reply: Reply;
   /** The client's own link has lost each copy of the request, or its reply. */
   readonly isLost: boolean;
@@ -199,8 +199,8 @@ export class Clients {
 
   /** Lets a client of the load, or one from `reserve`, make one call. */
   begin(client: number, call: Call, recorder: Recorder) {
-    let outcome: Outcome | null = null;
-    const done = (ended: Outcome) => {
+    let outcome: CallOutcome | null = null;
+    const done = (ended: CallOutcome) => {
       outcome = ended;
     };
     this.#perform(`c${client}`, client, this.#processes++, call, done, recorder);
@@ -241,7 +241,7 @@ export class Clients {
     const next = (call: Call | undefined) => {
       if (call === undefined) return done();
       if (isStopped) return;
-      const onOutcome = (outcome: Outcome) => {
+      const onOutcome = (outcome: CallOutcome) => {
         if (hasDefiniteResult(outcome)) next(calls.next().value);
         else if (this.#options.maelstrom) this.#schedule.after(REPEAT_MS, () => next(call));
         else next(call);
@@ -266,7 +266,7 @@ export class Clients {
     client: number,
     process: number,
     call: Call,
-    done: (outcome: Outcome, reply: Reply) => void,
+    done: (outcome: CallOutcome, reply: Reply) => void,
     recorder = this.recorder,
   ): void {
     const name = this.addressOf(label);

@@ -11,7 +11,7 @@ import { lacksMessages } from '../faults/deploy.ts';
 import type { FaultyCluster, FaultyNode, MemberChange, WriteOutcome } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
-import type { Refusal } from './drive.ts';
+import type { StartRefusal } from './drive.ts';
 import type { HostEnvironment } from './host.ts';
 import { type HostWatcher, SimulatedHost } from './host.ts';
 import { MembershipTracker } from './membership-tracker.ts';
@@ -218,7 +218,7 @@ export class Cluster {
     });
   }
 
-  #refuse(host: SimulatedHost, { refused, text }: Refusal): void {
+  #refuse(host: SimulatedHost, { refused, text }: StartRefusal): void {
     const { record, watcher, tracer } = this.#options;
     const { name } = host;
     watcher.onCrash?.(host);

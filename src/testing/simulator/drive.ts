@@ -10,9 +10,12 @@ import type { Prng } from '../../util/prng.ts';
 import type { DiskCopy, WriteOutcome } from '../faults/fault.ts';
 
 /** What a node has restored at its start, or why it cannot start. */
-export type Opening = { readonly disk: Disk; readonly restored: Restored } | Refusal;
+export type Opening = { readonly disk: Disk; readonly restored: Restored } | StartRefusal;
 /** Why a node cannot start: an error of the storage code, such as `corrupt`, or a failure of the drive. */
-export type Refusal = { readonly refused: StorageError['kind'] | DiskFailure['kind']; readonly text: string };
+export type StartRefusal = {
+  readonly refused: StorageError['kind'] | DiskFailure['kind'];
+  readonly text: string;
+};
 
 /** How records are stored, and how corruption changes the value of one. */
 export type Records<V> = {

@@ -23,7 +23,7 @@ import {
   violated,
   withConclusion,
 } from '../workloads/verdict.ts';
-import type { Figure, Verdict, Workload } from '../workloads/workload.ts';
+import type { Figure, HistoryVerdict, Workload } from '../workloads/workload.ts';
 import { headlineText } from '../workloads/workload.ts';
 import { Unavailable } from './availability.ts';
 import { Clients, type ClientsOptions, type EndedCall } from './clients.ts';
@@ -48,7 +48,7 @@ export type Period = { readonly untilMs: number; readonly isDone: () => boolean 
 export type Phase<Result = void> = Generator<Period, Result, undefined>;
 
 /** The verdict of a workload's checker with further details, and all that a run has judged. */
-export type Amended = { readonly verdict: Verdict; readonly judgements: readonly Judgement[] };
+export type Amended = { readonly verdict: HistoryVerdict; readonly judgements: readonly Judgement[] };
 
 /** The user's machines, and the workload that uses them. */
 export type OwnActors = Pick<HostEnvironment, 'createCore' | 'wireProtocol'> &
@@ -213,7 +213,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   /** The same statistics as texts. */
   protected abstract figures(): readonly Figure[];
   /** Adds this kind of run's own findings to the verdict of the workload. */
-  protected amend(verdict: Verdict, ofHistory: readonly Judgement[]): Amended {
+  protected amend(verdict: HistoryVerdict, ofHistory: readonly Judgement[]): Amended {
     // Of all that the checker of actors has not seen, only properties have just their name in quotes.
     const unseen = ((verdict.details.unseen ?? []) as readonly string[]).filter((one) => one.startsWith('"'));
     const limits = unseen.map((name) => limited(name, 'sample', `no run has exercised ${name}`));

@@ -27,7 +27,7 @@ export type Task = {
 };
 
 /** The outcome of a run, as JSON. */
-export type Outcome = {
+export type RunOutcome = {
   readonly failure: string | null;
   readonly judgements: readonly Judgement[];
   /** What is printed before the verdict. The lines of `--verbose` are missing if a callback took them. */
@@ -53,7 +53,7 @@ export type Writes = { readonly acknowledged: number; readonly lost: number };
  * before it.
  */
 export type Reply =
-  | { readonly outcome: Outcome; readonly error: null }
+  | { readonly outcome: RunOutcome; readonly error: null }
   | { readonly outcome: null; readonly error: string; readonly lines: readonly string[] };
 
 /** Callbacks for a run in this process. */
@@ -66,7 +66,7 @@ export type Watchers = {
 };
 
 /** A run that was performed in this process. */
-export type Run = { readonly outcome: Outcome; readonly source: () => RunSource };
+export type Run = { readonly outcome: RunOutcome; readonly source: () => RunSource };
 
 /** The modules of `--actors` and `--protocol` that this process has loaded, each with a function that creates its runs. */
 export const MODULE_RUNS = new Map<string | typeof SERVED_NODES | undefined, typeof createRun>();
@@ -107,10 +107,10 @@ export function runTask(
       judgements: result.judgements,
       lines: [...lines, ...linesAbout(result, wanted, blameDuplicates(result))],
       reached,
-      unseen: verdict.details.unseen as Outcome['unseen'],
-      transitions: verdict.details.transitions as Outcome['transitions'],
-      assumptions: verdict.details.assumptions as Outcome['assumptions'],
-      successes: verdict.details.successes as Outcome['successes'],
+      unseen: verdict.details.unseen as RunOutcome['unseen'],
+      transitions: verdict.details.transitions as RunOutcome['transitions'],
+      assumptions: verdict.details.assumptions as RunOutcome['assumptions'],
+      successes: verdict.details.successes as RunOutcome['successes'],
       traceHash,
       virtualSeconds: stats.virtualSeconds,
       writes: survival === undefined ? null : { acknowledged: survival.acknowledged, lost: survival.lost },

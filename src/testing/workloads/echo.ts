@@ -3,7 +3,7 @@ import { type HistoryEvent, operations } from '../histories/index.ts';
 import { identity, show } from '../histories/json.ts';
 import { contradiction, Problems } from '../histories/problems.ts';
 import { MAELSTROM_RULES, nodeOf, outcomeBy, verdictOf } from './maelstrom.ts';
-import type { ProtocolWorkload, Verdict } from './workload.ts';
+import type { HistoryVerdict, ProtocolWorkload } from './workload.ts';
 
 /** Maelstrom's `echo`. */
 export const echo: ProtocolWorkload = {
@@ -32,7 +32,7 @@ export const echo: ProtocolWorkload = {
 };
 
 /** Maelstrom requires an echo for every request. Here, any fault but a partition excuses a missing one. */
-function check(history: readonly HistoryEvent[]): Verdict {
+function check(history: readonly HistoryEvent[]): HistoryVerdict {
   const isExcused = history.some(
     ({ process, f }) =>
       process === 'nemesis' && !/^((start-)?partition|heal|request|stop|(start|resume)$)/.test(f),

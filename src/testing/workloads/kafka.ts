@@ -13,10 +13,10 @@ import {
 import { type FieldRule, integer } from './replies.ts';
 import {
   type Call,
+  type CallOutcome,
   type Clients,
   type ClientsOptions,
   draw,
-  type Outcome,
   type Probe,
   type ProtocolWorkload,
   type Reply,
@@ -141,7 +141,7 @@ class KafkaClients implements Clients {
     return this.#consumer(client).uncommitted !== null;
   }
 
-  ended(client: number, { node, operation: { f, key, value } }: Call, reply: Reply): Outcome {
+  ended(client: number, { node, operation: { f, key, value } }: Call, reply: Reply): CallOutcome {
     return outcomeBy(reply, f !== 'send' && f !== 'commit_offsets', (body) => {
       if (f === 'send') {
         this.#acknowledge(key as string, body.offset as number);

@@ -15,20 +15,20 @@ import { errorOutcome } from './maelstrom.ts';
 import { anything, type ReplyShapes } from './replies.ts';
 import {
   type Call,
+  type CallOutcome,
   type CheckContext,
   type Clients,
   type ClientsOptions,
   draw,
   type Headline,
+  type HistoryVerdict,
   listKinds,
   type Mix,
-  type Outcome,
   type Probe,
   type ProtocolWorkload,
   type Reply,
   type RequestedOperation,
   VALIDITY,
-  type Verdict,
 } from './workload.ts';
 
 const REPLIES: ReplyShapes = {
@@ -109,7 +109,7 @@ export class RegisterClients implements Clients {
     return { node: this.nodeOf(client), ...this.register(draw(this.#mix, this.prng), this.keyOf(client)) };
   }
 
-  ended(_client: number, { operation }: Call, reply: Reply): Outcome {
+  ended(_client: number, { operation }: Call, reply: Reply): CallOutcome {
     const outcome = outcomeOf(operation, reply);
     const { f, key = null, value } = operation;
     if (f === 'cas' && this.#cas !== 'served' && outcome.type !== 'info')
@@ -192,7 +192,7 @@ export class RegisterClients implements Clients {
  * The outcome of an operation, by Maelstrom's rules. A read changes nothing, so one that did not succeed is always
  * `fail`. Any other operation without a definite reply is `info`.
  */
-export function outcomeOf({ f }: RequestedOperation, reply: Reply): Outcome {
+export function outcomeOf({ f }: RequestedOperation, reply: Reply): CallOutcome {
   const isRead = f === 'read' || f === 'ryw_read';
   const open = isRead || f === 'echo' ? 'fail' : 'info';
   if (typeof reply === 'string') return { type: open, error: reply };
@@ -222,7 +222,7 @@ const WRONG_CAS_CODE =
 export function checkRegisters(
   history: readonly HistoryEvent[],
   { isCancelled, isStrict, initialValue }: CheckContext,
-): Verdict {
+): HistoryVerdict {
   const check = (ignoresCasCodes: boolean) =>
     checkLinearizability(linearizableEvents(history), {
       cancelled: isCancelled,

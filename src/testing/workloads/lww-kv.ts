@@ -17,21 +17,21 @@ import { errorOutcome, requireUniqueWrites } from './maelstrom.ts';
 import { anything, type FieldRule, index, type ReplyBody, type ReplyShapes, type Shape } from './replies.ts';
 import {
   type Call,
+  type CallOutcome,
   type CheckContext,
   type Clients,
   type ClientsOptions,
   draw,
   type Figure,
   type Headline,
+  type HistoryVerdict,
   listKinds,
   type Mix,
-  type Outcome,
   type Probe,
   type ProtocolWorkload,
   type Reply,
   type RequestedOperation,
   VALIDITY,
-  type Verdict,
 } from './workload.ts';
 
 const timestamp: FieldRule = (value) =>
@@ -140,7 +140,7 @@ class StoreClients implements Clients {
     return this.#call(f, key, prng.pick(nodes()), prng.chance(0.5), saw);
   }
 
-  ended(client: number, { operation }: Call, reply: Reply): Outcome {
+  ended(client: number, { operation }: Call, reply: Reply): CallOutcome {
     const { outcome, observation } = observe(operation, reply);
     const { key = null } = operation;
     // The client of the last reads remembers nothing.
@@ -197,7 +197,7 @@ class BasicClients implements Clients {
     return this.#call(client, draw(mix, prng), prng.pick(this.#activeKeys), prng.pick(nodes()));
   }
 
-  ended(client: number, { operation }: Call, reply: Reply): Outcome {
+  ended(client: number, { operation }: Call, reply: Reply): CallOutcome {
     const { outcome, observation } = observe(operation, reply);
     const { key = null } = operation;
     this.#keys.set(canonicalJson(key), key);
@@ -265,7 +265,7 @@ function createWrite(
 function observe(
   { value = null, saw }: RequestedOperation,
   reply: Reply,
-): { outcome: Outcome; observation: Observation | null } {
+): { outcome: CallOutcome; observation: Observation | null } {
   const isRead = saw === undefined;
   const unknown = isRead ? 'fail' : 'info';
   if (typeof reply === 'string') return { outcome: { type: unknown, error: reply }, observation: null };
@@ -366,7 +366,7 @@ function survivalVerdict(
   history: readonly HistoryEvent[],
   mode: Mode,
   { circumstances }: CheckContext,
-): Verdict {
+): HistoryVerdict {
   const survival = checkSurvival(history, { mode, circumstances });
   const { verdict, violations, losses, lost } = survival;
   const isIllegal = verdict === 'illegal';
@@ -414,6 +414,6 @@ function figuresOf({ acknowledged, held, covered, lost, lostTo, converged }: Sur
 }
 
 /** What became of the acknowledged writes; undefined for a verdict of another workload. */
-export function survivalOf({ details }: Verdict): SurvivalResult | undefined {
+export function survivalOf({ details }: HistoryVerdict): SurvivalResult | undefined {
   return details.survival as SurvivalResult | undefined;
 }

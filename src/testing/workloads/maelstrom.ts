@@ -6,15 +6,15 @@ import { canonicalJson } from '../histories/json.ts';
 import type { ReplyBody } from './replies.ts';
 import type {
   Call,
+  CallOutcome,
   CheckContext,
   Clients,
   ClientsOptions,
   Headline,
-  Outcome,
+  HistoryVerdict,
   Reply,
   Request,
   RequestedOperation,
-  Verdict,
   Workload,
 } from './workload.ts';
 import { draw, listKinds, type Mix, VALIDITY } from './workload.ts';
@@ -69,7 +69,11 @@ export function nodeOf(client: number, { nodes }: ClientsOptions): string {
  * @param isRead the operation changes nothing, so it has failed unless it succeeded
  * @param resultOf the value for the history; undefined keeps that of the invocation
  */
-export function outcomeBy(reply: Reply, isRead: boolean, resultOf: (reply: ReplyBody) => unknown): Outcome {
+export function outcomeBy(
+  reply: Reply,
+  isRead: boolean,
+  resultOf: (reply: ReplyBody) => unknown,
+): CallOutcome {
   const open = isRead ? 'fail' : 'info';
   if (typeof reply === 'string') return { type: open, error: reply };
   if (reply.type === 'error') return errorOutcome(reply, open);
@@ -81,7 +85,7 @@ export function outcomeBy(reply: Reply, isRead: boolean, resultOf: (reply: Reply
  * The outcome of an error reply. An unknown or missing code is indefinite: Maelstrom's Go library leaves out code 0.
  * @param open the type of the outcome for an indefinite error
  */
-export function errorOutcome({ code, text }: ReplyBody, open: 'fail' | 'info'): Outcome {
+export function errorOutcome({ code, text }: ReplyBody, open: 'fail' | 'info'): CallOutcome {
   const name = code === undefined ? 'no code' : `code ${JSON.stringify(code)}`;
   return {
     type: isDefinite(code as number) ? 'fail' : open,
@@ -148,7 +152,7 @@ export function messagesPerOperation(
 export function verdictOf(
   { problems, notes, ...result }: CheckResult,
   texts: { readonly [verdict in CheckResult['verdict']]: string },
-): Verdict {
+): HistoryVerdict {
   const { verdict, counts } = result;
   const found = Object.entries(counts).map(([type, count]) =>
     count === 1 ? type : `${formatNumber(count)} × ${type}`,

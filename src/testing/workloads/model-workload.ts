@@ -24,11 +24,11 @@ import {
   type ClientsOptions,
   type Doubt,
   type Headline,
+  type HistoryVerdict,
   type ProtocolWorkload,
   type Request,
   type RequestedOperation,
   VALIDITY,
-  type Verdict,
 } from './workload.ts';
 
 /** A user's own workload: operations, and a chart that is their sequential specification. */
@@ -174,8 +174,8 @@ function judge(
   options: WorkloadOptions,
   history: readonly HistoryEvent[],
   { isCancelled }: CheckContext,
-): Verdict {
-  const toVerdict = (valid: Verdict['valid'], headline: Headline): Verdict => ({
+): HistoryVerdict {
+  const toVerdict = (valid: HistoryVerdict['valid'], headline: Headline): HistoryVerdict => ({
     valid,
     headlines: [headline],
     anomalies: [],

@@ -4,7 +4,7 @@ import { inWords } from '../../util/usage.ts';
 import { isTolerated, listOutages } from '../faults/outage.ts';
 import { type HistoryEvent, hasDefiniteResult } from '../histories/history.ts';
 import { held, type Judgement, limited, unjudged, waived } from './verdict.ts';
-import type { Call, Clients, Doubt, Outcome, Probe, Request, Workload } from './workload.ts';
+import type { Call, CallOutcome, Clients, Doubt, Probe, Request, Workload } from './workload.ts';
 
 /**
  * The definition of progress, for `check`, `sim` and `test`. When the faults have ended, every open operation completes,
@@ -64,7 +64,7 @@ export type ProbedCluster = {
   /** Returns the number of a client that has made no call yet. */
   reserveClient(): number;
   /** Begins a call. `outcome` returns null until it has ended, which a client without a chart does at its timeout. */
-  begin(client: number, call: Call): { readonly name: string; outcome(): Outcome | null };
+  begin(client: number, call: Call): { readonly name: string; outcome(): CallOutcome | null };
   /** The operations that client charts have not completed. */
   listOpen(): readonly OpenCall[];
   history(): readonly HistoryEvent[];

@@ -1,5 +1,5 @@
 import type { HistoryEvent, Json } from '../histories/history.ts';
-import type { Call, Outcome, Request } from './workload.ts';
+import type { Call, CallOutcome, Request } from './workload.ts';
 
 /** The `f` of the events that `extraRequest` adds. */
 export const EXTRA_REQUEST = 'request';
@@ -18,7 +18,7 @@ export class Recorder {
     this.add({ process, type: 'invoke', ...operation, client, node });
   }
 
-  ended(process: number, { node, operation }: Call, outcome: Outcome, _latencyMs?: number): void {
+  ended(process: number, { node, operation }: Call, outcome: CallOutcome, _latencyMs?: number): void {
     const { createIfNotExists: _, token: __, saw: ___, ...repeated } = operation;
     this.add({ process, ...repeated, node, ...outcome });
   }

@@ -16,19 +16,19 @@ import { checkRegisters, linKv, RegisterClients } from './lin-kv.ts';
 import { anything, type FieldRule, index, type ReplyShapes, type Shape } from './replies.ts';
 import {
   type Call,
+  type CallOutcome,
   type CheckContext,
   type ClientsOptions,
   draw,
   type Figure,
   type Headline,
+  type HistoryVerdict,
   type Mix,
-  type Outcome,
   type Probe,
   type ProtocolWorkload,
   type Reply,
   type RequestedOperation,
   VALIDITY,
-  type Verdict,
   worstOf,
 } from './workload.ts';
 
@@ -138,7 +138,7 @@ class TokenClients extends RegisterClients {
     return { node, request, operation: { ...operation, session: `s${client + 1}` } };
   }
 
-  override ended(client: number, call: Call, reply: Reply): Outcome {
+  override ended(client: number, call: Call, reply: Reply): CallOutcome {
     const outcome = super.ended(client, call, reply);
     if (outcome.shownIndex !== undefined && !call.operation.f.endsWith('read'))
       this.#tokens.set(client, outcome.shownIndex);
@@ -207,7 +207,7 @@ class SessionClients extends RegisterClients {
     return { ...call, node, operation: { ...call.operation, session: session.name } };
   }
 
-  override ended(client: number, call: Call, reply: Reply): Outcome {
+  override ended(client: number, call: Call, reply: Reply): CallOutcome {
     const outcome = super.ended(client, call, reply);
     const session = this.#sessions.get(client);
     if (session === undefined || session.name !== call.operation.session) return outcome;
@@ -305,7 +305,7 @@ function sessionsVerdict(
   history: readonly HistoryEvent[],
   context: CheckContext,
   guarantees: readonly Guarantee[],
-): Verdict {
+): HistoryVerdict {
   const registers = checkRegisters(history, context);
   const sessions = checkSessions(history, { guarantees });
   const indices = checkIndices(history);

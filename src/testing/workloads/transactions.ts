@@ -16,7 +16,7 @@ import {
   verdictOf,
 } from './maelstrom.ts';
 import { anything, type FieldRule, listRule } from './replies.ts';
-import { draw, listKinds, type ProtocolWorkload, type Settings, type Verdict } from './workload.ts';
+import { draw, type HistoryVerdict, listKinds, type ProtocolWorkload, type Settings } from './workload.ts';
 
 /** Far above the values that a protocol's own requests write. */
 const PROBE_OFFSET = 1_000_000;
@@ -149,7 +149,7 @@ function transactions(
 function transactionsVerdict(
   history: Iterable<HistoryEvent>,
   consistencyModels: readonly ConsistencyModel[],
-): Verdict {
+): HistoryVerdict {
   const result = checkTransactions(history, { consistencyModels });
   return verdictOf(result, {
     ok: `${counted(result.committed, 'transaction')}, and no anomaly that ${consistencyModels.join(' or ')} forbids`,

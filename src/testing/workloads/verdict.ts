@@ -1,5 +1,5 @@
 import { counted } from '../../util/format.ts';
-import { type Headline, headlineText, type Validity, type Verdict } from './workload.ts';
+import { type Headline, type HistoryVerdict, headlineText, type Validity } from './workload.ts';
 
 /**
  * The verdict of `check`, `sim`, `test` and `verify`. Each property reports whether it was judged, and `conclude`
@@ -109,7 +109,7 @@ export function conclude(
 }
 
 /** What the checker of a workload has judged in a history. */
-export function judgeHistory({ valid, headlines }: Verdict): Judgement[] {
+export function judgeHistory({ valid, headlines }: HistoryVerdict): Judgement[] {
   const property = 'the history';
   const judgements = headlines.map((finding): Judgement => {
     if (finding.kind === 'bad') return { property, status: 'violated', finding };
@@ -124,7 +124,7 @@ export function judgeHistory({ valid, headlines }: Verdict): Judgement[] {
 }
 
 /** Replaces the verdict of a checker by that of the whole run. */
-export function withConclusion(verdict: Verdict, judgements: readonly Judgement[]): Verdict {
+export function withConclusion(verdict: HistoryVerdict, judgements: readonly Judgement[]): HistoryVerdict {
   const { valid, headlines } = conclude(judgements);
   return { ...verdict, valid, headlines };
 }

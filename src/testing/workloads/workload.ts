@@ -49,9 +49,9 @@ export type Workload = {
   /** The clients of one run. */
   clients(options: ClientsOptions): Clients;
   /** Checks a whole history. */
-  check(history: readonly HistoryEvent[], context: CheckContext): Verdict;
+  check(history: readonly HistoryEvent[], context: CheckContext): HistoryVerdict;
   /** The same for a history that is read once, if the checker need not keep it. */
-  checkStream?(history: Iterable<HistoryEvent>, settings: Settings | undefined): Verdict;
+  checkStream?(history: Iterable<HistoryEvent>, settings: Settings | undefined): HistoryVerdict;
   /**
    * Whether all these calls block after some linearization of the history, as they do for a lock that is held. Only a
    * user's model has operations that block.
@@ -122,7 +122,7 @@ export type RequestedOperation = Pick<
 >;
 
 /** The outcome of an operation, with the fields of the completion in the history. */
-export type Outcome = Pick<
+export type CallOutcome = Pick<
   HistoryEvent,
   'error' | 'value' | 'shownIndex' | 'servedBy' | 'waitedMs' | 'ts'
 > & { readonly type: 'ok' | 'fail' | 'info' };
@@ -149,7 +149,7 @@ export type Clients = {
   /** Whether the next operation of this client completes its last one, and so does not count towards the rate. */
   continues?(client: number): boolean;
   /** The outcome of a call, according to its reply. The client remembers what it needs for its next calls. */
-  ended(client: number, call: Call, reply: Reply): Outcome;
+  ended(client: number, call: Call, reply: Reply): CallOutcome;
   /** A plain read or write of an additional client, always of the same key. Absent if there is no such operation. */
   single?(kind: 'read' | 'write', node: string): Call;
   /** One call of each kind that this client may make now. Absent if there is only one kind, which `next` returns. */
@@ -195,7 +195,7 @@ export type CheckContext = {
 export type Validity = true | false | 'unknown';
 
 /** The verdict on a history. */
-export type Verdict = {
+export type HistoryVerdict = {
   readonly valid: Validity;
   /** One line each; the last one is the verdict. */
   readonly headlines: readonly Headline[];

@@ -1,7 +1,7 @@
 import type { FaultBand } from '../../../src/testing/faults/fault.ts';
 import type { HistoryEvent } from '../../../src/testing/histories/index.ts';
 import type { RunSource } from '../../../src/testing/report/source.ts';
-import type { Verdict } from '../../../src/testing/workloads/workload.ts';
+import type { HistoryVerdict } from '../../../src/testing/workloads/workload.ts';
 import { Tally } from '../../../src/util/tally.ts';
 
 /** Builds a history. The operations of one process do not overlap. */
@@ -42,7 +42,7 @@ export function band(
 }
 
 /** A verdict in which every property holds, apart from `more`. */
-export function verdictWith(more: Partial<Verdict> = {}): Verdict {
+export function verdictWith(more: Partial<HistoryVerdict> = {}): HistoryVerdict {
   return {
     valid: true,
     headlines: [{ kind: 'good', mark: 'LINEARIZABLE', text: 'every property held' }],

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Outcome } from '../../../src/testing/report/windows.ts';
+import type { OutcomeKind } from '../../../src/testing/report/windows.ts';
 import { levelOf, levelsOf } from '../../../src/testing/report/windows.ts';
 import { type Asked, serviceOf } from '../../../src/util/availability.ts';
 
 const END = 1000;
 const outcomes = ['ok', 'refused', 'fail', 'info'] as const;
 
-function operation(beganMs: number, endedMs: number, outcome: Outcome, node = 'n1') {
+function operation(beganMs: number, endedMs: number, outcome: OutcomeKind, node = 'n1') {
   return { node, outcome, served: outcome === 'ok' || outcome === 'refused', beganMs, endedMs };
 }
 

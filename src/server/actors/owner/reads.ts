@@ -5,7 +5,7 @@ import type { Outcome } from '../../wire/operations.ts';
 import type { JobCause, ShowCall, StepReport } from '../executor/protocol.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { explainActor, explainEvent, splitName } from '../model/record.ts';
-import type { Refusal } from '../step/result.ts';
+import type { StepRefusal } from '../step/result.ts';
 import { type Edit, formatName, type Shown, showAsStored, showUnreadable } from '../step/step.ts';
 import type { OwnerHost } from './ports.ts';
 
@@ -28,13 +28,13 @@ export function withDeadLetters(outcome: Outcome, oldest: readonly OutboxMessage
 /**
  * Builds a retryable error for use during a rolling deploy, when a worker with different code may soon own the actor.
  */
-export function buildDeployError(fault: string): Refusal {
+export function buildDeployError(fault: string): StepRefusal {
   const text = `${fault}. Another worker runs different code, so retry when the deploy has finished`;
   return { type: 'error', code: ERROR.temporarilyUnavailable, text };
 }
 
 /** Builds the retryable error for an event that only another process's version of the machine can handle. */
-export function buildUnknownEventError(type: string, event: string): Refusal {
+export function buildUnknownEventError(type: string, event: string): StepRefusal {
   return buildDeployError(`this version of the machine ${type} does not accept ${event}`);
 }
 
@@ -63,7 +63,7 @@ export function showActor(
   { types, executor }: Pick<OwnerHost, 'types' | 'executor'>,
   name: string,
   row: ActorRow,
-  done: (shown: Shown | Refusal) => void,
+  done: (shown: Shown | StepRefusal) => void,
 ): void {
   const stored = showAsStored(types, name, row);
   if (stored !== null) return done(stored);

@@ -4,7 +4,7 @@ import type { ActorChange, ActorRow, OutboxMessage } from '../../wire/actor-chan
 import type { Outcome } from '../../wire/operations.ts';
 import type { LiveActor } from './live-actor.ts';
 
-export type Refusal = Extract<Outcome, { type: 'error' }>;
+export type StepRefusal = Extract<Outcome, { type: 'error' }>;
 
 /** An error of user code. `isUnreadable` means that this code cannot load the stored actor. */
 export type Failure = {
@@ -49,7 +49,7 @@ export type StepResult = Diagnostics &
     | { readonly kind: 'deleted' }
     /** The event is part of the next step, which saves its changes. See `SharedSave`. */
     | { readonly kind: 'merged' }
-    | { readonly kind: 'refused'; readonly error: Refusal }
+    | { readonly kind: 'refused'; readonly error: StepRefusal }
     /** The current code cannot handle the message. With `isRefused`, it can, but not in the present state. */
     | { readonly kind: 'deadLetter'; readonly reason: string; readonly isRefused?: true }
     /** The actor cannot take the message yet, so it stays in the outbox. */
@@ -64,7 +64,7 @@ export type Diagnostics = { event?: AnyEventObject | undefined; readonly failure
 export const UNCHANGED: StepResult = { kind: 'unchanged' };
 export const HELD: StepResult = { kind: 'held' };
 
-export function refuse(code: Refusal['code'], text: string, more?: Partial<Refusal>): StepResult {
+export function refuse(code: StepRefusal['code'], text: string, more?: Partial<StepRefusal>): StepResult {
   return { kind: 'refused', error: { type: 'error', code, text, ...more } };
 }
 

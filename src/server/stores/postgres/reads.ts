@@ -18,7 +18,7 @@ import {
   showActor,
   withDeadLetters,
 } from '../../actors/owner/reads.ts';
-import type { Refusal } from '../../actors/step/result.ts';
+import type { StepRefusal } from '../../actors/step/result.ts';
 import type { Shown } from '../../actors/step/step.ts';
 import { type HttpError, unavailable } from '../../util/http-error.ts';
 import type { OutboxMessage } from '../../wire/actor-changes.ts';
@@ -233,7 +233,7 @@ function openActorReads(database: Database, read: Query, host: ReadHost): Pick<R
     });
     if (found.listing === null) return responseWith(ABSENT);
     const row = decodeRowColumns(found);
-    const actor = await new Promise<Shown | Refusal>((resolve) => showActor(host, name, row, resolve));
+    const actor = await new Promise<Shown | StepRefusal>((resolve) => showActor(host, name, row, resolve));
     if ('code' in actor) return { outcome: actor, index: null };
     if (actor.fault !== undefined && host.hasOtherCode?.(type))
       return { outcome: buildDeployError(actor.fault), index: null };

@@ -1,7 +1,7 @@
 import { excerpt, fromJson, type Json, sameJson, withoutTypes } from '../../../../machines/json.ts';
 import type { HistoryEvent } from '../../../testing/histories/history.ts';
 import { operations, type RecordedOperation } from '../../../testing/histories/operations.ts';
-import type { Headline, Verdict } from '../../../testing/workloads/workload.ts';
+import type { Headline, HistoryVerdict } from '../../../testing/workloads/workload.ts';
 import { counted } from '../../../util/format.ts';
 import { parseView } from '../../actors/model/record.ts';
 import { MAX_VIEW_LENGTH } from '../../wire/idempotency.ts';
@@ -34,7 +34,7 @@ export type StepLog = {
  * Wing 1990, section 2.2) if each step ran on the result of the one before, if these steps give every response that the
  * clients got, and if the order agrees with real time. This takes linear time.
  */
-export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]): Verdict {
+export function checkActors(scenario: Scenario, history: readonly HistoryEvent[]): HistoryVerdict {
   const all = operations(history, false);
   const log = all.find(({ f }) => f === 'commits')?.completion?.value as StepLog | undefined;
   const nothing = { anomalies: [], contradictions: [], figures: [], details: {} };

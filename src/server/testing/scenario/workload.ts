@@ -4,10 +4,10 @@ import { errorOutcome } from '../../../testing/workloads/maelstrom.ts';
 import { anything, index, type ReplyShapes } from '../../../testing/workloads/replies.ts';
 import {
   type Call,
+  type CallOutcome,
   type Clients,
   type ClientsOptions,
   draw,
-  type Outcome,
   type Reply,
   type Workload,
 } from '../../../testing/workloads/workload.ts';
@@ -117,7 +117,7 @@ class ActorClients implements Clients {
     return { node, operation: { f: 'send', key, value }, request };
   }
 
-  ended(client: number, call: Call, reply: Reply): Outcome {
+  ended(client: number, call: Call, reply: Reply): CallOutcome {
     const { f, key } = call.operation;
     const outcome = outcomeOf(f, reply);
     const { type, value } = outcome;
@@ -161,7 +161,7 @@ class ActorClients implements Clients {
   }
 }
 
-function outcomeOf(f: string, reply: Reply): Outcome {
+function outcomeOf(f: string, reply: Reply): CallOutcome {
   const open = f === 'send' ? 'info' : 'fail';
   if (typeof reply === 'string') return { type: open, error: reply };
   const { type, in_reply_to: _, msg_id: __, accepts: ___, commit_index: shownIndex, ...view } = reply;

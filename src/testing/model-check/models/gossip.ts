@@ -14,7 +14,7 @@ import { merge, NO_VERSIONS, read, type Versions } from '../../../../machines/re
 import { computeReply, startComparison } from '../../../replica/gossip/anti-entropy.ts';
 import { buildItemId, Items, serializeItem } from '../../../replica/gossip/items.ts';
 import { createStepper } from '../../../runtime/step.ts';
-import type { ExternalEvent, Model, Outcome, Property, Sent } from '../model.ts';
+import type { EventOutcome, ExternalEvent, Model, Property, Sent } from '../model.ts';
 
 /**
  * A model of one key of the conflict store, with version vectors. Clients write blindly, or after a read. Nodes send
@@ -106,7 +106,7 @@ export function gossipModel(
     node: Node,
     names: readonly string[],
     event: GossipEvent,
-  ): Outcome<Node, Event> {
+  ): EventOutcome<Node, Event> {
     const sent: Sent<Event>[] = [];
     const peers = { ...node.peers };
     for (const peer of names) {

@@ -7,9 +7,9 @@ import {
 } from '../../../../machines/server/ownership.machine.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import {
+  type EventOutcome,
   type ExternalEvent,
   type Model,
-  type Outcome,
   type Property,
   type Sent,
   stateText,
@@ -211,7 +211,7 @@ function externalEventsOf(worker: string, shared: Shared): readonly ExternalEven
   ];
 }
 
-function withoutMessages(local: Local): Outcome<Local, Event> {
+function withoutMessages(local: Local): EventOutcome<Local, Event> {
   return { local, sent: [], note: null };
 }
 
@@ -220,7 +220,7 @@ function carryOut(
   worker: Worker,
   { snapshot, effects }: ReturnType<Rules['stepper']['start']>,
   counters: readonly number[] = [],
-): Outcome<Local, Event> {
+): EventOutcome<Local, Event> {
   let { joins, cache, isCommitting, lease } = worker;
   const sent: Sent<Event>[] = [];
   for (const effect of effects) {
@@ -246,7 +246,7 @@ function stepWorker(
   worker: Worker,
   event: Event,
   rules: Rules,
-): readonly Outcome<Local, Event>[] {
+): readonly EventOutcome<Local, Event>[] {
   const { chart, lease } = worker;
   const [session, unchanged] = [`${id}.${worker.joins}`, [withoutMessages(worker)]];
   if (chart.status !== 'active') return unchanged;
@@ -265,7 +265,7 @@ function stepWorker(
 }
 
 /** Increments the counter of any partition that the worker runs. */
-function write(worker: Worker, session: string): readonly Outcome<Local, Event>[] {
+function write(worker: Worker, session: string): readonly EventOutcome<Local, Event>[] {
   const { held, surplus } = worker.chart.context;
   const claims = held.filter((one) => !surplus.includes(one));
   if (worker.isCommitting || claims.length === 0) return [withoutMessages(worker)];
@@ -302,7 +302,11 @@ function promote(database: Database, replaced: Server): Database {
   };
 }
 
-function read(database: Database, { session, least }: Read, rules: Rules): readonly Outcome<Local, Event>[] {
+function read(
+  database: Database,
+  { session, least }: Read,
+  rules: Rules,
+): readonly EventOutcome<Local, Event>[] {
   const servers = [serverOf(database), ...(database.replaced === null ? [] : [database.replaced])];
   return servers.map(({ leases, total }) => {
     const isRefused = rules.checksServer && session != null && !leases.includes(session);
@@ -310,7 +314,7 @@ function read(database: Database, { session, least }: Read, rules: Rules): reado
   });
 }
 
-function stepDatabase(database: Database, event: Event, rules: Rules): readonly Outcome<Local, Event>[] {
+function stepDatabase(database: Database, event: Event, rules: Rules): readonly EventOutcome<Local, Event>[] {
   if (event.type === 'expire') return [withoutMessages(endSessionsOf(database, event.worker))];
   if (event.type === 'promote') return [withoutMessages(promote(database, serverOf(database)))];
   if (event.type === 'read') return read(database, event, rules);

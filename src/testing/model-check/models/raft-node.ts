@@ -7,7 +7,7 @@ import type { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { triage } from '../../../../machines/raft/terms.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
 import type { Stepper } from '../../../runtime/step.ts';
-import type { Outcome, Sent } from '../model.ts';
+import type { EventOutcome, Sent } from '../model.ts';
 import { checkQuorums } from './raft-derived-state.ts';
 
 /** A node in a check: Raft's chart, with a disk and a state machine that change only through the chart's effects. */
@@ -82,7 +82,7 @@ export class Turn {
    *
    * @param hasSeparateSync whether the sync of a leader's entries is an event of its own, `synced`
    */
-  run(event: NodeEvent, hasSeparateSync: boolean): Outcome<RaftNode, NodeEvent> {
+  run(event: NodeEvent, hasSeparateSync: boolean): EventOutcome<RaftNode, NodeEvent> {
     const node = this.#node;
     const note = this.#note;
     const { state } = node;

@@ -1,6 +1,6 @@
 import type { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { DEFAULT_LIMITS, REPEATED_BYTES } from '../../../../machines/raft/settings.ts';
-import type { Outcome, Sent } from '../model.ts';
+import type { EventOutcome, Sent } from '../model.ts';
 import { createCluster, type RaftModel } from './raft.ts';
 import type { NodeEvent, RaftNode } from './raft-node.ts';
 import { type Stage, startAfter } from './raft-prelude.ts';
@@ -348,7 +348,7 @@ export function createRaftSearch(search: Omit<RaftSearch, 'name'>, machine?: typ
   const { replicas = model.actors } = search;
   const isDelivered = ({ to, event }: Sent<NodeEvent>) =>
     !stopped.includes(to) && (event.type !== 'append.request' || replicas.includes(to));
-  const restrict = (outcome: Outcome<RaftNode, NodeEvent>) => ({
+  const restrict = (outcome: EventOutcome<RaftNode, NodeEvent>) => ({
     ...outcome,
     sent: outcome.sent.filter(isDelivered),
   });

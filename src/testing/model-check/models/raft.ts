@@ -9,7 +9,7 @@ import { markForwarded } from '../../../../machines/raft/reads.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
 import { createStepper, type Stepper } from '../../../runtime/step.ts';
 import { buildBounded, configOf } from '../../paths/config.ts';
-import { type Model, type Outcome, symmetries } from '../model.ts';
+import { type EventOutcome, type Model, symmetries } from '../model.ts';
 import { checkDerivedState, findMembership } from './raft-derived-state.ts';
 import {
   EMPTY_DISK,
@@ -53,7 +53,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
   function start(
     id: string,
     { incarnation, disk, lossesLeft }: Pick<RaftNode, 'incarnation' | 'disk' | 'lossesLeft'>,
-  ): Outcome<RaftNode, NodeEvent> {
+  ): EventOutcome<RaftNode, NodeEvent> {
     const isEmpty = disk.term === 0 && disk.entries.length === 0;
     const { snapshot } = steppers.plain.start({
       id,
@@ -67,7 +67,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
     return { local, sent: [], note: null };
   }
 
-  function step(id: string, node: RaftNode, event: NodeEvent): readonly Outcome<RaftNode, NodeEvent>[] {
+  function step(id: string, node: RaftNode, event: NodeEvent): readonly EventOutcome<RaftNode, NodeEvent>[] {
     const { snapshot, disk, incarnation, lossesLeft } = node;
     const { term, leader, membership } = snapshot.context;
     const leads = snapshot.matches('leader');

@@ -4,7 +4,7 @@ import type { RequestEvent, Submission } from '../../../../machines/requests/eve
 import { requestMachine } from '../../../../machines/requests/request.machine.ts';
 import { Origins } from '../../../replica/raft/origins.ts';
 import { createStepper } from '../../../runtime/step.ts';
-import type { ExternalEvent, Model, Outcome, Property, Sent, Witness } from '../model.ts';
+import type { EventOutcome, ExternalEvent, Model, Property, Sent, Witness } from '../model.ts';
 import { stateText, symmetries } from '../model.ts';
 
 /**
@@ -65,7 +65,7 @@ export function requestsModel(
     { term, charts }: Receiver,
     event: RequestEvent,
     isFor: (chart: Chart) => boolean,
-  ): Outcome<Local, Event> {
+  ): EventOutcome<Local, Event> {
     const sent: Sent<Event>[] = [];
     let note: Note | null = null;
     const floor = charts.find(({ status }) => status === 'active')?.context.first ?? charts.length + 1;
@@ -210,7 +210,7 @@ function outcomeOf(state: Chart['value']): RequestOutcome {
   return state === 'responded' || state === 'refused' || state === 'unknown' ? state : 'open';
 }
 
-function stepLog(nodes: readonly string[], log: Log, event: Event): readonly Outcome<Local, Event>[] {
+function stepLog(nodes: readonly string[], log: Log, event: Event): readonly EventOutcome<Local, Event>[] {
   const { term, entries, applied } = log;
   if (event.type === 'forward') {
     if (event.term !== term) return [];

@@ -3,7 +3,14 @@ import type { RywReadEffect, RywReadEvent } from '../../../../machines/session/r
 import { rywReadMachine } from '../../../../machines/session/ryw-read.machine.ts';
 import { sessionMachine } from '../../../../machines/session/session.machine.ts';
 import { createStepper } from '../../../runtime/step.ts';
-import { type ExternalEvent, type Model, type Outcome, type Sent, stateText, symmetries } from '../model.ts';
+import {
+  type EventOutcome,
+  type ExternalEvent,
+  type Model,
+  type Sent,
+  stateText,
+  symmetries,
+} from '../model.ts';
 
 /**
  * A model of one client that writes and reads at any node. A read carries the client's token, or relies on the session
@@ -68,7 +75,7 @@ export function sessionModel(
     number: number,
     index: number,
     isRead: boolean,
-  ): Outcome<Node, Event> => {
+  ): EventOutcome<Node, Event> => {
     const session = sessions.step(node.session ?? sessions.start(undefined).snapshot, {
       type: 'index.shown',
       index,
@@ -81,7 +88,7 @@ export function sessionModel(
     node: Node,
     before: NonNullable<Node['read']>,
     event: RywReadEvent,
-  ): Outcome<Node, Event> => {
+  ): EventOutcome<Node, Event> => {
     const { snapshot, effects } = reads.step(before, event);
     const read = snapshot.status === 'active' ? snapshot : null;
     const final = effects.find(({ type }: RywReadEffect) => type === 'serve' || type === 'respond');

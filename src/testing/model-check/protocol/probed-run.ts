@@ -2,7 +2,7 @@ import type { AnyEventObject } from 'xstate';
 import type { ClientCall } from '../../../maelstrom/protocol/definition.ts';
 import type { HistoryEvent } from '../../histories/history.ts';
 import { type ProbedCluster, RECOVERY_MS, type Waiting } from '../../workloads/progress.ts';
-import type { Call, Clients, Outcome, ProtocolWorkload } from '../../workloads/workload.ts';
+import type { Call, CallOutcome, Clients, ProtocolWorkload } from '../../workloads/workload.ts';
 import type { FaultFreeRun } from './fault-free-run.ts';
 
 const CLIENT_TIMEOUT_MS = 1000;
@@ -81,7 +81,7 @@ export class ProbedRun implements ProbedCluster {
       timeoutMs: workload.timeoutMs ?? CLIENT_TIMEOUT_MS,
       keepsHistory: workload.mustWait !== undefined,
     });
-    let outcome: Outcome | null = null;
+    let outcome: CallOutcome | null = null;
     const end = (reply: AnyEventObject | null | undefined) => {
       if (reply === undefined) return null;
       this.#malformed ??= this.#options.findMalformed({ ...call, client: name, reply });

@@ -1,9 +1,9 @@
 import { element, rounded, text } from '../../../util/html/markup.ts';
-import type { Outcome } from '../windows.ts';
+import type { OutcomeKind } from '../windows.ts';
 import { bar, type Draw, picture, plotWidth, scaleOf } from './frame.ts';
 
 /** The drawing order of the outcomes. Later ones cover earlier ones, so that failed operations stay visible. */
-const OUTCOMES: readonly Outcome[] = ['ok', 'refused', 'fail', 'info'];
+const OUTCOMES: readonly OutcomeKind[] = ['ok', 'refused', 'fail', 'info'];
 const MIN_BAR = 1.5;
 const GAP = 0.8;
 /** Bars that are closer than this, in pixels, are drawn as one. */
@@ -35,7 +35,12 @@ export const drawTimeline: Draw = (run, view) => {
   const each = laneHeight(lanes.length);
   const x = scaleOf(view);
   const inner = plotWidth(view);
-  const strokes: { readonly [outcome in Outcome]: Stroke[] } = { ok: [], refused: [], fail: [], info: [] };
+  const strokes: { readonly [outcome in OutcomeKind]: Stroke[] } = {
+    ok: [],
+    refused: [],
+    fail: [],
+    info: [],
+  };
   /** The last stroke of each outcome in each lane. */
   const latest = new Map<string, Stroke>();
   const labels: string[] = [];
@@ -92,7 +97,7 @@ export const drawTimeline: Draw = (run, view) => {
  * Outcomes also differ in shape, not only in colour: a failed operation is a thin line, and one of unknown outcome a
  * pale bar with a line.
  */
-function barsOf(outcome: Outcome, strokes: readonly Stroke[], each: number): string {
+function barsOf(outcome: OutcomeKind, strokes: readonly Stroke[], each: number): string {
   const [full, thin] = [each * 0.75, Math.max(2, each * 0.2)];
   const path = (width: number, kind = '') => {
     const down = (full - width) / 2;

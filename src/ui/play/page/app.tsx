@@ -11,7 +11,7 @@ import { Dialog } from './dialog.tsx';
 import { Guide } from './guide.tsx';
 import { Inside, Logs, Notes } from './inside.tsx';
 import { Player } from './player.tsx';
-import { Verdict } from './verdict.tsx';
+import { VerdictPanel } from './verdict.tsx';
 import { chosenHost, type Props, type View, worldOf } from './view.ts';
 
 /** The page: the cluster with its controls, and beside it the guide and the details. */
@@ -113,7 +113,7 @@ function Details(props: Props) {
   const host = chosenHost(props);
   return (
     <>
-      <Verdict {...props} />
+      <VerdictPanel {...props} />
       {host === undefined ? null : <Inside {...props} host={host} />}
       {host === undefined ? <Logs {...props} hosts={props.game.session.hosts} /> : null}
       <section class="card">
@@ -131,7 +131,7 @@ function Details(props: Props) {
 }
 
 /** The page for a link with a mistake. */
-export function Refusal({ text }: { readonly text: string }) {
+export function InvalidLinkPage({ text }: { readonly text: string }) {
   return (
     <main class="card refusal">
       <h1>This link cannot be played</h1>

@@ -3,7 +3,7 @@ import { isUsageError } from '../../../util/usage.ts';
 import { Game } from '../game.ts';
 import { readLink } from '../link.ts';
 import { storyNamed } from '../stories/index.ts';
-import { App, Refusal } from './app.tsx';
+import { App, InvalidLinkPage } from './app.tsx';
 import { addressOf } from './view.ts';
 
 /** The playground opens just before the first write of its client, when it has a leader. */
@@ -33,7 +33,7 @@ function open(): void {
     render(<App game={game} />, root);
   } catch (error) {
     if (!isUsageError(error)) throw error;
-    render(<Refusal text={`${error.message}; ${error.hint}.`.replaceAll('--', '')} />, root);
+    render(<InvalidLinkPage text={`${error.message}; ${error.hint}.`.replaceAll('--', '')} />, root);
   }
   publish();
 }

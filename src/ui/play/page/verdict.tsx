@@ -8,7 +8,7 @@ import { Notes } from './inside.tsx';
 import type { Props } from './view.ts';
 
 /** How the run ends, as soon as that is known; and for a failure, its explanation. */
-export function Verdict(props: Props) {
+export function VerdictPanel(props: Props) {
   const { game } = props;
   const { result } = game.furthest;
   if (result === null) return null;

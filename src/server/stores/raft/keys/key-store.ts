@@ -40,11 +40,11 @@ import {
   estimateResult,
   JSON_RESULT,
   planTransaction,
-  type Refusal,
   type ResultFormat,
   refuse,
   refuseDeletion,
   type TransactionPlan,
+  type TransactionRefusal,
 } from './transaction.ts';
 import { KeyWatches } from './watches.ts';
 
@@ -154,7 +154,7 @@ export class KeyStore {
   }
 
   /** Runs a read on a view of this node's own state, which is fixed when the work begins. */
-  *view<T>(work: (keys: KeyView) => Sliced<T>): Sliced<T | Refusal> {
+  *view<T>(work: (keys: KeyView) => Sliced<T>): Sliced<T | TransactionRefusal> {
     const items = this.#items.freeze();
     try {
       return yield* work(new KeyView(items, this.table.pages.freeze(items), this.#getHistory));
@@ -167,7 +167,7 @@ export class KeyStore {
   }
 
   /** Evaluates a read-only transaction on a fixed view of this node's own state. */
-  query(transaction: Transaction, format = JSON_RESULT): Sliced<TransactionResult | Refusal> {
+  query(transaction: Transaction, format = JSON_RESULT): Sliced<TransactionResult | TransactionRefusal> {
     return this.view((keys) => this.evaluate(keys, transaction, format));
   }
 
@@ -176,7 +176,7 @@ export class KeyStore {
     keys: KeyView,
     transaction: Transaction,
     format: ResultFormat,
-  ): Sliced<TransactionResult | Refusal> {
+  ): Sliced<TransactionResult | TransactionRefusal> {
     const context = { keys, leases: this.leases, revision: keys.revision, format };
     const plan = yield* planTransaction(transaction, context);
     return plan.type === 'error' ? plan : plan.result;

@@ -98,13 +98,13 @@ export type TransactionPlan = {
   readonly writes: readonly KeyWrite[];
 };
 
-export type Refusal = Extract<Outcome, { type: 'error' }>;
+export type TransactionRefusal = Extract<Outcome, { type: 'error' }>;
 
-export function refuse(reason: RefusalReason, text: string): Refusal {
+export function refuse(reason: RefusalReason, text: string): TransactionRefusal {
   return { type: 'error', code: ERROR.abort, text, reason };
 }
 
-export function refuseDeletion(fittingKeyCount: number): Refusal {
+export function refuseDeletion(fittingKeyCount: number): TransactionRefusal {
   const text =
     `nothing was deleted: the disk or the memory of a member has space to record the deletion of only ${counted(fittingKeyCount, 'key')} now. ` +
     'Delete in parts, such as longer prefixes; each part frees space for the next within seconds';
@@ -112,7 +112,7 @@ export function refuseDeletion(fittingKeyCount: number): Refusal {
 }
 
 /** Refuses a revision that is not between `oldest` and `latest`. */
-export function checkRevision(revision: number, oldest: number, latest: number): Refusal | null {
+export function checkRevision(revision: number, oldest: number, latest: number): TransactionRefusal | null {
   if (revision < oldest)
     return refuse('compacted', `revision ${revision} is compacted; the oldest is ${oldest}`);
   if (revision > latest)
@@ -128,7 +128,7 @@ export function checkRevision(revision: number, oldest: number, latest: number):
 export function* planTransaction(
   transaction: Transaction,
   context: TransactionContext,
-): Sliced<TransactionPlan | Refusal> {
+): Sliced<TransactionPlan | TransactionRefusal> {
   const draft = new TransactionDraft(context);
   const branch = yield* draft.chooseBranch(transaction);
   const refusal = draft.limitRefusal ?? checkSteps(context, listLeafSteps(branch));
@@ -219,7 +219,10 @@ function compareValues<T>(a: T, b: T): number {
 }
 
 /** Checks all puts before any read, as etcd does. */
-function checkSteps({ keys, leases }: TransactionContext, steps: readonly LeafStep[]): Refusal | null {
+function checkSteps(
+  { keys, leases }: TransactionContext,
+  steps: readonly LeafStep[],
+): TransactionRefusal | null {
   for (const step of steps) {
     if (step.type !== 'put') continue;
     const { key, content, lease } = step;
@@ -253,7 +256,7 @@ class TransactionDraft {
    * The refusal for the first limit that the transaction has exceeded. Steps then read no more keys, and the results
    * are incomplete.
    */
-  limitRefusal: Refusal | null = null;
+  limitRefusal: TransactionRefusal | null = null;
   readonly #context: TransactionContext;
   readonly #keys: KeyView;
   readonly #writtenItems = sortedMap<KeyItem | undefined>();
