@@ -1,7 +1,7 @@
 import { monotonicMs, sleep } from '../src/host/clock.ts';
 import { hasDefiniteResult } from '../src/testing/histories/index.ts';
 import { ClientRunner, type Observer } from '../src/testing/processes/clients.ts';
-import { Cluster } from '../src/testing/processes/cluster.ts';
+import { ProcessCluster } from '../src/testing/processes/cluster.ts';
 import { LeaderWatch } from '../src/testing/processes/leader-watch.ts';
 import { Network } from '../src/testing/processes/network.ts';
 import { Pace } from '../src/testing/processes/pace.ts';
@@ -71,7 +71,7 @@ const RETRY_MS = 50;
 
 /** A cluster that is measured many times, with no latency but the machine's own. */
 export class Subject {
-  readonly #cluster: Cluster;
+  readonly #cluster: ProcessCluster;
   readonly #network: Network;
   readonly #nodes: readonly string[];
   readonly #leaders: LeaderWatch;
@@ -83,7 +83,7 @@ export class Subject {
   #rounds = 0;
 
   private constructor(
-    cluster: Cluster,
+    cluster: ProcessCluster,
     network: Network,
     leaders: LeaderWatch,
     workload: Workload,
@@ -119,7 +119,7 @@ export class Subject {
       onViolation,
       onPeerMessage: (message) => leaders.watch(message),
     });
-    const cluster = new Cluster({
+    const cluster = new ProcessCluster({
       program,
       nodes,
       logDir,

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Cluster, type Member, StartError } from '../../src/testing/processes/cluster.ts';
+import { ProcessCluster, type ProcessMember, StartError } from '../../src/testing/processes/cluster.ts';
 import { Network } from '../../src/testing/processes/network.ts';
 import { Prng } from '../../src/util/prng.ts';
 
@@ -15,7 +15,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
-function memberThat(does: string): Member {
+function memberThat(does: string): ProcessMember {
   const network = new Network({
     latency: { kind: 'constant', meanMs: 0 },
     prng: new Prng(1),
@@ -24,7 +24,7 @@ function memberThat(does: string): Member {
       throw new Error(problem);
     },
   });
-  const cluster = new Cluster({
+  const cluster = new ProcessCluster({
     program: { name: 'test', file: process.execPath, args: ['-e', does] },
     logDir: root,
     nodes: ['n1'],

@@ -1,4 +1,4 @@
-import { drawLamport, type Message, type Note } from '../../util/html/lamport.ts';
+import { drawLamport, type LamportMessage, type Note } from '../../util/html/lamport.ts';
 import type { Drawing } from '../../util/html/plot.ts';
 import { listDroppedWrites } from '../experiments/experiment.ts';
 import type { Story, StoryEvent } from '../story.ts';
@@ -39,7 +39,7 @@ function describeEvent(
   event: StoryEvent,
   events: readonly StoryEvent[],
   lost: readonly string[],
-): (Message | Note)[] {
+): (LamportMessage | Note)[] {
   const { happening, atMs, node, clockMs } = event;
   const isLost = 'id' in happening && lost.includes(happening.id);
   const say = (words: string, kind: string) => note(atMs, node, words, isLost ? 'bad' : kind);
@@ -70,7 +70,7 @@ function describeEvent(
 }
 
 /** A replica sends its state. There is no arrow if its receiver has no lane. */
-function describeMessage(sent: StoryEvent, id: number, events: readonly StoryEvent[]): Message[] {
+function describeMessage(sent: StoryEvent, id: number, events: readonly StoryEvent[]): LamportMessage[] {
   const received = events.find(({ happening }) => happening.type === 'receive' && happening.message === id);
   if (received === undefined) return [];
   return [

@@ -21,7 +21,7 @@ import { HttpError } from '../util/http-error.ts';
 import { identifyClient, listRangeDeletions } from './audit.ts';
 import { CallMetrics } from './call-metrics.ts';
 import { etcdError, RpcError } from './errors.ts';
-import type { Member } from './member.ts';
+import type { EtcdMember } from './member.ts';
 import type { StreamingMethod, UnaryMethod } from './methods.ts';
 import { asBuffer, MAX_DEPTH } from './requests.ts';
 import { TxnResponseSchema } from './rpc_pb.ts';
@@ -60,7 +60,7 @@ export class Calls {
   /** The size of the largest request, as protobuf. */
   readonly requestBytes: number;
   readonly metrics = new CallMetrics();
-  readonly member: Member;
+  readonly member: EtcdMember;
   readonly #limits: Limits;
   readonly #log: Logger;
   readonly #auditLog: AuditLog;
@@ -70,7 +70,7 @@ export class Calls {
   #open = 0;
   #isClosing = false;
 
-  constructor(member: Member, limits: Limits, log: Logger, auditLog: AuditLog, budget: ByteBudget) {
+  constructor(member: EtcdMember, limits: Limits, log: Logger, auditLog: AuditLog, budget: ByteBudget) {
     this.#budget = budget;
     this.#auditLog = auditLog;
     this.requestBytes = limits.etcdRequestBytes;

@@ -24,7 +24,7 @@ import { constant, derive, type Live } from '../util/live.ts';
 import { Calls } from './calls.ts';
 import { createGateway } from './gateway.ts';
 import { createGrpcServer } from './grpc.ts';
-import { Member } from './member.ts';
+import { EtcdMember } from './member.ts';
 
 /** etcd's v3 protocol on the keys of the Raft store: gRPC and the JSON gateway on one port. See docs/etcd.md. */
 
@@ -56,7 +56,7 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
   const tls = credentials.current.tls && derive(credentials, selectTls);
   const limits = { ...LIMITS, ...options.limits };
   const { budget = new ByteBudget(limits) } = options;
-  const calls = new Calls(new Member(node), limits, log, auditLog, budget);
+  const calls = new Calls(new EtcdMember(node), limits, log, auditLog, budget);
   const sockets = new Map<string, Socket>();
   const grpc = acceptGrpc(calls, sockets, budget);
   const listener = createListener(tls, limits, (socket, isHttp2) => {

@@ -12,7 +12,7 @@ import {
   transactionOf,
 } from '../wire/transactions.ts';
 import { RpcError } from './errors.ts';
-import type { Member } from './member.ts';
+import type { EtcdMember } from './member.ts';
 import { asBuffer, checkKeyLength, toContent, toKey, toNumber } from './requests.ts';
 import { formatContent, formatKey } from './responses.ts';
 import type * as pb from './rpc_pb.ts';
@@ -30,7 +30,7 @@ type Contender = Pick<pb.CampaignRequest, 'name' | 'lease' | 'value'>;
 type Call = Pick<ResponseStream<unknown>, 'ended' | 'hasEnded'>;
 
 export async function lock(
-  member: Member,
+  member: EtcdMember,
   { name, lease }: pb.LockRequest,
   responses: ResponseStream<Init<typeof pb.LockResponseSchema>>,
 ) {
@@ -38,13 +38,13 @@ export async function lock(
   responses.send({ header: member.header(), key: formatKey(key) });
 }
 
-export async function unlock(member: Member, { key }: pb.UnlockRequest) {
+export async function unlock(member: EtcdMember, { key }: pb.UnlockRequest) {
   const { revision } = await member.evaluate(transactionOf(remove(toKey(key))));
   return { header: member.header(revision) };
 }
 
 export async function campaign(
-  member: Member,
+  member: EtcdMember,
   request: pb.CampaignRequest,
   responses: ResponseStream<Init<typeof pb.CampaignResponseSchema>>,
 ) {
@@ -53,20 +53,20 @@ export async function campaign(
   responses.send({ header: member.header(), leader });
 }
 
-export async function proclaim(member: Member, { leader, value }: pb.ProclaimRequest) {
+export async function proclaim(member: EtcdMember, { leader, value }: pb.ProclaimRequest) {
   const { key, isLeader } = readLeaderKey(leader);
   const { succeeded, revision } = await runIf(member, isLeader, put(key, value, 'keep'));
   if (!succeeded) throw new RpcError(status.UNKNOWN, 'election: not leader');
   return { header: member.header(revision) };
 }
 
-export async function resign(member: Member, { leader }: pb.ResignRequest) {
+export async function resign(member: EtcdMember, { leader }: pb.ResignRequest) {
   const { key, isLeader } = readLeaderKey(leader);
   const { revision } = await runIf(member, isLeader, remove(key));
   return { header: member.header(revision) };
 }
 
-export async function findLeader(member: Member, { name }: pb.LeaderRequest) {
+export async function findLeader(member: EtcdMember, { name }: pb.LeaderRequest) {
   const result = await member.evaluate(transactionOf(getLeader(name)));
   const leader = findItem(result);
   if (leader === undefined) throw new RpcError(status.UNKNOWN, 'election: no leader');
@@ -75,7 +75,7 @@ export async function findLeader(member: Member, { name }: pb.LeaderRequest) {
 
 /** Sends the present leader, and then each new leader and each proclaimed value. */
 export async function observe(
-  member: Member,
+  member: EtcdMember,
   { name }: pb.LeaderRequest,
   responses: ResponseStream<Init<typeof pb.LeaderResponseSchema>>,
 ) {
@@ -96,7 +96,7 @@ export async function observe(
 }
 
 /** Joins the queue, and returns the contender's key once it is the oldest. A call that ends before that leaves the queue. */
-async function acquire(member: Member, contender: Contender, call: Call): Promise<KeyValue> {
+async function acquire(member: EtcdMember, contender: Contender, call: Call): Promise<KeyValue> {
   const own = await enqueue(member, contender);
   const ownRange = rangeOfKey(own.key);
   const isQueued = compare(own.key, 'created', own.created);
@@ -128,7 +128,7 @@ async function acquire(member: Member, contender: Contender, call: Call): Promis
 }
 
 /** Deletes the key of a call that has failed, unless another call with the same lease may hold the lock through it. */
-function dequeue(member: Member, name: Uint8Array, own: KeyValue): Promise<unknown> {
+function dequeue(member: EtcdMember, name: Uint8Array, own: KeyValue): Promise<unknown> {
   const isLatestCall = compare(own.key, 'written', own.written);
   if (own.version === 1) return runIf(member, isLatestCall, remove(own.key));
   // The log decides whether an earlier call may have won, because this node may lag.
@@ -147,7 +147,7 @@ function dequeue(member: Member, name: Uint8Array, own: KeyValue): Promise<unkno
 }
 
 /** Writes the contender's key. One that exists keeps its create revision, and so its place. */
-async function enqueue(member: Member, { name, lease, value }: Contender): Promise<KeyValue> {
+async function enqueue(member: EtcdMember, { name, lease, value }: Contender): Promise<KeyValue> {
   const id = lease === 0n ? randomLeaseId() : String(lease);
   const key = checkKeyLength(rangeOfQueue(name).from + BigInt(id).toString(16));
   if (lease === 0n) await member.request({ type: 'lease', action: 'grant', id, ttlMs: DEFAULT_TTL_MS });
@@ -161,7 +161,7 @@ async function enqueue(member: Member, { name, lease, value }: Contender): Promi
 
 /** Resolves with the revision of a change after `after`; with null if the history has lost it, or the call has ended. */
 function awaitChange(
-  { node }: Member,
+  { node }: EtcdMember,
   ranges: readonly KeyRange[],
   after: number,
   call: Call,
@@ -208,7 +208,7 @@ function compare(key: Bytes, field: 'created' | 'written', operand: number): Com
 }
 
 function runIf(
-  member: Member,
+  member: EtcdMember,
   condition: Comparison,
   ...steps: TransactionStep[]
 ): Promise<TransactionResult> {

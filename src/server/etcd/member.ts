@@ -37,7 +37,7 @@ type Select = (result: TransactionResult) => StepResult;
 type Success<Op extends KeyOperation> = Extract<Outcome, { type: `${Op['type']}_ok` }>;
 
 /** A node in the role of an etcd member. */
-export class Member {
+export class EtcdMember {
   readonly node: ServedNode;
   readonly #clusterId: bigint;
   readonly #memberId: bigint;

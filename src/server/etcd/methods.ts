@@ -11,7 +11,7 @@ import { createByteBudget, type NamePage } from '../stores/raft/keys/leases.ts';
 import { type TransactionStep, transactionOf } from '../wire/transactions.ts';
 import { etcdError, RpcError, unimplemented } from './errors.ts';
 import { campaign, findLeader, lock, observe, proclaim, resign, unlock } from './locks.ts';
-import { idOf, MAX_RESPONSE_BYTES, type Member } from './member.ts';
+import { type EtcdMember, idOf, MAX_RESPONSE_BYTES } from './member.ts';
 import { checkHealth, watchHealth } from './probes.ts';
 import { toDelete, toNumber, toPut, toRead, toTransaction } from './requests.ts';
 import { encodeLease, encodeLeases, encodeRenewal, encodeResult } from './responses.ts';
@@ -26,12 +26,12 @@ const MAX_RENEWALS = 256;
 
 /** Returns its response, or work that encodes a large one. */
 type Unary<I extends DescMessage, O extends DescMessage> = (
-  member: Member,
+  member: EtcdMember,
   request: MessageShape<I>,
   timeoutMs: number,
 ) => Promise<Init<O> | Sliced<Buffer>>;
 type Streaming<I extends DescMessage, O extends DescMessage> = (
-  member: Member,
+  member: EtcdMember,
   requests: AsyncIterable<MessageShape<I>>,
   responses: ResponseStream<Init<O>>,
 ) => Promise<void>;
@@ -66,7 +66,7 @@ function streaming<I extends DescMessage, O extends DescMessage>(
 function lasting<I extends DescMessage, O extends DescMessage>(
   rpc: Rpc<I, O>,
   path: Named['path'],
-  serve: (member: Member, request: MessageShape<I>, responses: ResponseStream<Init<O>>) => Promise<void>,
+  serve: (member: EtcdMember, request: MessageShape<I>, responses: ResponseStream<Init<O>>) => Promise<void>,
 ) {
   return streaming(rpc, path, async (member, requests, responses) => {
     for await (const request of requests) return serve(member, request, responses);
@@ -113,15 +113,15 @@ export const METHODS = [
   lasting(pb.Health.method.watch, null, watchHealth),
 ];
 
-function runStep(member: Member, step: TransactionStep, timeoutMs: number, isSerializable = false) {
+function runStep(member: EtcdMember, step: TransactionStep, timeoutMs: number, isSerializable = false) {
   return member.transact(transactionOf(step), isSerializable, ({ results }) => results[0]!, timeoutMs);
 }
 
-function range(member: Member, request: pb.RangeRequest, timeoutMs: number) {
+function range(member: EtcdMember, request: pb.RangeRequest, timeoutMs: number) {
   return runStep(member, toRead(request), timeoutMs, request.serializable);
 }
 
-async function put(member: Member, request: pb.PutRequest, timeoutMs: number) {
+async function put(member: EtcdMember, request: pb.PutRequest, timeoutMs: number) {
   const step = toPut(request);
   const { key, content, lease } = step;
   // If both the lease and the key are missing, etcd reports the lease here, but the key within a transaction.
@@ -135,23 +135,23 @@ async function put(member: Member, request: pb.PutRequest, timeoutMs: number) {
   return encodeResult(member.header(index), { type: 'put', revision: index, previous: null });
 }
 
-function deleteRange(member: Member, request: pb.DeleteRangeRequest, timeoutMs: number) {
+function deleteRange(member: EtcdMember, request: pb.DeleteRangeRequest, timeoutMs: number) {
   return runStep(member, toDelete(request), timeoutMs);
 }
 
-function transact(member: Member, request: pb.TxnRequest, timeoutMs: number) {
+function transact(member: EtcdMember, request: pb.TxnRequest, timeoutMs: number) {
   const ops = [...request.success, ...request.failure].map((op) => op.request);
   const isSerializable =
     ops.length > 0 && ops.every((op) => op.case === 'requestRange' && op.value.serializable);
   return member.transact(toTransaction(request), isSerializable, (result) => result, timeoutMs);
 }
 
-async function compact(member: Member, { revision }: pb.CompactionRequest) {
+async function compact(member: EtcdMember, { revision }: pb.CompactionRequest) {
   await member.request({ type: 'compact', revision: toNumber(revision) });
   return { header: member.header() };
 }
 
-async function grant(member: Member, { ID, TTL }: pb.LeaseGrantRequest) {
+async function grant(member: EtcdMember, { ID, TTL }: pb.LeaseGrantRequest) {
   const ttlMs = Math.max(TTL_MS.min, Number(TTL) * 1000);
   if (ttlMs > TTL_MS.max) throw etcdError('ttlTooLarge');
   const id = ID === 0n ? randomLeaseId() : String(ID);
@@ -159,7 +159,7 @@ async function grant(member: Member, { ID, TTL }: pb.LeaseGrantRequest) {
   return { header: member.header(outcome.revision), ID: BigInt(id), TTL: toSeconds(ttlMs) };
 }
 
-async function revoke(member: Member, { ID }: pb.LeaseRevokeRequest) {
+async function revoke(member: EtcdMember, { ID }: pb.LeaseRevokeRequest) {
   if (ID === 0n) throw etcdError('leaseNotFound');
   const { outcome } = await member.request({ type: 'lease', action: 'revoke', id: String(ID) });
   return { header: member.header(outcome.revision) };
@@ -167,7 +167,7 @@ async function revoke(member: Member, { ID }: pb.LeaseRevokeRequest) {
 
 /** Renews leases concurrently, and responds in the order of the requests. */
 async function keepAlive(
-  member: Member,
+  member: EtcdMember,
   requests: AsyncIterable<pb.LeaseKeepAliveRequest>,
   responses: ResponseStream<Init<typeof pb.LeaseKeepAliveResponseSchema>>,
 ) {
@@ -191,7 +191,7 @@ async function keepAlive(
   await latest;
 }
 
-async function describeLease(member: Member, { ID, keys: withKeys }: pb.LeaseTimeToLiveRequest) {
+async function describeLease(member: EtcdMember, { ID, keys: withKeys }: pb.LeaseTimeToLiveRequest) {
   const found = await unlessEnded(ID, (id) => member.request({ type: 'read_lease', id }));
   if (found === null) return { header: member.header(), ID, TTL: -1n };
   await member.awaitReadable(true);
@@ -210,7 +210,7 @@ async function describeLease(member: Member, { ID, keys: withKeys }: pb.LeaseTim
 }
 
 /** @throws RpcError if the list is incomplete, because etcd's calls for leases have no pages */
-async function listAll(member: Member, work: Sliced<NamePage>): Promise<readonly string[]> {
+async function listAll(member: EtcdMember, work: Sliced<NamePage>): Promise<readonly string[]> {
   const { names, hasMore } = await readInSlices(member.node, work);
   if (!hasMore) return names;
   throw new RpcError(
@@ -233,13 +233,13 @@ function toSeconds(ms: number): bigint {
   return BigInt(Math.floor(ms / 1000));
 }
 
-async function listLeases(member: Member) {
+async function listLeases(member: EtcdMember) {
   await member.awaitReadable(false);
   const ids = await listAll(member, member.node.keys.leases.list(createByteBudget(MAX_RESPONSE_BYTES)));
   return encodeLeases(member.header(), ids);
 }
 
-async function listMembers(member: Member, { linearizable }: pb.MemberListRequest) {
+async function listMembers(member: EtcdMember, { linearizable }: pb.MemberListRequest) {
   if (linearizable) await member.awaitReadable(false);
   const { node } = member;
   const { membership } = node.status();
@@ -255,7 +255,7 @@ async function listMembers(member: Member, { linearizable }: pb.MemberListReques
   return { header: member.header(0), members };
 }
 
-async function describeMember(member: Member) {
+async function describeMember(member: EtcdMember) {
   const { node } = member;
   const { leader, term, commitIndex, appliedIndex, role } = node.status();
   const { fileBytes = 0, reusableBytes = 0 } =
@@ -275,7 +275,7 @@ async function describeMember(member: Member) {
   };
 }
 
-async function listAlarms(member: Member, { action, alarm }: pb.AlarmRequest) {
+async function listAlarms(member: EtcdMember, { action, alarm }: pb.AlarmRequest) {
   if (action !== pb.AlarmRequest_AlarmAction.GET)
     throw unimplemented(
       'changes of alarms',
@@ -284,7 +284,7 @@ async function listAlarms(member: Member, { action, alarm }: pb.AlarmRequest) {
   return { header: member.header(), alarms: alarm === pb.AlarmType.CORRUPT ? [] : findAlarms(member) };
 }
 
-function findAlarms({ node }: Member) {
+function findAlarms({ node }: EtcdMember) {
   const full = node.health().members.filter(({ disk }) => node.isFull && disk?.isFull);
   return full.map(({ id }) => ({ memberID: idOf(id), alarm: pb.AlarmType.NOSPACE }));
 }

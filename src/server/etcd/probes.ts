@@ -2,7 +2,7 @@ import type { MessageInitShape as Init } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { firstValueFrom } from 'rxjs';
 import { RpcError } from './errors.ts';
-import type { Member } from './member.ts';
+import type { EtcdMember } from './member.ts';
 import * as pb from './rpc_pb.ts';
 import type { ResponseStream } from './stream.ts';
 
@@ -11,7 +11,7 @@ import type { ResponseStream } from './stream.ts';
 const { SERVING, NOT_SERVING, SERVICE_UNKNOWN } = pb.HealthCheckResponse_ServingStatus;
 
 type ProbeResponse = { readonly code: 200 | 503; readonly type: string; readonly text: string };
-type Probe = (member: Member, query: URLSearchParams) => Promise<ProbeResponse>;
+type Probe = (member: EtcdMember, query: URLSearchParams) => Promise<ProbeResponse>;
 
 export const PROBES: ReadonlyMap<string, Probe> = new Map<string, Probe>([
   ['/health', probeHealth],
@@ -19,7 +19,7 @@ export const PROBES: ReadonlyMap<string, Probe> = new Map<string, Probe>([
   ['/readyz', async (member) => formatCheck(await attemptRead(member))],
 ]);
 
-async function probeHealth(member: Member, query: URLSearchParams): Promise<ProbeResponse> {
+async function probeHealth(member: EtcdMember, query: URLSearchParams): Promise<ProbeResponse> {
   const { node } = member;
   let reason = node.status().failure;
   if (node.isFull && !query.getAll('exclude').includes('NOSPACE')) reason ??= 'ALARM NOSPACE';
@@ -30,7 +30,7 @@ async function probeHealth(member: Member, query: URLSearchParams): Promise<Prob
 }
 
 /** Returns why a linearizable read fails, or null. */
-async function attemptRead(member: Member): Promise<string | null> {
+async function attemptRead(member: EtcdMember): Promise<string | null> {
   if (member.node.status().leader === null) return 'RAFT NO LEADER';
   return member.awaitReadable(false).then(
     () => null,
@@ -47,14 +47,14 @@ function formatCheck(problem: string | null): ProbeResponse {
 }
 
 /** As in etcd, only the server as a whole has a status, which does not depend on a leader. */
-export async function checkHealth({ node }: Member, { service }: pb.HealthCheckRequest) {
+export async function checkHealth({ node }: EtcdMember, { service }: pb.HealthCheckRequest) {
   if (service !== '') throw new RpcError(status.NOT_FOUND, 'unknown service');
   return { status: node.status().failure === null ? SERVING : NOT_SERVING };
 }
 
 /** Sends one status. A node that stops, stalls or is removed ends the stream. */
 export async function watchHealth(
-  member: Member,
+  member: EtcdMember,
   request: pb.HealthCheckRequest,
   responses: ResponseStream<Init<typeof pb.HealthCheckResponseSchema>>,
 ) {

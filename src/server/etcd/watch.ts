@@ -5,7 +5,7 @@ import { afterThisTurn } from '../../host/clock.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { KeyWatch } from '../stores/raft/keys/watches.ts';
 import { etcdError } from './errors.ts';
-import type { Member } from './member.ts';
+import type { EtcdMember } from './member.ts';
 import { toNumber, toRange } from './requests.ts';
 import { encodeEvent, encodeEvents } from './responses.ts';
 import * as pb from './rpc_pb.ts';
@@ -35,7 +35,7 @@ type Watcher = {
 
 /** Serves one `Watch` call, which carries any number of watches. It goes on after the client's last request. */
 export async function serveWatches(
-  member: Member,
+  member: EtcdMember,
   requests: AsyncIterable<pb.WatchRequest>,
   responses: Responses,
 ): Promise<void> {
@@ -55,8 +55,8 @@ export async function serveWatches(
 }
 
 class Watches {
-  readonly #member: Member;
-  readonly #keys: Member['node']['keys'];
+  readonly #member: EtcdMember;
+  readonly #keys: EtcdMember['node']['keys'];
   readonly #responses: Responses;
   readonly #watchers = new Map<bigint, Watcher>();
   /** The watches that wait for the client to read. They take turns, so a busy one cannot starve the others. */
@@ -66,7 +66,7 @@ class Watches {
   #gatheredBytes = 0;
   #nextId = 0n;
 
-  constructor(member: Member, responses: Responses) {
+  constructor(member: EtcdMember, responses: Responses) {
     this.#member = member;
     this.#keys = member.node.keys;
     this.#responses = responses;

@@ -4,7 +4,7 @@ import { createLineWriter, type LineWriter } from '../../host/line-writer.ts';
 import type { Line } from '../../host/lines.ts';
 import { LINE_LIMIT_BYTES } from '../../wire/receiver.ts';
 import { describeForeign, FrameReader, toFrame, toWordFrame } from './frames.ts';
-import type { Message } from './peer-transport.ts';
+import type { TransportMessage } from './peer-transport.ts';
 
 /**
  * One end of a connection between two nodes. Each frame (see frames.ts) has a message, or begins with a word:
@@ -87,7 +87,7 @@ export class Connection {
     this.#reader.limitBytes = LINE_LIMIT_BYTES;
   }
 
-  send(message: Message): void {
+  send(message: TransportMessage): void {
     this.#writer.write(toFrame(typeof message === 'string' ? 'text' : 'bytes', message));
   }
 

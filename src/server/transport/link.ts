@@ -4,7 +4,7 @@ import type { ClusterFormat } from '../../wire/format.ts';
 import type { Live } from '../util/live.ts';
 import { Connection, TICK_MS } from './connection.ts';
 import type { Lane } from './handshake.ts';
-import { type Message, QUEUE_LIMIT_BYTES } from './peer-transport.ts';
+import { QUEUE_LIMIT_BYTES, type TransportMessage } from './peer-transport.ts';
 import { type Credentials, explain, isLasting, openSocket, readHostAndPort } from './sockets.ts';
 
 /** Precedes the reason that another node has given for refusing a connection. */
@@ -44,13 +44,13 @@ const HANDSHAKE_TICKS = 12;
  * Keeps one connection to another node, for messages in one direction. Messages wait for at most one attempt to
  * connect, so that the other node never gets a heap of old ones.
  */
-export class Link {
+export class OutgoingLink {
   readonly #to: string;
   readonly #lane: Lane;
   readonly #host: LinkHost;
   #connection: Connection | null = null;
   #state: 'idle' | 'waiting' | 'opening' | 'handshake' | 'open' | 'closed' = 'idle';
-  #queue: Message[] = [];
+  #queue: TransportMessage[] = [];
   #queueLength = 0;
   #failures = 0;
   /** Since the attempt to connect began. */
@@ -76,7 +76,7 @@ export class Link {
   }
 
   /** @returns false if the message was dropped */
-  send(message: Message): boolean {
+  send(message: TransportMessage): boolean {
     const length = message.length;
     const waiting = this.waitingBytes;
     if (this.#state === 'closed' || (waiting > 0 && waiting + length > QUEUE_LIMIT_BYTES)) return false;

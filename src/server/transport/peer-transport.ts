@@ -35,7 +35,7 @@ export function isForeign({ refusal }: PeerState): boolean {
 export type Addresses = { readonly [node: string]: string };
 
 /** One message: a text, or any bytes. */
-export type Message = string | Uint8Array;
+export type TransportMessage = string | Uint8Array;
 
 /**
  * Carries messages between the nodes of a cluster. Messages may be lost, repeated and reordered, and Raft expects that.
@@ -49,7 +49,7 @@ export type PeerTransport = {
    * @param inOrder whether the message must not arrive before earlier ones. Other messages, if they are large, do not
    *   delay those that follow
    */
-  send(to: string, message: Message, inOrder?: boolean): void;
+  send(to: string, message: TransportMessage, inOrder?: boolean): void;
   /**
    * Whether a long message is arriving, or on its way to another node, and moves. Heartbeats behind it are late, so its
    * sender and its receiver must not call each other silent.

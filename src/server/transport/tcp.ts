@@ -16,7 +16,7 @@ import {
   readAnnouncement,
   readHandshake,
 } from './handshake.ts';
-import { Link, REFUSED } from './link.ts';
+import { OutgoingLink, REFUSED } from './link.ts';
 import { Liveness, type Targets } from './liveness.ts';
 import {
   type Addresses,
@@ -69,8 +69,8 @@ export type TcpTransport = PeerTransport & {
 
 /** Another node: the connections to it, and those from it. */
 type Peer = {
-  readonly main: Link;
-  readonly large: Link;
+  readonly main: OutgoingLink;
+  readonly large: OutgoingLink;
   readonly incoming: Map<Connection, Handshake>;
   sent: number;
   received: number;
@@ -136,8 +136,8 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     return peer;
   }
 
-  function linkTo(name: string, lane: Lane): Link {
-    return new Link(name, lane, {
+  function linkTo(name: string, lane: Lane): OutgoingLink {
+    return new OutgoingLink(name, lane, {
       timers,
       tls,
       format,
@@ -350,7 +350,7 @@ function tickPeer({ main, large, incoming }: Peer, isBlocked: boolean): void {
   for (const one of [main, large, ...incoming.keys()]) one.tick(isBlocked);
 }
 
-function createPeer(main: Link, large: Link): Peer {
+function createPeer(main: OutgoingLink, large: OutgoingLink): Peer {
   return {
     main,
     large,

@@ -1,4 +1,4 @@
-import type { Fault, FaultyCluster, FaultyNode, InjectedFault, Link } from './fault.ts';
+import type { DirectedLink, Fault, FaultyCluster, FaultyNode, InjectedFault } from './fault.ts';
 
 /**
  * A leader is paused and cut off, so the others elect a successor. One of these voters then loses its disk, and reaches
@@ -80,7 +80,7 @@ function beginPhases(
 
 /** Cuts all links between these nodes and the others. @returns a function that undoes it */
 export function isolate({ nodes, cut }: FaultyCluster, side: readonly FaultyNode[]): () => void {
-  const links: Link[] = [];
+  const links: DirectedLink[] = [];
   for (const { name } of side) {
     for (const other of nodes) if (!side.includes(other)) links.push([name, other.name], [other.name, name]);
   }

@@ -177,7 +177,7 @@ export type LinkFault = {
 };
 
 /** A link in one direction. */
-export type Link = readonly [src: string, dest: string];
+export type DirectedLink = readonly [src: string, dest: string];
 
 /** Lists of names, as the request `change_members` has them. */
 export type MemberChange = {
@@ -206,9 +206,9 @@ export type FaultyCluster = {
   /** The clients that run a protocol's chart. Their links can be cut like those between nodes. */
   listPeerClients?(): readonly string[];
   /** Blocks all messages on these links. @returns a function that undoes it */
-  cut(links: readonly Link[]): () => void;
+  cut(links: readonly DirectedLink[]): () => void;
   /** @param links all links if absent. @returns a function that undoes it */
-  disturb(fault: LinkFault, links?: readonly Link[]): () => void;
+  disturb(fault: LinkFault, links?: readonly DirectedLink[]): () => void;
   /** Pauses a node. @returns a function that resumes it */
   pause(node: FaultyNode): () => void;
   /** Crashes a node. @returns how many records of an unfinished batch are on its disk; null if there was no batch */

@@ -1,6 +1,6 @@
 import type { Tracer } from '../../trace/tracer.ts';
 import type { Prng } from '../../util/prng.ts';
-import type { Link, LinkFault } from './fault.ts';
+import type { DirectedLink, LinkFault } from './fault.ts';
 
 const NO_FAULT: Required<LinkFault> = {
   loss: 0,
@@ -32,7 +32,7 @@ export class Links {
   }
 
   /** Blocks messages on these links, including those on their way. @returns a function that undoes it */
-  cut(links: readonly Link[]): () => void {
+  cut(links: readonly DirectedLink[]): () => void {
     const names = links.map(nameOf);
     for (const name of names) this.#cut.set(name, (this.#cut.get(name) ?? 0) + 1);
     this.#traceCut();
@@ -58,7 +58,7 @@ export class Links {
   }
 
   /** Disturbs all links, or only these. @returns a function that undoes it */
-  disturb(fault: LinkFault, links?: readonly Link[]): () => void {
+  disturb(fault: LinkFault, links?: readonly DirectedLink[]): () => void {
     const added: ActiveFault = { fault, links: links?.map(nameOf) ?? null };
     this.#faults.add(added);
     this.#combine();
@@ -68,7 +68,7 @@ export class Links {
     };
   }
 
-  get cutLinks(): Link[] {
+  get cutLinks(): DirectedLink[] {
     return [...this.#cut.keys()].map((name) => name.split(' ') as [string, string]);
   }
 
@@ -121,7 +121,7 @@ export function deliveriesOf(fault: Required<LinkFault>, prng: Prng): readonly n
   return [firstMs, delayMs + prng.between(0, DUPLICATE_DELAY_MS)];
 }
 
-function nameOf([src, dest]: Link): string {
+function nameOf([src, dest]: DirectedLink): string {
   return `${src} ${dest}`;
 }
 

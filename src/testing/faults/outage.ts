@@ -1,7 +1,7 @@
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { assignRoles, roleOf, type Tolerance } from '../../maelstrom/protocol/roles.ts';
 import { Prng } from '../../util/prng.ts';
-import type { FaultyCluster, Link } from './fault.ts';
+import type { DirectedLink, FaultyCluster } from './fault.ts';
 import { kill, killForGood } from './kill.ts';
 import { partition } from './partition.ts';
 import { pause } from './pause.ts';
@@ -128,9 +128,9 @@ export class Outage {
   }
 }
 
-function linksBetween(here: readonly string[], there: readonly string[]): Link[] {
+function linksBetween(here: readonly string[], there: readonly string[]): DirectedLink[] {
   return here.flatMap((a) =>
-    there.flatMap((b): Link[] => [
+    there.flatMap((b): DirectedLink[] => [
       [a, b],
       [b, a],
     ]),

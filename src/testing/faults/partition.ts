@@ -1,4 +1,4 @@
-import type { Fault, FaultyCluster, InjectedFault, Link } from './fault.ts';
+import type { DirectedLink, Fault, FaultyCluster, InjectedFault } from './fault.ts';
 
 /** Links between nodes are cut. */
 export const partition: Fault<'one-way' | 'leader' | 'responder' | null> = {
@@ -40,8 +40,10 @@ export const partition: Fault<'one-way' | 'leader' | 'responder' | null> = {
     for (const client of isSingle ? [] : clients) prng.pick(sides).push(client);
     const [ours = [], theirs = []] = sides;
     if (theirs.length === 0) return null;
-    const links = ours.flatMap((a) => theirs.map((b): Link => [a, b])).slice(0, isSingle ? 1 : undefined);
-    const back = kind === 'one-way' ? [] : links.map(([a, b]): Link => [b, a]);
+    const links = ours
+      .flatMap((a) => theirs.map((b): DirectedLink => [a, b]))
+      .slice(0, isSingle ? 1 : undefined);
+    const back = kind === 'one-way' ? [] : links.map(([a, b]): DirectedLink => [b, a]);
     const text = isSingle ? `${here[0]} | ${there[0]}` : `${ours.join(' ')} | ${theirs.join(' ')}`;
     return {
       nodes: isSingle ? here.slice(0, 1) : here,
@@ -64,7 +66,7 @@ function muteResponder(cluster: FaultyCluster, responder: string | undefined): I
   const { prng, nodes, cut } = cluster;
   const names = nodes.map(({ name }) => name);
   const links = names
-    .flatMap((src) => names.filter((dest) => dest !== src).map((dest): Link => [src, dest]))
+    .flatMap((src) => names.filter((dest) => dest !== src).map((dest): DirectedLink => [src, dest]))
     .filter(([src]) => src === responder || prng.chance(OTHER_LINKS_SHARE));
   const end = cut(links);
   const known = cluster.findLatestResponse?.();

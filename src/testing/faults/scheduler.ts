@@ -3,12 +3,12 @@ import type { Tracer } from '../../trace/tracer.ts';
 import { Prng } from '../../util/prng.ts';
 import type { Circumstances } from '../histories/index.ts';
 import type {
+  DirectedLink,
   Fault,
   FaultBand,
   FaultyCluster,
   FaultyNode,
   InjectedFault,
-  Link,
   WriteOutcome,
 } from './fault.ts';
 import { crashesNode, type Injection, isMemberFault, listTargets, type TimedFault } from './grammar.ts';
@@ -329,7 +329,7 @@ export class FaultScheduler {
     }
   }
 
-  #cut(links: readonly Link[]): () => void {
+  #cut(links: readonly DirectedLink[]): () => void {
     const { clock, cluster } = this.#options;
     const undo = cluster.cut(links);
     const period = { fromMs: clock.nowMs, toMs: Number.POSITIVE_INFINITY };
@@ -358,7 +358,7 @@ export class FaultScheduler {
       const senders = cluster.nodes.filter(({ name }) => this.#sentMs.get(name) === latestMs);
       return senders.length === 0 ? null : prng.pick(senders);
     };
-    const cut = (links: readonly Link[]) => this.#cut(links);
+    const cut = (links: readonly DirectedLink[]) => this.#cut(links);
     const isActive = (faults: readonly Fault[]) =>
       [...this.#open].some((open) => faults.includes(open.fault));
     return Object.create(cluster, {

@@ -64,9 +64,9 @@ function withTail(node: NodeProcess, problem: string, hint = ''): string {
     : `${problem}${hint}; its stderr ends with:\n${tail}`;
 }
 
-export class Cluster {
+export class ProcessCluster {
   /** All nodes in order, the spares last. */
-  readonly members: readonly Member[];
+  readonly members: readonly ProcessMember[];
   readonly #killAll = (): void => {
     for (const member of this.members) member.kill();
   };
@@ -78,11 +78,11 @@ export class Cluster {
       clients += 1;
       return `c${clients <= nodes.length ? clients : LATER_CLIENTS + clients}`;
     };
-    this.members = [...nodes, ...spares].map((id) => new Member(id, options, nextClient));
+    this.members = [...nodes, ...spares].map((id) => new ProcessMember(id, options, nextClient));
   }
 
   /** @throws Error if there is no such node */
-  member(node: string): Member {
+  member(node: string): ProcessMember {
     const found = this.members.find(({ id }) => id === node);
     if (found === undefined) throw new Error(`there is no node ${node}`);
     return found;
@@ -116,7 +116,7 @@ export class Cluster {
 }
 
 /** A node of the cluster across restarts: each start has a new process; name, arguments and directory stay the same. */
-export class Member {
+export class ProcessMember {
   readonly id: string;
   readonly #options: ClusterOptions;
   readonly #nextClient: () => string;

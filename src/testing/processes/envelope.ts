@@ -3,7 +3,7 @@ import { truncated } from '../../util/format.ts';
 import { isFields } from '../../wire/values.ts';
 
 /** A message, as it stands on a line: sender, receiver and body. */
-export type Message = { readonly src: string; readonly dest: string; readonly body: Body };
+export type MaelstromMessage = { readonly src: string; readonly dest: string; readonly body: Body };
 
 export type Body = {
   readonly type: string;
@@ -19,7 +19,11 @@ const MAX_LEVELS = 1000;
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]/gs;
 
 /** A message with its text as JSON. `oddity` says how the line differed from that text. */
-export type Read = { readonly message: Message; readonly text: string; readonly oddity?: string | undefined };
+export type Read = {
+  readonly message: MaelstromMessage;
+  readonly text: string;
+  readonly oddity?: string | undefined;
+};
 
 /**
  * Reads a line that a node wrote, as strictly as Maelstrom. It checks the envelope; only clients check bodies.
@@ -34,7 +38,7 @@ export function readMessage(line: string): Read | { readonly problem: string } {
       ? `wrote JSON that is nested deeper than ${MAX_LEVELS} levels`
       : problemOf(value);
   if (problem !== undefined) return { problem: `${problem}: ${truncated(line)}` };
-  const message = value as Message;
+  const message = value as MaelstromMessage;
   if (typeof message.body.type === 'string') return { message, text, oddity };
   // Counts and traces need a type. The receiver gets the text as it was written.
   return { message: { ...message, body: { ...message.body, type: 'untyped' } }, text, oddity };
@@ -101,12 +105,12 @@ function problemOf(message: unknown): string | undefined {
  * and different ids of 64 bits would seem equal.
  * @param line the text of the message
  */
-export function exactBody({ body }: Message, line: string): Body {
+export function exactBody({ body }: MaelstromMessage, line: string): Body {
   if (!hasHugeNumber(body)) return body;
   const wrapped = line.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, (token) =>
     /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `{"$integer":"${token}"}` : token,
   );
-  return { ...(fromJson(wrapped) as Message).body, type: body.type };
+  return { ...(fromJson(wrapped) as MaelstromMessage).body, type: body.type };
 }
 
 /** Looks at the values, because searching the text of a long string would take longer than parsing it. */
@@ -116,6 +120,6 @@ function hasHugeNumber(value: unknown): boolean {
 }
 
 /** The text of a message that may have parts of an {@link exactBody}. */
-export function exactLine(message: Message): string {
+export function exactLine(message: MaelstromMessage): string {
   return JSON.stringify(message).replace(/\{"\$integer":"(-?\d+)"\}/g, '$1');
 }

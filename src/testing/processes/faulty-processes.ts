@@ -10,14 +10,14 @@ import {
 import type { Tracer } from '../../trace/tracer.ts';
 import type { FaultyCluster, FaultyNode, MemberChange } from '../faults/fault.ts';
 import type { Reply, Request } from '../workloads/workload.ts';
-import { type Member, StartError } from './cluster.ts';
+import { type ProcessMember, StartError } from './cluster.ts';
 import type { Network } from './network.ts';
 import type { WallClocks } from './wall-clocks.ts';
 
 export type FaultyProcessesOptions = Pick<FaultyCluster, 'failures'> & {
   readonly network: Network;
   /** All processes, the spares last. */
-  readonly processes: readonly Member[];
+  readonly processes: readonly ProcessMember[];
   /** The first members of the cluster. */
   readonly initialMembers: readonly string[];
   /** The clocks of a program that cannot inject faults into itself. */
@@ -205,7 +205,7 @@ export class FaultyProcesses {
 
 /** The interface of one process for faults. */
 export class ProcessNode implements FaultyNode {
-  readonly process: Member;
+  readonly process: ProcessMember;
   readonly #cluster: FaultyProcesses;
   readonly #options: FaultyProcessesOptions;
   /** The latest action on the process. Actions run one after the other. */
@@ -216,7 +216,7 @@ export class ProcessNode implements FaultyNode {
   #wanted: { readonly [what: string]: number | null } = {};
   #isTelling = false;
 
-  constructor(process: Member, cluster: FaultyProcesses, options: FaultyProcessesOptions) {
+  constructor(process: ProcessMember, cluster: FaultyProcesses, options: FaultyProcessesOptions) {
     this.process = process;
     this.#cluster = cluster;
     this.#options = options;

@@ -1,5 +1,5 @@
 import type { Leadership } from '../report/source.ts';
-import type { Message } from './envelope.ts';
+import type { MaelstromMessage } from './envelope.ts';
 
 /** Messages that only leaders send: `append.request`, `append_entries`, `AppendEntries`, `heartbeat`; not the replies. */
 const FROM_LEADER = /^(append|heartbeat)(?!.*(res|ok|ack|reply))/i;
@@ -31,7 +31,7 @@ export class LeaderWatch {
     if (node === this.#leader) this.#leader = undefined;
   }
 
-  watch({ src, body }: Message): void {
+  watch({ src, body }: MaelstromMessage): void {
     if (!FROM_LEADER.test(body.type) || body.in_reply_to !== undefined) return;
     const { term } = body;
     if (typeof term !== 'number' || term <= (this.seen.at(-1)?.term ?? -1)) return;

@@ -8,7 +8,7 @@ import { type Assumptions, Channels } from '../faults/assumptions.ts';
 import type { Injection } from '../faults/grammar.ts';
 import { deliveriesOf, Links } from '../faults/links.ts';
 import { createServices, type Service } from '../workloads/services.ts';
-import { type Body, exactBody, exactLine, type Message, readMessage, withId } from './envelope.ts';
+import { type Body, exactBody, exactLine, type MaelstromMessage, readMessage, withId } from './envelope.ts';
 import type { NodeProcess } from './node-process.ts';
 
 /**
@@ -42,11 +42,11 @@ export type NetworkOptions = {
   /** Called when a node does something unusual that Maelstrom accepts. */
   readonly onNote?: (node: string, text: string) => void;
   /** Called for every message between nodes when it is sent, also if it will be lost. */
-  readonly onPeerMessage?: (message: Message) => void;
+  readonly onPeerMessage?: (message: MaelstromMessage) => void;
   /** Called when a node sends a message to a client. */
   readonly onResponse?: (node: string) => void;
   /** Called when the node of a user's protocol reports a step. Such a report is not part of the traffic. */
-  readonly onStepReport?: ((node: string, body: Message['body']) => void) | undefined;
+  readonly onStepReport?: ((node: string, body: MaelstromMessage['body']) => void) | undefined;
   /** Called for every message when it is sent, when it arrives, and when it is lost; `text` has its envelope. */
   readonly onTraffic?: ((event: 'send' | 'recv' | 'lost', text: string) => void) | undefined;
   /** Records every message, and whether it arrived; null without a trace. */
@@ -147,7 +147,7 @@ export class Network {
   }
 
   /** Sends the request of a client. @throws Error if there is no such node */
-  request(message: Message): void {
+  request(message: MaelstromMessage): void {
     const { src, dest } = message;
     const node = this.#nodes.get(dest);
     if (node === undefined) throw new Error(`there is no node ${dest}`);
@@ -185,7 +185,7 @@ export class Network {
   }
 
   /** Carries a request to a service, and its reply back. */
-  #consult(sender: string, service: Service, request: Message, text: string): void {
+  #consult(sender: string, service: Service, request: MaelstromMessage, text: string): void {
     const { src, dest, body } = request;
     // A reply is for the process that asked. After a restart, another request may have the same id.
     const node = this.#nodes.get(src);
@@ -208,13 +208,13 @@ export class Network {
   }
 
   /** Counts a message of a node or a service, and records it. */
-  #count(message: Message, text: string, sender?: string): Transit {
+  #count(message: MaelstromMessage, text: string, sender?: string): Transit {
     this.sent.count(message.body.type, this.#options.nowMs());
     return this.#send(message, text, sender);
   }
 
   /** Records a message, and gives it its `id`. @param sender the process that wrote it, whatever its `src` is */
-  #send(message: Message, text: string, sender = message.src): Transit {
+  #send(message: MaelstromMessage, text: string, sender = message.src): Transit {
     const { tracer, onTraffic, nowMs } = this.#options;
     const { src, dest, body } = message;
     const id = this.log.sent(sender, dest, body.type, text, nowMs());
@@ -230,7 +230,7 @@ export class Network {
     this.#delayed.sendAt(dueMs, run);
   }
 
-  #carry(sender: string, message: Message, text: string): void {
+  #carry(sender: string, message: MaelstromMessage, text: string): void {
     const { src, dest } = message;
     if (!this.peerClients.has(src)) this.#options.onPeerMessage?.(message);
     const transit = this.#count(message, text, sender);
@@ -250,7 +250,7 @@ export class Network {
     return this.#reserved.has(dest) ? 'down' : obstacleAt(this.#nodes.get(dest)!);
   }
 
-  #arrive(transit: Transit, { src, dest, body }: Message): void {
+  #arrive(transit: Transit, { src, dest, body }: MaelstromMessage): void {
     if (this.peerClients.has(dest)) {
       if (this.links.isCut(src, dest)) return this.#lose(transit, 'partition');
       this.#receive(transit);

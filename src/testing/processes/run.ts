@@ -24,7 +24,7 @@ import type { Call, Clients, Reply, Request } from '../workloads/workload.ts';
 import { hasFinalReads } from '../workloads/workload.ts';
 import { ChartConnection } from './chart-connection.ts';
 import { Client, ClientRunner, SamplingRecorder } from './clients.ts';
-import { Cluster, NO_LINE_BREAK, StartError } from './cluster.ts';
+import { NO_LINE_BREAK, ProcessCluster, StartError } from './cluster.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
 import { type Finding, Findings } from './findings.ts';
 import { LeaderWatch } from './leader-watch.ts';
@@ -73,7 +73,7 @@ export class Run {
   readonly #healed = new AbortController();
   /** Null if nothing is recorded. */
   readonly trace: RunTrace | null;
-  readonly #cluster: Cluster;
+  readonly #cluster: ProcessCluster;
   readonly #clocks: WallClocks | undefined;
   readonly #failures: NodeFailures | undefined;
   #faulty: FaultyProcesses | null = null;
@@ -113,7 +113,7 @@ export class Run {
     });
     if (!options.program.isOurs && someFault(options.nemesis, ({ shiftsClocks }) => shiftsClocks))
       this.#clocks = new WallClocks(join(logDir, 'clocks'), options.nodes);
-    this.#cluster = new Cluster({
+    this.#cluster = new ProcessCluster({
       ...options,
       logDir,
       network: this.network,

@@ -56,7 +56,7 @@ const OPERATOR = 'c-operator';
 const MAX_VOTERS = 7;
 
 /** The nodes of a simulation, and their faults. */
-export class Cluster {
+export class SimulatedCluster {
   readonly hosts: readonly SimulatedHost[];
   /** The names of the nodes that run or have run, in the order of their first start. Clients may use them. */
   readonly names: string[];

@@ -5,7 +5,7 @@ import { kill, killOne } from '../faults/kill.ts';
 import { partition } from '../faults/partition.ts';
 import { slowDisk } from '../faults/slow-disk.ts';
 import type { Clients } from './clients.ts';
-import type { Cluster } from './cluster.ts';
+import type { SimulatedCluster } from './cluster.ts';
 import type { SimulatedHost } from './host.ts';
 import type { Move } from './moves.ts';
 import type { Network } from './network.ts';
@@ -14,7 +14,7 @@ import type { Schedule, Scheduled } from './schedule.ts';
 type Parts = {
   readonly schedule: Schedule;
   readonly network: Network;
-  readonly cluster: Cluster;
+  readonly cluster: SimulatedCluster;
   readonly clients: Clients;
   readonly prng: Prng;
 };

@@ -27,7 +27,7 @@ import type { Figure, HistoryVerdict, Workload } from '../workloads/workload.ts'
 import { headlineText } from '../workloads/workload.ts';
 import { Unavailable } from './availability.ts';
 import { Clients, type ClientsOptions, type EndedCall } from './clients.ts';
-import { Cluster, type ClusterWatcher } from './cluster.ts';
+import { type ClusterWatcher, SimulatedCluster } from './cluster.ts';
 import { Coverage } from './coverage.ts';
 import { GoodputChecker } from './goodput.ts';
 import type { HostEnvironment, SimulatedHost } from './host.ts';
@@ -76,7 +76,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   readonly schedule = new Schedule();
   readonly network: Network;
   readonly clients: Clients;
-  readonly cluster: Cluster;
+  readonly cluster: SimulatedCluster;
   /** All other PRNGs of the run are forks of this one. */
   readonly prng: Prng;
   /** Called for each step of a chart, before the invariants are checked. */
@@ -120,7 +120,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       clientDelayMs: options.clientDelayMs,
     });
     const clientPrng = prng.fork();
-    this.cluster = new Cluster({
+    this.cluster = new SimulatedCluster({
       options,
       schedule: this.schedule,
       network: this.network,

@@ -8,7 +8,7 @@ import type {
 } from '../../maelstrom/protocol/definition.ts';
 import { listMembers, type RoleMembers, roleOf } from '../../maelstrom/protocol/roles.ts';
 import { inWords, refuseUnknownOptions, UsageError, withHint } from '../../util/usage.ts';
-import type { Link } from '../faults/fault.ts';
+import type { DirectedLink } from '../faults/fault.ts';
 import { kill, killed, killForGood } from '../faults/kill.ts';
 import { loss } from '../faults/messages.ts';
 import { partition } from '../faults/partition.ts';
@@ -239,7 +239,7 @@ class ScriptedRun extends ProtocolRun {
     const here = names.flatMap((name) => (CLIENTS.includes(name) ? name : this.#resolve('partition', name)));
     const there = [...this.cluster.names, ...CLIENTS].filter((name) => !here.includes(name));
     const links = here.flatMap((a) =>
-      there.flatMap((b): Link[] => [
+      there.flatMap((b): DirectedLink[] => [
         [a, b],
         [b, a],
       ]),

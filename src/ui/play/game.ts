@@ -1,6 +1,6 @@
 import type { SimulationOptions } from '../../testing/simulator/options.ts';
 import { type Explanation, explain } from './explain.ts';
-import type { Link } from './link.ts';
+import type { PlaygroundLink } from './link.ts';
 import { Session } from './session.ts';
 import { type Clip, clipsOf, type Story } from './stories/story.ts';
 
@@ -49,7 +49,7 @@ export class Game {
   #explaining: Generator<Explanation, Explanation> | null = null;
   #wantsExplanation: boolean;
 
-  constructor({ options, atMs, explains }: Omit<Link, 'story'>) {
+  constructor({ options, atMs, explains }: Omit<PlaygroundLink, 'story'>) {
     this.session = new Session(options);
     this.furthest = this.session;
     this.soughtMs = atMs;

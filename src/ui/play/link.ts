@@ -10,7 +10,7 @@ const PLAYGROUND =
 const PAGE_OPTIONS = ['t', 'run', 'explain', 'story'];
 
 /** What a link asks for. */
-export type Link = {
+export type PlaygroundLink = {
   readonly options: SimulationOptions;
   /** The virtual time at which the page opens, paused; Infinity for the end of the run; null if it plays. */
   readonly atMs: number | null;
@@ -24,7 +24,7 @@ export type Link = {
  * the options change the playground, in which a client writes.
  * @throws UsageError that names the wrong option
  */
-export function readLink(text: string): Link {
+export function readLink(text: string): PlaygroundLink {
   const given = Object.fromEntries(new URLSearchParams(text));
   const allowed = [...RUN_OPTIONS, ...PAGE_OPTIONS];
   const unknown = Object.keys(given).find((name) => !allowed.includes(name));

@@ -12,7 +12,7 @@ export type Diagram = {
   /** The names of the lanes, from left to right. */
   readonly lanes: readonly string[];
   /** Entries with equal times keep their order. */
-  readonly entries: readonly (Message | Note)[];
+  readonly entries: readonly (LamportMessage | Note)[];
   readonly formatTime: (timeMs: number) => string;
   /** The height of a view that scrolls sideways, in pixels. The earliest rows are left out, and texts stay whole. */
   readonly viewHeight?: number;
@@ -25,7 +25,7 @@ type Entry = {
 };
 
 /** A message that was sent at `timeMs`, from one lane to another. */
-export type Message = Entry & {
+export type LamportMessage = Entry & {
   readonly from: string;
   readonly to: string;
   /** Null if the message is lost, or still on its way. */
@@ -43,7 +43,7 @@ export type Note = Entry & {
   readonly mark?: { readonly lane: string } | 'across';
 };
 
-type Row = { readonly timeMs: number; readonly entry: Message | Note; readonly isArrival: boolean };
+type Row = { readonly timeMs: number; readonly entry: LamportMessage | Note; readonly isArrival: boolean };
 type Point = { readonly x: number; readonly y: number };
 
 /** Sizes in pixels. */
@@ -118,7 +118,7 @@ function listRows(entries: Diagram['entries']): Row[] {
 }
 
 /** The arrow of a lost message ends at a cross before its receiver, and one to the sender itself is a loop. */
-function drawArrow({ isLost, arrivedMs, title }: Message, start: Point, receiver: Point): string {
+function drawArrow({ isLost, arrivedMs, title }: LamportMessage, start: Point, receiver: Point): string {
   const share = arrivedMs === null ? 1 - 14 / Math.max(28, Math.abs(receiver.x - start.x)) : 1;
   const end = { x: start.x + (receiver.x - start.x) * share, y: start.y + (receiver.y - start.y) * share };
   const isLoop = start.x === receiver.x;

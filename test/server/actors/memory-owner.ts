@@ -1,7 +1,7 @@
 import type { AnyStateMachine } from 'xstate';
 import type { Ending } from '../../../machines/server/executor.machine.ts';
 import type { Timers } from '../../../src/runtime/ports.ts';
-import { Executor, type Launch, type Link } from '../../../src/server/actors/executor/executor.ts';
+import { Executor, type ExecutorLink, type Launch } from '../../../src/server/actors/executor/executor.ts';
 import { InProcessExecutor, launchInProcess } from '../../../src/server/actors/executor/in-process.ts';
 import { NO_SANDBOX, type RunnerHost } from '../../../src/server/actors/executor/ports.ts';
 import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
@@ -228,7 +228,7 @@ export class MemoryOwner {
         this.isExecutorHeld = false;
         link.kill();
       };
-      const held: Parameters<Link['send']>[0][] = [];
+      const held: Parameters<ExecutorLink['send']>[0][] = [];
       const pass = () => {
         if (given !== null) return;
         if (this.isExecutorHeld) return timers.set('held', 1, pass);

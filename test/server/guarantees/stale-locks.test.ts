@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sleepActive } from '../../../src/host/clock.ts';
-import { Member } from '../../../src/server/etcd/member.ts';
+import { EtcdMember } from '../../../src/server/etcd/member.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { EtcdClient, type Message } from '../etcd/etcd-client.ts';
 import { LONG_MS } from './interfaces.ts';
@@ -116,10 +116,10 @@ describe.each(['lock/lock', 'election/campaign'])('%s at a lagging node', (path)
   it('fails if the node has seen the holder leave, but not the end of the caller’s lease', async () => {
     const { name, etcd, n3, grant, first } = await startElection();
     const lease = await grant();
-    const { evaluate } = Member.prototype;
+    const { evaluate } = EtcdMember.prototype;
     // The lease ends just after n3 has found the queue empty.
-    const spy = vi.spyOn(Member.prototype, 'evaluate').mockImplementation(async function (
-      this: Member,
+    const spy = vi.spyOn(EtcdMember.prototype, 'evaluate').mockImplementation(async function (
+      this: EtcdMember,
       ...args
     ) {
       const result = await evaluate.apply(this, args);

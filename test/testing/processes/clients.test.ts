@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Client } from '../../../src/testing/processes/clients.ts';
-import type { Message } from '../../../src/testing/processes/envelope.ts';
+import type { MaelstromMessage } from '../../../src/testing/processes/envelope.ts';
 import type { ClientInbox } from '../../../src/testing/processes/network.ts';
 import { linKv } from '../../../src/testing/workloads/lin-kv.ts';
 
-let sent: Message[] = [];
+let sent: MaelstromMessage[] = [];
 let violations: string[] = [];
 let notes: string[] = [];
 let client: Client;
@@ -15,7 +15,7 @@ beforeEach(() => {
   violations = [];
   const network = {
     attachClient: (_id: string, _inbox: ClientInbox) => {},
-    request: (message: Message) => {
+    request: (message: MaelstromMessage) => {
       sent.push(message);
     },
     onViolation: (node: string, problem: string) => violations.push(`${node} ${problem}`),

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Member } from '../../../src/testing/processes/cluster.ts';
+import type { ProcessMember } from '../../../src/testing/processes/cluster.ts';
 import { FaultyProcesses } from '../../../src/testing/processes/faulty-processes.ts';
 import type { Network } from '../../../src/testing/processes/network.ts';
 import type { Request } from '../../../src/testing/workloads/workload.ts';
@@ -40,7 +40,7 @@ function begin() {
   let nowMs = 0;
   const faulty = new FaultyProcesses({
     network: {} as Network,
-    processes: [process as unknown as Member],
+    processes: [process as unknown as ProcessMember],
     initialMembers: ['n1'],
     leader: () => undefined,
     ask: async (_node, request) => {

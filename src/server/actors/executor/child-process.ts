@@ -6,7 +6,7 @@ import { sleep, yieldToEventLoop } from '../../../host/clock.ts';
 import { createLineSplitter } from '../../../host/lines.ts';
 import { builtModuleFile } from '../../../host/package.ts';
 import { NodeCodec } from './encoding.ts';
-import type { Link, LinkListener } from './executor.ts';
+import type { ExecutorLink, LinkListener } from './executor.ts';
 import {
   describeFullHeap,
   type ExecutorSettings,
@@ -38,7 +38,7 @@ const OUTPUT_THROTTLE = { lines: 200, restMs: 10 } as const;
 const SOCKET_CLOSE_TIMEOUT_MS = 100;
 
 /** The node's handle to one executor child process. It relays messages and output, and reports why it ended. */
-export class ExecutorProcess implements Link {
+export class ExecutorProcess implements ExecutorLink {
   readonly #child: ChildProcess;
   readonly #listener: ProcessListener;
   readonly #codec = new NodeCodec();
@@ -83,7 +83,7 @@ export class ExecutorProcess implements Link {
     return this.#child.pid;
   }
 
-  send(commands: Parameters<Link['send']>[0]): void {
+  send(commands: Parameters<ExecutorLink['send']>[0]): void {
     this.post({ type: 'commands', commands: commands.map((command) => this.#codec.encode(command)) });
   }
 

@@ -17,10 +17,10 @@ import type { RunnerHost } from './ports.ts';
 import type { ActorReport, CallResult, Command, Report } from './protocol.ts';
 
 /** Starts an executor, which runs the user's code either in a child process or in this process. */
-export type Launch = (listener: LinkListener, reportsTasks: boolean) => Link;
+export type Launch = (listener: LinkListener, reportsTasks: boolean) => ExecutorLink;
 
 /** The connection to one executor. */
-export type Link = {
+export type ExecutorLink = {
   send(commands: readonly Command[]): void;
   ping(): void;
   /** Asks the executor to stop its invocations and to exit. */
@@ -87,7 +87,7 @@ export class Executor {
   readonly #onStopped: (() => void)[] = [];
   /** The reason why the latest executor failed to start. Null once one has loaded the user's modules. */
   #startError: string | null = null;
-  #link: Link | null = null;
+  #link: ExecutorLink | null = null;
   #owner: ExecutorOwner | null = null;
   /** Whether the current executor has run steps or invocations. If so, it is replaced when the owner detaches. */
   #isUsed = false;

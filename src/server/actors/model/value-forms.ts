@@ -180,7 +180,7 @@ export function displayOf(value: unknown, name: string | number): Display {
 }
 
 /** Keeps a field out of a view if the `toJSON` of its value returns nothing, as `JSON.stringify` does. */
-export function hideIfOmitted(member: Member): Member {
+export function hideIfOmitted(member: ObjectMember): ObjectMember {
   const { name, role, value, display } = member;
   const hasToJson = !isBinary(value) && typeof (value as Fields)?.toJSON === 'function';
   const isOmitted =
@@ -202,7 +202,7 @@ function shallowJsonOf(value: unknown): unknown {
 }
 
 /** One field of an object in a view. It is `stored`, `shown`, or `both`. */
-export type Member = {
+export type ObjectMember = {
   readonly name: string;
   readonly role: 'stored' | 'shown' | 'both';
   readonly value: unknown;
@@ -211,10 +211,10 @@ export type Member = {
 };
 
 /** Merges the stored fields of an object with those that it shows, keeping both orders. Most are written only once. */
-export function mergeMembers(stored: FieldsForm, shown: Fields): readonly Member[] {
+export function mergeMembers(stored: FieldsForm, shown: Fields): readonly ObjectMember[] {
   const names = Object.keys(shown);
   const positions = new Map(names.map((name, position) => [name, position]));
-  const members: Member[] = [];
+  const members: ObjectMember[] = [];
   let next = 0;
   const addShown = (end: number) => {
     for (; next < end; next += 1) {

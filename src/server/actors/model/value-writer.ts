@@ -21,8 +21,8 @@ import {
   type Form,
   hideIfOmitted,
   isJsonPrimitive,
-  type Member,
   mergeMembers,
+  type ObjectMember,
 } from './value-forms.ts';
 import { plainFormOf, Unstorable, type ValueGraph } from './value-graph.ts';
 
@@ -167,7 +167,7 @@ export class ValueWriter {
       case 'fields': {
         const { fields, names } = form;
         const members = names.map(
-          (name): Member => ({ name, role: 'both', value: (fields as Fields)[name] }),
+          (name): ObjectMember => ({ name, role: 'both', value: (fields as Fields)[name] }),
         );
         this.#writeMembers(form, members);
         break;
@@ -269,7 +269,7 @@ export class ValueWriter {
     this.#text += ']';
   }
 
-  #writeMembers(form: FieldsForm, allMembers: readonly Member[]): void {
+  #writeMembers(form: FieldsForm, allMembers: readonly ObjectMember[]): void {
     const members = this.#isShown && this.#isDecoded ? allMembers.map(hideIfOmitted) : allMembers;
     const hasHeader = form.owner !== PLAIN || form.hidden !== undefined || members.some(needsTag);
     if (hasHeader) this.#writeHeader(form, members.length > 0);
@@ -481,7 +481,7 @@ function isShownAsStored(value: object, form: Form): boolean {
   return typeof form.owner !== 'string' || (!isError(value) && kindOf(value, true) === undefined);
 }
 
-function needsTag({ name, role }: Member): boolean {
+function needsTag({ name, role }: ObjectMember): boolean {
   return role !== 'both' || isTagged(name);
 }
 

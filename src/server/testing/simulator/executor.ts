@@ -1,7 +1,7 @@
 import type { Ending } from '../../../../machines/server/executor.machine.ts';
 import type { Ports } from '../../../runtime/ports.ts';
 import type { FaultyExecutor } from '../../../testing/faults/fault.ts';
-import { Executor, FINISHED, type Link, type LinkListener } from '../../actors/executor/executor.ts';
+import { Executor, type ExecutorLink, FINISHED, type LinkListener } from '../../actors/executor/executor.ts';
 import { NO_SANDBOX } from '../../actors/executor/ports.ts';
 import { Runner } from '../../actors/executor/runner.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
@@ -41,7 +41,7 @@ export class SimulatedExecutor extends Executor implements FaultyExecutor {
   }
 }
 
-class SimulatedProcess implements Link {
+class SimulatedProcess implements ExecutorLink {
   readonly #runner: Runner;
   readonly #listener: LinkListener;
   readonly #after: (ms: number, run: () => void) => void;
@@ -71,7 +71,7 @@ class SimulatedProcess implements Link {
     after(LOAD_MS, () => (this.#hasEnded ? undefined : listener.onLoad()));
   }
 
-  send(commands: Parameters<Link['send']>[0]): void {
+  send(commands: Parameters<ExecutorLink['send']>[0]): void {
     this.#runSoon(() => this.#runner.receive(commands));
   }
 

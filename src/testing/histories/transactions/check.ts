@@ -2,7 +2,7 @@ import type { Contradiction } from '../contradictions.ts';
 import type { HistoryEvent } from '../history.ts';
 import { show } from '../json.ts';
 import { type CheckResult, contradiction, originOf, Problems } from '../problems.ts';
-import { forbiddenCycles, type Link } from './cycles.ts';
+import { type CycleLink, forbiddenCycles } from './cycles.ts';
 import { Graph } from './graph.ts';
 import { CONSISTENCY_MODELS, type ConsistencyModel, MODELS, type Model, type Order } from './models.ts';
 import { NONE, Table } from './table.ts';
@@ -76,7 +76,7 @@ export function checkTransactions(
 }
 
 /** The name of a cycle by its dependencies, such as `G-single-realtime`. */
-function typeOf(cycle: readonly Link[]): string {
+function typeOf(cycle: readonly CycleLink[]): string {
   const kinds = cycle.map(({ kind }) => kind);
   const order = cycle.find((link) => link.order !== undefined)?.order;
   const suffix = order === undefined ? '' : `-${order}`;
@@ -87,7 +87,7 @@ function typeOf(cycle: readonly Link[]): string {
   return `${areAdjacent ? 'G2' : 'G-nonadjacent'}${suffix}`;
 }
 
-function explained(links: readonly Link[], table: Table, inferring: readonly Order[]): Contradiction {
+function explained(links: readonly CycleLink[], table: Table, inferring: readonly Order[]): Contradiction {
   const title = `No order fits these ${links.length} transactions: each must come before the next (${typeOf(links)})`;
   // The graph has only the ids of versions, so those of the cycle's keys are recovered once more.
   const ids = links.map(({ version }) => version).filter((id) => id !== NONE);
@@ -119,7 +119,7 @@ function explained(links: readonly Link[], table: Table, inferring: readonly Ord
 
 /** Why the transaction with the name `a` precedes `next`, which has the name `b`. */
 function reasonOf(
-  { kind, order }: Link,
+  { kind, order }: CycleLink,
   version: Version | undefined,
   next: Transaction,
   [a, b]: readonly [string, string],

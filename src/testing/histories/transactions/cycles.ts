@@ -11,7 +11,7 @@ import type { Transaction } from './transaction.ts';
  */
 
 /** A transaction of a cycle, and why it precedes the next one. */
-export type Link = {
+export type CycleLink = {
   readonly from: Transaction;
   readonly kind: Dependency;
   /** The order of transactions on which the dependency relies, if any. */
@@ -30,14 +30,14 @@ const MAX_VISITS = 3_000_000;
  * The shortest cycle of each class that a model forbids, the narrowest class first. A wider class has one only if it
  * affects further transactions.
  */
-export function forbiddenCycles(graph: Graph, models: readonly Model[]): Link[][] {
+export function forbiddenCycles(graph: Graph, models: readonly Model[]): CycleLink[][] {
   const search = new Search(graph);
   const { components } = search;
   let suspects = new Int32Array(graph.table.length).map((_, id) => 2 * id);
   search.findComponents(suspects, (_, edge) => 2 * graph.to.get(edge));
   const inAnyCycle = new Uint8Array(graph.first.length).map((_, id) => (components[2 * id] === 0 ? 0 : 1));
   suspects = suspects.filter((state) => components[state] !== 0);
-  const cycles: Link[][] = [];
+  const cycles: CycleLink[][] = [];
   for (const order of [undefined, 'process', 'realtime'] as const) {
     const concerned = models.filter((model) => order === undefined || model.order === order);
     const widest = Math.max(-1, ...concerned.map((model) => CYCLES.indexOf(model.cycles)));
@@ -144,7 +144,7 @@ class Search {
   }
 
   /** @param suspects the transactions to start from, each as twice its vertex. At least one is on a cycle */
-  shortestCycle(suspects: Int32Array, follow: Follow): Link[] {
+  shortestCycle(suspects: Int32Array, follow: Follow): CycleLink[] {
     const { components } = this;
     const { first, next, table } = this.#graph;
     const visitedFrom = this.#marks.fill(NONE);
@@ -169,7 +169,7 @@ class Search {
       }
       return undefined;
     };
-    let shortest: Link[] = [];
+    let shortest: CycleLink[] = [];
     for (let position = 0; position < 2 * suspects.length; position += 1) {
       const start = suspects[position >> 1]! + (position & 1);
       if (components[start] === 0) continue;
@@ -181,8 +181,8 @@ class Search {
   }
 }
 
-function linksOf(end: Path, graph: Graph): Link[] {
-  const links: Link[] = [];
+function linksOf(end: Path, graph: Graph): CycleLink[] {
+  const links: CycleLink[] = [];
   for (let path = end; path.before !== undefined; path = path.before) {
     const edge = path.edge!;
     const { kind, order } = graph.labelOf(edge);
@@ -193,7 +193,7 @@ function linksOf(end: Path, graph: Graph): Link[] {
 }
 
 /** A cycle of states may pass a transaction twice. Of the two loops, one has no adjacent `rw` dependencies either. */
-function simplified(cycle: Link[]): Link[] {
+function simplified(cycle: CycleLink[]): CycleLink[] {
   const places = new Map<Transaction, number>();
   for (const [position, { from }] of cycle.entries()) {
     const first = places.get(from);

@@ -9,7 +9,13 @@ import { deepFreeze } from '../../../maelstrom/protocol/values.ts';
 import { withoutIds } from '../../workloads/requests.ts';
 import { HistoryNeeded, workloadOf } from '../../workloads/user-protocol.ts';
 import { hasFinalReads } from '../../workloads/workload.ts';
-import { type Cluster, indexOfClient, indexOfProcess, type Message, nameOfProcess } from './processes.ts';
+import {
+  type CheckedCluster,
+  type InternedMessage,
+  indexOfClient,
+  indexOfProcess,
+  nameOfProcess,
+} from './processes.ts';
 import type { Reaction, Reactions } from './reactions.ts';
 import { type Interned, memoize } from './tables.ts';
 
@@ -17,7 +23,7 @@ import { type Interned, memoize } from './tables.ts';
 export type History = Interned & {
   readonly calls: readonly ClientCall[];
   /** The histories after one more message. */
-  readonly next: Map<Message, History>;
+  readonly next: Map<InternedMessage, History>;
 };
 
 /** The histories of one search. Each detail multiplies its states, so they have only what a verdict can depend on. */
@@ -43,7 +49,7 @@ export class Histories {
   }
 
   /** Adds the requests that arrive and the replies that leave. */
-  record(history: History, messages: readonly Message[]): History {
+  record(history: History, messages: readonly InternedMessage[]): History {
     let extended = history;
     for (const message of messages) {
       const { calls, next } = extended;
@@ -80,7 +86,7 @@ export class Histories {
 /** Time is counted in replies, as in operations.ts. As in Maelstrom, a client takes only the first reply. */
 function recordMessage(
   calls: readonly ClientCall[],
-  { src, dest, body }: Message,
+  { src, dest, body }: InternedMessage,
   isOrdered: boolean,
   recordsServer: boolean,
 ): readonly ClientCall[] {
@@ -111,14 +117,14 @@ function recordMessage(
  * What a step adds to the history: the request that arrives, and the replies that leave. For a client chart, the
  * operation that begins and its completion take the form of those messages.
  */
-export function listCalls(reactions: Reactions, reaction: Reaction): Message[] {
+export function listCalls(reactions: Reactions, reaction: Reaction): InternedMessage[] {
   if (reactions.cluster.protocol.client !== null) return listChartCalls(reactions, reaction);
   const { input, sent } = reaction;
   const request = input.type === 'message' && isClient(input.src) ? [input] : [];
   return [...request, ...sent.filter(({ dest }) => isClient(dest))];
 }
 
-function listChartCalls(reactions: Reactions, { before, input, after }: Reaction): Message[] {
+function listChartCalls(reactions: Reactions, { before, input, after }: Reaction): InternedMessage[] {
   const call = input.type === 'operation' ? input : before.session?.open;
   if (!call || before.session === null) return [];
   const client = nameOfProcess(reactions.cluster, before.process)!;
@@ -138,7 +144,7 @@ function listChartCalls(reactions: Reactions, { before, input, after }: Reaction
  * Whether a process of the search acts on a message. A default client does so only for a reply after which it has another
  * request.
  */
-export function isConsumed(cluster: Cluster, { dest, body }: Message): boolean {
+export function isConsumed(cluster: CheckedCluster, { dest, body }: InternedMessage): boolean {
   if (!isClient(dest)) return true;
   const requests = listClients(cluster.protocol)[indexOfClient(dest)];
   if (requests === undefined) return false;

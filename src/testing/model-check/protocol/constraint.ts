@@ -1,6 +1,6 @@
 import type { NodeSnapshots, ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
 import { satisfies } from '../../workloads/user-protocol.ts';
-import { type Cluster, rootOf } from './processes.ts';
+import { type CheckedCluster, rootOf } from './processes.ts';
 import { memoize } from './tables.ts';
 import { type Observable, View } from './view.ts';
 
@@ -29,7 +29,7 @@ export class Constraint {
   readonly #broken = new Set<Field>();
   #classify: (local: Observable) => string;
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: CheckedCluster) {
     this.#protocol = cluster.protocol;
     this.#nodes = cluster.nodes;
     this.#view = new View(cluster);

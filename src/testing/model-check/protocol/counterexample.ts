@@ -7,7 +7,7 @@ import { jsonText } from '../model.ts';
 import { isConsumed, listCalls } from './clients.ts';
 import type { Miss } from './fault-free-run.ts';
 import type { Beginning, ProtocolModel, Transition, World } from './model.ts';
-import { type Message, nameOfProcess, type Process, READINGS } from './processes.ts';
+import { type InternedMessage, nameOfProcess, type Process, READINGS } from './processes.ts';
 import { Nondeterminism, type ProcessState, type Reaction, repeatChoices } from './reactions.ts';
 import type { Path } from './search.ts';
 import type { Violation } from './workload-checker.ts';
@@ -59,7 +59,7 @@ export function listHappenings({ run, miss }: Counterexample) {
 
 export function toStep(model: ProtocolModel, { cause, choices: made, before }: Happening): ProtocolStep {
   if (cause.type === 'elapse') return { actor: 'clock', event: { type: 'actorum.elapse' } };
-  const actor = nameOfProcess(model.reactions.cluster, before.process) ?? (cause as Message).dest;
+  const actor = nameOfProcess(model.reactions.cluster, before.process) ?? (cause as InternedMessage).dest;
   if (cause.type === 'loss') {
     const { src, body } = cause.message;
     return { actor, event: { type: 'actorum.loss', src, body, by: cause.by } };
@@ -81,7 +81,7 @@ export function describeBody({
   msg_id: _own,
   in_reply_to: _request,
   ...fields
-}: Message['body']): string {
+}: InternedMessage['body']): string {
   return Object.keys(fields).length === 0 ? type : `${type} ${jsonText(fields)}`;
 }
 
@@ -155,7 +155,7 @@ export function shrink(model: ProtocolModel, path: Path, fails: (run: Run) => bo
  * A message that the run sends to a queue that is full of its copies, although each must arrive; null if there is none.
  * The run may then miss a goal only for lack of that copy.
  */
-export function findDroppedCopy(model: ProtocolModel, { transitions, worlds }: Run): Message | null {
+export function findDroppedCopy(model: ProtocolModel, { transitions, worlds }: Run): InternedMessage | null {
   for (const [index, { from, to, effect }] of transitions.entries()) {
     for (const message of effect?.queued ?? []) {
       const receiver = worlds[index]!.locals[model.indexOf(message.dest)]!;
@@ -169,7 +169,7 @@ export function findDroppedCopy(model: ProtocolModel, { transitions, worlds }: R
 /** The steps of a history that deliver a duplicate, and the messages that it leaves undelivered. */
 export function tallyMessages(model: ProtocolModel, { beginning, transitions }: Run) {
   const undelivered = beginning.starts.flatMap(({ reaction }) => reaction?.sent ?? []);
-  const duplicates: Message[] = [];
+  const duplicates: InternedMessage[] = [];
   for (const { cause, reaction } of transitions) {
     if (cause.type === 'message' && !model.isOfDefaultClient(cause)) {
       if (undelivered.includes(cause)) undelivered.splice(undelivered.indexOf(cause), 1);
@@ -195,7 +195,7 @@ export function recordTrace(
   const { run, miss } = found;
   const { faultFree, loop } = listHappenings(found);
   const recorder = new Recorder(model, sink);
-  const isQueued = (message: Message, { locals }: World) =>
+  const isQueued = (message: InternedMessage, { locals }: World) =>
     locals[model.indexOf(message.dest)]?.queue.includes(message);
   for (const start of run.beginning.starts) recorder.replay(happeningOf(start));
   let { world } = run.beginning;
@@ -235,8 +235,8 @@ class Recorder {
    * The messages in flight, by their ids in the trace. Equal messages are one object, so a message may have several
    * ids.
    */
-  readonly #inFlight = new Map<number, Message>();
-  readonly #delivered = new Map<Message, number>();
+  readonly #inFlight = new Map<number, InternedMessage>();
+  readonly #delivered = new Map<InternedMessage, number>();
 
   constructor(model: ProtocolModel, sink: TraceSink) {
     this.#model = model;
@@ -264,7 +264,7 @@ class Recorder {
     this.lose(({ dest }) => this.#down.has(dest));
   }
 
-  lose(isLost: (message: Message) => boolean): void {
+  lose(isLost: (message: InternedMessage) => boolean): void {
     for (const [id, message] of this.#inFlight) {
       if (!isLost(message)) continue;
       this.#inFlight.delete(id);
@@ -283,7 +283,7 @@ class Recorder {
   }
 
   /** A message that is not in flight is a duplicate, or else the request of a default client. */
-  #deliver(message: Message): void {
+  #deliver(message: InternedMessage): void {
     const [oldest] = [...this.#inFlight].find(([, one]) => one === message) ?? [];
     const id =
       oldest ?? this.#delivered.get(message) ?? this.#tracer.sent(message.src, message.dest, message.body);

@@ -13,7 +13,7 @@ import {
   mayStartFaultFreeRun,
 } from './fault-free-run.ts';
 import type { Limits, Local, ProtocolModel, World } from './model.ts';
-import type { Message } from './processes.ts';
+import type { InternedMessage } from './processes.ts';
 import { ProgressChecker } from './progress-checker.ts';
 import { CutOff } from './reactions.ts';
 import { SafetyChecker } from './safety.ts';
@@ -34,9 +34,9 @@ export class LimitsTooNarrow extends Error {
 
 /** A queue had no room for another copy of a message, and a verdict depends on that copy. */
 export class TooManyCopies extends Error {
-  readonly refused: Message;
+  readonly refused: InternedMessage;
 
-  constructor(refused: Message) {
+  constructor(refused: InternedMessage) {
     super();
     this.refused = refused;
   }

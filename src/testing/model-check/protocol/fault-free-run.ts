@@ -15,8 +15,8 @@ import {
   type Choose,
   createCluster,
   type Input,
+  type InternedMessage,
   type Invocation,
-  type Message,
   nameOfProcess,
   type Operation,
   READINGS,
@@ -73,7 +73,7 @@ export class FaultFreeRun {
   #keepsHistory: boolean;
   /** For each process, when its timers are due. */
   readonly #timers: Map<string, number>[];
-  readonly #messages: (Message | Operation)[] = [];
+  readonly #messages: (InternedMessage | Operation)[] = [];
   readonly #steps: Reaction[] = [];
   /** Created on first use, because most runs make no random choice. */
   #prng: Prng | null = null;
@@ -184,7 +184,7 @@ export class FaultFreeRun {
     }
     caller.calls += 1;
     const id = caller.calls;
-    let reply: Message | undefined;
+    let reply: InternedMessage | undefined;
     let searched = this.#steps.length;
     const hasReply = () => {
       reply ??= this.#findReply(client, [id], searched);
@@ -201,7 +201,7 @@ export class FaultFreeRun {
     return this.#findReply(client, this.#callers.get(client)?.timedOut ?? [], 0) !== undefined;
   }
 
-  #findReply(client: string, ids: readonly number[], firstStep: number): Message | undefined {
+  #findReply(client: string, ids: readonly number[], firstStep: number): InternedMessage | undefined {
     return this.#steps
       .slice(firstStep)
       .flatMap(({ sent }) => sent)
@@ -231,7 +231,7 @@ export class FaultFreeRun {
   }
 
   /** Adds messages that arrive although they might have been lost. */
-  keep(messages: readonly Message[]): this {
+  keep(messages: readonly InternedMessage[]): this {
     this.#messages.unshift(...messages);
     return this;
   }
@@ -348,7 +348,7 @@ export class FaultFreeRun {
     if (reaction.after !== reaction.before || this.history !== history) this.#evaluate();
   }
 
-  #hasReceiver(message: Message): boolean {
+  #hasReceiver(message: InternedMessage): boolean {
     const { cluster } = this.#model.reactions;
     if (isConsumed(cluster, message)) return true;
     // The search does not know the client charts that this run has added.

@@ -9,9 +9,9 @@ import type { Constraint } from './constraint.ts';
 import {
   countProcesses,
   type Input,
+  type InternedMessage,
   indexOfProcess,
   isDefaultClient,
-  type Message,
   nameOfProcess,
   roleOfProcess,
 } from './processes.ts';
@@ -39,7 +39,7 @@ import { fireTimer, includesZone, updateTimers, withoutTimes, type Zone } from '
 export type Local = Interned &
   LocalFields & {
     /** The transitions for each duplicable message; under null, all others. */
-    readonly transitions: Map<Message | null, readonly Transition[]>;
+    readonly transitions: Map<InternedMessage | null, readonly Transition[]>;
   };
 
 type LocalFields = {
@@ -50,9 +50,9 @@ type LocalFields = {
   readonly timeoutsLeft: number;
   readonly isDown: boolean;
   /** The messages that await delivery. At the start, these are the first requests of the default clients. */
-  readonly queue: readonly Message[];
+  readonly queue: readonly InternedMessage[];
   /** The part of the queue whose senders have crashed since. */
-  readonly orphans: readonly Message[];
+  readonly orphans: readonly InternedMessage[];
 };
 
 export type Shared = Interned & {
@@ -65,14 +65,14 @@ export type Shared = Interned & {
 type Crash = { readonly type: 'crash'; readonly restarts: boolean };
 type Restart = { readonly type: 'restart' };
 /** A loss that is due to a crash does not count towards the bound on losses. */
-type Loss = { readonly type: 'loss'; readonly message: Message; readonly by: 'crash' | 'network' };
+type Loss = { readonly type: 'loss'; readonly message: InternedMessage; readonly by: 'crash' | 'network' };
 type Elapse = { readonly type: 'elapse' };
 
 /** What a transition does to the queues and to the shared state. */
 export type Effect = {
-  readonly queued: readonly Message[];
+  readonly queued: readonly InternedMessage[];
   /** The request that begins and the replies that leave, if the history of the clients is checked. */
-  readonly calls: readonly Message[];
+  readonly calls: readonly InternedMessage[];
   readonly crashes: number;
   readonly losses: number;
   /** What happens to the clock of a synchronous network. */
@@ -90,7 +90,7 @@ export type Transition = {
   /** The choices of the reaction; empty if they do not affect the outcome. */
   choices: Reaction['choices'];
   readonly to: Local;
-  readonly duplicable: readonly Message[];
+  readonly duplicable: readonly InternedMessage[];
   readonly effect: Effect | null;
   /** Whether a search has taken it. */
   isCovered: boolean;
@@ -100,7 +100,7 @@ export type Transition = {
 export type World = {
   readonly locals: readonly Local[];
   readonly shared: Shared;
-  readonly duplicable: ReadonlySet<Message>;
+  readonly duplicable: ReadonlySet<InternedMessage>;
 };
 
 /** A first state, with the start of each process. There are several if a start makes a choice. */
@@ -145,7 +145,7 @@ export class ProtocolModel {
   readonly histories: Histories;
   readonly limits: Limits;
   /** The first message of which a queue has refused a copy. The search then lacks some runs. */
-  overflow: Message | null = null;
+  overflow: InternedMessage | null = null;
   /** Whether a timer could fire, and there is no bound on that. */
   hasUnboundedTimeouts = false;
   /** Whether a node has drawn a random id, for which the search has one value. */
@@ -201,18 +201,18 @@ export class ProtocolModel {
   }
 
   /** Whether a default client sends or gets this message. No assumption about the network applies to it. */
-  isOfDefaultClient({ src, dest }: Message): boolean {
+  isOfDefaultClient({ src, dest }: InternedMessage): boolean {
     const { cluster } = this.reactions;
     return isDefaultClient(cluster, src) || isDefaultClient(cluster, dest);
   }
 
   /** Whether the network may lose this message. */
-  mayLose(message: Message): boolean {
+  mayLose(message: InternedMessage): boolean {
     return this.isLossy && this.#isBetweenCharts(message);
   }
 
   /** Whether this message never overtakes an earlier one on its link. */
-  isOrdered(message: Message): boolean {
+  isOrdered(message: InternedMessage): boolean {
     return this.#protocol.network.ordered && this.#isBetweenCharts(message);
   }
 
@@ -266,7 +266,7 @@ export class ProtocolModel {
   }
 
   /** @param inbox the duplicable messages for this process */
-  listTransitions(local: Local, inbox: readonly Message[]): Transition[] {
+  listTransitions(local: Local, inbox: readonly InternedMessage[]): Transition[] {
     if (local.isDown && !this.restartsLater(local.state.process)) return [];
     const all: Transition[] = [];
     for (const message of local.isDown ? NONE : inbox) {
@@ -278,7 +278,7 @@ export class ProtocolModel {
     return all;
   }
 
-  #addTransitions(local: Local, duplicable: Message | null): readonly Transition[] {
+  #addTransitions(local: Local, duplicable: InternedMessage | null): readonly Transition[] {
     let transitions: readonly Transition[] = NONE;
     if (duplicable === null) transitions = this.#listOwnTransitions(local);
     else if (!local.queue.includes(duplicable)) transitions = this.#deliver(local, duplicable);
@@ -292,7 +292,7 @@ export class ProtocolModel {
   }
 
   /** The transitions that a message allows if it is the only one on its link. Their results no longer have it. */
-  listArrivals(local: Local, message: Message): Transition[] {
+  listArrivals(local: Local, message: InternedMessage): Transition[] {
     const waiting = this.#intern({ ...local, queue: [...local.queue, message] });
     return [...this.#deliver(waiting, message), ...this.#loseInNetwork(waiting, message)];
   }
@@ -351,16 +351,16 @@ export class ProtocolModel {
   }
 
   /** Whether a queue takes no further copy of a message. */
-  isFull(queue: readonly Message[], message: Message): boolean {
+  isFull(queue: readonly InternedMessage[], message: InternedMessage): boolean {
     return queue.filter((one) => one === message).length >= this.limits.copies;
   }
 
   /** Adds messages to a queue. Null if one of them must arrive, and the queue has too many copies of it. */
-  enqueue(queue: readonly Message[], arrived: readonly Message[]): Message[] | null {
+  enqueue(queue: readonly InternedMessage[], arrived: readonly InternedMessage[]): InternedMessage[] | null {
     const extended = [...queue];
     for (const message of arrived) {
       // A default client takes only the first reply to a request.
-      const isSameReply = ({ dest, body }: Message) =>
+      const isSameReply = ({ dest, body }: InternedMessage) =>
         dest === message.dest && body.in_reply_to === message.body.in_reply_to;
       if (isDefaultClient(this.reactions.cluster, message.dest) && extended.some(isSameReply)) continue;
       if (!this.isFull(queue, message)) extended.push(message);
@@ -371,14 +371,14 @@ export class ProtocolModel {
       }
     }
     // Only the order within an ordered link makes a difference.
-    const rankOf = (one: Message) => (this.isOrdered(one) ? -1 - this.indexOf(one.src) : one.id);
+    const rankOf = (one: InternedMessage) => (this.isOrdered(one) ? -1 - this.indexOf(one.src) : one.id);
     return extended.sort((a, b) => rankOf(a) - rankOf(b));
   }
 
   /** Messages that have not arrived when time passes are lost. Null if one of them must arrive. Default clients take any time. */
   #elapse(local: Local): Local | null {
     const queue = local.queue.filter((message) => this.isOfDefaultClient(message));
-    const mustArrive = (message: Message) => !queue.includes(message) && !this.mayLose(message);
+    const mustArrive = (message: InternedMessage) => !queue.includes(message) && !this.mayLose(message);
     if (!local.isDown && local.queue.some(mustArrive)) return null;
     return this.#intern({ ...local, queue, orphans: NONE, clock: letTimePass(local.clock) });
   }
@@ -431,10 +431,10 @@ export class ProtocolModel {
     });
   }
 
-  #deliver(local: Local, message: Message): readonly Transition[] {
+  #deliver(local: Local, message: InternedMessage): readonly Transition[] {
     const isOrdered = this.isOrdered(message);
     const position = local.queue.indexOf(message);
-    const isOvertaken = (one: Message, index: number) =>
+    const isOvertaken = (one: InternedMessage, index: number) =>
       isOrdered && index < position && one.src === message.src;
     if (!this.isLossy && local.queue.some(isOvertaken)) return NONE;
     // If the process ignores a message that need not arrive, the delivery would only remove a possibility.
@@ -452,7 +452,7 @@ export class ProtocolModel {
     return this.#react(local, message, { ...local, queue, orphans });
   }
 
-  #loseInNetwork(local: Local, message: Message): Transition[] {
+  #loseInNetwork(local: Local, message: InternedMessage): Transition[] {
     const isCounted = Boolean(this.limits.losses) && !this.isLossy && this.#isBetweenCharts(message);
     // Without an order, an orphan can be lost at no cost.
     const isFree = !this.isOrdered(message) && local.orphans.includes(message);
@@ -460,7 +460,7 @@ export class ProtocolModel {
   }
 
   /** On an ordered link, a message is lost when its turn has come. */
-  #lose(local: Local, message: Message, by: Loss['by']): Transition[] {
+  #lose(local: Local, message: InternedMessage, by: Loss['by']): Transition[] {
     const { queue, orphans } = local;
     const position = queue.indexOf(message);
     if (this.isOrdered(message) && queue.findIndex(({ src }) => src === message.src) !== position) return [];
@@ -474,11 +474,11 @@ export class ProtocolModel {
   }
 
   /** The orphans of an ordered link are its first messages, and only the last of them can be lost. */
-  #loseOrphan(local: Local, message: Message, index: number): Transition[] {
+  #loseOrphan(local: Local, message: InternedMessage, index: number): Transition[] {
     const { queue, orphans } = local;
     let position = queue.indexOf(message);
     if (this.isOrdered(message)) {
-      const isOnLink = ({ src }: Message) => src === message.src;
+      const isOnLink = ({ src }: InternedMessage) => src === message.src;
       if (index !== orphans.findLastIndex(isOnLink)) return [];
       position = queue.findIndex(isOnLink) + index - orphans.findIndex(isOnLink);
     }
@@ -559,12 +559,12 @@ export class ProtocolModel {
   }
 
   /** Whether both ends are nodes or client charts. The assumptions about the network apply only to such messages. */
-  #isBetweenCharts({ src, dest }: Message): boolean {
+  #isBetweenCharts({ src, dest }: InternedMessage): boolean {
     const runsChart = (process: number) => process !== this.#nodes.length && process < this.#failures.length;
     return runsChart(this.indexOf(src)) && runsChart(this.indexOf(dest));
   }
 
-  #isDuplicable(message: Message): boolean {
+  #isDuplicable(message: InternedMessage): boolean {
     return this.#protocol.network.duplicating && this.#isBetweenCharts(message);
   }
 
@@ -594,7 +594,10 @@ export class ProtocolModel {
 }
 
 /** The messages that can still arrive in a state. */
-export function listInFlight(locals: readonly Local[], duplicable: Iterable<Message>): Message[] {
+export function listInFlight(
+  locals: readonly Local[],
+  duplicable: Iterable<InternedMessage>,
+): InternedMessage[] {
   return [...new Set([...duplicable, ...locals.flatMap(({ queue }) => queue)])];
 }
 
@@ -624,7 +627,7 @@ function findTiming(
   };
 }
 
-function idsOf(messages: readonly Message[]): string {
+function idsOf(messages: readonly InternedMessage[]): string {
   return messages.map(({ id }) => id).join();
 }
 

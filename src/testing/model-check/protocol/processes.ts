@@ -28,7 +28,7 @@ import { fingerprint, type Interned } from './tables.ts';
  * for each client that runs a chart. The search makes their choices.
  */
 
-export type Message = Interned & {
+export type InternedMessage = Interned & {
   readonly type: 'message';
   readonly src: string;
   readonly dest: string;
@@ -44,7 +44,10 @@ export type Operation = Interned & {
   readonly request: JsonEvent;
 };
 export type Input =
-  Message | Operation | { readonly type: 'timer'; readonly name: string } | { readonly type: 'start' };
+  | InternedMessage
+  | Operation
+  | { readonly type: 'timer'; readonly name: string }
+  | { readonly type: 'start' };
 
 /** Decides what a source such as `Math.random()` returns. The search tries each of the options. */
 export type Choose = (source: string, options: readonly number[]) => number;
@@ -109,7 +112,7 @@ export function rootOf({ snapshots }: Observation): AnyMachineSnapshot {
   return snapshots.get(ROOT)!;
 }
 
-export type Cluster = {
+export type CheckedCluster = {
   readonly protocol: ProtocolDefinition;
   readonly nodes: readonly string[];
   /** For a workload with transactions: the models that replace its own. */
@@ -122,7 +125,7 @@ export function createCluster(
   protocol: ProtocolDefinition,
   nodes: readonly string[],
   consistencyModels?: readonly ConsistencyModel[],
-): Cluster {
+): CheckedCluster {
   return {
     protocol,
     nodes,
@@ -132,35 +135,35 @@ export function createCluster(
 }
 
 /** The number of processes in a state of the search. A run without faults may add clients. */
-export function countProcesses({ protocol, nodes }: Cluster): number {
+export function countProcesses({ protocol, nodes }: CheckedCluster): number {
   return nodes.length + 1 + (protocol.client === null ? 0 : protocol.requests.length);
 }
 
 /** The index of the process with this address. */
-export function indexOfProcess({ protocol, nodes }: Cluster, name: string): number {
+export function indexOfProcess({ protocol, nodes }: CheckedCluster, name: string): number {
   const index = nodes.indexOf(name);
   if (index >= 0) return index;
   return nodes.length + (protocol.client !== null && /^c[1-9]\d*$/.test(name) ? 1 + indexOfClient(name) : 0);
 }
 
 /** The name of a node or a client chart; null for the process of the services. */
-export function nameOfProcess({ nodes }: Cluster, process: number): string | null {
+export function nameOfProcess({ nodes }: CheckedCluster, process: number): string | null {
   return process > nodes.length ? `c${process - nodes.length}` : (nodes[process] ?? null);
 }
 
 /** The role of a process; null if it is not a node. */
-export function roleOfProcess({ protocol, nodes }: Cluster, process: number): ProtocolRole | null {
+export function roleOfProcess({ protocol, nodes }: CheckedCluster, process: number): ProtocolRole | null {
   const name = nodes[process];
   return name === undefined ? null : roleOf(protocol.roles, nodes, name);
 }
 
 /** Whether this is a client that sends each request once, over a perfect link. */
-export function isDefaultClient({ protocol }: Cluster, name: string): boolean {
+export function isDefaultClient({ protocol }: CheckedCluster, name: string): boolean {
   return protocol.client === null && isClient(name);
 }
 
 export function createProcess(
-  cluster: Cluster,
+  cluster: CheckedCluster,
   index: number,
   survivor: Survivor,
   isAccelerated: boolean,
@@ -178,7 +181,12 @@ class ChartProcess implements Process {
   #draws: number;
   #uptimeMs = 0;
 
-  constructor(cluster: Cluster, index: number, { stored, calls, draws }: Survivor, isAccelerated: boolean) {
+  constructor(
+    cluster: CheckedCluster,
+    index: number,
+    { stored, calls, draws }: Survivor,
+    isAccelerated: boolean,
+  ) {
     const { protocol, nodes, passedThrough } = cluster;
     this.#actor = new NodeActor(protocol, { isStrict: true, isAccelerated, passedThrough });
     this.#index = index;
@@ -280,7 +288,7 @@ class ClientProcess implements Process {
   #replies: Session['replies'] = [];
   #open: Session['open'] = null;
 
-  constructor(cluster: Cluster, index: number, isAccelerated: boolean) {
+  constructor(cluster: CheckedCluster, index: number, isAccelerated: boolean) {
     this.#chart = new ChartProcess(cluster, index, NEW_NODE, isAccelerated);
     this.#requests = listClients(cluster.protocol)[index - cluster.nodes.length - 1] ?? [];
   }

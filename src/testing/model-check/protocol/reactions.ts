@@ -8,12 +8,12 @@ import { nameMachines } from './capture.ts';
 import { type Choice, Choices, countItems } from './choices.ts';
 import { SearchCoverage } from './coverage.ts';
 import {
+  type CheckedCluster,
   type Choose,
-  type Cluster,
   createProcess,
   type Input,
+  type InternedMessage,
   type Invocation,
-  type Message,
   NEW_NODE,
   NO_TIMER_EVENTS,
   nameOfProcess,
@@ -47,7 +47,7 @@ export type Reaction = {
   readonly input: Input;
   readonly choices: readonly Choice[];
   readonly after: ProcessState;
-  readonly sent: readonly Message[];
+  readonly sent: readonly InternedMessage[];
   readonly timers: ReadonlyMap<string, number | null>;
   /** The transitions of the chart in this step, and in those with other choices and the same outcome. */
   taken: readonly AnyTransitionDefinition[];
@@ -91,10 +91,10 @@ const MAX_VALUES = 100_000;
 let checkCount = 0;
 
 export class Reactions {
-  readonly cluster: Cluster;
+  readonly cluster: CheckedCluster;
   readonly coverage: SearchCoverage;
   readonly states = new Map<string, ProcessState>();
-  readonly messages = new Map<string, Message>();
+  readonly messages = new Map<string, InternedMessage>();
   readonly choices = new Choices<Reaction>();
   /** Whether a node has sent a message to another one in some step, and whether a node has started a timer. */
   readonly ofNodes = { hasMessages: false, hasTimers: false };
@@ -108,14 +108,14 @@ export class Reactions {
   readonly #onStep: (isNew: boolean) => void;
 
   /** @param onStep called before each step. It may throw, to end the search */
-  constructor(cluster: Cluster, onStep: (isNew: boolean) => void) {
+  constructor(cluster: CheckedCluster, onStep: (isNew: boolean) => void) {
     this.cluster = cluster;
     this.coverage = new SearchCoverage(cluster.protocol);
     this.#onStep = onStep;
   }
 
-  message(src: string, dest: string, body: JsonEvent): Message {
-    const create = (): Message => ({ type: 'message', id: this.messages.size, src, dest, body });
+  message(src: string, dest: string, body: JsonEvent): InternedMessage {
+    const create = (): InternedMessage => ({ type: 'message', id: this.messages.size, src, dest, body });
     return memoize(this.messages, JSON.stringify([src, dest, body]), create);
   }
 
@@ -206,7 +206,7 @@ export class Reactions {
     const process = this.#tryReplay(before, isAccelerated);
     if (process === null) return false;
     const { after, sent, error } = this.#run(process, before, input, repeatChoices(expected));
-    const idsOf = (messages: readonly Message[]) => messages.map(({ id }) => id).join();
+    const idsOf = (messages: readonly InternedMessage[]) => messages.map(({ id }) => id).join();
     return after === expected.after && error === expected.error && idsOf(sent) === idsOf(expected.sent);
   }
 
@@ -218,7 +218,7 @@ export class Reactions {
       if (oversized !== null) throw new CutOff(oversized);
       nameMachines(step.transitions, () => this.#nameStep({ before, input, choices }));
       const after = step.isIdle ? before : this.#intern(before.process, process.observe());
-      const src = nameOfProcess(this.cluster, before.process) ?? (input as Message).dest;
+      const src = nameOfProcess(this.cluster, before.process) ?? (input as InternedMessage).dest;
       const sent = step.sent.map(({ dest, body }) => this.message(src, dest, body));
       const timers = step.timers.size === 0 ? NO_EFFECTS.timers : step.timers;
       // A copy has no spare capacity, and a search keeps every reaction.

@@ -27,7 +27,13 @@ import {
 import { findGrowth } from './growth.ts';
 import { findVacuous, judgeSearch, listSampled, listUnfired, listUnseen } from './judgements.ts';
 import type { ProtocolModel } from './model.ts';
-import { type Cluster, type Message, nameOfProcess, READINGS, roleOfProcess } from './processes.ts';
+import {
+  type CheckedCluster,
+  type InternedMessage,
+  nameOfProcess,
+  READINGS,
+  roleOfProcess,
+} from './processes.ts';
 import type { ProcessState } from './reactions.ts';
 
 /** The result of `check` for a protocol. `actorum check --json` prints it. */
@@ -286,7 +292,7 @@ export function formatRun(
   for (const { text, steps } of stages) lines.push(text, ...rows.splice(0, steps));
   const note = (text: string) => lines.push(`      ${text}`);
   if (miss !== null) {
-    const isLost = (one: Message) =>
+    const isLost = (one: InternedMessage) =>
       model.mayLose(one) || !locals[model.indexOf(one.dest)]?.queue.includes(one);
     for (const lost of new Set(undelivered.filter(isLost)))
       note(`${lost.dest}  never gets ${describeMessage(lost)}`);
@@ -328,7 +334,7 @@ const LOSS_HINT =
   'This run loses a message. If the protocol leaves retries to the links, set network: { lossy: false }. If it claims no progress, set safetyOnly: true.';
 
 /** An assumption is suggested only if it is known to remove every violation, and not just this run. */
-function describeDuplicate(check: ProtocolCheck, duplicate: Message): string {
+function describeDuplicate(check: ProtocolCheck, duplicate: InternedMessage): string {
   const message = describeMessage(duplicate);
   if (!check.holdsWithoutDuplicates())
     return `This run has a duplicate of ${message}, but the protocol may also fail without duplicates.`;
@@ -363,7 +369,7 @@ function foldRepeats(rows: readonly string[]): string[] {
 }
 
 /** A final read may be repeated, so equal lines are shown once. */
-function describeReplies({ protocol }: Cluster, calls: readonly ClientCall[]): string[] {
+function describeReplies({ protocol }: CheckedCluster, calls: readonly ClientCall[]): string[] {
   const lines = calls.flatMap(({ client, node, request, reply }) => {
     if (reply === null) return [];
     // A chart may have got its reply from any node.
@@ -373,7 +379,7 @@ function describeReplies({ protocol }: Cluster, calls: readonly ClientCall[]): s
 }
 
 /** The name of a node with its role, or that of a client chart. */
-function labelOf(cluster: Cluster, process: number): string | null {
+function labelOf(cluster: CheckedCluster, process: number): string | null {
   const name = nameOfProcess(cluster, process);
   const role = roleOfProcess(cluster, process)?.name;
   return role ? `${name} (${role})` : name;
@@ -418,7 +424,7 @@ function childName(path: string): string {
   return path.slice(ROOT.length + 1);
 }
 
-function describeMessage({ src, body }: Message): string {
+function describeMessage({ src, body }: InternedMessage): string {
   return describeBody({ ...body, type: `${body.type} from ${src}` });
 }
 

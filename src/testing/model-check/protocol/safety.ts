@@ -3,7 +3,7 @@ import { evaluate, type ProtocolProperty } from '../../workloads/user-protocol.t
 import type { Histories, History } from './clients.ts';
 import { Combinations } from './combinations.ts';
 import { type Local, listInFlight, type Shared } from './model.ts';
-import type { Cluster, Message } from './processes.ts';
+import type { CheckedCluster, InternedMessage } from './processes.ts';
 import type { Leaf } from './search.ts';
 import type { Filter, ReachableStates } from './symbolic/reachable-states.ts';
 import { type Interned, memoize } from './tables.ts';
@@ -27,7 +27,7 @@ export class SafetyChecker {
   #current: {
     readonly locals: readonly Local[];
     readonly history: History;
-    readonly listDuplicable: () => Iterable<Message>;
+    readonly listDuplicable: () => Iterable<InternedMessage>;
   };
   readonly #status = Object.defineProperties(
     { down: [], history: [] },
@@ -43,7 +43,7 @@ export class SafetyChecker {
     },
   );
 
-  constructor(cluster: Cluster, histories: Histories, onEvaluation: () => void) {
+  constructor(cluster: CheckedCluster, histories: Histories, onEvaluation: () => void) {
     const { properties } = cluster.protocol;
     this.#histories = histories;
     this.#current = { locals: [], history: histories.empty, listDuplicable: () => [] };
@@ -113,7 +113,7 @@ export class SafetyChecker {
   findBroken(
     locals: readonly Local[],
     history: History,
-    listDuplicable = (): Iterable<Message> => [],
+    listDuplicable = (): Iterable<InternedMessage> => [],
   ): ProtocolProperty | undefined {
     this.#current = { locals, history, listDuplicable };
     const snapshots = this.view.observeSnapshots(locals);

@@ -2,7 +2,7 @@ import TinyQueue from 'tinyqueue';
 import { PairMap } from '../tables.ts';
 import type { Constraint } from './constraint.ts';
 import type { Beginning, Effect, Local, ProtocolModel, Shared, Transition } from './model.ts';
-import { countProcesses, type Message } from './processes.ts';
+import { countProcesses, type InternedMessage } from './processes.ts';
 import { hashOf, type IdSet, IdSets, isSubset, memoize } from './tables.ts';
 
 /**
@@ -33,8 +33,8 @@ export type Leaf = {
   readonly process: number;
   readonly locals: IdSet<Local>;
   /** The duplicable messages for it, and those from it. */
-  readonly inbox: IdSet<Message>;
-  readonly outbox: IdSet<Message>;
+  readonly inbox: IdSet<InternedMessage>;
+  readonly outbox: IdSet<InternedMessage>;
   /** The moves that this leaf allows; null until they are first needed. */
   moves: readonly Move[] | null;
   eagerMove: Move | null;
@@ -43,8 +43,8 @@ export type Leaf = {
 /** What the other processes notice of a transition. */
 type Label = {
   /** The new duplicable messages, and the part of them for each process. */
-  readonly sent: IdSet<Message>;
-  readonly parts: readonly IdSet<Message>[];
+  readonly sent: IdSet<InternedMessage>;
+  readonly parts: readonly IdSet<InternedMessage>[];
   readonly effect: Effect | null;
   readonly receivers: Map<Leaf, Leaf | null>;
   /** A hash of the messages that it adds to queues. */
@@ -109,9 +109,9 @@ export class ProtocolSearch {
   readonly #isDecoupled: boolean;
   readonly #constraint: Constraint | null;
   readonly #localSets = new IdSets<Local>();
-  readonly #messageSets = new IdSets<Message>();
+  readonly #messageSets = new IdSets<InternedMessage>();
   readonly #leaves = new Map<string, Leaf>();
-  readonly #labels = new Map<Effect | null, Map<IdSet<Message>, Label>>();
+  readonly #labels = new Map<Effect | null, Map<IdSet<InternedMessage>, Label>>();
   readonly #preferred = new TinyQueue<SearchState>([], (a, b) => a.depth - b.depth);
   #turns = 0;
   readonly #antichains: readonly Antichains[];
@@ -299,8 +299,8 @@ export class ProtocolSearch {
   #leafOf(
     process: number,
     members: Iterable<Local>,
-    inbox: IdSet<Message>,
-    outbox: IdSet<Message>,
+    inbox: IdSet<InternedMessage>,
+    outbox: IdSet<InternedMessage>,
   ): Leaf | null {
     const locals = this.#localSets.of(members);
     if (locals.items.length === 0) return null;
@@ -309,7 +309,11 @@ export class ProtocolSearch {
   }
 
   /** The local states that silent transitions reach from the seeds, each with the transition that led to it. */
-  #computeClosure(seeds: readonly (Local | null)[], inbox: IdSet<Message>, outbox: IdSet<Message>) {
+  #computeClosure(
+    seeds: readonly (Local | null)[],
+    inbox: IdSet<InternedMessage>,
+    outbox: IdSet<InternedMessage>,
+  ) {
     const origins = new Map<Local, Transition | null>();
     for (const seed of seeds) if (seed !== null) origins.set(seed, null);
     if (!this.#isDecoupled) return origins;
@@ -351,7 +355,7 @@ export class ProtocolSearch {
     return moves;
   }
 
-  #isSilent({ from, to, effect, duplicable }: Transition, outbox: IdSet<Message>): boolean {
+  #isSilent({ from, to, effect, duplicable }: Transition, outbox: IdSet<InternedMessage>): boolean {
     return (
       effect === null &&
       duplicable.every((message) => outbox.items.includes(message)) &&
@@ -365,7 +369,7 @@ export class ProtocolSearch {
     return isSubset(leaf.locals, this.#follow(leaf, move)!.locals);
   }
 
-  #labelOf(messages: readonly Message[], effect: Effect | null): Label {
+  #labelOf(messages: readonly InternedMessage[], effect: Effect | null): Label {
     const sent = this.#messageSets.of(messages);
     return memoize(
       memoize(this.#labels, effect, () => new Map()),

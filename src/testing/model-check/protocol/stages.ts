@@ -21,7 +21,7 @@ import {
   toStep,
 } from './counterexample.ts';
 import { listInFlight, ProtocolModel, type Stage } from './model.ts';
-import type { Message } from './processes.ts';
+import type { InternedMessage } from './processes.ts';
 import type { Reactions } from './reactions.ts';
 import { formatRun, formatViolation } from './report.ts';
 import { readStageOptions, type SearchMessage, type StageOptions, type StageRules } from './stage-options.ts';
@@ -144,7 +144,7 @@ class StageSearch {
   readonly #rules: StageRules;
   readonly #check: ProtocolCheck;
   /** The messages in flight at the beginning. */
-  readonly #earlier = new Set<Message>();
+  readonly #earlier = new Set<InternedMessage>();
 
   constructor(prefix: Prefix, name: string, goal: SearchGoal | null, options: StageOptions) {
     this.#name = name;
@@ -281,8 +281,8 @@ class StageSearch {
   }
 
   #toGoalStatus(status: ClusterStatus): GoalStatus {
-    const inFlight = (): readonly Message[] => Object(status).messages;
-    const show = ({ src, dest, body }: Message) => ({ src, dest, body: body as AnyEventObject });
+    const inFlight = (): readonly InternedMessage[] => Object(status).messages;
+    const show = ({ src, dest, body }: InternedMessage) => ({ src, dest, body: body as AnyEventObject });
     // The search notes which fields a goal reads, so they must not be copied.
     return Object.create(status, {
       messages: { get: () => inFlight().map(show) },

@@ -2,7 +2,7 @@ import type { AnyMachineSnapshot } from 'xstate';
 import type { NodeSnapshots } from '../../../maelstrom/protocol/definition.ts';
 import { assignRoles } from '../../../maelstrom/protocol/roles.ts';
 import { identify } from './capture.ts';
-import { type Cluster, rootOf } from './processes.ts';
+import { type CheckedCluster, rootOf } from './processes.ts';
 import type { ProcessState } from './reactions.ts';
 import { fingerprint, memoize } from './tables.ts';
 
@@ -31,7 +31,7 @@ export class View {
   readonly #reads: readonly Reads[];
   readonly #watched = new Map<ProcessState, AnyMachineSnapshot>();
 
-  constructor({ protocol, nodes }: Cluster) {
+  constructor({ protocol, nodes }: CheckedCluster) {
     this.#nodes = nodes;
     this.#reads = assignRoles(protocol.roles, nodes).flatMap(({ members }) => {
       const reads: Reads = new Set();

@@ -32,7 +32,7 @@ import type { History } from './clients.ts';
 import { FaultFreeRun, type Miss } from './fault-free-run.ts';
 import type { Local, ProtocolModel } from './model.ts';
 import { ProbedRun, type ProbedRunOptions } from './probed-run.ts';
-import { type Cluster, type Invocation, indexOfClient } from './processes.ts';
+import { type CheckedCluster, type Invocation, indexOfClient } from './processes.ts';
 import { memoize } from './tables.ts';
 
 /** What a run violates. If a workload's checker has found it, there are its explanation and the calls that it has read. */
@@ -67,10 +67,10 @@ export class WorkloadChecker {
   readonly servers: readonly string[];
   /** The first calls of the protocol's clients, and the later ones that need no earlier reply. */
   readonly scriptedCalls: readonly ClientCall[];
-  readonly #cluster: Cluster;
+  readonly #cluster: CheckedCluster;
   readonly #finalVerdicts = new Map<string, Violation | null>();
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: CheckedCluster) {
     this.#cluster = cluster;
     this.workload = withConsistencyModels(workloadOf(cluster.protocol), cluster.consistencyModels);
     this.settling = hasFinalReads(this.workload) ? eventuallyAlways(this.workload.rule, () => true) : null;

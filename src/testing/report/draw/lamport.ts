@@ -1,7 +1,7 @@
 import { groups } from 'd3-array';
 import { fromJson } from '../../../../machines/json.ts';
 import { counted, formatNumber, formatSeconds } from '../../../util/format.ts';
-import { drawLamport, type Message, type Note } from '../../../util/html/lamport.ts';
+import { drawLamport, type LamportMessage, type Note } from '../../../util/html/lamport.ts';
 import { legend } from '../../../util/html/markup.ts';
 import { svg } from '../../../util/html/plot.ts';
 import type { LoggedMessage } from '../../../util/message-log.ts';
@@ -56,7 +56,7 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
   const laneOf = (name: string) => (isClient(name) ? CLIENTS : name);
   const used = new Set(messages.flatMap(({ src, dest }) => [laneOf(src), laneOf(dest)]));
   const lanes = [...new Set([CLIENTS, ...nodes, ...used])].filter((name) => used.has(name));
-  const arrows = messages.map((message): Message => {
+  const arrows = messages.map((message): LamportMessage => {
     const { id, src, dest, type, sentMs, endedMs, lost } = message;
     return {
       timeMs: sentMs,
@@ -75,7 +75,7 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
 }
 
 /** The starts and ends of the faults that last while these messages are sent. */
-function describeFaults(faults: readonly ShownFault[], arrows: readonly Message[]): Note[] {
+function describeFaults(faults: readonly ShownFault[], arrows: readonly LamportMessage[]): Note[] {
   const times = arrows
     .flatMap(({ timeMs, arrivedMs }) => [timeMs, arrivedMs ?? timeMs])
     .sort((a, b) => a - b);

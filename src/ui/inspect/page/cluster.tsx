@@ -2,7 +2,7 @@ import type { NodeView, World } from '../../../trace/world.ts';
 import type { Flight } from './arrows.ts';
 import { useSize } from './frames.tsx';
 import { entriesOf, logOf, statusesOf } from './node-status.ts';
-import { Client, Link, MAX_BOXES, MAX_LABELS, Member, Message, ringOf } from './ring.tsx';
+import { Client, MAX_BOXES, MAX_LABELS, RingLink, RingMember, RingMessage, ringOf } from './ring.tsx';
 
 type ClusterProps = {
   readonly world: World;
@@ -14,7 +14,7 @@ type ClusterProps = {
 };
 
 /** The cluster at one moment: the nodes in a ring, cut links, and messages that are being delivered. */
-export function Cluster({ world, nodes, flights, chosen, choose }: ClusterProps) {
+export function ClusterPicture({ world, nodes, flights, chosen, choose }: ClusterProps) {
   const { ref, size } = useSize<HTMLDivElement>();
   const ring = ringOf(nodes, size);
   const showsText = flights.filter(({ arrow }) => arrow.text !== '').length <= MAX_LABELS;
@@ -22,11 +22,11 @@ export function Cluster({ world, nodes, flights, chosen, choose }: ClusterProps)
     <div class="picture" ref={ref}>
       <svg class="cluster" width={size.width} height={size.height} aria-label="the cluster">
         {ring.pairs.map(([a, b]) => (
-          <Link key={`${a} ${b}`} {...{ ring, world, a, b }} />
+          <RingLink key={`${a} ${b}`} {...{ ring, world, a, b }} />
         ))}
         <Client ring={ring} text="clients" />
         {statusesOf(world, nodes).map((status) => (
-          <Member
+          <RingMember
             key={status.name}
             ring={ring}
             status={status}
@@ -36,7 +36,7 @@ export function Cluster({ world, nodes, flights, chosen, choose }: ClusterProps)
           />
         ))}
         {flights.map(({ arrow: { id, from, to, family, text, receivedMs }, progress, isLost }) => (
-          <Message
+          <RingMessage
             // Copies of a message have the same id.
             key={receivedMs.length > 1 ? `${id} ${progress}` : id}
             family={family}

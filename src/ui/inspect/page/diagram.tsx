@@ -1,4 +1,4 @@
-import { drawLamport, type Message, type Note } from '../../../util/html/lamport.ts';
+import { drawLamport, type LamportMessage, type Note } from '../../../util/html/lamport.ts';
 import { svg } from '../../../util/html/plot.ts';
 import { latestArrows } from './arrows.ts';
 import { useSize } from './frames.tsx';
@@ -40,7 +40,7 @@ export function Diagram({ recording, player, view }: Props) {
 }
 
 /** A message as far as its outcome is known at `nowMs`. */
-function toMessage(arrow: Arrow, picture: Picture, nowMs: number): Message {
+function toMessage(arrow: Arrow, picture: Picture, nowMs: number): LamportMessage {
   const { from, to, type, text } = arrow;
   const timeMs = beganMs(arrow);
   const arrivedMs = arrow.receivedMs.find((t) => t <= nowMs) ?? null;

@@ -84,7 +84,7 @@ export function asButton(label: string, press: () => void) {
 type LinkProps = { readonly ring: Ring; readonly world: World; readonly a: string; readonly b: string };
 
 /** A link has two halves. Each is red when the messages of the node at its end are dropped. */
-export function Link({ ring, world, a, b }: LinkProps) {
+export function RingLink({ ring, world, a, b }: LinkProps) {
   const middle = between(ring.placeOf(a), ring.placeOf(b), 0.5);
   const cuts = [isCut(world, a, b), isCut(world, b, a)];
   if (ring.isCrowded && !cuts.includes(true)) return null;
@@ -117,7 +117,7 @@ type MessageProps = {
 };
 
 /** A message on its way. It keeps to the right, so that two messages can pass each other. */
-export function Message({ ring, from, to, progress, family, text, showsText, isLost }: MessageProps) {
+export function RingMessage({ ring, from, to, progress, family, text, showsText, isLost }: MessageProps) {
   const [start, end] = [ring.placeOf(from), ring.placeOf(to)];
   const length = Math.max(1, Math.hypot(end.x - start.x, end.y - start.y));
   const edge = (ring.radius + 8) / length;
@@ -156,7 +156,7 @@ type MemberProps = {
 export const MAX_BOXES = 5;
 
 /** A node with its role and the end of its log. */
-export function Member({ ring, status, boxes, isChosen, choose, children }: MemberProps) {
+export function RingMember({ ring, status, boxes, isChosen, choose, children }: MemberProps) {
   const { name, role, text, term, isCutOff } = status;
   const { radius } = ring;
   const what = isCutOff && role !== 'down' ? `${text}, cut off` : text;

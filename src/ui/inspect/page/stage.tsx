@@ -1,7 +1,7 @@
 import { formatSeconds } from '../../../util/format.ts';
 import { flightsAt } from './arrows.ts';
 import { Chart } from './chart.tsx';
-import { Cluster } from './cluster.tsx';
+import { ClusterPicture } from './cluster.tsx';
 import { Controls } from './controls.tsx';
 import { Diagram } from './diagram.tsx';
 import { Evidence } from './evidence.tsx';
@@ -44,7 +44,7 @@ export function Stage(props: Props) {
         <p class="quiet">{latestNews(picture, player.ms)}</p>
       </div>
       <div class="pictures">
-        <Cluster
+        <ClusterPicture
           world={world}
           nodes={picture.nodes}
           flights={flightsAt(picture, player.ms, MIN_VISIBLE_SHARE * player.spanMs)}

@@ -8,14 +8,14 @@ import { familyOf } from '../../inspect/page/picture.ts';
 import {
   asButton,
   Client,
-  Link,
   MAX_BOXES,
   MAX_LABELS,
-  Member,
-  Message,
   type Place,
   pathOf,
   type Ring,
+  RingLink,
+  RingMember,
+  RingMessage,
   ringOf,
 } from '../../inspect/page/ring.tsx';
 import { operationText, outcomeText } from '../labels.ts';
@@ -53,7 +53,7 @@ export function Board(props: Props) {
               {...asButton(`${word} the link between ${a} and ${b}`, () => game.play(`${verb}:${a}:${b}`))}
             >
               <path class="reach" d={pathOf(ring.placeOf(a), ring.placeOf(b))} />
-              <Link {...{ ring, world, a, b }} />
+              <RingLink {...{ ring, world, a, b }} />
             </g>
           );
         })}
@@ -66,7 +66,7 @@ export function Board(props: Props) {
           const values = valuesOf(host).map(({ text }) => ({ text, isCommitted: true }));
           const hasClock = host.isRunning && host.node?.storeReplica;
           return (
-            <Member
+            <RingMember
               key={host.name}
               ring={ring}
               status={hasClock ? { ...status, text: clockText(session.nowMs + host.clockOffsetMs) } : status}
@@ -78,7 +78,7 @@ export function Board(props: Props) {
               choose={() => setView({ chosen: view.chosen === host.name ? null : host.name })}
             >
               <Remarks isFirst={at === 0} host={host} ring={ring} />
-            </Member>
+            </RingMember>
           );
         })}
       </svg>
@@ -187,7 +187,7 @@ function Messages({
         onPointerDown={choose}
         {...button}
       >
-        <Message
+        <RingMessage
           family={familyOf(String(body.type))}
           isLost={run.network.dropped.has(number)}
           {...{ ring, from, to, progress, text, showsText }}

@@ -10,7 +10,7 @@ import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { awaitReadable } from '../../../../src/server/routes/raft-requests.ts';
 import { NetworkNode } from '../../../../src/server/stores/raft/network-node.ts';
 import { SimulatedExecutor } from '../../../../src/server/testing/simulator/executor.ts';
-import { type Message, NO_PEERS } from '../../../../src/server/transport/peer-transport.ts';
+import { NO_PEERS, type TransportMessage } from '../../../../src/server/transport/peer-transport.ts';
 import { CHECKED, SimulatedDrive } from '../../../../src/testing/simulator/drive.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 
@@ -27,7 +27,7 @@ afterEach(() => {
 function startNode(id: string, nodes: Map<string, NetworkNode>): void {
   const prng = new Prng(1 + IDS.indexOf(id));
   const clock = { timers: new NamedTimers(), nowMs: monotonicMs, wallMs, defer: setImmediate };
-  const send = (to: string, message: Message) => {
+  const send = (to: string, message: TransportMessage) => {
     const line = typeof message === 'string' ? { text: message } : { text: '', packed: message };
     setTimeout(() => nodes.get(to)?.receive([{ ...line, bytes: message.length }], id), 1);
   };

@@ -14,7 +14,7 @@ import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { NetworkNode } from '../../../../src/server/stores/raft/network-node.ts';
 import { HASHED_PREFIXES } from '../../../../src/server/stores/raft/state/served-state.ts';
 import { SimulatedExecutor } from '../../../../src/server/testing/simulator/executor.ts';
-import type { Message } from '../../../../src/server/transport/peer-transport.ts';
+import type { TransportMessage } from '../../../../src/server/transport/peer-transport.ts';
 import { NO_PEERS } from '../../../../src/server/transport/peer-transport.ts';
 import type { ClientOperation } from '../../../../src/server/wire/operations.ts';
 import { type TransactionStep, transactionOf } from '../../../../src/server/wire/transactions.ts';
@@ -115,7 +115,7 @@ class Host {
     return { ...sizes, freeBytes, headroomBytes: freeBytes, isFull: freeBytes === 0 };
   }
 
-  #send(to: Host, message: Message): void {
+  #send(to: Host, message: TransportMessage): void {
     const content = typeof message === 'string' ? { text: message } : { text: '', packed: message };
     const deliver = () => to.node?.receive([{ ...content, bytes: message.length }], this.#id);
     setTimeout(deliver, Math.max(this.condition.linkMs, to.condition.linkMs));

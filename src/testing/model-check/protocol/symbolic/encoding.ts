@@ -1,5 +1,5 @@
 import type { Beginning, Effect, Local, ProtocolModel, Shared, Transition } from '../model.ts';
-import type { Message } from '../processes.ts';
+import type { InternedMessage } from '../processes.ts';
 import { type IdSet, IdSets, type Interned, memoize } from '../tables.ts';
 
 /**
@@ -19,7 +19,10 @@ export type Level =
   | { readonly type: 'shared' };
 
 /** The messages on one link. */
-type Link = Interned & { readonly queue: readonly Message[]; readonly deliverable: IdSet<Message> };
+type Link = Interned & {
+  readonly queue: readonly InternedMessage[];
+  readonly deliverable: IdSet<InternedMessage>;
+};
 
 /** Maps the value of one level to its values after a step. There are none if that value forbids the step. */
 export type Change = (value: number) => readonly number[];
@@ -55,7 +58,7 @@ export class Encoding {
   /** The local states, indexed by their ids. */
   readonly locals: Local[] = [];
   readonly shared = new Map<number, Shared>();
-  readonly messageSets = new IdSets<Message>();
+  readonly messageSets = new IdSets<InternedMessage>();
   readonly noMessages = this.messageSets.of(NONE);
   /** The number of times that steps were computed. */
   work = 0;
@@ -64,7 +67,7 @@ export class Encoding {
   readonly #labels = new Map<Effect | null, Map<string, Label>>();
   #labelCount = 0;
   /** For each local state, its steps for each message; under null, all others. */
-  readonly #steps: Map<Message | null, readonly LocalStep[]>[] = [];
+  readonly #steps: Map<InternedMessage | null, readonly LocalStep[]>[] = [];
 
   constructor(model: ProtocolModel, links: readonly Ends[]) {
     this.model = model;
@@ -94,7 +97,7 @@ export class Encoding {
    * @param message null for timers, crashes and first requests
    * @throws MissingLink
    */
-  listSteps(from: number, message: Message | null): readonly LocalStep[] {
+  listSteps(from: number, message: InternedMessage | null): readonly LocalStep[] {
     this.#steps[from] ??= new Map();
     const table = this.#steps[from];
     return table.get(message) ?? memoize(table, message, () => this.#computeSteps(from, message));
@@ -109,7 +112,7 @@ export class Encoding {
     return [...(this.#steps[from]?.values() ?? NONE)].flat();
   }
 
-  #computeSteps(from: number, message: Message | null): LocalStep[] {
+  #computeSteps(from: number, message: InternedMessage | null): LocalStep[] {
     this.work += 1;
     const local = this.locals[from]!;
     const transitions =
@@ -124,7 +127,7 @@ export class Encoding {
     });
   }
 
-  #createLabel(taken: Message | null, { to, effect }: Transition): Label {
+  #createLabel(taken: InternedMessage | null, { to, effect }: Transition): Label {
     const { process } = to.state;
     const queued = effect?.queued ?? NONE;
     const takenLevel = taken && this.#findLevel(taken);
@@ -154,7 +157,12 @@ export class Encoding {
   }
 
   /** @param hasCrashed whether the sender of the link crashes, which may lose the end of an ordered queue */
-  #changeLink(id: number, taken: Message | null, sent: readonly Message[], hasCrashed: boolean): number[] {
+  #changeLink(
+    id: number,
+    taken: InternedMessage | null,
+    sent: readonly InternedMessage[],
+    hasCrashed: boolean,
+  ): number[] {
     const { model } = this;
     const { queue, deliverable } = this.readLink(id);
     if (taken !== null && !deliverable.items.includes(taken)) return [];
@@ -170,7 +178,7 @@ export class Encoding {
     return survivors.map((messages) => this.#encodeLink(model.enqueue(messages, sent)!));
   }
 
-  #encodeLink(queue: readonly Message[]): number {
+  #encodeLink(queue: readonly InternedMessage[]): number {
     const link = memoize(this.#linksByQueue, queue.map(({ id }) => id).join(), () => {
       const [first] = queue;
       const isBlocking = first !== undefined && this.model.isOrdered(first) && !this.model.mayLose(first);
@@ -194,7 +202,7 @@ export class Encoding {
     return shared.id;
   }
 
-  #findLevel(message: Message): number {
+  #findLevel(message: InternedMessage): number {
     const { src, dest } = findEnds(this.model, message);
     const index = this.levels.findIndex((one) => one.type === 'link' && one.src === src && one.dest === dest);
     if (index < 0) throw new MissingLink({ src, dest });
@@ -202,7 +210,7 @@ export class Encoding {
   }
 }
 
-export function findEnds(model: ProtocolModel, { src, dest }: Message): Ends {
+export function findEnds(model: ProtocolModel, { src, dest }: InternedMessage): Ends {
   return { src: model.indexOf(src), dest: model.indexOf(dest) };
 }
 

@@ -1,6 +1,6 @@
 import TinyQueue from 'tinyqueue';
 import type { Beginning, Local, Shared, Transition } from '../model.ts';
-import type { Message } from '../processes.ts';
+import type { InternedMessage } from '../processes.ts';
 import type { Path } from '../search.ts';
 import { memoize } from '../tables.ts';
 import { type Diagrams, EMPTY, UNIT } from './diagrams.ts';
@@ -198,7 +198,7 @@ export class ReachableStates {
     /** Drops orphans until a link has as many messages as the encoded `value`. */
     const truncate = (level: Level, value: number) => {
       if (level.type !== 'link') return;
-      const isOnLink = (message: Message) =>
+      const isOnLink = (message: InternedMessage) =>
         findEnds(model, message).src === level.src && model.isOrdered(message);
       const kept = this.#encoding.readLink(value).queue.filter(isOnLink).length;
       while (world.locals[level.dest]!.queue.filter(isOnLink).length > kept)

@@ -1,6 +1,6 @@
 import TinyQueue from 'tinyqueue';
 import { PairMap } from '../../tables.ts';
-import type { Message } from '../processes.ts';
+import type { InternedMessage } from '../processes.ts';
 import type { IdSet } from '../tables.ts';
 import { Diagrams, EDGE, EMPTY, UNIT } from './diagrams.ts';
 import type { Encoding, Label, LocalStep } from './encoding.ts';
@@ -32,7 +32,7 @@ export class Saturation {
   readonly #images = new PairMap();
   /** For each node and process, the id of its inbox. */
   readonly #inboxIds = new PairMap();
-  readonly #inboxes: IdSet<Message>[] = [];
+  readonly #inboxes: IdSet<InternedMessage>[] = [];
   #unions = 0;
 
   /** @param onWork called often. It may throw; the tables then keep most of the work for the next attempt */
@@ -136,7 +136,7 @@ export class Saturation {
   }
 
   /** The messages that a process can get in some state of a set. */
-  #findInbox(process: number, depth: number, node: number): IdSet<Message> {
+  #findInbox(process: number, depth: number, node: number): IdSet<InternedMessage> {
     const { diagrams, encoding } = this;
     if (depth > this.#lastInputs[process]!) return encoding.noMessages;
     const known = this.#inboxIds.get(node, process);
