@@ -19,9 +19,9 @@ import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
 import { checkNames, linkOf, optionsFor, summarizeProtocol } from '../testing/simulator/read-options.ts';
 import { describeOptions, failureLine, linesAboutFailure } from '../testing/simulator/report.ts';
 import {
+  type FinishedRun,
   MODULE_RUNS,
   type Reply,
-  type Run,
   type RunOutcome,
   replyTo,
   runTask,
@@ -383,7 +383,7 @@ const NOTHING = { verbose: false, tail: false, json: false, result: 'never' } as
 
 async function report(
   given: SimArguments,
-  { source, outcome: { failure } }: Run,
+  { source, outcome: { failure } }: FinishedRun,
   diagnoser: Diagnoser,
 ): Promise<void> {
   const { report } = given;

@@ -4,7 +4,7 @@ import type { Json } from '../../machines/json.ts';
 import { DueQueue } from '../util/due-queue.ts';
 import { type Anomalies, findAnomalies, pastOf, type TrueWrite, type TrueWrites } from './causality.ts';
 import { EPOCH_MS, type Script, type ScriptStep } from './script.ts';
-import type { Context, Replica, Strategy, StrategySettings, Version } from './strategies/strategy.ts';
+import type { Context, Replica, StampedVersion, Strategy, StrategySettings } from './strategies/strategy.ts';
 
 /** The run of a script under one strategy: all events, and the versions at the end. */
 export type Story = {
@@ -12,7 +12,7 @@ export type Story = {
   readonly script: Script;
   readonly events: readonly StoryEvent[];
   /** The versions that each replica shows at the end. */
-  readonly shown: { readonly [node: string]: readonly Version[] };
+  readonly shown: { readonly [node: string]: readonly StampedVersion[] };
   /** Whether all replicas show the same versions. */
   readonly converged: boolean;
   readonly anomalies: Anomalies;
@@ -29,7 +29,7 @@ export type StoryEvent = {
   readonly clockMs: number;
   readonly happening: Happening;
   /** The versions that the replica shows after the event. */
-  readonly versions: readonly Version[];
+  readonly versions: readonly StampedVersion[];
 };
 
 export type Happening =
@@ -65,7 +65,7 @@ type Node = {
   incarnation: number;
   skewMs: number;
   /** The versions of the replica, and the state to which they belong. Most events do not change the state. */
-  view?: { readonly state: Json; readonly versions: readonly Version[] };
+  view?: { readonly state: Json; readonly versions: readonly StampedVersion[] };
 };
 
 /** Runs a script under a strategy in virtual time. The result depends only on the arguments. */
@@ -246,6 +246,6 @@ class ScriptRunner {
   }
 }
 
-function idsOf(versions: readonly Version[]): string[] {
+function idsOf(versions: readonly StampedVersion[]): string[] {
   return versions.map(({ id }) => id);
 }

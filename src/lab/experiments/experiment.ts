@@ -1,7 +1,7 @@
 import { compare } from '../../../machines/clocks/version-vector.ts';
 import type { Loss } from '../causality.ts';
 import type { Story } from '../story.ts';
-import type { Strategy, StrategySettings, Version } from '../strategies/strategy.ts';
+import type { StampedVersion, Strategy, StrategySettings } from '../strategies/strategy.ts';
 
 /** An experiment: a schedule that runs under all strategies, and the expected results. */
 export type Experiment = {
@@ -184,7 +184,7 @@ function outcomeOf(story: Story): StrategyOutcome {
 /** The most versions in a list. */
 const LISTED = 6;
 
-function listed(versions: readonly Version[]): string {
+function listed(versions: readonly StampedVersion[]): string {
   const some = versions.slice(0, LISTED).map(({ id, stamp }) => `${id} ${stamp}`);
   if (versions.length > LISTED) some.push(`and ${versions.length - LISTED} more`);
   return some.join(', ') || 'nothing';

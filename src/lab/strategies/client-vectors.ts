@@ -1,5 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
-import { type Context, printVector, type Replica, type Strategy, type Version } from './strategy.ts';
+import { type Context, printVector, type Replica, type StampedVersion, type Strategy } from './strategy.ts';
 
 /**
  * Standard version vectors (Parker et al. 1983): every version has the number of each client's writes that its author
@@ -28,7 +28,7 @@ export const pruned: Strategy = {
 type Entry = readonly [client: string, count: number, raisedMs: number];
 /** Ordered by the client's name, with one entry for each client. */
 type Vector = readonly Entry[];
-type Held = Version & { readonly deletes: boolean; readonly vector: Vector };
+type Held = StampedVersion & { readonly deletes: boolean; readonly vector: Vector };
 
 /**
  * @param maxEntries the most entries of a stored vector. From longer ones, the entries that have not increased for
@@ -58,7 +58,7 @@ function keepConcurrent(maxEntries: number): Replica {
       held.sort(byId);
       return { stamp, vector: vector.map(([name, count]) => [name, count] as const), context: vector };
     },
-    versions: (): readonly Version[] =>
+    versions: (): readonly StampedVersion[] =>
       held.filter(({ deletes }) => !deletes).map(({ id, stamp }) => ({ id, stamp })),
     context: () => joined(held.flatMap(({ vector }) => vector)),
     state: (): Json => (held.length === 0 ? null : held),

@@ -74,7 +74,7 @@ export type Written =
       readonly release?: () => void;
     };
 
-export type Version = {
+export type StampedVersion = {
   /** The id of the write that created it. */
   readonly id: string;
   readonly stamp: string;
@@ -85,7 +85,7 @@ export type Replica = {
   /** @param clockMs the time on the node's own clock, which may be wrong */
   write(write: Write, clockMs: number): Written;
   /** The current versions, in the same order on all replicas; empty if the key was deleted or never written. */
-  versions(): readonly Version[];
+  versions(): readonly StampedVersion[];
   /** The context for a client that reads. */
   context(): Context;
   /**

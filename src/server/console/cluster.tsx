@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { Run, usePlayback } from '../../ui/inspect/page/app.tsx';
+import { RunPage, usePlayback } from '../../ui/inspect/page/app.tsx';
 import { useMoves } from '../../ui/inspect/page/frames.tsx';
 import { Player } from '../../ui/inspect/page/player.ts';
 import { listenTo } from '../../ui/inspect/page/source.ts';
@@ -61,7 +61,7 @@ function LiveView({ members, self }: { readonly members: RaftMembers; readonly s
   if (recording.header === null) return <p class="empty">Connecting …</p>;
   return (
     <>
-      <Run {...props} />
+      <RunPage {...props} />
       <p class="quiet">
         This is the cluster as {self} sees it. <code>npx actorum inspect URL URL…</code> shows the steps of
         all nodes.

@@ -4,7 +4,7 @@ import { show } from './json.ts';
 import { claimOf, highestShownBefore, ObservedVersions } from './observed-versions.ts';
 import { operations, type RecordedOperation } from './operations.ts';
 import type { Verdict } from './search.ts';
-import type { Version } from './versions.ts';
+import type { LoggedVersion } from './versions.ts';
 
 export type IndexViolation = {
   /** The first few of the contradictory operations. */
@@ -144,7 +144,7 @@ const SHOWN_SOURCES = 3;
 function violation(
   problem: string,
   involved: readonly RecordedOperation[],
-  sources: readonly Version[] = [],
+  sources: readonly LoggedVersion[] = [],
 ): IndexViolation {
   const lines = involved.map((operation) => `  key ${show(operation.key)}: ${describe(operation)}`);
   const places = sources.slice(0, SHOWN_SOURCES).map(({ operation, low, high }) => {

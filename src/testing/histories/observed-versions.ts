@@ -1,7 +1,7 @@
 import { canonicalJson } from './json.ts';
 import type { RecordedOperation } from './operations.ts';
 import { NEED, type RegisterStep, stepOf } from './register.ts';
-import { ABSENCE, type Bounds, KeyVersions, type Version } from './versions.ts';
+import { ABSENCE, type Bounds, KeyVersions, type LoggedVersion } from './versions.ts';
 
 /**
  * Finds out which write each operation saw, from values and log indices. Nothing is guessed: if several writes have
@@ -20,7 +20,7 @@ const ANYWHERE: Bounds = { low: 1, high: Number.POSITIVE_INFINITY };
 
 export class ObservedVersions {
   readonly #keys = new Map<string, KeyVersions>();
-  readonly #versions = new Map<RecordedOperation, Version>();
+  readonly #versions = new Map<RecordedOperation, LoggedVersion>();
   readonly #observations = new Map<RecordedOperation, RegisterStep>();
 
   /**
@@ -29,7 +29,7 @@ export class ObservedVersions {
    */
   constructor(all: readonly RecordedOperation[]) {
     const shown = highestShownBefore(all);
-    const byKey = new Map<string, Version[]>();
+    const byKey = new Map<string, LoggedVersion[]>();
     for (const operation of all) {
       const step = stepOf(operation.f === 'ryw_read' ? { ...operation, f: 'read' } : operation);
       if (step === undefined) continue;
@@ -49,7 +49,7 @@ export class ObservedVersions {
   }
 
   /** The version that a write created; undefined for other operations, and for writes that did not happen. */
-  versionOf(operation: RecordedOperation): Version | undefined {
+  versionOf(operation: RecordedOperation): LoggedVersion | undefined {
     return this.#versions.get(operation);
   }
 
@@ -59,12 +59,12 @@ export class ObservedVersions {
   }
 
   /** The latest version of the operation's key that is known to have an index up to `index`. */
-  lastAt(operation: RecordedOperation, index: number): Version {
+  lastAt(operation: RecordedOperation, index: number): LoggedVersion {
     return this.#keys.get(canonicalJson(operation.key))?.lastAt(index) ?? ABSENCE;
   }
 
   /** The versions with the value that the operation saw, as far as their writes had begun when it ended. */
-  sourcesOf(operation: RecordedOperation): readonly Version[] {
+  sourcesOf(operation: RecordedOperation): readonly LoggedVersion[] {
     const step = this.#observations.get(operation);
     return (step && this.#keys.get(canonicalJson(operation.key))?.sourcesOf(step)) ?? [];
   }
@@ -110,7 +110,10 @@ export function claimOf(operation: RecordedOperation): number | undefined {
   return operation.f === 'cas' ? shown - 1 : shown;
 }
 
-function versionOf(step: RegisterStep, shownBefore: RecordedOperation | undefined): Version | undefined {
+function versionOf(
+  step: RegisterStep,
+  shownBefore: RecordedOperation | undefined,
+): LoggedVersion | undefined {
   const { operation, calledAt, needed, need } = step;
   // A cas from a value to itself still writes an entry, with the same value.
   const value = step.written ?? (operation.f === 'cas' && need === NEED.value ? needed : undefined);

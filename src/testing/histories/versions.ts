@@ -5,7 +5,7 @@ import { isEnabled, type RegisterStep } from './register.ts';
  * The value that a write left in the log. Its index is known if the reply to the write contained it. For a write of
  * unknown outcome there are only bounds, and it may not be in the log at all.
  */
-export type Version = {
+export type LoggedVersion = {
   /** The write; undefined for the absence of the key before any write. */
   readonly operation: RecordedOperation | undefined;
   /** The canonical text of the value; undefined for an absent key. */
@@ -18,7 +18,7 @@ export type Version = {
   high: number;
 };
 
-export const ABSENCE: Version = {
+export const ABSENCE: LoggedVersion = {
   operation: undefined,
   value: undefined,
   calledAt: Number.NEGATIVE_INFINITY,
@@ -32,12 +32,12 @@ export type Bounds = { readonly low: number; readonly high: number };
 /** The versions of one key. */
 export class KeyVersions {
   /** The versions whose index is known, in the order of their indices. */
-  readonly #placed: readonly Version[];
+  readonly #placed: readonly LoggedVersion[];
   /** The versions with the same value, in the order of their invocations. */
-  readonly #byValue = new Map<string, Version[]>();
+  readonly #byValue = new Map<string, LoggedVersion[]>();
 
   /** @param versions in the order of their invocations */
-  constructor(versions: readonly Version[]) {
+  constructor(versions: readonly LoggedVersion[]) {
     this.#placed = versions.filter(({ placeKnown }) => placeKnown).sort((a, b) => a.low - b.low);
     for (const version of versions) {
       const same = this.#byValue.get(version.value!);
@@ -47,7 +47,7 @@ export class KeyVersions {
   }
 
   /** The latest version that is known to have an index up to `index`; ABSENCE if there is none. */
-  lastAt(index: number): Version {
+  lastAt(index: number): LoggedVersion {
     let [low, high] = [0, this.#placed.length];
     while (low < high) {
       const middle = (low + high) >> 1;
@@ -58,10 +58,10 @@ export class KeyVersions {
   }
 
   /** The versions that the step can have seen in the state after the log's first `index` entries. */
-  candidates(step: RegisterStep, index: number): Version[] {
+  candidates(step: RegisterStep, index: number): LoggedVersion[] {
     const last = this.lastAt(index);
     // A write that is certainly older than the last one was overwritten by it.
-    const fits = ({ placeKnown, operation, low, high }: Version): boolean =>
+    const fits = ({ placeKnown, operation, low, high }: LoggedVersion): boolean =>
       !placeKnown && operation !== step.operation && low <= index && high > last.low;
     return [...(isEnabled(step, last.value) ? [last] : []), ...this.sourcesOf(step).filter(fits)];
   }
@@ -81,7 +81,7 @@ export class KeyVersions {
   }
 
   /** All versions that the step can have seen, at any index, except for an absent key: their writes had begun. */
-  sourcesOf({ needed, need, returnedAt }: RegisterStep): readonly Version[] {
+  sourcesOf({ needed, need, returnedAt }: RegisterStep): readonly LoggedVersion[] {
     // A read of null has no `needed` value. It sees an absent key, or a written null.
     const versions = this.#byValue.get(isEnabled({ need, needed }, 'null') ? 'null' : needed) ?? [];
     return versions.filter(({ calledAt }) => calledAt < returnedAt);

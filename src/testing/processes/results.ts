@@ -13,7 +13,7 @@ import {
 } from '../workloads/verdict.ts';
 import { type HistoryVerdict, headlineText, worstOf } from '../workloads/workload.ts';
 import { describeFinding } from './findings.ts';
-import type { Run } from './run.ts';
+import type { ProcessRun } from './run.ts';
 import type { Reported } from './terminal-report.ts';
 
 /** The content of `results.json` for one run, with the results of the workload's checkers under their names. */
@@ -41,7 +41,7 @@ export function combined(all: readonly Results[]) {
 }
 
 /** Describes a finished run. @param command the command that repeats it */
-export function sourceOf(run: Run, verdict: HistoryVerdict, command: string): RunSource {
+export function sourceOf(run: ProcessRun, verdict: HistoryVerdict, command: string): RunSource {
   const { options, recorder, network, leaders, faults, load } = run;
   const { nodes, workload, seed, concurrency, rate, latency, clockOffsetsMs } = options;
   const underLoad = faults.filter(({ fromMs }) => load === null || fromMs <= load.toMs);
@@ -79,7 +79,9 @@ export function recoveryMsOf({
   faults,
   members,
   recorder,
-}: Pick<Run, 'faults' | 'members'> & { readonly recorder: Pick<Run['recorder'], 'events'> }): number | null {
+}: Pick<ProcessRun, 'faults' | 'members'> & { readonly recorder: Pick<ProcessRun['recorder'], 'events'> }):
+  | number
+  | null {
   const never = Number.POSITIVE_INFINITY;
   const endMs = Math.max(...faults.map(({ toMs }) => toMs ?? never));
   const served = recorder.events.filter((event) => event.timeMs > endMs && hasDefiniteResult(event));
@@ -98,9 +100,9 @@ export function notExercised({
   load,
   options: { nemesis },
   recorder,
-}: Pick<Run, 'faults' | 'faultParameters' | 'load'> & {
-  readonly options: Pick<Run['options'], 'nemesis'>;
-  readonly recorder: Pick<Run['recorder'], 'events'>;
+}: Pick<ProcessRun, 'faults' | 'faultParameters' | 'load'> & {
+  readonly options: Pick<ProcessRun['options'], 'nemesis'>;
+  readonly recorder: Pick<ProcessRun['recorder'], 'events'>;
 }): string[] {
   if (load === null) return [];
   const calls = recorder.events.filter(({ type, timeMs }) => type === 'invoke' && timeMs < load.toMs);
@@ -160,7 +162,7 @@ const FAILURES = {
  * @param availability the least share of operations that must be served; null for none
  */
 export function checkRun(
-  run: Run,
+  run: ProcessRun,
   verdict: HistoryVerdict,
   ofProperties: readonly Judgement[],
   servedShare: number | null,

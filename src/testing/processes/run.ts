@@ -51,7 +51,7 @@ const UNHOOKED =
  * One run: a cluster under load and faults, from its start to its end. Failures of nodes never throw here; they become
  * findings. Load, faults and timeouts do not count time in which this process is stalled, because no message moves then.
  */
-export class Run {
+export class ProcessRun {
   readonly options: RunOptions;
   readonly findings = new Findings();
   readonly recorder = new SamplingRecorder(() => this.sinceStartMs());

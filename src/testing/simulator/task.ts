@@ -66,7 +66,7 @@ export type Watchers = {
 };
 
 /** A run that was performed in this process. */
-export type Run = { readonly outcome: RunOutcome; readonly source: () => RunSource };
+export type FinishedRun = { readonly outcome: RunOutcome; readonly source: () => RunSource };
 
 /** The modules of `--actors` and `--protocol` that this process has loaded, each with a function that creates its runs. */
 export const MODULE_RUNS = new Map<string | typeof SERVED_NODES | undefined, typeof createRun>();
@@ -94,7 +94,7 @@ export function runTask(
   { options, isStock, wanted }: Task,
   { observe, records, logsMessages }: Watchers = {},
   lines: string[] = [],
-): Run {
+): FinishedRun {
   stepWithStockXState(isStock);
   const listen = wanted.verbose ? (observe ?? ((line: string) => lines.push(line))) : undefined;
   const messageLog = logsMessages ? new MessageLog() : undefined;

@@ -12,7 +12,7 @@ import {
 import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
 import { Plans } from '../../../src/runtime/accelerate/plans.ts';
 import { RecordingCopy } from '../../../src/runtime/accelerate/recording-copy.ts';
-import { Run } from '../../../src/runtime/accelerate/run.ts';
+import { MacrostepRun } from '../../../src/runtime/accelerate/run.ts';
 import { createScope } from '../../../src/runtime/accelerate/scope.ts';
 import { internalsOf, type Snapshot } from '../../../src/runtime/accelerate/xstate.ts';
 import { Pair } from './differential.ts';
@@ -120,7 +120,7 @@ describe('an accelerated machine replays', () => {
       if (configuration === null) throw new Error('the snapshot does not refer to its machine');
       // New types of events also fill the cache.
       const type = i % 7 === 6 ? `new${i}` : `a${(i * i) % 5}`;
-      snapshot = new Run(plans, configuration, snapshot, { type }, scope).complete();
+      snapshot = new MacrostepRun(plans, configuration, snapshot, { type }, scope).complete();
       largest = Math.max(largest, plans.size);
     }
     expect(largest).toBe(100);

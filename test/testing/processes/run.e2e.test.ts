@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { sleep } from '../../../src/host/clock.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { programOf } from '../../../src/testing/processes/program.ts';
-import { Run } from '../../../src/testing/processes/run.ts';
+import { ProcessRun } from '../../../src/testing/processes/run.ts';
 import type { RunOptions } from '../../../src/testing/processes/run-options.ts';
 import { linKv } from '../../../src/testing/workloads/lin-kv.ts';
 
@@ -46,7 +46,7 @@ const host = (interrupted = new AbortController().signal) => ({
 });
 
 test('a node that does not respond to init ends the run, with the end of its stderr', async () => {
-  const run = new Run(optionsFor('deaf', { initTimeoutMs: 3000 }), host());
+  const run = new ProcessRun(optionsFor('deaf', { initTimeoutMs: 3000 }), host());
   await run.start();
   expect(run.load).toBeNull();
   expect(run.findings.kept.map(({ kind, node, text }) => ({ kind, node, text }))).toEqual([
@@ -60,7 +60,7 @@ test('a node that does not respond to init ends the run, with the end of its std
 
 test('a program that does not exist ends the run', async () => {
   const program = { name: 'nothing', file: join(logDir, 'nothing'), args: [] };
-  const run = new Run(optionsFor('', { program }), host());
+  const run = new ProcessRun(optionsFor('', { program }), host());
   await run.start();
   expect(run.findings.kept[0]?.text).toContain('could not be started: spawn');
 });
@@ -68,7 +68,7 @@ test('a program that does not exist ends the run', async () => {
 test('an interrupt during startup ends the run at once, and reports no node as faulty', async () => {
   const interrupt = new AbortController();
   // The test times out if the run waits for this.
-  const run = new Run(optionsFor('deaf', { initTimeoutMs: 3_600_000 }), host(interrupt.signal));
+  const run = new ProcessRun(optionsFor('deaf', { initTimeoutMs: 3_600_000 }), host(interrupt.signal));
   const over = run.start();
   await sleep(300);
   interrupt.abort();
@@ -84,7 +84,7 @@ test('a stall of the harness ends neither the load nor a fault, and no request t
     resumedMs = run.sinceStartMs();
   };
   const tell = (_: number, text: string) => text.endsWith('replied to init') && setImmediate(stall);
-  const run: Run = new Run(optionsFor('', { nemesis, timeMs: 500 }), { ...host(), tell });
+  const run: ProcessRun = new ProcessRun(optionsFor('', { nemesis, timeMs: 500 }), { ...host(), tell });
   await run.start();
   const { events } = run.recorder;
   const [first] = run.faults;

@@ -52,7 +52,7 @@ export type StepLogEntry = {
 };
 
 /** An actor after a step. */
-export type Version = {
+export type ActorVersion = {
   readonly index: number;
   readonly row: ActorRow;
   /** As JSON. */
@@ -86,7 +86,7 @@ export class Replay {
   readonly #scenario: Scenario;
   readonly #actors: { [name: string]: Observed } = {};
   readonly #outbox = new Map<string, OutboxMessage & { readonly storedMs: number | undefined }>();
-  readonly #versions = new Map<string, Version[]>();
+  readonly #versions = new Map<string, ActorVersion[]>();
   readonly #copies = new Map<number | null, Played>();
   /** When an attempt of an invocation was last started or failed: in each actor, and in any. */
   readonly #attemptMs = new Map<string, number>();
@@ -129,7 +129,7 @@ export class Replay {
     return [...states, ...untaken, ...never.map(({ name }) => `"${name}"`)];
   }
 
-  versionsOf(actor: string): readonly Version[] {
+  versionsOf(actor: string): readonly ActorVersion[] {
     return this.#versions.get(actor) ?? [];
   }
 

@@ -6,7 +6,7 @@ import { type CycleLink, forbiddenCycles } from './cycles.ts';
 import { Graph } from './graph.ts';
 import { CONSISTENCY_MODELS, type ConsistencyModel, MODELS, type Model, type Order } from './models.ts';
 import { NONE, Table } from './table.ts';
-import { labelOf, type Report, stepsOf, type Transaction, type Version } from './transaction.ts';
+import { type KeyVersion, labelOf, type Report, stepsOf, type Transaction } from './transaction.ts';
 import { versionsOf } from './versions.ts';
 
 export type TransactionsOptions = {
@@ -120,7 +120,7 @@ function explained(links: readonly CycleLink[], table: Table, inferring: readonl
 /** Why the transaction with the name `a` precedes `next`, which has the name `b`. */
 function reasonOf(
   { kind, order }: CycleLink,
-  version: Version | undefined,
+  version: KeyVersion | undefined,
   next: Transaction,
   [a, b]: readonly [string, string],
   table: Table,
@@ -136,7 +136,7 @@ function reasonOf(
       ? `${b}'s ${later} follows ${a}'s ${value} in ${key}`
       : `${a} read ${key}, and missed ${b}'s ${later}`;
   if (inference === undefined) return reason;
-  const use = (id: Transaction, used: Version): string =>
+  const use = (id: Transaction, used: KeyVersion): string =>
     `the ${id === used.writer ? 'write' : 'read'} of ${show(used.value)} (event ${table.evidenceOf(id)[0].invocation.index})`;
   const [first, second] = [use(inference.before, version), use(inference.after, inference.version)];
   return `${reason}; ${order === 'process' ? `one client ran ${first}, and then ${second}` : `${first} ended before ${second} began`}`;

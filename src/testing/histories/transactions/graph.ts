@@ -1,7 +1,7 @@
 import { Column } from '../column.ts';
 import type { Order } from './models.ts';
 import { NONE, type Table } from './table.ts';
-import type { Transaction, Version } from './transaction.ts';
+import type { KeyVersion, Transaction } from './transaction.ts';
 
 /**
  * Why one transaction precedes another (Adya 1999, section 3.1). The later one overwrote (`ww`) or read (`wr`) a write
@@ -50,7 +50,7 @@ export class Graph {
    * Adds the dependencies between the writer of a version, its readers, and the writers of later ones. A transaction of
    * unknown outcome precedes others only if its writes were read. Then it has committed.
    */
-  addVersion({ id, writer, readers, later, inferred }: Version): void {
+  addVersion({ id, writer, readers, later, inferred }: KeyVersion): void {
     const source = writer === NONE || this.table.hasFailed(writer) ? NONE : writer;
     // Searches follow the newest edge of a vertex first, so they prefer a dependency that needs no inference.
     for (const { version, order } of inferred) {

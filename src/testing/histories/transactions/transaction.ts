@@ -14,7 +14,7 @@ export type MicroOperation = readonly [f: FunctionName, key: Json, value: Json];
 export type Transaction = number;
 
 /** The state of a key after one write, or before all. */
-export type Version = {
+export type KeyVersion = {
   /** The place of its write among all steps. The ids of initial versions follow the last step. */
   readonly id: number;
   readonly key: Json;
@@ -23,20 +23,20 @@ export type Version = {
   /** Negative for the initial version. */
   readonly writer: Transaction;
   /** The previous write of the same transaction to the key. */
-  readonly ownPrevious: Version | undefined;
+  readonly ownPrevious: KeyVersion | undefined;
   /** The writer did not write the key again. */
   isFinal: boolean;
   /** In the order of their invocations. */
   readonly readers: Transaction[];
   /** Versions that come later in every model. */
-  later: Version[];
+  later: KeyVersion[];
   /** Versions that come later in models with an order of transactions. */
   readonly inferred: Inference[];
 };
 
 /** A version is a later one, because `before` used the earlier one and precedes `after`, which used this one. */
 export type Inference = {
-  readonly version: Version;
+  readonly version: KeyVersion;
   readonly order: Order;
   readonly before: Transaction;
   readonly after: Transaction;

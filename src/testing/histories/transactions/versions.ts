@@ -3,7 +3,7 @@ import { identity, show } from '../json.ts';
 import { placeOf } from '../operations.ts';
 import type { Order } from './models.ts';
 import { NONE, type Table, type Use } from './table.ts';
-import { isSame, type Report, type Transaction, type Version } from './transaction.ts';
+import { isSame, type KeyVersion, type Report, type Transaction } from './transaction.ts';
 
 /**
  * Recovers the versions of each key and their order from what transactions read (Kingsbury and Alvaro, VLDB 2020,
@@ -18,15 +18,15 @@ type Read = {
   /** The previous read of the key in the transaction. */
   readonly previous: Read | undefined;
   /** All writes of the transaction to the key, and how many of them precede the read. */
-  readonly writes: readonly Version[];
+  readonly writes: readonly KeyVersion[];
   readonly written: number;
 };
 
 type Key = {
   readonly table: Table;
   readonly name: string;
-  readonly initial: Version;
-  readonly versions: Map<unknown, Version>;
+  readonly initial: KeyVersion;
+  readonly versions: Map<unknown, KeyVersion>;
   readonly reads: Read[];
   /** How the key is written; undefined if it never is. */
   f?: 'w' | 'append';
@@ -37,7 +37,12 @@ type Key = {
  * @param orders the orders of transactions from which the order of a register's versions follows
  * @throws HistoryError if a value is written to the key twice
  */
-export function versionsOf(table: Table, keyId: number, orders: readonly Order[], report: Report): Version[] {
+export function versionsOf(
+  table: Table,
+  keyId: number,
+  orders: readonly Order[],
+  report: Report,
+): KeyVersion[] {
   const key = keyOf(table, keyId);
   const isList =
     key.f === undefined ? key.reads.some(({ value }) => Array.isArray(value)) : key.f === 'append';
@@ -55,7 +60,7 @@ function keyOf(table: Table, keyId: number): Key {
     versions: new Map(),
     reads: [],
   };
-  let writes: Version[] = [];
+  let writes: KeyVersion[] = [];
   let previous: Read | undefined;
   let latest = NONE;
   for (const use of table.usesOf(keyId)) {
@@ -74,7 +79,13 @@ function keyOf(table: Table, keyId: number): Key {
   return key;
 }
 
-function newVersion(id: number, key: Json, value: Json, writer: Transaction, ownPrevious?: Version): Version {
+function newVersion(
+  id: number,
+  key: Json,
+  value: Json,
+  writer: Transaction,
+  ownPrevious?: KeyVersion,
+): KeyVersion {
   return { id, key, value, writer, ownPrevious, isFinal: true, readers: [], later: [], inferred: [] };
 }
 
@@ -83,7 +94,7 @@ function invalid({ table }: Key, id: Transaction, problem: string): HistoryError
   return new HistoryError(placeOf(invocation), 'value', problem);
 }
 
-function addVersion(key: Key, { step, by, value }: Use, ownPrevious: Version | undefined): Version {
+function addVersion(key: Key, { step, by, value }: Use, ownPrevious: KeyVersion | undefined): KeyVersion {
   if (key.versions.has(identity(value)))
     throw invalid(
       key,
@@ -102,7 +113,7 @@ function addVersion(key: Key, { step, by, value }: Use, ownPrevious: Version | u
  */
 function orderRegister(key: Key, report: Report): void {
   const { name, initial, versions } = key;
-  const updaters = new Map<Version, Transaction>();
+  const updaters = new Map<KeyVersion, Transaction>();
   for (const version of versions.values()) if (version.isFinal) initial.later.push(version);
   for (const read of key.reads) {
     const { reader, value, previous, writes, written, isExternal } = read;
@@ -137,7 +148,7 @@ function orderList(key: Key, report: Report): void {
   const longest = key.reads.reduce((a, b) => (listOf(b).length > listOf(a).length ? b : a), key.reads[0]!);
   if (longest === undefined) return;
   const order = listOf(longest);
-  const updaters = new Map<Version, Transaction>();
+  const updaters = new Map<KeyVersion, Transaction>();
   for (const read of key.reads) {
     const list = listOf(read);
     checkOwnAppends(key, read, report);
@@ -169,10 +180,10 @@ function listOf({ value }: Read): readonly Json[] {
 }
 
 /** Checks where the elements of a read came from. @returns the version of the last one, if it has one */
-function checkElements(key: Key, read: Read, report: Report): Version | undefined {
+function checkElements(key: Key, read: Read, report: Report): KeyVersion | undefined {
   const list = listOf(read);
-  const seen = new Set<Version | undefined>();
-  let version: Version | undefined = key.initial;
+  const seen = new Set<KeyVersion | undefined>();
+  let version: KeyVersion | undefined = key.initial;
   for (const [position, element] of list.entries()) {
     version = key.versions.get(identity(element));
     if (version === undefined) {
@@ -212,7 +223,7 @@ function reportInternal({ name }: Key, { reader, value }: Read, expected: string
 function checkSource(
   { name, table }: Key,
   read: Read,
-  version: Version,
+  version: KeyVersion,
   isLatest: boolean,
   report: Report,
 ): void {
@@ -233,8 +244,8 @@ function checkSource(
 function addReader(
   key: Key,
   read: Read,
-  version: Version,
-  updaters: Map<Version, Transaction>,
+  version: KeyVersion,
+  updaters: Map<KeyVersion, Transaction>,
   report: Report,
 ): void {
   const { reader, value, isExternal, writes } = read;
@@ -266,7 +277,7 @@ function addReader(
 const MAX_SUCCESSORS = 32;
 
 /** @param versions the written versions of one register, with their readers */
-function inferOrder(versions: Iterable<Version>, order: Order, table: Table): void {
+function inferOrder(versions: Iterable<KeyVersion>, order: Order, table: Table): void {
   const installed = [...versions].filter(
     ({ writer, readers, isFinal }) =>
       isFinal && (table.hasCommitted(writer) || (readers.length > 0 && !table.hasFailed(writer))),
@@ -275,8 +286,8 @@ function inferOrder(versions: Iterable<Version>, order: Order, table: Table): vo
 }
 
 function infer(
-  earlier: Version,
-  version: Version,
+  earlier: KeyVersion,
+  version: KeyVersion,
   order: Order,
   before: Transaction,
   after: Transaction,
@@ -288,12 +299,15 @@ function infer(
  * Each process passes through the versions in their order. A return to a version that it has left adds nothing here:
  * that read has missed a later write, which is a cycle already.
  */
-function byProcess(versions: readonly Version[], table: Table): void {
+function byProcess(versions: readonly KeyVersion[], table: Table): void {
   const uses = [
     ...versions.flatMap((version) => version.readers.map((by) => ({ by, version }))),
     ...versions.map((version) => ({ by: version.writer, version })),
   ];
-  const processes = new Map<number, { by: Transaction; version: Version; readonly seen: Set<Version> }>();
+  const processes = new Map<
+    number,
+    { by: Transaction; version: KeyVersion; readonly seen: Set<KeyVersion> }
+  >();
   const pairs = new Set<string>();
   // The sort is stable, so the read of a transaction stays before its write.
   for (const { by, version } of uses.sort((a, b) => a.by - b.by)) {
@@ -312,7 +326,7 @@ function byProcess(versions: readonly Version[], table: Table): void {
 
 /** The transactions that wrote or read a version, reduced to two (Gibbons and Korach 1997, section 4.1). */
 type Zone = {
-  readonly version: Version;
+  readonly version: KeyVersion;
   /** The first of them to end; `NONE` if none has committed. */
   readonly first: Transaction;
   /** The first transaction that began after that end. */
@@ -323,7 +337,7 @@ type Zone = {
   readonly low: number;
 };
 
-function zoneOf(version: Version, table: Table): Zone {
+function zoneOf(version: KeyVersion, table: Table): Zone {
   const { writer, readers } = version;
   let first = table.hasCommitted(writer) ? writer : NONE;
   for (const one of readers)
@@ -336,7 +350,7 @@ function zoneOf(version: Version, table: Table): Zone {
  * A version precedes another if it was known before the last use of the other began. Zones sorted by `low` respect
  * that, unless two versions precede each other. Then one direction is enough: the late read closes the cycle.
  */
-function byRealTime(versions: readonly Version[], table: Table): void {
+function byRealTime(versions: readonly KeyVersion[], table: Table): void {
   const zones = versions.map((version) => zoneOf(version, table)).sort((a, b) => a.low - b.low);
   // Of the zones after the current one, the first to be known. A stale read has missed this one if it has missed any.
   let soonest: Zone | undefined;

@@ -13,10 +13,10 @@ import type { Path } from './search.ts';
 import type { Violation } from './workload-checker.ts';
 
 /** A path with the first state, and the state after each transition. */
-export type Run = Path & { readonly worlds: readonly World[] };
+export type PathWithWorlds = Path & { readonly worlds: readonly World[] };
 
 /** `miss` is the run without faults that follows, for a liveness property and for final reads. */
-export type Counterexample = Violation & { readonly run: Run; readonly miss: Miss | null };
+export type Counterexample = Violation & { readonly run: PathWithWorlds; readonly miss: Miss | null };
 
 /** A step of a counterexample, as JSON. */
 export type ProtocolStep = {
@@ -86,12 +86,15 @@ export function describeBody({
 }
 
 /** Takes the steps of a trace; null if one of them is not possible. */
-export function followSteps(model: ProtocolModel, steps: readonly ProtocolStep[]): Run | null {
+export function followSteps(model: ProtocolModel, steps: readonly ProtocolStep[]): PathWithWorlds | null {
   return followAll(model, steps).next().value ?? null;
 }
 
 /** Takes the steps of a trace from each first state that allows all of them. */
-export function* followAll(model: ProtocolModel, steps: readonly ProtocolStep[]): Generator<Run, undefined> {
+export function* followAll(
+  model: ProtocolModel,
+  steps: readonly ProtocolStep[],
+): Generator<PathWithWorlds, undefined> {
   const starts = steps.filter(({ event }) => event.type === 'actorum.start');
   for (const beginning of model.listBeginnings()) {
     if (!starts.every((step) => beginning.starts.some((start) => matches(model, start, step)))) continue;
@@ -105,7 +108,7 @@ function matches(model: ProtocolModel, transition: Transition, step: ProtocolSte
 }
 
 /** Takes those of the steps that are possible when their turn comes, until a chart fails or the run leaves the constraint. */
-function follow(model: ProtocolModel, beginning: Beginning, steps: readonly ProtocolStep[]): Run {
+function follow(model: ProtocolModel, beginning: Beginning, steps: readonly ProtocolStep[]): PathWithWorlds {
   const transitions: Transition[] = [];
   const worlds = [beginning.world];
   if (beginning.starts.some(({ effect }) => effect?.error)) return { beginning, transitions, worlds };
@@ -129,7 +132,11 @@ function follow(model: ProtocolModel, beginning: Beginning, steps: readonly Prot
  * Removes steps, with the later ones that they have enabled, until each remaining step is needed (Zeller and
  * Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002). Another run may still be shorter.
  */
-export function shrink(model: ProtocolModel, path: Path, fails: (run: Run) => boolean): Run {
+export function shrink(
+  model: ProtocolModel,
+  path: Path,
+  fails: (run: PathWithWorlds) => boolean,
+): PathWithWorlds {
   const retake = (transitions: readonly Transition[]) =>
     follow(
       model,
@@ -155,7 +162,10 @@ export function shrink(model: ProtocolModel, path: Path, fails: (run: Run) => bo
  * A message that the run sends to a queue that is full of its copies, although each must arrive; null if there is none.
  * The run may then miss a goal only for lack of that copy.
  */
-export function findDroppedCopy(model: ProtocolModel, { transitions, worlds }: Run): InternedMessage | null {
+export function findDroppedCopy(
+  model: ProtocolModel,
+  { transitions, worlds }: PathWithWorlds,
+): InternedMessage | null {
   for (const [index, { from, to, effect }] of transitions.entries()) {
     for (const message of effect?.queued ?? []) {
       const receiver = worlds[index]!.locals[model.indexOf(message.dest)]!;
@@ -167,7 +177,7 @@ export function findDroppedCopy(model: ProtocolModel, { transitions, worlds }: R
 }
 
 /** The steps of a history that deliver a duplicate, and the messages that it leaves undelivered. */
-export function tallyMessages(model: ProtocolModel, { beginning, transitions }: Run) {
+export function tallyMessages(model: ProtocolModel, { beginning, transitions }: PathWithWorlds) {
   const undelivered = beginning.starts.flatMap(({ reaction }) => reaction?.sent ?? []);
   const duplicates: InternedMessage[] = [];
   for (const { cause, reaction } of transitions) {

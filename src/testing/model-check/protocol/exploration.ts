@@ -5,7 +5,7 @@ import type { Progress } from '../result.ts';
 import { BATCH, type Budget, COSTS } from './budget.ts';
 import type { History } from './clients.ts';
 import { Combinations } from './combinations.ts';
-import { type Counterexample, findDroppedCopy, type Run, shrink } from './counterexample.ts';
+import { type Counterexample, findDroppedCopy, type PathWithWorlds, shrink } from './counterexample.ts';
 import {
   classifyForFaultFreeRun,
   FaultFreeRun,
@@ -303,7 +303,7 @@ export class Exploration {
     return { ...this.findSafetyFailure(run)!, run, miss: null };
   }
 
-  findSafetyFailure({ beginning, transitions, worlds }: Run): Violation | null {
+  findSafetyFailure({ beginning, transitions, worlds }: PathWithWorlds): Violation | null {
     const error = [...beginning.starts, ...transitions].find(({ effect }) => effect?.error)?.effect?.error;
     if (error) return { property: error };
     for (const { locals, shared, duplicable } of worlds) {
@@ -357,9 +357,12 @@ export class Exploration {
   }
 
   /** @param simulate makes the run without faults that follows a run */
-  #explainMiss(path: Path, simulate: (last: World, run: Run) => MissedGoal | null): Counterexample {
+  #explainMiss(
+    path: Path,
+    simulate: (last: World, run: PathWithWorlds) => MissedGoal | null,
+  ): Counterexample {
     this.#budget.isEnforced = false;
-    const findMiss = (run: Run) => {
+    const findMiss = (run: PathWithWorlds) => {
       const last = run.worlds.at(-1)!;
       return last.locals.every((local) => mayStartFaultFreeRun(this.model, local))
         ? simulate(last, run)

@@ -53,7 +53,7 @@ export function App({ recording, player, stopListening }: AppProps) {
       <Throttled player={player} class="top">
         {() => <Bar recording={recording} open={open} />}
       </Throttled>
-      {recording.picture.runsUserProtocol ? <Debugger {...props} /> : <Run {...props} />}
+      {recording.picture.runsUserProtocol ? <Debugger {...props} /> : <RunPage {...props} />}
     </div>
   );
 }
@@ -75,7 +75,7 @@ export function usePlayback(recording: Recording, player: Player, first = FIRST_
 }
 
 /** The cluster and the player on the first screen; charts, contexts and events below, on request. */
-export function Run(props: Props) {
+export function RunPage(props: Props) {
   const { recording, player } = props;
   return (
     <>
