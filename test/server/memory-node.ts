@@ -59,7 +59,7 @@ export class MemoryNode implements ServedNode {
   readonly compact = async () => ({ beforeBytes: 0, afterBytes: 0 });
   index = 0;
   /** The responses to the next requests, instead of their outcomes. */
-  failures: { code: number; text: string }[] = [];
+  failures: { code: number; text: string; isBusy?: true }[] = [];
   /** Requests wait for this. */
   stepper: Promise<void> = Promise.resolve();
   state: Partial<NodeStatus> = {};
