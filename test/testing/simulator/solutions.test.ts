@@ -24,13 +24,18 @@ it.each(Object.keys(SOLUTIONS))('our solution of %s is valid under random faults
 it.each(SOAK ? Object.keys(SOLUTIONS) : ['txn-read-committed'])(
   'our solution of %s serves every request in a partition',
   (workload) => {
-    const { stats } = simulate(
+    const { stats, history } = simulate(
       workload,
       1,
       'time-limit=2&min-delay-ms=1&max-delay-ms=3&sync-ms=0&nemesis=partition@2',
     );
     expect(stats.faults.partition).toBeGreaterThan(0);
-    expect(stats).toMatchObject({ fail: 0, info: 0 });
+    expect(stats.fail).toBe(0);
+    // After the partitions, the run takes the tolerated nodes away. Each may have a request in flight at that moment.
+    const away = history.filter(({ f }) => f === 'pause').flatMap(({ value }) => value as string[]);
+    const unknown = history.filter(({ process, type }) => process !== 'nemesis' && type === 'info');
+    expect(unknown.filter(({ node }) => !away.includes(node!))).toEqual([]);
+    expect(unknown.length).toBeLessThanOrEqual(away.length);
   },
 );
 
