@@ -38,8 +38,9 @@ import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
  *
  * A run from each state would cost many times as much as the search, so this gets a share of the work. That covers all
  * states of a small search. In a large one, states of a new shape come first, and late ones before early ones, because a
- * cluster that hangs usually also hangs in the states that follow. If the symbolic search has found too many states for
- * the explicit one, random runs supply the late states.
+ * cluster that hangs usually also hangs in the states that follow. The early ones get a turn at the end, because a hang
+ * may need a fault before the first request. If the symbolic search has found too many states for the explicit one,
+ * random runs supply the late states.
  */
 
 /** The share of all work, and the further work when the search has ended. */
@@ -126,9 +127,11 @@ export class ProgressChecker {
     );
     const limit = spent + allowance - this.#spent;
     let path = isLast && !search.isComplete ? this.#sampleRandomRuns((spent + limit) / 2) : null;
-    path ??= this.#scanStates(search, this.#shapes, limit);
+    const lateLimit = isLast ? (this.#budget.spent + limit) / 2 : limit;
+    path ??= this.#scanStates(search, 'late', this.#shapes, lateLimit);
     if (path === null && isLast) {
-      path = this.#scanStates(search, new Combinations((local) => this.#classify(local)), limit);
+      path = this.#scanStates(search, 'early', this.#shapes, limit);
+      path ??= this.#scanStates(search, 'late', new Combinations((local) => this.#classify(local)), limit);
       this.isComplete = search.isComplete && this.#budget.spent <= limit;
     }
     this.#spent += this.#budget.spent - spent;
@@ -247,9 +250,15 @@ export class ProgressChecker {
     return this.#budget.isEnforced ? memoize(this.#passed, goal, () => new Set()) : new Set();
   }
 
-  #scanStates(search: ProtocolSearch, combinations: Combinations, limit: number): Path | null {
-    for (let index = search.states.length - 1; index >= 0 && this.#budget.spent <= limit; index -= 1) {
-      const state = search.states[index]!;
+  #scanStates(
+    search: ProtocolSearch,
+    first: 'early' | 'late',
+    combinations: Combinations,
+    limit: number,
+  ): Path | null {
+    const { length } = search.states;
+    for (let count = 0; count < length && this.#budget.spent <= limit; count += 1) {
+      const state = search.states[first === 'early' ? count : length - 1 - count]!;
       if (state.isOutside) continue;
       const sets = state.leaves.map(({ locals }) => locals);
       const stuck = this.#findStuck(combinations, sets, state.shared, limit);
@@ -315,10 +324,11 @@ function prepareClients(model: ProtocolModel, checker: WorkloadChecker): () => P
     };
   }
   // A later request of a client may be legal only after its earlier ones, but any new client may send a first one.
+  // It may also repeat that one after an error, because its chart may then have moved on to a node that works.
   const firsts = listClients(protocol).flatMap((own): WorkloadOptions['operations'] => {
     const first = nextRequest(own, []);
     if (first === null || checker.listOperations(first).length === 0) return [];
-    return [({ replies }) => (replies.length === 0 ? first.request : null)];
+    return [({ replies }) => (replies.every(({ type }) => type === 'error') ? first.request : null)];
   });
   const extended = workloadOf({
     ...protocol,
