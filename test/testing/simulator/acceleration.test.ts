@@ -24,3 +24,11 @@ it('sim and check repeat steps in stock XState, and take the blame for a differe
   expect(simulate(1).valid).toBe(true);
   expect(check(createProtocol(1)).verdict).toBe('holds');
 });
+
+it('XState itself steps a machine whose `transition` has a wrapper', () => {
+  const wrapped = createProtocol(2);
+  const { node } = wrapped.roles[0]!;
+  const { transition } = node;
+  node.transition = (...args) => transition(...args);
+  expect(check(wrapped).verdict).toBe('holds');
+});
