@@ -168,8 +168,9 @@ class Load {
     };
     try {
       const answer = await fetch(`${this.#urls[Math.floor(number / 12) % 3]}/actors/${path}`, request);
-      // A worker that was stopped for long may return 408. Like 503, that promises that nothing is applied.
-      return { ...((await answer.json()) as object), status: answer.status === 408 ? 503 : answer.status };
+      // A worker that was stopped for long may return 408 or 429. Like 503, they promise that nothing is applied.
+      const status = [408, 429].includes(answer.status) ? 503 : answer.status;
+      return { ...((await answer.json()) as object), status };
     } catch (error) {
       return { status: (error as { cause?: { code?: string } }).cause?.code === 'ECONNREFUSED' ? 503 : 0 };
     }
@@ -249,10 +250,18 @@ it.runIf(SOAK && hasPostgres)(
           ({ session }) => session,
         );
       const before = await sessions();
-      proxy.onCommit = () => 'hold';
+      let held = 0;
+      proxy.onCommit = () => {
+        held += 1;
+        return 'hold';
+      };
+      // A worker repeats a commit that has timed out, and keeps its session. So one of them is stopped, too.
+      await expect.poll(() => held, PATIENT).toBeGreaterThanOrEqual(6);
+      workers.signal(c, 'SIGSTOP');
       await expect
         .poll(async () => (await sessions()).filter((one) => before.includes(one)).length, PATIENT)
         .toBeLessThan(3);
+      workers.signal(c, 'SIGCONT');
       proxy.onCommit = () => 'pass';
       await load.progress(100);
       await load.quietly(async () => expect(await proxy.release()).toBeGreaterThan(0));
