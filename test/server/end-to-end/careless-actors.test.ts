@@ -61,7 +61,7 @@ it.runIf(SOAK)('code that blocks or throws late harms one actor, and stops no no
   await expect.poll(() => readActor('QUOTE'), PATIENCE).toMatchObject({ value: 'failed' });
   const suspended = await client.actors('careless', { status: 'error' });
   expect(suspended.map(({ id }) => id)).toEqual(['BLOCK', 'LATER']);
-  await expect(client.actors('careless', { status: 'stuck' as never })).rejects.toThrow('it takes active,');
+  expect(() => client.actors('careless', { status: 'stuck' as never })).toThrow('must be one of "active"');
   const log = () => ids.map((id) => nodes.output(id)).join();
   await expect.poll(log, PATIENCE).toMatch(/careless QUOTE: unhandled rejection: Error: no such article/);
   await expect.poll(log, PATIENCE).toMatch(/careless STRAY: uncaught exception: SyntaxError/);
