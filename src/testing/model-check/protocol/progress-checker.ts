@@ -38,9 +38,9 @@ import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
  *
  * A run from each state would cost many times as much as the search, so this gets a share of the work. That covers all
  * states of a small search. In a large one, states of a new shape come first, and late ones before early ones, because a
- * cluster that hangs usually also hangs in the states that follow. The early ones get a turn at the end, because a hang
- * may need a fault before the first request. If the symbolic search has found too many states for the explicit one,
- * random runs supply the late states.
+ * cluster that hangs usually also hangs in the states that follow. The early ones get half as much again at the end,
+ * because a hang may need a fault before the first request. If the symbolic search has found too many states for the
+ * explicit one, random runs supply the late states.
  */
 
 /** The share of all work, and the further work when the search has ended. */
@@ -127,12 +127,11 @@ export class ProgressChecker {
     );
     const limit = spent + allowance - this.#spent;
     let path = isLast && !search.isComplete ? this.#sampleRandomRuns((spent + limit) / 2) : null;
-    const lateLimit = isLast ? (this.#budget.spent + limit) / 2 : limit;
-    path ??= this.#scanStates(search, 'late', this.#shapes, lateLimit);
+    path ??= this.#scanStates(search, 'late', this.#shapes, limit);
     if (path === null && isLast) {
-      path = this.#scanStates(search, 'early', this.#shapes, limit);
-      path ??= this.#scanStates(search, 'late', new Combinations((local) => this.#classify(local)), limit);
+      path = this.#scanStates(search, 'late', new Combinations((local) => this.#classify(local)), limit);
       this.isComplete = search.isComplete && this.#budget.spent <= limit;
+      if (!this.isComplete) path ??= this.#scanStates(search, 'early', this.#shapes, limit + allowance / 2);
     }
     this.#spent += this.#budget.spent - spent;
     return path;
