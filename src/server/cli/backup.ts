@@ -14,12 +14,11 @@ import { counted } from '../../util/format.ts';
 import { UsageError, unwritable } from '../../util/usage.ts';
 import { isFields } from '../../wire/values.ts';
 import { type BackupContent, BackupReader } from '../routes/backup-file.ts';
+import { TransferSize } from '../util/transfer-size.ts';
 
-/**
- * A part of a restore has between `least` and `most` characters, or one larger record. Parts grow while they take less
- * than `targetMs`, and shrink otherwise, because a cluster aborts a restore whose next part does not arrive in time.
- */
-const PART = { least: 8 * 1024, most: 200 * 1024, targetMs: 2000 } as const;
+/** A cluster aborts a restore whose next part does not arrive within ten seconds. */
+const PART_MS = 700;
+const PART_CHARACTERS = { least: 8 * 1024, first: 8 * 1024, most: 200 * 1024 };
 /** A part is repeated for this long, for example while the cluster elects a leader. */
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 200;
@@ -229,14 +228,14 @@ async function readParts(
   const { size } = statSync(file);
   const part: string[] = [];
   let characters = 0;
-  let limit: number = PART.least;
+  const partSize = new TransferSize(PART_MS, PART_CHARACTERS);
   for await (const chunk of createReadStream(file)) {
     for (const record of reader.take(chunk)) {
-      if (characters + record.length > limit && part.length > 0) {
-        const beganMs = monotonicMs();
-        await take(part.splice(0));
-        const factor = Math.min(2, PART.targetMs / Math.max(1, monotonicMs() - beganMs));
-        limit = Math.max(PART.least, Math.min(PART.most, factor * limit));
+      if (characters + record.length > partSize.bytes && part.length > 0) {
+        await partSize.measure(
+          () => take(part.splice(0)),
+          () => partSize.bytes,
+        );
         characters = 0;
       }
       part.push(record);

@@ -6,6 +6,7 @@ import { hash } from '../../../util/hash.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
+import type { TransferSize } from '../../util/transfer-size.ts';
 import {
   type ActorChange,
   bytesOf,
@@ -30,7 +31,6 @@ import {
   Writes,
 } from './rows.ts';
 import type { Session } from './session.ts';
-import type { StatementSize } from './statement-size.ts';
 
 /** The callbacks that a `PostgresStore` needs from the worker that created it. */
 export type StoreHost = {
@@ -40,7 +40,7 @@ export type StoreHost = {
   onSent(partitions: ReadonlySet<number>): void;
   isFull(name: string): boolean;
   /** They outlive the session, so that the next one does not repeat a statement that was too large. */
-  readonly sizes: { readonly reads: StatementSize; readonly commits: StatementSize };
+  readonly sizes: { readonly reads: TransferSize; readonly commits: TransferSize };
 };
 
 type Partition = {

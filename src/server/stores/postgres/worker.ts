@@ -18,13 +18,13 @@ import { Owner } from '../../actors/owner/owner.ts';
 import type { EmittedProgress, OwnerHost } from '../../actors/owner/ports.ts';
 import type { StopTimeout } from '../../actors/owner/wind-down.ts';
 import { unavailable } from '../../util/http-error.ts';
+import { TransferSize } from '../../util/transfer-size.ts';
 import type { ActorChange } from '../../wire/actor-changes.ts';
 import { type Code, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { DatabaseClock } from './database-clock.ts';
 import { PARTITIONS, partitionOf } from './rows.ts';
 import { Session, splitClaims } from './session.ts';
-import { StatementSize } from './statement-size.ts';
 import { PostgresStore, type StoreHost } from './store.ts';
 import { startSweeping } from './sweeper.ts';
 
@@ -171,7 +171,7 @@ export class Worker {
     this.#options = options;
     this.#code = describeCode(options.types);
     const targetMs = options.leaseMs / RENEWALS_PER_LEASE;
-    this.#sizes = { reads: new StatementSize(targetMs), commits: new StatementSize(targetMs) };
+    this.#sizes = { reads: new TransferSize(targetMs), commits: new TransferSize(targetMs) };
     listen(this.#chart.outlet, (effect) => this.#carryOut(effect));
     this.#chart.start(undefined);
   }

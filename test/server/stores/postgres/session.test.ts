@@ -4,8 +4,8 @@ import { monotonicMs } from '../../../../src/host/clock.ts';
 import type { Database } from '../../../../src/server/stores/postgres/database.ts';
 import { partitionOf } from '../../../../src/server/stores/postgres/rows.ts';
 import { Session } from '../../../../src/server/stores/postgres/session.ts';
-import { StatementSize } from '../../../../src/server/stores/postgres/statement-size.ts';
 import { PostgresStore } from '../../../../src/server/stores/postgres/store.ts';
+import { TransferSize } from '../../../../src/server/util/transfer-size.ts';
 import type { ActorChange } from '../../../../src/server/wire/actor-changes.ts';
 
 /** The store of a session on a scripted database, for orders of events that a real one seldom shows. */
@@ -44,7 +44,7 @@ function scripted(read: () => Promise<unknown[]>) {
     onStatement() {},
   });
   onTestFinished(() => session.close());
-  const sizes = { reads: new StatementSize(1e6), commits: new StatementSize(1e6) };
+  const sizes = { reads: new TransferSize(1e6), commits: new TransferSize(1e6) };
   const store = new PostgresStore(session, { onCommit() {}, onSent() {}, isFull: () => false, sizes });
   store.adopt([[partitionOf('a/b'), 1]]);
   return { store, commits, lookups };

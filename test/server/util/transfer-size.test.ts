@@ -1,11 +1,11 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { StatementSize } from '../../../../src/server/stores/postgres/statement-size.ts';
+import { TransferSize } from '../../../src/server/util/transfer-size.ts';
 
 it('follows the speed of the link, and shrinks after a failure', async () => {
   let nowMs = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   onTestFinished(() => clock.mockRestore());
-  const size = new StatementSize(500);
+  const size = new TransferSize(500);
   const transfer = (bytes: number, ms: number) =>
     size.measure(
       async () => {
