@@ -190,11 +190,11 @@ describe.concurrent('a faulty cluster', () => {
 });
 
 test('a write without a reply has an unknown outcome, and its client continues as a new process', async () => {
-  const args = ['--time-limit', '1.2', '--mix', '0:1:0', '--concurrency', '3', ...ONE_NODE];
+  const args = ['--time-limit', '3', '--mix', '0:1:0', '--concurrency', '3', ...ONE_NODE];
   const { code, history, results, text } = await tested('silent', args);
   const lost = operations(history).filter(({ f, outcome }) => f === 'write' && outcome !== 'ok');
-  // Each of the three clients waits a second, once or twice. On a busy machine, the time can be up before all have begun.
-  expect(lost.length).toBeGreaterThan(0);
+  // Each of the three clients waits a second for each write.
+  expect(lost.length).toBeGreaterThanOrEqual(3);
   expect(
     lost.every(({ outcome, completion }) => outcome === 'info' && completion?.error === 'no reply'),
   ).toBe(true);
