@@ -119,9 +119,7 @@ export class LmdbEngine implements Engine<Bytes> {
         if (error instanceof StorageError) return done({ kind: 'corrupt', text: error.message });
         // lmdb-js passes the reason in a second promise, which is always rejected.
         (error.commitError ?? Promise.reject(error)).catch((reason: NativeError) => {
-          const { kind, text } = toDiskFailure(
-            isShortWrite(reason, this.#path, this.#neededBytes) ? SHORT_WRITE_ERROR : reason,
-          );
+          const { kind, text } = this.#classify(reason);
           done({ kind, text: `a commit to ${this.#path} failed: ${text}` });
         });
       },
@@ -179,17 +177,25 @@ export class LmdbEngine implements Engine<Bytes> {
   }
 
   /**
-   * lmdb-js 3.5 keeps a list of unused pages in memory, and on rare occasions saves it with duplicates. Its own check then
-   * aborts the commit and drops that list, so the second attempt begins with the one in the file.
+   * A second attempt helps in two cases. An aborted transaction leaves the database as it was.
+   * - Another program has filled the disk during the commit. `beforeCommit` then releases the ballast.
+   * - lmdb-js 3.5 keeps a list of unused pages in memory, and on rare occasions saves it with duplicates. Its own check
+   *   then aborts the commit and drops that list, so the second attempt begins with the one in the file.
    */
   async #commitWithRetry(fragments: readonly Put<Bytes>[]): Promise<void> {
     try {
       await this.#commitTransaction(fragments);
     } catch (error) {
-      const code = await (error as CommitError).commitError?.catch((reason: NativeError) => reason.code);
-      if (code !== MDB_BAD_TXN) throw error;
+      const isWorthRetrying = await (error as CommitError).commitError?.catch(
+        (reason: NativeError) => reason.code === MDB_BAD_TXN || this.#classify(reason).kind === 'full',
+      );
+      if (!isWorthRetrying) throw error;
       await this.#commitTransaction(fragments);
     }
+  }
+
+  #classify(reason: NativeError): DiskFailure {
+    return toDiskFailure(isShortWrite(reason, this.#path, this.#neededBytes) ? SHORT_WRITE_ERROR : reason);
   }
 
   async #commitTransaction(fragments: readonly Put<Bytes>[]): Promise<void> {
