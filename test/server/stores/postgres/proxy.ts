@@ -69,16 +69,16 @@ export class DatabaseProxy {
       socket.on('close', () => this.#sockets.delete(socket));
     }
     let passed: Promise<unknown> = Promise.resolve();
-    server.on('data', (chunk) => {
+    server.on('data', (data) => {
+      const chunk = throttle(server, data, this.bandwidth.down);
       const delayMs = Math.max(this.latencyMs, this.#stalledUntilMs - performance.now());
       passed = Promise.all([passed, delayMs > 0 && setTimeout(delayMs)]).then(() => client.write(chunk));
-      throttle(server, chunk.length / this.bandwidth.down);
     });
     server.on('close', () => passed.then(() => client.destroy()));
     client.on('close', () => kept ?? server.end());
-    client.on('data', (chunk: Buffer) => {
+    client.on('data', (data: Buffer) => {
+      const chunk = throttle(client, data, this.bandwidth.up);
       this.onRequest(chunk);
-      throttle(client, chunk.length / this.bandwidth.up);
       if (kept !== null) return void kept.push(chunk);
       const harm = chunk.includes('commit_changes') ? this.onCommit() : 'pass';
       if (harm === 'pass' || harm === 'cut') server.write(chunk);
@@ -91,9 +91,15 @@ export class DatabaseProxy {
   }
 }
 
-/** Stops reading from a socket for the time that its latest chunk takes on the link. */
-function throttle(socket: Socket, ms: number): void {
-  if (ms < 1) return;
+/** A slow link delivers steadily. Whole chunks with long gaps would look like outages. */
+const SLICE_MS = 50;
+
+/** Returns the part of the data that passes now, and stops reading from the socket while that is on the link. */
+function throttle(socket: Socket, data: Buffer, bytesPerMs: number): Buffer {
+  if (data.length < bytesPerMs) return data;
+  const slice = data.subarray(0, SLICE_MS * bytesPerMs);
   socket.pause();
-  void setTimeout(ms).then(() => socket.resume());
+  if (slice.length < data.length) socket.unshift(data.subarray(slice.length));
+  void setTimeout(slice.length / bytesPerMs).then(() => socket.resume());
+  return slice;
 }
