@@ -17,6 +17,8 @@ const STANDING = { intervalMs: 2000, targetMs: 1000 } as const;
 const MEMORY_MS = 5000;
 /** The service time is a mean over about the latest `meanMs` of contention, and needs at least `leastMs` of it. */
 const SAMPLES = { meanMs: 2000, leastMs: 200 } as const;
+/** The target of every write of a key. */
+const ALL_KEYS = '';
 
 type Respond = (response: StoreResponse) => void;
 /** An admitted request, in a list in the order of arrival. */
@@ -43,7 +45,7 @@ export class LoadShedder {
   /**
    * Returns the function that takes the response to a request, or null if the request was refused through `respond`.
    * @param timeoutMs the time that the caller has left; Infinity if it has no deadline
-   * @param server the process that will serve the request, if there are several
+   * @param server the process that will serve the request. Each has its own estimates
    */
   admit(
     op: ClientOperation,
@@ -55,7 +57,7 @@ export class LoadShedder {
     const kind = classify(op, bytes);
     if (kind === null) return respond;
     const name = `${server} ${kind}`;
-    const target = isForOwner(op) ? op.id : '';
+    const target = isForOwner(op) ? op.id : ALL_KEYS;
     const queue = this.#queues.get(name) ?? new Queue();
     const limitMs = WAIT_SHARE * Math.min(timeoutMs, this.#longestMs);
     const nowMs = this.#nowMs();
@@ -149,7 +151,7 @@ class Queue {
     this.#size -= 1;
     ticket.isOpen = false;
     while (this.#oldest?.isOpen === false) this.#oldest = this.#oldest.next;
-    if (code === ERROR.timeout) return this.#noteTimeout(arrivedMs, nowMs);
+    if (code === ERROR.timeout) return this.#noteTimeout(ticket, nowMs);
     if (code === ERROR.temporarilyUnavailable) return;
     if (arrivedMs <= this.#servedAtMs) this.#sample(1, nowMs);
     this.#servedAtMs = nowMs;
@@ -160,9 +162,11 @@ class Queue {
   }
 
   /** The work of a request that has timed out may still be queued. If it blocks all others, ever fewer are admitted. */
-  #noteTimeout(arrivedMs: number, nowMs: number): void {
+  #noteTimeout({ arrivedMs, target }: Ticket, nowMs: number): void {
     this.#congestedUntilMs = nowMs + MEMORY_MS;
-    if (this.#servedAtMs < arrivedMs && this.#busyMs >= SAMPLES.leastMs) this.#sample(0, nowMs);
+    // One slow actor says nothing about the others. A write of a key delays all later ones, also those of other nodes.
+    const isEvidence = target === ALL_KEYS || this.#busyMs >= SAMPLES.leastMs;
+    if (this.#servedAtMs < arrivedMs && isEvidence) this.#sample(0, nowMs);
   }
 
   #sample(served: number, nowMs: number): void {

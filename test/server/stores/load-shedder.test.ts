@@ -7,6 +7,8 @@ import { Schedule } from '../../../src/testing/simulator/schedule.ts';
 const LIMIT_MS = 5000;
 const STEP_MS = 20;
 const NO_DEADLINE = Number.POSITIVE_INFINITY;
+/** Stands for the writes of all keys, which wait in one log. */
+const LOG = 'log';
 
 type Call = {
   readonly id: string;
@@ -32,7 +34,7 @@ function createServer(latencyMs = 0) {
     schedule.after(server.stepMs + latencyMs, finish);
     schedule.after(server.stepMs, work);
   };
-  const send = (id: string, timeoutMs: number, type = 'send') => {
+  const send = (id: string, timeoutMs: number, type = id === LOG ? 'write' : 'send') => {
     const call: Call = { id, sentMs: schedule.nowMs };
     calls.push(call);
     const respond = shedder.admit(
@@ -119,6 +121,18 @@ it.each([LIMIT_MS, NO_DEADLINE])('admits all again soon after a long stall, with
   const after = offer(0.8, 5000, timeoutMs);
   run(LIMIT_MS);
   expect(count(after, 'served')).toBe(after.length);
+});
+
+it('stops adding to a log whose backlog was too long for any write from the start', () => {
+  const { server, send, offer, run } = createServer();
+  server.stepMs = 2 * LIMIT_MS;
+  send(LOG, LIMIT_MS, 'lease');
+  server.stepMs = STEP_MS;
+  offer(3, 60_000, LIMIT_MS, () => LOG);
+  const steady = offer(3, 10_000, LIMIT_MS, () => LOG);
+  run(LIMIT_MS);
+  expect(count(steady, 'served')).toBeGreaterThan((0.95 * 10_000) / STEP_MS);
+  expect(count(steady, 'late')).toBe(0);
 });
 
 it('refuses neither other actors nor a pause while one actor is flooded', () => {

@@ -270,7 +270,8 @@ export class ClusterNode implements NodeCore {
     if (op.type === 'renew_leases')
       return renewLeases(op.ids, (part, next) => this.#submitOne(part, bytes, next), done);
     if (timeoutMs === undefined) return this.#submitOne(op, bytes, done);
-    const respond = this.#shedder.admit(op, bytes, timeoutMs, done);
+    const { leader } = this.replica.raft.snapshot.context;
+    const respond = this.#shedder.admit(op, bytes, timeoutMs, done, leader ?? '');
     if (respond !== null)
       this.#submitOne(op, bytes, respond, Math.max(0, this.replica.requests.deadlineMs - timeoutMs));
   }
