@@ -172,12 +172,10 @@ describe('the package, installed into an empty project,', () => {
     expect(pages).toEqual(expect.arrayContaining(['README.md', 'docs/actors.md']));
     const broken = pages.flatMap((page) =>
       [...readFileSync(join(own, page), 'utf8').matchAll(/(?:\]\(|(?:src|srcset|href)=")([^)\s"#:]+)[)"#]/g)]
-        // This page cites dozens of tests, which only the repository has.
-        .filter(([, link = '']) => !(page === 'docs/guarantees.md' && link.startsWith('../test/')))
         .filter(([, link = '']) => !existsSync(join(own, dirname(page), link)))
         .map(([, link]) => `${page}: ${link}`),
     );
-    expect(broken).toEqual([]);
+    expect(broken, 'add these to "files" in package.json').toEqual([]);
   });
 
   installed('has entry points that JavaScript can import', () => {
