@@ -62,13 +62,26 @@ type Visit<M extends AnyStateMachine> = {
  * path to the state, followed by the event. Delays and the ends of invoked actors are events, too. Nothing is executed:
  * no actor is started, and no time passes.
  *
+ * @param misplaced XState's graph functions take their options here. It is refused, because JavaScript would ignore it
+ * @throws TypeError without a machine, or with a second argument
  * @throws Error with the path to a step that throws
  * @example
  * const { paths, unreached } = pathsOf(checkout);
  * expect(unreached).toEqual([]);
  */
-export function pathsOf<M extends AnyStateMachine>(subject: M | PartialModel<M>): Paths<M> {
-  const model: PartialModel<M> = 'root' in subject ? { machine: subject } : subject;
+export function pathsOf<M extends AnyStateMachine>(
+  subject: M | PartialModel<M>,
+  misplaced?: never,
+): Paths<M> {
+  const model = ('root' in Object(subject) ? { machine: subject } : subject) as PartialModel<M>;
+  if (model?.machine?.root === undefined)
+    throw new TypeError(
+      'pathsOf got no machine; it takes the result of createMachine, or { machine, events, … }',
+    );
+  if (typeof misplaced === 'object')
+    throw new TypeError(
+      'pathsOf takes one argument; pass the options with the machine: { machine, events, … }',
+    );
   const { machine, inputs = [undefined as InputFrom<M>], maxStates = DEFAULT_MAX_STATES } = model;
   if (!(maxStates >= 1)) throw new TypeError(`maxStates is ${maxStates}; it takes a number from 1`);
   const rested = new Set<AnyStateNode>();

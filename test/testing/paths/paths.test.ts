@@ -19,6 +19,14 @@ import { player } from '../../ui/charts/player.ts';
 import { lamp, lampModel } from './toys.ts';
 
 describe('paths', () => {
+  it.each([undefined, lamp.config, { machine: lamp.config }])('need a machine (%#)', (subject) => {
+    expect(() => pathsOf(subject as never)).toThrow('pathsOf got no machine');
+  });
+
+  it('refuse options in a second argument, whose events would not be tried', () => {
+    expect(() => pathsOf(lamp, { events: lampModel.events } as never)).toThrow('pathsOf takes one argument');
+  });
+
   it('reach every state, and take every event from there', () => {
     const { states, paths } = pathsOf(lampModel);
     // Off, on with the light 10 or 6, and broken with each light. A lamp that is dimmed to 0 is off.
