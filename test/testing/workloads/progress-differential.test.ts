@@ -33,7 +33,9 @@ it(`check judges the progress of ${SEEDS.length} random services as a naive refe
     const allowed = ALLOWED[expected];
     if (allowed === undefined) continue;
     const { property, complete, sampled } = check(protocol(service.options as never), service.bounds);
-    const admitsSample = sampled?.includes('one schedule from some states for recovery');
+    const admitsSample = sampled?.some((text) =>
+      text.startsWith('one schedule from some states for recovery'),
+    );
     if (MISSED_BY_SAMPLE.includes(seed) && admitsSample) continue;
     if (!allowed.includes(property) || (property === null && !complete))
       wrong.push(

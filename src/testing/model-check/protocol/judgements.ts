@@ -88,19 +88,21 @@ export function listSampled({
   progressCheckers,
   sampledValues,
 }: ProtocolCheck): string[] {
-  const sampled = [...sampledValues];
-  const uses = [
-    ...(reactions.cluster.protocol.properties.some(isLiveness) ? ['liveness'] : []),
-    ...(workloadChecker.settling === null ? [] : ['the final reads']),
-  ];
-  if (uses.length > 0) sampled.push(`one schedule from each state for ${uses.join(' and ')}`);
+  const uses = {
+    'each state': [
+      ...(reactions.cluster.protocol.properties.some(isLiveness) ? ['liveness'] : []),
+      ...(workloadChecker.settling === null ? [] : ['the final reads']),
+    ],
+    'some states': [] as string[],
+  };
   for (const { rule, isComplete, hasSampledOutages } of progressCheckers) {
     const outages = hasSampledOutages ? 'some outages' : 'each outage';
-    sampled.push(
-      `one schedule from ${isComplete ? 'each state' : 'some states'} for ${rule === RECOVERY_RULE ? 'recovery' : outages}`,
-    );
+    uses[isComplete ? 'each state' : 'some states'].push(rule === RECOVERY_RULE ? 'recovery' : outages);
   }
-  return sampled;
+  const schedules = Object.entries(uses)
+    .filter(([, names]) => names.length > 0)
+    .map(([states, names]) => `one schedule from ${states} for ${inWords(names, 'and')}`);
+  return [...sampledValues, ...schedules];
 }
 
 export function listUnseen({ reactions: { cluster } }: ProtocolCheck): string[] {

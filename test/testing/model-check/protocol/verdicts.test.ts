@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyEventObject, type AnyMachineSnapshot, assign, enqueueActions, raise } from 'xstate';
+import gSet from '../../../../examples/protocols/g-set.ts';
 import {
   always,
   eventually,
@@ -192,6 +193,12 @@ it('finds that a chart uses a Math.random that it has kept from before the searc
 describe('the headline', () => {
   it('says that all properties hold if all runs were covered', () => {
     expect(printHeadline(define(startingWith({ busy: {} }), ANYTHING))).toBe('all properties hold');
+  });
+
+  it('names all uses of one schedule in one phrase', () => {
+    expect(printHeadline(gSet)).toBe(
+      'no violation, but the search tried only one schedule from each state for liveness, the final reads, recovery and each outage',
+    );
   });
 
   it.each([
