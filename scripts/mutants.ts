@@ -186,6 +186,7 @@ function readReport(path: string): Run {
 
 function progress(text: string): void {
   if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${text}`);
+  else if (text !== '') process.stderr.write(`${text}\n`);
 }
 
 function table(lines: readonly Line[]): string {
