@@ -1,4 +1,4 @@
-import type { VectorPairs } from '../conflict-store/operations.ts';
+import { vectorToObject } from '../clocks/version-vector.ts';
 import type { Json } from '../json.ts';
 import type { NodeOutcome, Opaque, RywOutcome } from '../operations.ts';
 import type { Membership } from '../raft/types.ts';
@@ -109,7 +109,7 @@ export function outcomeFields(opaque: Opaque): ReplyBody {
     case 'stamped':
       return { type: outcome.reply, ts: outcome.ts };
     case 'versioned':
-      return { type: outcome.reply, vc: vectorFields(outcome.vc) };
+      return { type: outcome.reply, vc: vectorToObject(outcome.vc) };
     case 'entry':
       return { type: 'kv_read_ok', key: outcome.key, value: outcome.value, ts: outcome.ts };
     case 'siblings':
@@ -141,15 +141,10 @@ function membershipFields({ voters, outgoing, learners }: Membership): ReplyBody
 
 function siblingsFields({ reply, key, values }: Extract<NodeOutcome, { type: 'siblings' }>): ReplyBody {
   const siblings = {
-    values: values.map(({ value, vc }) => ({ value, vc: vectorFields(vc) })),
+    values: values.map(({ value, vc }) => ({ value, vc: vectorToObject(vc) })),
     conflict: values.length > 1,
   };
   return reply === 'kv_read_ok' ? { type: reply, key, ...siblings } : { type: reply, ...siblings };
-}
-
-/** Converts a vector to an object. Unlike an assignment, `fromEntries` also works for an actor named `__proto__`. */
-function vectorFields(vc: VectorPairs): ReplyBody {
-  return Object.fromEntries(vc);
 }
 
 function rywFields({ value, servedBy, index, waitedMs, reason }: RywOutcome): ReplyBody {

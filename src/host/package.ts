@@ -14,8 +14,8 @@ export function packageRoot(file = fileURLToPath(import.meta.url)): string {
 }
 
 /** The version of this package; `unknown` for a file that was copied out of its package. */
-export function packageVersion(here?: string): string {
-  const file = join(packageRoot(here), 'package.json');
+export function packageVersion(): string {
+  const file = join(packageRoot(), 'package.json');
   if (!existsSync(file)) return 'unknown';
   const text = readFileSync(file, 'utf8');
   return String((fromJson(text) as { version: unknown }).version);

@@ -256,7 +256,7 @@ function nextStep(
 ): AdminBody | string | null {
   const { voters, outgoing, index } = members;
   if (outgoing.length > 0) {
-    return `a change is in progress, from ${formatNodes(outgoing)} to ${formatNodes(voters)} (index ${index})`;
+    return `a change is in progress, from ${outgoing.join(', ')} to ${voters.join(', ')} (index ${index})`;
   }
   const allMembers = listMembers(members);
   const newNodes = [...add, ...learners].filter((node) => !allMembers.includes(node));
@@ -265,8 +265,4 @@ function nextStep(
   const leavingNodes = remove.filter((node) => allMembers.includes(node));
   if (promotedNodes.length === 0 && leavingNodes.length === 0) return null;
   return { type: 'change_members', add: promotedNodes, remove: leavingNodes, if_index: index };
-}
-
-function formatNodes(nodes: readonly string[]): string {
-  return nodes.join(', ');
 }

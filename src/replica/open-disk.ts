@@ -7,7 +7,7 @@ import { type DurableDisk, openDisk } from '../storage/durable-disk.ts';
 import { type DurableDirectory, openDirectory } from '../storage/files/durable-directory.ts';
 import { ChecksumCodec } from '../storage/records.ts';
 import { type RecoveredState, recover } from '../storage/recovery.ts';
-import { createDivergenceError, StorageError } from '../storage/storage-error.ts';
+import { createDivergenceError, isStorageError, StorageError } from '../storage/storage-error.ts';
 import type { Superblock } from '../storage/superblock.ts';
 import { VolatileDisk } from '../storage/volatile-disk.ts';
 import { UsageError } from '../util/usage.ts';
@@ -208,11 +208,6 @@ function checkWorkload(superblock: Superblock, workload: DataKind): void {
 function toRefusal(error: unknown): { readonly refusal: string } {
   if (!isStorageError(error)) throw error;
   return { refusal: error.message };
-}
-
-/** Whether an error is a `StorageError`. Compares names, because each bundle has its own copy of the class. */
-export function isStorageError(error: unknown): error is StorageError {
-  return error instanceof Error && error.name === 'StorageError';
 }
 
 /** Resolves when all writes so far are durable, or have failed. */

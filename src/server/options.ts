@@ -8,6 +8,7 @@ import { HEAP_LIMIT_BYTES } from '../host/heap.ts';
 import { isHttpUrl } from '../host/http-address.ts';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../host/log.ts';
 import { inWords, UsageError } from '../util/usage.ts';
+import { isFields } from '../wire/values.ts';
 import { EXECUTOR_TIMEOUT_MS } from './actors/executor/executor.ts';
 import type { OnError } from './actors/executor/ports.ts';
 import { MAX_PROMISES } from './actors/model/sources.ts';
@@ -206,7 +207,7 @@ const FIELDS = {
       (given) =>
         typeof given === 'string'
           ? /^postgres(ql)?:\/\//.test(given)
-          : isRecord(given) && 'totalCount' in given,
+          : isFields(given) && 'totalCount' in given,
       'a URL such as postgres://USER@HOST/DATABASE',
     ),
   ),
@@ -220,7 +221,7 @@ const FIELDS = {
   cluster: v.optional(
     v.custom<NonNullable<NodeOptions['cluster']>>(
       (given) =>
-        isRecord(given) && Object.values(given).every((hostAndPort) => typeof hostAndPort === 'string'),
+        isFields(given) && Object.values(given).every((hostAndPort) => typeof hostAndPort === 'string'),
       "names with addresses, such as { n1: '10.0.0.1:7071' }",
     ),
   ),
@@ -235,7 +236,7 @@ const FIELDS = {
   dataDir: v.optional(text('the path of a directory')),
   actors: v.optional(
     v.custom(
-      (given) => [given].flat().every(isModulePath) || isRecord(given),
+      (given) => [given].flat().every(isModulePath) || isFields(given),
       'the path of a module, or machines by the names of their types, such as { order }',
     ),
   ),
@@ -571,10 +572,6 @@ function checkMembers(
     `${formatOption('cluster')} does not name ${id}`,
     `start this node with one of its names as ${formatOption('id')}: ${Object.keys(cluster).join(', ')}`,
   );
-}
-
-function isRecord(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Reports whether an address, such as `127.0.0.1:7070`, has a loopback host. */

@@ -373,6 +373,7 @@ export class DiskContents<V> {
   }
 }
 
-function isSameCheckpoint(a: Checkpoint, b: Checkpoint): boolean {
+/** Checkpoints with the same index and term are equal, because they come from the same log. */
+export function isSameCheckpoint(a: Checkpoint, b: Checkpoint): boolean {
   return a.index === b.index && a.term === b.term;
 }

@@ -28,6 +28,11 @@ export class StorageError extends Error {
   }
 }
 
+/** Whether an error is a `StorageError`. Compares names, because each bundle has its own copy of the class. */
+export function isStorageError(error: unknown): error is StorageError {
+  return error instanceof Error && error.name === 'StorageError';
+}
+
 /** What to do when acknowledged data is lost. */
 export const RESTORE_ADVICE =
   'if the rest of the cluster is running, empty the directory and start the node again to copy the data from its peers';

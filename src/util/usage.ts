@@ -25,6 +25,15 @@ export function withHint(error: unknown): unknown {
   return new Error(`${error.message}; ${error.hint}`, 'cause' in error ? { cause: error.cause } : {});
 }
 
+/** Runs `action`, and passes what it throws through `withHint`. */
+export function explainErrors<T>(action: () => T): T {
+  try {
+    return action();
+  } catch (error) {
+    throw withHint(error);
+  }
+}
+
 /** A list for a sentence: `a, b or c`. */
 export function inWords(words: readonly string[], last: 'or' | 'and' = 'or'): string {
   return words.length < 2 ? words.join() : `${words.slice(0, -1).join(', ')} ${last} ${words.at(-1)}`;

@@ -112,11 +112,6 @@ export class Gossip {
   readonly items: Items;
   readonly metadata: ClusterMetadata;
   readonly clock: NodeClock;
-  /**
-   * The number of messages ignored because they were stale, came from an unknown node, or were sent by or to a node
-   * before its last restart.
-   */
-  ignoredMessageCount = 0;
   readonly #host: GossipHost;
   readonly #steps: Subject<ActorStep>;
   /** The other members, and the nodes outside the membership that have contacted this one. */
@@ -330,10 +325,7 @@ export class Gossip {
 
   deliver(message: GossipMessage): void {
     const peer = this.#identifySender(message);
-    if (peer === null) {
-      this.ignoredMessageCount += 1;
-      return;
-    }
+    if (peer === null) return;
     const { isAccepted, isNewIncarnation, needsHello, higherOwnEpoch } = peer.link.receive(
       message,
       this.#epoch,
@@ -349,9 +341,9 @@ export class Gossip {
     }
     if (isAccepted || isNewIncarnation) peer.lastHeardMs = this.#host.nowMs();
     if (needsHello) this.#sendHello(peer);
-    if (isAccepted) this.#handleMessage(peer, message);
-    else this.ignoredMessageCount += 1;
-    if (isAccepted) this.#startUrgentRound(peer);
+    if (!isAccepted) return;
+    this.#handleMessage(peer, message);
+    this.#startUrgentRound(peer);
   }
 
   /** Returns the sender of a message, or null unless it is known to belong to this cluster. */

@@ -5,10 +5,12 @@ import { REPEATED_BYTES } from '../../../machines/raft/settings.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import type { Disk, DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
+import { isSameCheckpoint } from '../../storage/contents.ts';
+import { isStorageError } from '../../storage/storage-error.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
 import { BLOCKED } from './apply-queue.ts';
 import type { ReplicatedState } from './replicated-state.ts';
-import { estimateSize, isCorruption } from './state-items.ts';
+import { estimateSize } from './state-items.ts';
 
 /** When a checkpoint is loaded, this much of it is verified up front. The rest is verified in the background. */
 const EAGER_VERIFICATION = { chunks: 32, chunkBytes: 128 * 1024 } as const;
@@ -320,7 +322,7 @@ export class AppliedState {
     try {
       return read();
     } catch (error) {
-      if (!isCorruption(error)) throw error;
+      if (!isStorageError(error)) throw error;
       this.#host.onFailure({ kind: 'corrupt', text: error.message });
       return null;
     }
@@ -357,9 +359,4 @@ function readChunk(
     chunk = { items: [...chunk.items, ...items], next };
   }
   return chunk;
-}
-
-/** Checkpoints with the same index and term are equal, because they come from the same log. */
-function isSameCheckpoint(a: Checkpoint, b: Checkpoint): boolean {
-  return a.index === b.index && a.term === b.term;
 }

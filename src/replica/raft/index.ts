@@ -35,7 +35,6 @@ export {
   type FrozenItems,
   hasItem,
   type ItemReader,
-  isCorruption,
   StateItems,
   takeExisting,
   unlessCorrupt,

@@ -11,6 +11,7 @@ import {
   STILL_SORTING,
   type StateChange,
 } from '../../runtime/ports.ts';
+import { isStorageError } from '../../storage/storage-error.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import { merged, type SortedMap, sortedMap } from '../../util/sorted-map.ts';
 
@@ -275,7 +276,7 @@ export class StateItems {
 
   /** Calls `onCorruption` if the error signals corrupt data, and returns the error. */
   reportCorruption(error: unknown): unknown {
-    if (isCorruption(error)) this.onCorruption({ kind: 'corrupt', text: error.message });
+    if (isStorageError(error)) this.onCorruption({ kind: 'corrupt', text: error.message });
     return error;
   }
 
@@ -435,20 +436,12 @@ export function* hasItem(items: ItemReader, prefix: string): Sliced<boolean> {
   return (yield* takeExisting(walkItems(items, prefix), 1)).length > 0;
 }
 
-/**
- * Reports whether the error signals corrupt data on disk. It checks the name instead of using
- * `instanceof StorageError`, because each bundle has its own copy of that class.
- */
-export function isCorruption(error: unknown): error is Error {
-  return error instanceof Error && error.name === 'StorageError';
-}
-
 /** Calls `read`, and returns null if it hits corrupt data. In that case the node has already been stopped. */
 export function unlessCorrupt<R>(read: () => R): R | null {
   try {
     return read();
   } catch (error) {
-    if (isCorruption(error)) return null;
+    if (isStorageError(error)) return null;
     throw error;
   }
 }

@@ -58,8 +58,8 @@ function isExecutable(file: string): boolean {
  * Our own node, as built.
  * @throws UsageError if it was not built yet
  */
-export function ownProgram(args: readonly string[], here?: string): Program {
-  const bundle = join(packageRoot(here), 'dist', 'actorum.js');
+export function ownProgram(args: readonly string[]): Program {
+  const bundle = join(packageRoot(), 'dist', 'actorum.js');
   if (!existsSync(bundle)) throw new UsageError(`${bundle} does not exist`, 'build it first: npm run build');
   return { ...programOf(bundle, ['node', ...args]), name: 'actorum', isOurs: true };
 }

@@ -7,7 +7,7 @@ import type {
   RoleSnapshots,
 } from '../../maelstrom/protocol/definition.ts';
 import { listMembers, type RoleMembers, roleOf } from '../../maelstrom/protocol/roles.ts';
-import { inWords, refuseUnknownOptions, UsageError, withHint } from '../../util/usage.ts';
+import { explainErrors, inWords, refuseUnknownOptions, UsageError } from '../../util/usage.ts';
 import type { DirectedLink } from '../faults/fault.ts';
 import { kill, killed, killForGood } from '../faults/kill.ts';
 import { loss } from '../faults/messages.ts';
@@ -121,14 +121,6 @@ function readOptions(
   if (!Number.isInteger(nodes) || nodes < 1)
     throw new UsageError(`"nodes" of startTestCluster() is ${nodes}`, 'it takes a whole number from 1');
   return { nodes, seed };
-}
-
-function explainErrors<T>(action: () => T): T {
-  try {
-    return action();
-  } catch (error) {
-    throw withHint(error);
-  }
 }
 
 class ScriptedRun extends ProtocolRun {

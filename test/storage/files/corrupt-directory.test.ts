@@ -3,7 +3,6 @@ import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { isCorruption } from '../../../src/replica/raft/state-items.ts';
 import { DurableDisk, type Opened, openDisk } from '../../../src/storage/durable-disk.ts';
 import { openDirectory } from '../../../src/storage/files/durable-directory.ts';
 import { viewJournal } from '../../../src/storage/files/journal-file.ts';
@@ -11,6 +10,7 @@ import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { inspect } from '../../../src/storage/inspection.ts';
 import { ChecksumCodec } from '../../../src/storage/records.ts';
 import { recover } from '../../../src/storage/recovery.ts';
+import { isStorageError } from '../../../src/storage/storage-error.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { toChanges } from '../../support/disk-model.ts';
 import { MORE, SOAK } from '../../support/more.ts';
@@ -113,7 +113,7 @@ function isReported(read: () => void): boolean {
     read();
     return false;
   } catch (error) {
-    if (isCorruption(error)) return true;
+    if (isStorageError(error)) return true;
     throw error;
   }
 }
@@ -131,7 +131,7 @@ async function flip(byte: number, bit: number, isRunning = false): Promise<boole
     assert.deepEqual(log, truth);
     return isCorrupt;
   } catch (error) {
-    if (isCorruption(error)) return true;
+    if (isStorageError(error)) return true;
     throw new Error(`bit ${bit} of byte ${byte} gives a wrong answer`, { cause: error });
   }
 }

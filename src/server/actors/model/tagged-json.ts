@@ -186,7 +186,7 @@ function kindOfTagged(tagged: unknown): string | null {
   return KIND_BY_TAG.get(tagged.slice(0, 2)) ?? null;
 }
 
-function mayHaveTypes(tagged: unknown): boolean {
+export function mayHaveTypes(tagged: unknown): boolean {
   return typeof tagged === 'object' || isTagged(tagged);
 }
 

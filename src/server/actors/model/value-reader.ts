@@ -4,6 +4,7 @@ import {
   type Header,
   HIDDEN_FIELD,
   isTagged,
+  mayHaveTypes,
   PLAIN,
   parseDate,
   parseTagged,
@@ -68,14 +69,14 @@ export class ValueReader {
       if (isTagged(tagged[0]) && tagged[0].length === 2) return this.#readTaggedArray(tagged, label);
       this.#registerLabel(tagged, label);
       for (let position = 0; position < tagged.length; position += 1)
-        if (needsConversion(tagged[position])) tagged[position] = this.#read(tagged[position]);
+        if (mayHaveTypes(tagged[position])) tagged[position] = this.#read(tagged[position]);
       return tagged;
     }
     const fields = tagged as Fields;
     if (Object.hasOwn(fields, HEADER_FIELD)) return this.#readInstance(fields, label);
     this.#registerLabel(fields, label);
     for (const name of Object.keys(fields))
-      if (needsConversion(fields[name])) fields[name] = this.#read(fields[name]);
+      if (mayHaveTypes(fields[name])) fields[name] = this.#read(fields[name]);
     return fields;
   }
 
@@ -199,8 +200,4 @@ export class ValueReader {
     if (isObject(value)) this.#labels?.set(value, label);
     return value;
   }
-}
-
-function needsConversion(tagged: unknown): boolean {
-  return typeof tagged === 'object' || isTagged(tagged);
 }

@@ -3,9 +3,10 @@ import { OMITTED } from '../../../../machines/json.ts';
 import type { Entry, LeaderCall } from '../../../../machines/raft/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
-import { isCorruption, unlessCorrupt } from '../../../replica/raft/index.ts';
+import { unlessCorrupt } from '../../../replica/raft/index.ts';
 import type { NodeStreams } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
+import { isStorageError } from '../../../storage/storage-error.ts';
 import { advance, SLICE_BUDGET, type Sliced } from '../../../util/sliced.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
@@ -429,7 +430,7 @@ export class RaftActors implements ActorHooks {
     }
     keys.readSlicer.start(search(), (error) => {
       // In both cases the node has stopped.
-      if (!isCorruption(error) && !keys.readSlicer.isStopped) throw error;
+      if (!isStorageError(error) && !keys.readSlicer.isStopped) throw error;
     });
   }
 }

@@ -9,7 +9,7 @@ import {
 } from '../../../maelstrom/protocol/definition.ts';
 import { always } from '../../../maelstrom/protocol/properties.ts';
 import { counted } from '../../../util/format.ts';
-import { refuseUnknownOptions, UsageError, withHint } from '../../../util/usage.ts';
+import { explainErrors, refuseUnknownOptions, UsageError } from '../../../util/usage.ts';
 import { callPredicate, countNodes, listRequestTypes } from '../../workloads/user-protocol.ts';
 import { conclude, held, limited } from '../../workloads/verdict.ts';
 import { type Conclusion, ProtocolCheck } from './check.ts';
@@ -127,14 +127,6 @@ function toPoint(prefix: Prefix): SearchPoint {
     explore: (name, options = {}) =>
       explainErrors(() => new StageSearch(prefix, name, null, options).explore()),
   };
-}
-
-function explainErrors<T>(action: () => T): T {
-  try {
-    return action();
-  } catch (error) {
-    throw withHint(error);
-  }
 }
 
 class StageSearch {

@@ -5,7 +5,8 @@ import {
   isSingleKey,
   type KeyRange,
 } from '../../../../../machines/register/values.ts';
-import { estimateSize, isCorruption } from '../../../../replica/raft/index.ts';
+import { estimateSize } from '../../../../replica/raft/index.ts';
+import { isStorageError } from '../../../../storage/storage-error.ts';
 import { costOf, SLICE_BUDGET, type Sliced, Slicer } from '../../../../util/sliced.ts';
 import { type KeyChange, type KeyHistory, partitionPoint } from './history.ts';
 import { RangeIndex } from './range-index.ts';
@@ -211,7 +212,7 @@ export class KeyWatches {
     watcher.state = 'catchingUp';
     this.backlogSlicer.start(this.#catchUp(watcher), (error) => {
       // In both cases the node has stopped, which ends the streams of its watches.
-      if (!isCorruption(error) && !this.backlogSlicer.isStopped) throw error;
+      if (!isStorageError(error) && !this.backlogSlicer.isStopped) throw error;
     });
   }
 
