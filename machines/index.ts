@@ -247,6 +247,7 @@ export * as versionVector from './clocks/version-vector.ts';
 export * as wall from './clocks/wall.ts';
 export type * from './conflict-store/items.ts';
 export * from './conflict-store/operations.ts';
+export * from './error-codes.ts';
 export type * from './gossip/gossip.machine.ts';
 export type * from './gossip/messages.ts';
 export type * from './gossip/tombstone.machine.ts';
@@ -262,7 +263,7 @@ export type {
   ReplyTo,
 } from './maelstrom/events.ts';
 export type { MaelstromIoContext, MaelstromIoInput } from './maelstrom/maelstrom-io.machine.ts';
-export * from './operations.ts';
+export type * from './operations.ts';
 export type * from './raft/admin.ts';
 export * from './raft/context.ts';
 export type { ElectionTimeout } from './raft/election-timeout.ts';
@@ -296,8 +297,10 @@ export type {
 } from './server/executor.machine.ts';
 export type { LeaseContext, LeaseEffect, LeaseEvent, LeaseRefusal } from './server/lease.machine.ts';
 export type * from './server/ownership.machine.ts';
+export type * from './session/operations.ts';
 export type * from './session/ryw-read.machine.ts';
 export type * from './session/session.machine.ts';
+export { hasLog, WORKLOADS, type Workload } from './workloads.ts';
 export {
   durableActorMachine,
   executorMachine,

@@ -1,6 +1,7 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
-import { ERROR, type Workload } from '../operations.ts';
+import { ERROR } from '../error-codes.ts';
+import type { Workload } from '../workloads.ts';
 import type { MaelstromEffect, MaelstromEvent } from './events.ts';
 import { countOneWay, errorReply, expectsReply, messageCount, repliesFor } from './replies.ts';
 

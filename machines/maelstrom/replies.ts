@@ -1,7 +1,8 @@
 import { vectorToObject } from '../clocks/version-vector.ts';
 import type { Json } from '../json.ts';
-import type { NodeOutcome, Opaque, RywOutcome } from '../operations.ts';
+import type { NodeOutcome, Opaque } from '../operations.ts';
 import type { Membership } from '../raft/types.ts';
+import type { RywOutcome } from '../session/operations.ts';
 import type { ClientRequest, ClientResponse, MaelstromEffect, MaelstromEvent, ReplyTo } from './events.ts';
 
 /** The fields of replies, and how messages are counted. */

@@ -1,7 +1,8 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
+import { ERROR } from '../error-codes.ts';
 import { excerpt, type Json, sameJson } from '../json.ts';
-import { ERROR, type ErrorOutcome, type RegisterOperation, type RegisterOutcome } from '../operations.ts';
+import type { ErrorOutcome, RegisterOperation, RegisterOutcome } from '../operations.ts';
 import { ABSENT, type Encoding, overwrite, viewOf } from './values.ts';
 
 /**

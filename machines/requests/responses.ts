@@ -1,6 +1,6 @@
 import type { EventOf } from '../chart.ts';
+import { ERROR } from '../error-codes.ts';
 import type { ClientResponse } from '../maelstrom/events.ts';
-import { ERROR } from '../operations.ts';
 import type { ForwardedOutcome, LeaderOutcome } from '../raft/events.ts';
 import type { OpenRequest, RequestContext } from './context.ts';
 import type { RequestEffect, RequestEvent, SettledRead, Submission } from './events.ts';

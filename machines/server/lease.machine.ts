@@ -1,6 +1,7 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
-import { ERROR, type ErrorOutcome } from '../operations.ts';
+import { ERROR } from '../error-codes.ts';
+import type { ErrorOutcome } from '../operations.ts';
 
 /**
  * A lease deletes its keys unless it is renewed in time. Grants, revocations and expiries go through the log. Most

@@ -1,7 +1,9 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
+import { ERROR } from '../error-codes.ts';
 import type { Json } from '../json.ts';
-import { ERROR, type ErrorOutcome, type RegisterOutcome, type RywOutcome } from '../operations.ts';
+import type { ErrorOutcome, RegisterOutcome } from '../operations.ts';
+import type { RywOutcome } from './operations.ts';
 
 /**
  * One read that must not return an older state than its client has seen (the token). A follower that has applied this

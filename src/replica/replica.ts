@@ -7,9 +7,9 @@ import type {
   RawMessage,
   RawReply,
 } from '../../machines/maelstrom/events.ts';
-import type { Workload } from '../../machines/operations.ts';
 import type { RaftInput } from '../../machines/raft/context.ts';
 import type { Entry } from '../../machines/raft/events.ts';
+import type { Workload } from '../../machines/workloads.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Disk, DiskFailure, Ports, Restored } from '../runtime/ports.ts';
 import type { Notice } from '../wire/notice.ts';

@@ -8,7 +8,7 @@ import Fastify, {
   type FastifyRequest,
 } from 'fastify';
 import type { Registry } from 'prom-client';
-import { ERROR } from '../../machines/operations.ts';
+import { ERROR } from '../../machines/error-codes.ts';
 import { RICH_JSON } from '../client/wire/rich-json.ts';
 import { NamedTimers, pollUntil } from '../host/clock.ts';
 import type { Logger } from '../host/log.ts';

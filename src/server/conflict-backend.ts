@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import * as v from 'valibot';
-import { ERROR } from '../../machines/operations.ts';
+import { ERROR } from '../../machines/error-codes.ts';
 import type { ClusterFormat } from '../wire/format.ts';
 import type { ActorService } from './actors/actor-service.ts';
 import { parseBody } from './actors/model/bodies.ts';

@@ -1,6 +1,6 @@
 import { networkInterfaces } from 'node:os';
 import { firstValueFrom, ReplaySubject, Subject } from 'rxjs';
-import { ERROR } from '../../machines/operations.ts';
+import { ERROR } from '../../machines/error-codes.ts';
 import { monotonicMs, pause, sleep } from '../host/clock.ts';
 import { randomId } from '../host/entropy.ts';
 import type { Logger } from '../host/log.ts';

@@ -1,6 +1,6 @@
+import { ERROR } from '../../machines/error-codes.ts';
 import { fromJson, type Json } from '../../machines/json.ts';
 import type { ClientRequest, MaelstromEvent, NodeMessage, ReplyTo } from '../../machines/maelstrom/events.ts';
-import { ERROR } from '../../machines/operations.ts';
 import { quoted } from '../util/format.ts';
 import {
   ECHO,

@@ -6,14 +6,9 @@ import {
   type VectorPairs,
 } from '../../machines/conflict-store/operations.ts';
 import type { Json } from '../../machines/json.ts';
-import {
-  hasLog,
-  type NodeOperation,
-  type Opaque,
-  WORKLOADS,
-  type Workload,
-} from '../../machines/operations.ts';
+import type { NodeOperation, Opaque } from '../../machines/operations.ts';
 import type { AdminOperation } from '../../machines/raft/admin.ts';
+import { hasLog, WORKLOADS, type Workload } from '../../machines/workloads.ts';
 import { quoted } from '../util/format.ts';
 import { inWords } from '../util/usage.ts';
 import { LESSON_REQUESTS } from './lesson-requests.ts';

@@ -1,6 +1,6 @@
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
-import { hasLog } from '../../machines/operations.ts';
 import type { PeerMessage } from '../../machines/raft/events.ts';
+import { hasLog } from '../../machines/workloads.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
 import type { Protocol } from './messages.ts';
 import { isStateItem } from './state-items.ts';

@@ -1,3 +1,4 @@
+import { ERROR } from '../../machines/error-codes.ts';
 import { fromJson } from '../../machines/json.ts';
 import type {
   ClientRequest,
@@ -6,13 +7,8 @@ import type {
   RawMessage,
   ReplyTo,
 } from '../../machines/maelstrom/events.ts';
-import {
-  ERROR,
-  hasLog,
-  type JsonEvent,
-  type NodeOperation,
-  type Workload,
-} from '../../machines/operations.ts';
+import type { JsonEvent, NodeOperation } from '../../machines/operations.ts';
+import { hasLog, type Workload } from '../../machines/workloads.ts';
 import { quoted } from '../util/format.ts';
 import {
   type Decoded,

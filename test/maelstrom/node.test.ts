@@ -1,7 +1,8 @@
 import { concatMap, count, filter, lastValueFrom, map, toArray } from 'rxjs';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Json } from '../../machines/json.ts';
-import type { Workload, WriteOperation } from '../../machines/operations.ts';
+import type { WriteOperation } from '../../machines/operations.ts';
+import type { Workload } from '../../machines/workloads.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { createMember } from '../../src/replica/member.ts';
 import type { NodeOptions } from '../../src/replica/replica.ts';

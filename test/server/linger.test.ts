@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { ERROR } from '../../machines/operations.ts';
+import { ERROR } from '../../machines/error-codes.ts';
 import { yieldToEventLoop } from '../../src/host/clock.ts';
 import type { DiskFailure } from '../../src/runtime/ports.ts';
 import { loneNode } from './lone-node.ts';

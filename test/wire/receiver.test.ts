@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Workload } from '../../machines/operations.ts';
+import type { Workload } from '../../machines/workloads.ts';
 import { encode } from '../../src/wire/codec.ts';
 import { createReceiver, LINE_LIMIT_BYTES, OPERATION_LIMIT_BYTES } from '../../src/wire/receiver.ts';
 import { KEY_LIMIT_BYTES } from '../../src/wire/values.ts';

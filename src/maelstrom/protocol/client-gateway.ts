@@ -1,4 +1,5 @@
-import { ERROR, type JsonEvent } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
+import type { JsonEvent } from '../../../machines/operations.ts';
 import type { Readings } from '../../host/virtual-globals.ts';
 import type { Ports } from '../../runtime/ports.ts';
 import { SERVICE_NAMES } from '../../trace/format.ts';

@@ -1,5 +1,6 @@
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
-import { ERROR, type ErrorOutcome } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
+import type { ErrorOutcome } from '../../../machines/operations.ts';
 import { read, type Versions } from '../../../machines/register/versions.ts';
 
 /**

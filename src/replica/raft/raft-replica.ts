@@ -1,7 +1,6 @@
 import { Subject } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
 import type { ClientRequest, ClientResponse } from '../../../machines/maelstrom/events.ts';
-import type { RywReadOperation } from '../../../machines/operations.ts';
 import { isAdminOperation } from '../../../machines/raft/admin.ts';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type {
@@ -21,6 +20,7 @@ import { isRecovering } from '../../../machines/raft/recovery.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
 import type { Result, Submission } from '../../../machines/requests/events.ts';
 import { toAdminEvent } from '../../../machines/requests/forwarding.ts';
+import type { RywReadOperation } from '../../../machines/session/operations.ts';
 import { emit, listen } from '../../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import { runToEnd, type Sliced } from '../../util/sliced.ts';

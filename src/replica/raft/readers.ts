@@ -1,14 +1,10 @@
 import type { Subject } from 'rxjs';
+import { ERROR } from '../../../machines/error-codes.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { ClientRequest, ClientResponse } from '../../../machines/maelstrom/events.ts';
-import {
-  ERROR,
-  type ErrorOutcome,
-  type ReadOutcome,
-  type RywOutcome,
-  type RywReadOperation,
-} from '../../../machines/operations.ts';
+import type { ErrorOutcome, ReadOutcome } from '../../../machines/operations.ts';
 import type { SettledRead, Submission } from '../../../machines/requests/events.ts';
+import type { RywOutcome, RywReadOperation } from '../../../machines/session/operations.ts';
 import { type RywReadEffect, rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
 import { type ActorStep, ChartActor, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';

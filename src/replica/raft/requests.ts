@@ -1,7 +1,8 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
+import { ERROR } from '../../../machines/error-codes.ts';
 import type { ClientResponse } from '../../../machines/maelstrom/events.ts';
-import { ERROR, type Opaque } from '../../../machines/operations.ts';
+import type { Opaque } from '../../../machines/operations.ts';
 import type {
   AdminRequest,
   Entry,

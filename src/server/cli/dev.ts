@@ -14,7 +14,7 @@ import {
   Subject,
   switchMap,
 } from 'rxjs';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { command, flagOf, parse, repeated } from '../../cli/command.ts';
 import { untilInterrupted } from '../../cli/terminal.ts';
 import { openBrowser } from '../../host/browser.ts';

@@ -1,8 +1,8 @@
-import type { Workload } from '../../../machines/operations.ts';
 import type { RestoredState } from '../../../machines/raft/context.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { isQuorum, membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
+import type { Workload } from '../../../machines/workloads.ts';
 import { inspectDirectory } from '../../cli/inspect-data.ts';
 import { wallMs } from '../../host/clock.ts';
 import { freshSeed } from '../../host/entropy.ts';

@@ -1,5 +1,5 @@
 import { status } from '@grpc/grpc-js';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 
 /** An error with a gRPC status code. */

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { fromJson, type Json } from '../../../machines/json.ts';
-import { ERROR } from '../../../machines/operations.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
 import { HEAP_LIMIT_BYTES } from '../../host/heap.ts';
 import { estimateSize } from '../../replica/raft/index.ts';

@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { parseTime } from '../../host/certificates.ts';
 import { monotonicMs, utcText, wallMs } from '../../host/clock.ts';
 import { type ClientToken, includesRights, isToken, type Rights } from '../../host/token.ts';

@@ -6,7 +6,7 @@ import type {
   preParsingHookHandler,
 } from 'fastify';
 import type { Registry } from 'prom-client';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import type { Rights } from '../../host/token.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import type { ActorService } from '../actors/actor-service.ts';

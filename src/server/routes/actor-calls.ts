@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { canonical, fromJson, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
-import { ERROR } from '../../../machines/operations.ts';
 import { type ActorRequest, STATUSES } from '../../../machines/server/actor-requests.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';

@@ -1,6 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { fromJson, type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
-import { ERROR } from '../../../machines/operations.ts';
 import type { ProgressMark } from '../../client/wire/progress.ts';
 import { DELTA_JSON, deriveBase } from '../../client/wire/snapshot-deltas.ts';
 import { NamedTimers, yieldToEventLoop } from '../../host/clock.ts';

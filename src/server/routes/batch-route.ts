@@ -1,7 +1,7 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { type JsonText, jsonList, jsonObject, parseJson, toJson } from '../../../machines/json.ts';
-import { ERROR } from '../../../machines/operations.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { NamedTimers, yieldToEventLoop } from '../../host/clock.ts';
 import { isFields, nestsTooDeep } from '../../wire/values.ts';

@@ -1,7 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { StoreOperation } from '../../../machines/conflict-store/operations.ts';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { read } from '../../../machines/register/versions.ts';
 import { OVERLOADED_ERROR } from '../../replica/gossip/conflict-store-replica.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';

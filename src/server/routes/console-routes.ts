@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { yieldToEventLoop } from '../../host/clock.ts';
 import { consolePageFile } from '../../host/package.ts';
 import { modelOf } from '../../runtime/introspection/model.ts';

@@ -1,6 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { type JsonText, toJson } from '../../../machines/json.ts';
-import { ERROR, type WriteOperation } from '../../../machines/operations.ts';
+import type { WriteOperation } from '../../../machines/operations.ts';
 import {
   type Bytes,
   type KeyRange,

@@ -1,5 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import type { Bytes } from '../../../machines/register/values.ts';
 import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/server/lease.machine.ts';
 import { randomLeaseId } from '../../host/entropy.ts';

@@ -1,4 +1,4 @@
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import type { Reply } from '../actors/owner/idempotency.ts';
 import type { Outcome } from '../wire/operations.ts';

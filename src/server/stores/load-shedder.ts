@@ -1,4 +1,4 @@
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { LARGE_BYTES } from '../../../machines/requests/context.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';

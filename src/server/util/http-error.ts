@@ -1,4 +1,4 @@
-import { ERROR, isDefinite } from '../../../machines/operations.ts';
+import { ERROR, isDefinite } from '../../../machines/error-codes.ts';
 
 /** An error that is sent to the client as an HTTP response with the body `{code, text, applied}`. */
 export class HttpError extends Error {

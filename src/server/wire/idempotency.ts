@@ -1,5 +1,5 @@
+import { ERROR } from '../../../machines/error-codes.ts';
 import { escapeKey, type Json, lengthOf, OMITTED } from '../../../machines/json.ts';
-import { ERROR } from '../../../machines/operations.ts';
 import type { OutboxMessage } from './actor-changes.ts';
 import type { BackupRecord } from './backup.ts';
 import { type IdempotencyKey, isPlainKey, type Outcome } from './operations.ts';

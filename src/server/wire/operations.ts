@@ -6,8 +6,6 @@ import type {
   ErrorOutcome,
   ReadOperation,
   RegisterOutcome,
-  RywOutcome,
-  RywReadOperation,
   WriteOperation,
 } from '../../../machines/operations.ts';
 import type { AdminOperation, AdminOutcome } from '../../../machines/raft/admin.ts';
@@ -16,6 +14,7 @@ import {
   type ActorStatus,
   isRequestType,
 } from '../../../machines/server/actor-requests.ts';
+import type { RywOutcome, RywReadOperation } from '../../../machines/session/operations.ts';
 import type { RefusalReason, Transaction } from './transactions.ts';
 
 /** The operations of `actorum serve`, and their outcomes. Raft carries them without knowing them. */

@@ -1,5 +1,5 @@
-import type { Workload } from '../../../machines/operations.ts';
 import { isRequestType, REQUESTS } from '../../../machines/server/actor-requests.ts';
+import type { Workload } from '../../../machines/workloads.ts';
 import { isLeaseId } from '../../wire/key-shapes.ts';
 import { keyValueProtocol, type Protocol } from '../../wire/messages.ts';
 import { isOutcome } from '../../wire/peer-messages.ts';

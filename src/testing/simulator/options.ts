@@ -1,5 +1,5 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
-import { hasLog, type Workload } from '../../../machines/operations.ts';
+import { hasLog, type Workload } from '../../../machines/workloads.ts';
 import { Prng } from '../../util/prng.ts';
 import { UsageError } from '../../util/usage.ts';
 import { type Assumptions, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';

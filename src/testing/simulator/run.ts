@@ -1,5 +1,5 @@
 import { InvariantViolation } from '../../../machines/assert.ts';
-import { hasLog } from '../../../machines/operations.ts';
+import { hasLog } from '../../../machines/workloads.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { TraceSink } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';

@@ -1,4 +1,4 @@
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { formatNumber } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
 import {

@@ -1,6 +1,6 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import type { Json } from '../../../machines/json.ts';
-import { ERROR } from '../../../machines/operations.ts';
 import type { ClientCall } from '../../maelstrom/protocol/definition.ts';
 import { formatNumber, formatShare } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';

@@ -1,4 +1,4 @@
-import { isDefinite } from '../../../machines/operations.ts';
+import { isDefinite } from '../../../machines/error-codes.ts';
 import { formatNumber } from '../../util/format.ts';
 import { inWords, UsageError } from '../../util/usage.ts';
 import { type CheckResult, type HistoryEvent, hasDefiniteResult, type Json } from '../histories/index.ts';

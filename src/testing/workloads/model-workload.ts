@@ -1,6 +1,7 @@
 import type { AnyEventObject } from 'xstate';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { fromJson } from '../../../machines/json.ts';
-import { ERROR, type JsonEvent } from '../../../machines/operations.ts';
+import type { JsonEvent } from '../../../machines/operations.ts';
 import { withoutConsole, withReadings } from '../../host/virtual-globals.ts';
 import {
   hasTransitionFor,

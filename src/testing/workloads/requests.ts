@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { fromJson } from '../../../machines/json.ts';
-import { ERROR } from '../../../machines/operations.ts';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import { deepFreeze, toJsonText } from '../../maelstrom/protocol/values.ts';
 import { messageOf } from '../../util/format.ts';

@@ -1,4 +1,4 @@
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Json } from '../histories/index.ts';
 import { canonicalJson, show } from '../histories/json.ts';

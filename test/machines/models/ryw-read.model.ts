@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { RywOutcome } from '../../../machines/operations.ts';
+import type { RywOutcome } from '../../../machines/session/operations.ts';
 import type {
   RywReadContext,
   RywReadEffect,

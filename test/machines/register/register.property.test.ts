@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
-import { type CasOperation, ERROR } from '../../../machines/operations.ts';
+import type { CasOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import { nameOfKey } from '../../../src/replica/raft/registers/key-registers.ts';
 import type { ExpireKeysOperation, KeyWriteOperation } from '../../../src/server/wire/operations.ts';

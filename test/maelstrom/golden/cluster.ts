@@ -1,4 +1,4 @@
-import type { Workload } from '../../../machines/operations.ts';
+import type { Workload } from '../../../machines/workloads.ts';
 import type { StoreOptions } from '../../../src/replica/replica.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import { DEFAULT_STORE, SimulatedHost } from '../../../src/testing/simulator/host.ts';

@@ -1,5 +1,5 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
-import type { Workload } from '../../../machines/operations.ts';
+import type { Workload } from '../../../machines/workloads.ts';
 import type { Body } from '../../../src/testing/simulator/network.ts';
 import { ScriptedCluster } from './cluster.ts';
 

@@ -10,7 +10,7 @@ import { connect as connectTls } from 'node:tls';
 import { fromBinary, fromJson, toBinary } from '@bufbuild/protobuf';
 import { credentials } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { yieldToEventLoop } from '../../../src/host/clock.ts';
 import { createLogger } from '../../../src/host/log.ts';
 import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';

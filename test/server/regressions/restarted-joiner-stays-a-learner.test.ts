@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { NetworkNode } from '../../../src/server/stores/raft/network-node.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { ForwardedRequests } from '../../../src/server/stores/forwarded-requests.ts';
 import type { Outcome } from '../../../src/server/wire/operations.ts';
 

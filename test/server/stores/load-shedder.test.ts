@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ERROR } from '../../../machines/operations.ts';
+import { ERROR } from '../../../machines/error-codes.ts';
 import { LoadShedder } from '../../../src/server/stores/load-shedder.ts';
 import type { ClientOperation } from '../../../src/server/wire/operations.ts';
 import { Schedule } from '../../../src/testing/simulator/schedule.ts';

@@ -4,7 +4,7 @@ import { statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { WORKLOADS } from '../../../machines/operations.ts';
+import { WORKLOADS } from '../../../machines/workloads.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
 import { STORIES } from '../../../src/ui/play/stories/index.ts';

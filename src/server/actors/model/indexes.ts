@@ -1,5 +1,5 @@
 import type { AnyStateMachine, MachineContext, StateValue } from 'xstate';
-import { ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { hash } from '../../../util/hash.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { isFields } from '../../../wire/values.ts';

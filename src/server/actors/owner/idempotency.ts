@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { OMITTED } from '../../../../machines/json.ts';
-import { ERROR } from '../../../../machines/operations.ts';
 import { REQUESTS } from '../../../../machines/server/actor-requests.ts';
 import { hash } from '../../../util/hash.ts';
 import { TransientMap } from '../../../util/transient-map.ts';

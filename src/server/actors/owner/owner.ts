@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson, type JsonText, withoutTypes } from '../../../../machines/json.ts';
-import { ERROR } from '../../../../machines/operations.ts';
 import { innerFrames } from '../../../util/format.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import {

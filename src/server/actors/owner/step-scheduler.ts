@@ -1,5 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
-import { ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
 import {
   countOrders,

@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { invariant } from '../../../../machines/assert.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson, jsonList } from '../../../../machines/json.ts';
-import { ERROR } from '../../../../machines/operations.ts';
 import { type ActorRequest, isRequestType } from '../../../../machines/server/actor-requests.ts';
 import {
   type CauseType,

@@ -1,8 +1,8 @@
 import { map, type Observable, Subject } from 'rxjs';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Mode, StoreOperation } from '../../../../machines/conflict-store/operations.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { canonical, fromJson } from '../../../../machines/json.ts';
-import { ERROR } from '../../../../machines/operations.ts';
 import { addParents, prune } from '../../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import type { Versions } from '../../../../machines/register/versions.ts';

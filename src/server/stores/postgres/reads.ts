@@ -1,5 +1,5 @@
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson, type JsonText } from '../../../../machines/json.ts';
-import { ERROR } from '../../../../machines/operations.ts';
 import { afterThisTurn, wallMs } from '../../../host/clock.ts';
 import {
   type ActorFilter,

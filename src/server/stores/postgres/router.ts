@@ -1,6 +1,6 @@
 import { Subject } from 'rxjs';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson } from '../../../../machines/json.ts';
-import { ERROR } from '../../../../machines/operations.ts';
 import { monotonicMs, NamedTimers, wallMs } from '../../../host/clock.ts';
 import type { Line } from '../../../host/lines.ts';
 import { TransientMap } from '../../../util/transient-map.ts';

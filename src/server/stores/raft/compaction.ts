@@ -1,4 +1,4 @@
-import { ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import { monotonicMs, pause } from '../../../host/clock.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';

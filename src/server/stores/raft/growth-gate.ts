@@ -1,4 +1,4 @@
-import { ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import type { Snapshots } from '../../../../machines/raft/context.ts';
 import { isRequestType, REQUESTS } from '../../../../machines/server/actor-requests.ts';
 import type { Timers } from '../../../runtime/ports.ts';

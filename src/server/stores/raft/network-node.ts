@@ -1,6 +1,6 @@
 import { type Observable, Subject } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
-import { ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { isMember } from '../../../../machines/raft/membership.ts';
 import { hasActiveMajority } from '../../../../machines/raft/replication.ts';
 import type { RaftSettings } from '../../../../machines/raft/settings.ts';

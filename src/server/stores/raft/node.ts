@@ -1,6 +1,6 @@
 import { map, type Observable, Subject } from 'rxjs';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import type { ClientRequest, ClientResponse, NodeMessage } from '../../../../machines/maelstrom/events.ts';
-import { ERROR } from '../../../../machines/operations.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import { matchIndexes } from '../../../../machines/raft/members-reply.ts';
 import { isQuorum, isVoter } from '../../../../machines/raft/membership.ts';

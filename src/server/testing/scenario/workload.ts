@@ -1,5 +1,5 @@
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson, type Json } from '../../../../machines/json.ts';
-import { ERROR } from '../../../../machines/operations.ts';
 import { errorOutcome } from '../../../testing/workloads/maelstrom.ts';
 import { anything, index, type ReplyShapes } from '../../../testing/workloads/replies.ts';
 import {

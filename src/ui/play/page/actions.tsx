@@ -1,4 +1,4 @@
-import { hasLog } from '../../../../machines/operations.ts';
+import { hasLog } from '../../../../machines/workloads.ts';
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
 import { cutsBetween, type Session } from '../session.ts';
 import { chosenHost, type Props } from './view.ts';

@@ -11,7 +11,7 @@ import {
   log,
   sendTo,
 } from 'xstate';
-import { ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import type { Task } from '../../../../machines/server/executor.machine.ts';
 import { Executor } from '../../../../src/server/actors/executor/executor.ts';
 import { launchInProcess } from '../../../../src/server/actors/executor/in-process.ts';

@@ -7,7 +7,7 @@ import pg from 'pg';
 import { firstValueFrom, from, Subject, take, toArray } from 'rxjs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
-import { ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { connect } from '../../../../src/client/index.ts';
 import type { Reply } from '../../../../src/server/actors/owner/idempotency.ts';
 import { Owner } from '../../../../src/server/actors/owner/owner.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
-import { ERROR } from '../../../../machines/operations.ts';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import { backupPages, MAX_ITEMS_PER_ABORT } from '../../../../src/server/stores/raft/state/backup.ts';
 import type { BackupRecord } from '../../../../src/server/wire/backup.ts';
 import type { RestoreOperation } from '../../../../src/server/wire/operations.ts';

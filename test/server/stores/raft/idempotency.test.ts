@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
+import { ERROR } from '../../../../machines/error-codes.ts';
 import type { JsonText } from '../../../../machines/json.ts';
-import { ERROR } from '../../../../machines/operations.ts';
 import { StateItems } from '../../../../src/replica/raft/state-items.ts';
 import { KeyStore } from '../../../../src/server/stores/raft/keys/key-store.ts';
 import { ActorTables } from '../../../../src/server/stores/raft/state/actor-tables.ts';

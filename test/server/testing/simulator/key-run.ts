@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
+import { isDefinite } from '../../../../machines/error-codes.ts';
 import type { Json } from '../../../../machines/json.ts';
-import { isDefinite } from '../../../../machines/operations.ts';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../machines/register/values.ts';
 import { awaitTurn } from '../../../../src/client/lock.ts';
 import { yieldToEventLoop } from '../../../../src/host/clock.ts';

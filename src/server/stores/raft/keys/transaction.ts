@@ -1,6 +1,6 @@
 import TinyQueue from 'tinyqueue';
+import { ERROR } from '../../../../../machines/error-codes.ts';
 import { canonical, fromJson } from '../../../../../machines/json.ts';
-import { ERROR } from '../../../../../machines/operations.ts';
 import {
   ABSENT,
   type Bytes,

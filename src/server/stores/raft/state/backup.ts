@@ -1,4 +1,4 @@
-import { ERROR } from '../../../../../machines/operations.ts';
+import { ERROR } from '../../../../../machines/error-codes.ts';
 import type { StateItem } from '../../../../../machines/raft/types.ts';
 import {
   type FrozenItems,

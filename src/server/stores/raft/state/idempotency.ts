@@ -1,5 +1,5 @@
+import { ERROR } from '../../../../../machines/error-codes.ts';
 import type { Json } from '../../../../../machines/json.ts';
-import { ERROR } from '../../../../../machines/operations.ts';
 import { type FrozenItems, hasItem, type StateItems, walkItems } from '../../../../replica/raft/index.ts';
 import { hash } from '../../../../util/hash.ts';
 import type { Sliced } from '../../../../util/sliced.ts';

@@ -1,7 +1,7 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../../machines/assert.ts';
+import { ERROR } from '../../../../../machines/error-codes.ts';
 import { lengthOf } from '../../../../../machines/json.ts';
-import { ERROR } from '../../../../../machines/operations.ts';
 import type { QueuedRead } from '../../../../../machines/raft/events.ts';
 import type { OperationKind, Result } from '../../../../../machines/requests/events.ts';
 import {
