@@ -281,7 +281,7 @@ export type * from './register/lww.machine.ts';
 export * from './register/lww-entry.ts';
 export * from './register/owner.ts';
 export type * from './register/siblings.machine.ts';
-export type { Bytes, Content as KeyContent, Encoding, KeyRange } from './register/values.ts';
+export type { Bytes, Encoding, KeyContent, KeyRange } from './register/values.ts';
 export * as versions from './register/versions.ts';
 export type * from './requests/context.ts';
 export type * from './requests/events.ts';
@@ -289,11 +289,11 @@ export type { ActorRequest, ActorStatus, RequestPayload, RequestType } from './s
 export { REQUEST_TABLE } from './server/actor-requests.ts';
 export type * from './server/durable-actor.machine.ts';
 export type {
-  Ending as ExecutorEnding,
   ExecutorContext,
   ExecutorEffect,
+  ExecutorEnding,
   ExecutorEvent,
-  Task as ExecutorTask,
+  ExecutorTask,
 } from './server/executor.machine.ts';
 export type { LeaseContext, LeaseEffect, LeaseEvent, LeaseRefusal } from './server/lease.machine.ts';
 export type * from './server/ownership.machine.ts';

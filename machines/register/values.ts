@@ -15,10 +15,10 @@ export const ENCODINGS = ['json', 'text', 'binary', 'base64'] as const;
 export type Encoding = (typeof ENCODINGS)[number];
 
 /** A stored value. Without an encoding it was written as JSON, and may be any JSON value. */
-export type Content = { readonly value: Json; readonly encoding: Encoding | null };
+export type KeyContent = { readonly value: Json; readonly encoding: Encoding | null };
 
 /** All that is stored for a key. */
-export type KeyState = Content & {
+export type KeyState = KeyContent & {
   /** The revision of its latest write. */
   readonly written: number;
   /** The revision of the write that created it. */
@@ -58,7 +58,7 @@ export function overwrite(
 }
 
 /** Returns a value as HTTP clients see it. Text is a string, and binary data is `{ "$base64": … }`. */
-export function viewOf({ value, encoding }: Content): Json {
+export function viewOf({ value, encoding }: KeyContent): Json {
   if (encoding === 'json') return fromJson(value as string) as Json;
   if (encoding === 'binary') return { $base64: btoa(value as string) };
   return encoding === 'base64' ? { $base64: value } : value;

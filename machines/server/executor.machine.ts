@@ -10,7 +10,7 @@ import { chartActions } from '../chart.ts';
  */
 
 /** A piece of the user's code, and the actor for which it runs. */
-export type Task = {
+export type ExecutorTask = {
   /** Empty for a call, such as that of a schema. */
   readonly actor: string;
   /** The id of the step or call; 0 for an invocation. */
@@ -18,12 +18,12 @@ export type Task = {
 };
 
 /** Why an executor has ended. */
-export type Ending = {
+export type ExecutorEnding = {
   /** A clause for error messages, whose subject is the user's code, such as `it has called process.exit(1)`. */
   readonly reason: string;
   readonly stack?: string | undefined;
   /** The task that was running; `module` for code outside of all tasks; null if that is unknown, or if none ran. */
-  readonly suspect: Task | 'module' | null;
+  readonly suspect: ExecutorTask | 'module' | null;
   /** Whether the suspect has certainly caused the exit. False for a signal or a full heap, which can hit any code. */
   readonly isCertain: boolean;
   readonly isOutOfMemory?: boolean;
@@ -46,7 +46,7 @@ export type ExecutorEvent =
   | { readonly type: 'loaded' }
   | { readonly type: 'heartbeat' }
   | { readonly type: 'tick' }
-  | { readonly type: 'ended'; readonly ending: Ending }
+  | { readonly type: 'ended'; readonly ending: ExecutorEnding }
   /** The node no longer owns the actors whose code this executor has run. */
   | { readonly type: 'ownership.ended' }
   | { readonly type: 'stop' };
@@ -62,9 +62,9 @@ export type ExecutorEffect =
   | { readonly type: 'finish' }
   | { readonly type: 'kill' }
   /** All running work is lost. Suspend the culprit, if there is one, and start the other work again. */
-  | { readonly type: 'recover'; readonly ending: Ending }
+  | { readonly type: 'recover'; readonly ending: ExecutorEnding }
   /** Report that the user's modules cannot be loaded. */
-  | { readonly type: 'complain'; readonly ending: Ending };
+  | { readonly type: 'complain'; readonly ending: ExecutorEnding };
 
 export const TICK_MS = 250;
 /** The time to exit after `finish`: one second. */

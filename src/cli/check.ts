@@ -33,7 +33,7 @@ import { inWords, numberOption, UsageError, writing } from '../util/usage.ts';
 import { choices, command, fullHelpList, integer, parse } from './command.ts';
 import { inspectOption, openObservers, readObservers, type Watched } from './observers.ts';
 import { type LoadServerTools, NO_SERVER } from './server-tools.ts';
-import { Progress, warnAs } from './terminal.ts';
+import { ProgressLine, warnAs } from './terminal.ts';
 
 const warn = warnAs('check');
 
@@ -205,7 +205,7 @@ function runSearches({ name, searches }: Subject, options: RunOptions): readonly
   const deadlineMs = monotonicMs() + seconds * 1000;
   const isDivided = searches.length > 1;
   const finished: (Search & FinishedSearch)[] = [];
-  const progress = new Progress();
+  const progress = new ProgressLine();
   let statesLeft = options.maxStates ?? MAX_STATES;
   for (const search of searches) {
     if (monotonicMs() >= deadlineMs && finished.length > 0) statesLeft = 0;
@@ -225,7 +225,12 @@ function runSearches({ name, searches }: Subject, options: RunOptions): readonly
 }
 
 /** Returns the `onProgress` of a search that begins now. */
-function followProgress(progress: Progress, label: string, deadlineMs: number, { json, quiet }: RunOptions) {
+function followProgress(
+  progress: ProgressLine,
+  label: string,
+  deadlineMs: number,
+  { json, quiet }: RunOptions,
+) {
   const beganMs = monotonicMs();
   return (soFar: SearchProgress) => {
     if (!json && !quiet)
@@ -323,7 +328,7 @@ async function checkProtocol(
   } = options;
   const settings = { ...bounds, ...(consistencyModels && { consistencyModels }) };
   const beganMs = monotonicMs();
-  const progress = new Progress();
+  const progress = new ProgressLine();
   const showProgress = followProgress(progress, path, beganMs + seconds * 1000, options);
   let nextHintMs = beganMs + HINT_INTERVAL_MS;
   const beganUsage = process.cpuUsage();

@@ -21,13 +21,13 @@ import { describeOptions, failureLine, linesAboutFailure } from '../testing/simu
 import {
   type FinishedRun,
   MODULE_RUNS,
-  type Reply,
   type RunOutcome,
   replyTo,
   runTask,
   SERVED_NODES,
-  type Task,
-  type Writes,
+  type SimulationTask,
+  type WorkerReply,
+  type WriteCounts,
 } from '../testing/simulator/task.ts';
 import { WORKLOADS } from '../testing/workloads/index.ts';
 import { describeNoSuccess, mergeSuccesses, type Successes } from '../testing/workloads/maelstrom.ts';
@@ -41,7 +41,7 @@ import {
 import { Campaign, conclude, violated } from '../testing/workloads/verdict.ts';
 import type { Diagnosis, TraceSink } from '../trace/format.ts';
 import { diagnose } from '../ui/play/diagnose.ts';
-import { explain } from '../ui/play/explain.ts';
+import { explainFailure } from '../ui/play/explain.ts';
 import { explanationLines } from '../ui/play/explanation-text.ts';
 import { counted, formatNumber } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
@@ -49,7 +49,7 @@ import { flagOf } from './command.ts';
 import { type Observers, openObservers } from './observers.ts';
 import { type LoadServerTools, NO_SERVER } from './server-tools.ts';
 import { readArguments, type SimArguments } from './sim-options.ts';
-import { Progress, print, showStatus, warnAs } from './terminal.ts';
+import { ProgressLine, print, showStatus, warnAs } from './terminal.ts';
 import { inOrder, mostAhead, processPool, type WorkerPool } from './worker-pool.ts';
 
 const warn = warnAs('sim');
@@ -171,17 +171,17 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
   const { runs, json, verbose, tail } = given;
   const seeds = new GuidedSeeds(seed, mostAhead(runs), (one) => optionsFor(given, one));
   const optionsOf = (index: number) => seeds.optionsOf(index);
-  const progress = new Progress();
+  const progress = new ProgressLine();
   const showsProgress = !json && !given.quiet && !verbose && !tail;
   const start = (index: number) => pool.run(taskOf(given, optionsOf(index)));
-  let last = { index: 0, result: null as Reply | null };
+  let last = { index: 0, result: null as WorkerReply | null };
   let virtualSeconds = 0;
   const campaign = new Campaign();
   let unseen: RunOutcome['unseen'];
   let transitions: RunOutcome['transitions'];
   let successes: Successes = {};
   /** Acknowledged writes of lww-kv over all runs. */
-  const writes = new Map<Mode, Writes>();
+  const writes = new Map<Mode, WriteCounts>();
   try {
     // Opens the trace once before the runs, so that errors in its options are reported now and not at the end.
     await (await watch(given, optionsOf(0)))?.close();
@@ -254,7 +254,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
 async function complete(
   given: SimArguments,
   options: SimulationOptions,
-  result: Reply | null,
+  result: WorkerReply | null,
 ): Promise<boolean> {
   const isWatched = given.watched !== null || given.report !== null;
   if (result === null) {
@@ -322,7 +322,7 @@ function followUp(
 }
 
 function printExplanation(given: SimArguments, options: SimulationOptions): void {
-  const work = explain(options);
+  const work = explainFailure(options);
   let step = work.next();
   for (; !step.done; step = work.next()) showStatus(`explaining: ${step.value.runs} runs`);
   showStatus('');
@@ -340,7 +340,7 @@ function printLink(options: SimulationOptions): void {
 function taskOf(
   { isStock, verbose, tail, json, quiet, runs }: SimArguments,
   options: SimulationOptions,
-): Task {
+): SimulationTask {
   if (quiet && !json) return { options, isStock, wanted: NOTHING };
   const result = runs === 1 ? 'always' : 'after a failure';
   return { options, isStock, wanted: { verbose: verbose && !json, tail, json, result } };

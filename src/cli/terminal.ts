@@ -26,7 +26,7 @@ export function commandLine(command: string, args: readonly string[]): string {
 }
 
 /** One line on stderr: twice a second in a terminal, and every five seconds in a log. */
-export class Progress {
+export class ProgressLine {
   #nextMs = monotonicMs() + 1000;
   #isShown = false;
 

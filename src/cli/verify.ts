@@ -11,7 +11,7 @@ import { withFinalRead } from '../testing/histories/jepsen.ts';
 import { show } from '../testing/histories/json.ts';
 import { readHistory } from '../testing/histories/parse.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
-import { Recording } from '../testing/report/recording.ts';
+import { HistoryRecording } from '../testing/report/recording.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
 import { conclude, judgeHistory, withConclusion } from '../testing/workloads/verdict.ts';
 import type { CheckContext, HistoryVerdict } from '../testing/workloads/workload.ts';
@@ -232,7 +232,12 @@ function check(history: HistoryFile, options: NonNullable<ReturnType<typeof read
   return chosen.check(hasFinalReads ? withFinalRead(events) : events, context);
 }
 
-function printed(file: string, { operations }: Recording, verdict: HistoryVerdict, report: string): string {
+function printed(
+  file: string,
+  { operations }: HistoryRecording,
+  verdict: HistoryVerdict,
+  report: string,
+): string {
   const { total, ok, refused, fail, info } = operations.all;
   const { anomalies, notes = [], headlines } = verdict;
   const style = styleOf(process.stdout, process.env.NO_COLOR);
@@ -255,7 +260,7 @@ function printed(file: string, { operations }: Recording, verdict: HistoryVerdic
 
 /** A history that is read once, in chunks. */
 class HistoryFile {
-  readonly recording = new Recording();
+  readonly recording = new HistoryRecording();
   readonly firstEvents: HistoryEvent[] = [];
   isJepsen = false;
   readonly #file: string;

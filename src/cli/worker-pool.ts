@@ -1,5 +1,5 @@
 import { Tinypool } from 'tinypool';
-import type { Reply, Task } from '../testing/simulator/task.ts';
+import type { SimulationTask, WorkerReply } from '../testing/simulator/task.ts';
 import { UsageError } from '../util/usage.ts';
 
 /** Workers that perform the runs of `actorum sim`. */
@@ -8,7 +8,7 @@ export type WorkerPool = {
    * @returns null if the task's process has ended before the task, as when memory runs out
    * @throws UsageError if no process can be started
    */
-  run(task: Task): Promise<Reply | null>;
+  run(task: SimulationTask): Promise<WorkerReply | null>;
   /** Ends all tasks at once. */
   close(): Promise<void>;
 };

@@ -1,11 +1,11 @@
 import type { AnyStateMachine } from 'xstate';
 import type { Repair } from '../../machines/server/actor-requests.ts';
 import type { ActorState } from './actor.ts';
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import { List } from './list.ts';
 import { type CallOptions, perform } from './perform.ts';
 import { encodeParameter, type PageOptions, pagesOf, read, textOf } from './reads.ts';
-import type { Request } from './request.ts';
+import type { ClusterRequest } from './request.ts';
 import { checkArguments } from './signatures.ts';
 import type { ActorSnapshot } from './snapshots.ts';
 import {
@@ -67,12 +67,12 @@ const BULK_PAGE = 200;
  * Bulk operations are not atomic: each actor takes its own step. If one fails, call it again.
  */
 export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List<ListedActor<M>> {
-  readonly #connection: Connection;
-  readonly #target: Pick<Request, 'key' | 'path'>;
+  readonly #connection: ClientConnection;
+  readonly #target: Pick<ClusterRequest, 'key' | 'path'>;
   readonly #filter: { readonly [parameter: string]: string | undefined };
   readonly #options: ActorListOptions;
 
-  constructor(connection: Connection, type: string, given: ActorListOptions) {
+  constructor(connection: ClientConnection, type: string, given: ActorListOptions) {
     const { where = {}, ...options } = given;
     const texts = FILTER_NAMES.map((name) => [name, given[name]?.toString()]);
     const filter = { ...Object.fromEntries(texts), ...toParameters(where) };

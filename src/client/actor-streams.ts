@@ -1,9 +1,9 @@
 import { catchError, concatMap, defer, EMPTY, NEVER, Observable, repeat, type Subscription, tap } from 'rxjs';
 import { fromJson, type Json } from '../../machines/json.ts';
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
-import type { Request } from './request.ts';
+import type { ClusterRequest } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import { refusal } from './responses.ts';
 import { eventsFrom, failureOf, RenewalGrace } from './stream.ts';
@@ -66,13 +66,13 @@ const LONGEST_MS = 200;
 /** The request is made again after this time if a node has failed for one of its actors. */
 const RETRY_MS = 1000;
 
-const streamsOf = new WeakMap<Connection, SharedStream[]>();
+const streamsOf = new WeakMap<ClientConnection, SharedStream[]>();
 
 /**
  * The snapshots of an actor, as nodes send them. The actors of a client share a few connections. When one breaks, each goes on
  * after its last snapshot at any node. They fail with `RequestFailed`; with status 410 when no node has the next one.
  */
-export function followActor(connection: Connection, actor: Followed): Observable<Json> {
+export function followActor(connection: ClientConnection, actor: Followed): Observable<Json> {
   return new Observable((subscriber) => {
     const streams = streamsOf.get(connection) ?? [];
     streamsOf.set(connection, streams);
@@ -91,7 +91,7 @@ export function followActor(connection: Connection, actor: Followed): Observable
   });
 }
 
-function addWatcher(connection: Connection, streams: SharedStream[], watcher: Watcher): void {
+function addWatcher(connection: ClientConnection, streams: SharedStream[], watcher: Watcher): void {
   const moving = [watcher];
   const renewing = streams.find(({ isRenewing, free }) => isRenewing && free > 0);
   if (renewing !== undefined) return renewing.add(moving);
@@ -105,7 +105,7 @@ function addWatcher(connection: Connection, streams: SharedStream[], watcher: Wa
 
 /** One request for the snapshots of many actors. Nodes keep no state about it, so a new actor needs a new request. */
 class SharedStream {
-  readonly #connection: Connection;
+  readonly #connection: ClientConnection;
   readonly #capacity: number;
   readonly #nodes: Nodes;
   readonly #watchers = new Set<Watcher>();
@@ -115,7 +115,7 @@ class SharedStream {
   #cancelRetry: (() => void) | null = null;
   #renewal: { readonly latestMs: number; cancel(): void } | null = null;
 
-  constructor(connection: Connection, capacity: number) {
+  constructor(connection: ClientConnection, capacity: number) {
     this.#capacity = capacity;
     this.#connection = connection;
     // Streams are long. So each chooses its own node, and they spread over the cluster.
@@ -174,7 +174,7 @@ class SharedStream {
     this.#asked = asked.length;
     /** The text to which each actor's next delta refers. */
     const texts = asked.map(({ base }) => base?.text ?? '');
-    const request: Request = {
+    const request: ClusterRequest = {
       type: 'subscribe',
       key: '',
       method: 'POST',

@@ -4,13 +4,13 @@ import { fromJson } from '../../machines/json.ts';
 import type { Repair } from '../../machines/server/actor-requests.ts';
 import { abortable, aborts } from '../util/abort.ts';
 import { ACCEPTED_STREAM, type Followed, followActor, type Listeners } from './actor-streams.ts';
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import { List } from './list.ts';
 import { LONGEST_DEADLINE_MS } from './options.ts';
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import { pagesOf, type ReadOptions, read, type WatchOptions } from './reads.ts';
-import { ClusterActorRef, type Emission, listen } from './ref.ts';
-import type { Request } from './request.ts';
+import { ClusterActorRef, type Emission, listenForEvents } from './ref.ts';
+import type { ClusterRequest } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import { checkArguments } from './signatures.ts';
 import { ActorSnapshot, DetailedSnapshot, HistoryStep } from './snapshots.ts';
@@ -58,7 +58,7 @@ export type RefOptions<M extends AnyStateMachine = AnyStateMachine> = CallOption
   readonly replay?: boolean | undefined;
 };
 
-type Target = Pick<Request, 'key' | 'path'> & {
+type Target = Pick<ClusterRequest, 'key' | 'path'> & {
   readonly actor: { readonly type: string; readonly id: string };
 };
 
@@ -68,14 +68,14 @@ type Target = Pick<Request, 'key' | 'path'> & {
  */
 export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends Watch<ActorSnapshot<M>> {
   readonly id: string;
-  readonly #connection: Connection;
+  readonly #connection: ClientConnection;
   readonly #target: Target;
   readonly #emitted: Observable<Emission<M>>;
   readonly #signal: AbortSignal | undefined;
   /** Resolves when all earlier events have their outcome; null if they have. */
   #sent: Promise<unknown> | null = null;
 
-  constructor(connection: Connection, type: string, id: string, options: WatchOptions) {
+  constructor(connection: ClientConnection, type: string, id: string, options: WatchOptions) {
     const path = `/actors/${encodeURIComponent(type)}/${encodeURIComponent(id)}`;
     const target = { key: `${type}/${id}`, path, actor: { type, id } };
     const observe = (demand: Demand, listeners: Listeners = {}) =>
@@ -284,8 +284,8 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
   /** Sends a change after the earlier ones of this object have ended. */
   async #change(
     type: string,
-    method: Request['method'],
-    content: Pick<Request, 'body' | 'headers'>,
+    method: ClusterRequest['method'],
+    content: Pick<ClusterRequest, 'body' | 'headers'>,
     options: SendOptions,
     suffix = '',
   ): Promise<ActorSnapshot<M>> {
@@ -331,13 +331,13 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     type: T,
     handle: (event: EmittedFrom<M> & (T extends '*' ? unknown : { type: T }), mark?: ProgressMark) => void,
   ): { unsubscribe(): void } {
-    return listen(this.#emitted, type, handle);
+    return listenForEvents(this.#emitted, type, handle);
   }
 }
 
 /** The snapshot of an actor, where its stream begins, and whether a missing one needs explicit creation. */
 async function readActor<M extends AnyStateMachine>(
-  connection: Connection,
+  connection: ClientConnection,
   { key, path }: Target,
   options: ReadOptions,
 ): Promise<{
@@ -363,7 +363,7 @@ type Cursor = Omit<Followed, 'type' | 'id'>;
 
 /** The snapshots after an index. A loop sets the pace of its connection, so it cannot share one. */
 function changesOf<M extends AnyStateMachine>(
-  connection: Connection,
+  connection: ClientConnection,
   { key, path, actor }: Target,
   cursor: Cursor,
   demand: Demand,
@@ -384,7 +384,7 @@ function changesOf<M extends AnyStateMachine>(
 }
 
 function snapshotsOf<M extends AnyStateMachine>(
-  connection: Connection,
+  connection: ClientConnection,
   target: Target,
   since: number | undefined,
   demand: Demand,
@@ -406,7 +406,7 @@ function snapshotsOf<M extends AnyStateMachine>(
  * @param shown the index of the snapshot that the subscriber has
  */
 function skippingGaps<M extends AnyStateMachine>(
-  connection: Connection,
+  connection: ClientConnection,
   target: Target,
   cursor: Cursor,
   shown: number,

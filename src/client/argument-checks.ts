@@ -47,13 +47,14 @@ export function createChecker<Method extends string>(
 function explain({ type, path, input, expected, message }: v.GenericIssue): string {
   const names = path?.map(({ key }) => String(key)) ?? [];
   if (type === 'raw_check') return names.join('.') + message;
-  if (type !== 'strict_object') return `${names.join('.')} is ${describe(input)}; it must be ${message}`;
+  if (type !== 'strict_object')
+    return `${names.join('.')} is ${describeArgument(input)}; it must be ${message}`;
   if (expected !== 'never') return `${names.join('.')} is missing`;
   return `there is no option "${names.pop()}" in ${names.join('.')}; it takes ${message}`;
 }
 
 /** Names a value for an error. It shows no value within an object, which may be a secret. */
-export function describe(value: unknown): string {
+export function describeArgument(value: unknown): string {
   if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`;
   if (typeof value !== 'object' || value === null) return inBrief(value);
   if (Array.isArray(value)) return value.length === 0 ? 'an empty list' : 'a list';

@@ -1,8 +1,8 @@
 import type { ClusterNode } from './nodes.ts';
 import { after, nowMs, randomBits } from './platform.ts';
-import type { Request } from './request.ts';
+import type { ClusterRequest } from './request.ts';
 
-export type Send = (node: ClusterNode, request: Request, signal: AbortSignal) => Promise<Response>;
+export type Send = (node: ClusterNode, request: ClusterRequest, signal: AbortSignal) => Promise<Response>;
 
 /** An open HTTP request. */
 export type Attempt = {

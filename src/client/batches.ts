@@ -2,7 +2,7 @@ import { type Json, parseJson } from '../../machines/json.ts';
 import { type Attempt, Attempts, type Send } from './attempts.ts';
 import type { ClusterNode } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
-import type { Request } from './request.ts';
+import type { ClusterRequest } from './request.ts';
 import { type RawResponse, toRawResponse } from './responses.ts';
 
 /** The response to one attempt, or the error of `fetch`. */
@@ -26,7 +26,7 @@ type Item = {
 
 type Call = {
   readonly node: ClusterNode;
-  readonly request: Request;
+  readonly request: ClusterRequest;
   /** Null when the caller has its response, or waits no longer. */
   done: ((result: Exchanged) => void) | null;
   /** Ends the HTTP request that carries the call, if no other call needs it. */
@@ -75,7 +75,7 @@ export class Batches {
    * Sends a request to one node, once.
    * @param mayShare whether it may be part of a batch
    */
-  exchange(node: ClusterNode, request: Request, mayShare: boolean, done: Call['done']): Exchange {
+  exchange(node: ClusterNode, request: ClusterRequest, mayShare: boolean, done: Call['done']): Exchange {
     const call: Call = { node, request, done, leave: null, attempt: null };
     if (mayShare && lengthOf(call) < MAX_LENGTH / 4) {
       this.#waiting.push(call);
@@ -197,7 +197,7 @@ function lengthOf({ request: { path, body = '' } }: Call): number {
   return CALL_LENGTH + path.length + body.length;
 }
 
-function batchOf(calls: readonly Call[]): Request {
+function batchOf(calls: readonly Call[]): ClusterRequest {
   const list = calls.map(({ request: { method, path, headers, body } }) => ({ method, path, headers, body }));
   return { type: 'batch', key: '', method: 'POST', path: '/batch', body: JSON.stringify(list) };
 }

@@ -3,16 +3,16 @@ import type { AnyStateMachine } from 'xstate';
 import { aborts } from '../util/abort.ts';
 import { ClusterActor } from './actor.ts';
 import { ActorList, type ActorListOptions } from './actor-list.ts';
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import { KeyWatch, type KeyWatchOptions, type Synced, type WatchEntry } from './key-watch.ts';
 import { Lease, type LeaseOptions } from './lease.ts';
 import { List } from './list.ts';
 import { acquire, type Lock, type LockOptions } from './lock.ts';
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import type { Entry, ListOptions, ReadOptions, Target, WatchOptions } from './reads.ts';
-import { entriesOf, getEntry, pathOf, textOf, toEntry } from './reads.ts';
+import { getEntry, keyPathOf, listEntries, textOf, toEntry } from './reads.ts';
 import { RequestFailed } from './request-failed.ts';
-import type { Reply } from './responses.ts';
+import type { ServedReply } from './responses.ts';
 import { listSiblings, readSiblings, type Siblings } from './siblings.ts';
 import { checkArguments, checkResult } from './signatures.ts';
 import { type Transaction, type TransactionResult, transact } from './transaction.ts';
@@ -50,9 +50,9 @@ export const DELETE: unique symbol = Symbol.for('actorum.delete');
  * cannot use, before it sends anything.
  */
 export class Cluster<A extends Machines = Machines> {
-  readonly #connection: Connection;
+  readonly #connection: ClientConnection;
 
-  constructor(connection: Connection) {
+  constructor(connection: ClientConnection) {
     this.#connection = connection;
   }
 
@@ -95,7 +95,7 @@ export class Cluster<A extends Machines = Machines> {
     const headers = buildHeaders(condition, options.context);
     const { lease } = options;
     const isAlone = lease !== undefined;
-    const path = isAlone ? pathOf(key) + textOf({ lease }) : pathOf(key);
+    const path = isAlone ? keyPathOf(key) + textOf({ lease }) : keyPathOf(key);
     const request = { type: 'put', key, method: 'PUT', path, headers, body, isAlone } as const;
     return { key, value, ...readStamp(await perform(this.#connection, request, options)) };
   }
@@ -107,7 +107,7 @@ export class Cluster<A extends Machines = Machines> {
   async delete(key: string, options: WriteOptions = {}): Promise<Entry<undefined>> {
     checkArguments('delete', { key, options });
     const headers = buildHeaders(options.ifUnchanged, options.context);
-    const request = { type: 'delete', key, method: 'DELETE', path: pathOf(key), headers } as const;
+    const request = { type: 'delete', key, method: 'DELETE', path: keyPathOf(key), headers } as const;
     const reply = await perform(this.#connection, request, options);
     if (reply.mode === 'vv' && options.context === undefined) {
       throw new RequestFailed(
@@ -265,7 +265,7 @@ export class Cluster<A extends Machines = Machines> {
     checkArguments('list', { options });
     const connection = this.#connection;
     return new List(async function* () {
-      for await (const { items } of entriesOf<T>(connection, options))
+      for await (const { items } of listEntries<T>(connection, options))
         yield* connection.mode === null ? items : items.map((item) => toEntry<T>('list', item));
     });
   }
@@ -377,7 +377,7 @@ function buildHeaders(
 }
 
 /** What identifies a change: its index, and in the conflict store its timestamp or its context. */
-function readStamp({ index, mode, body }: Reply): Pick<Entry<unknown>, 'index' | 'ts' | 'context'> {
+function readStamp({ index, mode, body }: ServedReply): Pick<Entry<unknown>, 'index' | 'ts' | 'context'> {
   if (mode === null) return { index };
   const { ts, context } = body as { readonly ts: number; readonly context: string };
   return mode === 'vv' ? { index, context } : { index, ts };

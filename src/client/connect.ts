@@ -1,5 +1,5 @@
 import { Cluster } from './cluster.ts';
-import { Connection } from './connection.ts';
+import { ClientConnection } from './connection.ts';
 import { type ConnectOptions, settingsOf } from './options.ts';
 import { checkArguments } from './signatures.ts';
 import type { Machines } from './wire/machine-types.ts';
@@ -26,7 +26,7 @@ export function connect<A extends Machines = Machines>(
 ): Cluster<A> {
   const given = [urls].flat();
   checkArguments('connect', { urls: given, options });
-  return new Cluster(new Connection([...new Set(given.map(baseOf))], settingsOf(options)));
+  return new Cluster(new ClientConnection([...new Set(given.map(baseOf))], settingsOf(options)));
 }
 
 function homeUrl(): string {

@@ -3,18 +3,18 @@ import { createActor } from 'xstate';
 import { type SessionEvent, sessionMachine } from '../../machines/session/session.machine.ts';
 import { Batches } from './batches.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
-import type { Settings } from './options.ts';
+import type { ClientSettings } from './options.ts';
 import { after, nowMs, randomBits } from './platform.ts';
-import type { Request } from './request.ts';
+import type { ClusterRequest } from './request.ts';
 import { RICH_JSON } from './wire/rich-json.ts';
 
 /** The client asks the nodes for their roles at most so often. */
 const SEARCH_MS = 2000;
 
 /** What all requests of a client share: the nodes, the session, and the end. */
-export class Connection {
+export class ClientConnection {
   readonly urls: readonly string[];
-  readonly options: Settings;
+  readonly options: ClientSettings;
   readonly nodes: Nodes;
   readonly batches: Batches;
   /** Called when the client is closed. A set costs less for each call than a listener of `closed`. */
@@ -33,7 +33,7 @@ export class Connection {
   readonly #shown = new Subject<SessionEvent>();
   #nextSearchMs = 0;
 
-  constructor(urls: readonly string[], options: Settings) {
+  constructor(urls: readonly string[], options: ClientSettings) {
     this.urls = urls;
     this.nodes = new Nodes(urls);
     this.options = options;
@@ -69,7 +69,7 @@ export class Connection {
    * Gives a write a name by which the cluster recognises its repetitions. The cluster may forget all writes before the
    * oldest open one, so call `end` when the write has its outcome.
    */
-  named(write: Request): { readonly request: Request; end(): void } {
+  named(write: ClusterRequest): { readonly request: ClusterRequest; end(): void } {
     this.#lastWrite += 1;
     const number = this.#lastWrite;
     this.#openWrites.add(number);
@@ -83,7 +83,7 @@ export class Connection {
   }
 
   /** Sends a request to one node, once. */
-  async send(node: ClusterNode, request: Request, signal: AbortSignal): Promise<Response> {
+  async send(node: ClusterNode, request: ClusterRequest, signal: AbortSignal): Promise<Response> {
     const { method, path, headers, body } = request;
     const { token: given, fetch, credentials } = this.options;
     const token = typeof given === 'function' ? await given() : given;

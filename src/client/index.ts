@@ -68,7 +68,7 @@ export type {
   CountGroup,
   Fields,
   ListItem,
-  Summary as ActorSummary,
+  StateSummary as ActorSummary,
 } from './wire/actor-lists.ts';
 export type {
   AcceptsDefaultInput,

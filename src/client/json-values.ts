@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { describe } from './argument-checks.ts';
+import { describeArgument } from './argument-checks.ts';
 import { hasNamedFields, isEmptiedByJson, isThenable } from './wire/rich-json.ts';
 
 /** Nodes take less than this, so only a cycle makes a usable value that deep. */
@@ -21,13 +21,13 @@ export const JSON_VALUE: v.GenericSchema = v.pipe(
 function findLoss(given: unknown, path: string[]): string | null {
   if (path.length > MAX_DEPTH) return 'circular';
   // The promises of some libraries have a `toJSON`, which returns only their status.
-  if (isThenable(given)) return describe(given);
+  if (isThenable(given)) return describeArgument(given);
   const toJSON = (given as { readonly toJSON?: unknown } | null | undefined)?.toJSON;
   const value: unknown = typeof toJSON === 'function' ? toJSON.call(given, path.at(-1) ?? '') : given;
   if (value === null)
     return Number.isNaN((given as { getTime?(): number } | null)?.getTime?.()) ? 'an invalid date' : null;
   if (typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)) return null;
-  if (typeof value !== 'object' || isEmptiedByJson(value)) return describe(value);
+  if (typeof value !== 'object' || isEmptiedByJson(value)) return describeArgument(value);
   const isList = Array.isArray(value);
   if (isList && hasNamedFields(value)) return 'an array with named fields';
   for (const name of isList ? value.keys() : Object.keys(value)) {

@@ -12,8 +12,8 @@ import {
 } from 'rxjs';
 import { fromJson } from '../../machines/json.ts';
 import { abortable } from '../util/abort.ts';
-import type { Connection } from './connection.ts';
-import { type Entry, entriesOf, getEntry, pathOf, type Target, textOf } from './reads.ts';
+import type { ClientConnection } from './connection.ts';
+import { type Entry, getEntry, keyPathOf, listEntries, type Target, textOf } from './reads.ts';
 import { RequestFailed } from './request-failed.ts';
 import { follow } from './stream.ts';
 import type { Demand } from './watch.ts';
@@ -43,7 +43,7 @@ const RELIST_PAUSE_MS = 200;
 
 /** One subscription to a key or a prefix. */
 export class KeyWatch<T> {
-  readonly #connection: Connection;
+  readonly #connection: ClientConnection;
   readonly #target: Target;
   readonly #demand: Demand;
   /** The index after which the changes begin. */
@@ -53,7 +53,7 @@ export class KeyWatch<T> {
   /** The keys that exist as far as the subscriber knows, with their indexes. */
   readonly #shown = new Map<string, number>();
 
-  constructor(connection: Connection, target: Target, demand: Demand) {
+  constructor(connection: ClientConnection, target: Target, demand: Demand) {
     this.#connection = connection;
     this.#target = target;
     this.#demand = demand;
@@ -106,7 +106,7 @@ export class KeyWatch<T> {
       yield { ...entry, cursor: String(index) };
     } else {
       const at = after === undefined ? undefined : this.#index;
-      for await (const { items, index } of entriesOf<T>(
+      for await (const { items, index } of listEntries<T>(
         this.#connection,
         { ...this.#target, ...options, after },
         at,
@@ -135,7 +135,7 @@ export class KeyWatch<T> {
   #follow(skipped: number): Observable<WatchEntry<T>> {
     const target = this.#target;
     const [key, path] =
-      typeof target === 'string' ? [target, pathOf(target)] : [target.prefix, `/kv${textOf(target)}`];
+      typeof target === 'string' ? [target, keyPathOf(target)] : [target.prefix, `/kv${textOf(target)}`];
     const request = { type: 'watch', key, method: 'GET', path } as const;
     return defer(() => follow(this.#connection, request, this.#index, this.#demand)).pipe(
       mergeMap(({ index, data }, revisions) => {

@@ -1,10 +1,10 @@
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import { LONGEST_DEADLINE_MS } from './options.ts';
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import { after, nowMs } from './platform.ts';
-import type { Request } from './request.ts';
+import type { ClusterRequest } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
-import type { Reply } from './responses.ts';
+import type { ServedReply } from './responses.ts';
 import { checkArguments } from './signatures.ts';
 
 export type LeaseOptions = ChangeOptions & {
@@ -22,7 +22,7 @@ const RENEWALS_PER_TTL = 4;
 export class Lease {
   readonly id: string;
   readonly ttlMs: number;
-  readonly #connection: Connection;
+  readonly #connection: ClientConnection;
   readonly #ending = new AbortController();
   /** Until this time the lease certainly lasts, unless it is revoked. */
   #trustedUntilMs = 0;
@@ -31,7 +31,7 @@ export class Lease {
 
   /** @see Cluster.lease */
   static async grant(
-    connection: Connection,
+    connection: ClientConnection,
     { ttlMs = 10_000, keepAlive = true, ...call }: LeaseOptions,
   ): Promise<Lease> {
     const sentMs = nowMs();
@@ -53,7 +53,7 @@ export class Lease {
     return lease;
   }
 
-  private constructor(connection: Connection, id: string, ttlMs: number) {
+  private constructor(connection: ClientConnection, id: string, ttlMs: number) {
     this.#connection = connection;
     this.id = id;
     this.ttlMs = ttlMs;
@@ -94,7 +94,7 @@ export class Lease {
     );
   }
 
-  #call(request: Omit<Request, 'key'>, options: CallOptions): Promise<Reply> {
+  #call(request: Omit<ClusterRequest, 'key'>, options: CallOptions): Promise<ServedReply> {
     return perform(this.#connection, { ...request, key: this.id, isAlone: true }, options);
   }
 

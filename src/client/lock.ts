@@ -11,7 +11,7 @@ import {
   timer,
 } from 'rxjs';
 import { abortable, aborts } from '../util/abort.ts';
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import { KeyWatch } from './key-watch.ts';
 import { Lease } from './lease.ts';
 import { LONGEST_DEADLINE_MS } from './options.ts';
@@ -47,7 +47,7 @@ export type Lock = {
  * own, so a release wakes one client. `etcdctl lock` uses the same keys.
  */
 export async function acquire(
-  connection: Connection,
+  connection: ClientConnection,
   name: string,
   { ttlMs, signal }: LockOptions,
 ): Promise<Lock> {
@@ -111,7 +111,7 @@ export async function awaitTurn<Key extends { readonly created: number }>(
 
 /** Resolves when the key is deleted or written after `index`, the lease ends, or the signal is aborted. */
 function awaitChange(
-  connection: Connection,
+  connection: ClientConnection,
   { key, index }: { readonly key: string; readonly index: number },
   lease: Lease,
   signal?: AbortSignal,

@@ -32,14 +32,14 @@ export type ConnectOptions = {
 };
 
 /** Options with their defaults. */
-export type Settings = {
+export type ClientSettings = {
   readonly [name in keyof Omit<ConnectOptions, 'token' | 'credentials'>]-?: NonNullable<ConnectOptions[name]>;
 } & Pick<ConnectOptions, 'token' | 'credentials'>;
 
 /** The cluster recognises repeated writes for an hour. */
 export const LONGEST_DEADLINE_MS = 30 * 60_000;
 
-export function settingsOf(options: ConnectOptions): Settings {
+export function settingsOf(options: ConnectOptions): ClientSettings {
   const { token, credentials, batch = true, consistency = 'linearizable' } = options;
   const { deadlineMs = 5000, timeoutMs = 1000, index = 0 } = options;
   return {

@@ -1,11 +1,11 @@
 import { escapeKey } from '../../machines/json.ts';
 import { aborts } from '../util/abort.ts';
 import type { Exchange, Exchanged } from './batches.ts';
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import { after, nowMs, randomBits } from './platform.ts';
-import type { Request } from './request.ts';
+import type { ClusterRequest } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
-import { classify, type Failure, MODE, networkFailure, type Reply } from './responses.ts';
+import { classify, type FailedAttempt, MODE, networkFailure, type ServedReply } from './responses.ts';
 
 export type CallOptions = {
   /** Cancels the operation, which then fails with the signal's reason as its `cause`. */
@@ -35,11 +35,11 @@ const OVERLOAD = { mostFactor: 4, leastLeftMs: 500 } as const;
 class Lifetime {
   isOver: boolean;
   readonly #endMs: number;
-  readonly #connection: Connection;
+  readonly #connection: ClientConnection;
   readonly #subscription: { unsubscribe(): void } | undefined;
   #giveUp: (() => void) | null = null;
 
-  constructor(connection: Connection, deadlineMs: number, signal: AbortSignal | undefined) {
+  constructor(connection: ClientConnection, deadlineMs: number, signal: AbortSignal | undefined) {
     this.isOver = connection.closed.aborted;
     this.#endMs = nowMs() + deadlineMs;
     this.#connection = connection;
@@ -114,20 +114,20 @@ class Lifetime {
  * @throws RequestFailed when the request is refused or aborted, or when its deadline passes
  */
 export async function perform(
-  connection: Connection,
-  given: Request,
+  connection: ClientConnection,
+  given: ClusterRequest,
   call: ChangeOptions,
   turn: Promise<unknown> | null = null,
-): Promise<Reply> {
+): Promise<ServedReply> {
   const { nodes, options, closed, batches } = connection;
   const deadlineMs = call.deadlineMs ?? options.deadlineMs;
-  let named: ReturnType<Connection['named']> | undefined;
+  let named: ReturnType<ClientConnection['named']> | undefined;
   const { idempotencyKey } = call;
   let request = idempotencyKey === undefined ? given : addKey(given, idempotencyKey);
   const lifetime = new Lifetime(connection, deadlineMs, call.signal);
   let { timeoutMs } = options;
   let [attempts, overloads, mayBeApplied] = [0, 0, false];
-  let last: { readonly node: string; readonly failure: Failure } | undefined;
+  let last: { readonly node: string; readonly failure: FailedAttempt } | undefined;
   let why = 'the previous request has not completed yet';
   try {
     if (turn !== null) await lifetime.awaitTurn(turn, Math.min(OVERLOAD.leastLeftMs, deadlineMs / 4));
@@ -210,14 +210,14 @@ export async function perform(
 }
 
 /** A repetition goes alone if another call of its batch may have caused the failure. */
-function repeatsAlone(failure: Failure | undefined, isCrowded: boolean): boolean {
+function repeatsAlone(failure: FailedAttempt | undefined, isCrowded: boolean): boolean {
   return failure !== undefined && !failure.isOverloaded && !(failure.isSilence && isCrowded);
 }
 
 /** Waits after an overload. Returns false at once if too little time would be left for another attempt. */
 async function backOff(
   lifetime: Lifetime,
-  { pauseMs = 0 }: Failure,
+  { pauseMs = 0 }: FailedAttempt,
   earlierOverloads: number,
 ): Promise<boolean> {
   const jitter = 1 + (randomBits() % 1000) / 2000;
@@ -228,16 +228,16 @@ async function backOff(
 }
 
 /** Tells the node how long the caller of a write still waits. */
-function addTimeout(request: Request, leftMs: number): Request {
+function addTimeout(request: ClusterRequest, leftMs: number): ClusterRequest {
   if (request.method === 'GET') return request;
   return { ...request, headers: { ...request.headers, 'actorum-timeout-ms': String(leftMs) } };
 }
 
-function addKey(request: Request, key: string): Request {
+function addKey(request: ClusterRequest, key: string): ClusterRequest {
   return { ...request, headers: { ...request.headers, 'idempotency-key': escapeKey(key) } };
 }
 
-function silence(request: Request, reason: string): Failure {
+function silence(request: ClusterRequest, reason: string): FailedAttempt {
   return {
     reason,
     applied: request.method === 'GET' ? false : 'unknown',

@@ -1,9 +1,9 @@
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import type { Consistency } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
-import type { Request } from './request.ts';
+import type { ClusterRequest } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
-import { INDEX, type Reply } from './responses.ts';
+import { INDEX, type ServedReply } from './responses.ts';
 
 /** A key with its value. */
 export type Entry<T> = {
@@ -47,27 +47,30 @@ export type Target = string | { readonly prefix: string };
 
 /** Reads a path from the log index that the consistency demands. */
 export function read(
-  connection: Connection,
-  request: Pick<Request, 'type' | 'key' | 'path' | 'isAlone'>,
+  connection: ClientConnection,
+  request: Pick<ClusterRequest, 'type' | 'key' | 'path' | 'isAlone'>,
   options: ReadOptions,
-): Promise<Reply> {
+): Promise<ServedReply> {
   const headers = consistencyHeaders(connection, options);
   return perform(connection, { ...request, method: 'GET', headers }, options);
 }
 
 /** A session read carries the session token; a linearizable read has no header. */
-export function consistencyHeaders(connection: Connection, options: ReadOptions): Record<string, string> {
+export function consistencyHeaders(
+  connection: ClientConnection,
+  options: ReadOptions,
+): Record<string, string> {
   const { consistency = connection.options.consistency } = options;
   return consistency === 'session' ? { [INDEX]: String(connection.index) } : {};
 }
 
 /** A key, and the index at which it was read. */
 export async function getEntry<T>(
-  connection: Connection,
+  connection: ClientConnection,
   key: string,
   options: ReadOptions,
 ): Promise<{ readonly entry: Entry<T | undefined>; readonly index: number }> {
-  const reply = await read(connection, { type: 'get', key, path: pathOf(key) }, options);
+  const reply = await read(connection, { type: 'get', key, path: keyPathOf(key) }, options);
   if (reply.mode === 'vv') return { entry: toEntry<T>('get', { ...(reply.body as object), key }), index: 0 };
   const value = reply.status === 404 ? undefined : (reply.body as T);
   return { entry: { key, value, index: reply.written }, index: reply.index };
@@ -107,8 +110,8 @@ const LONGEST_PAGE = 1000;
  * @param continueFrom returns further parameters for the page after this one
  */
 export async function* pagesOf<Item>(
-  connection: Connection,
-  request: Pick<Request, 'type' | 'key' | 'path'>,
+  connection: ClientConnection,
+  request: Pick<ClusterRequest, 'type' | 'key' | 'path'>,
   query: Query,
   options: PageOptions,
   continueFrom: (page: Page<Item>) => Query = () => ({}),
@@ -133,8 +136,8 @@ export async function* pagesOf<Item>(
 }
 
 /** The entries whose keys have a prefix, page by page. All pages are of the index `at`, or of that of the first. */
-export function entriesOf<T>(
-  connection: Connection,
+export function listEntries<T>(
+  connection: ClientConnection,
   { prefix = '', ...options }: ListOptions,
   at?: number,
 ): AsyncGenerator<Page<Entry<T>>, void> {
@@ -144,7 +147,7 @@ export function entriesOf<T>(
   );
 }
 
-export function pathOf(key: string): string {
+export function keyPathOf(key: string): string {
   return `/kv/${encodeURIComponent(key)}`;
 }
 

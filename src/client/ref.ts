@@ -60,7 +60,7 @@ const detached = (subscription: Subscription): Unsubscribable => ({
 });
 
 /** Calls `handle` with the events of one type, or with all for `*`. */
-export function listen<M extends AnyStateMachine>(
+export function listenForEvents<M extends AnyStateMachine>(
   emissions: Observable<Emission<M>>,
   type: string,
   handle: (event: never, mark?: ProgressMark) => void,
@@ -210,7 +210,7 @@ export class ClusterActorRef<M extends AnyStateMachine = AnyStateMachine>
   readonly on = <T extends EmittedFrom<M>['type'] | '*'>(
     type: T,
     handle: (event: EmittedFrom<M> & (T extends '*' ? unknown : { type: T }), mark?: ProgressMark) => void,
-  ): Unsubscribable => listen(this.#emitted, type, handle);
+  ): Unsubscribable => listenForEvents(this.#emitted, type, handle);
 
   /** Registers a listener that is called whenever `send` fails. */
   readonly onRefused = (handle: (refused: RefusedEvent<M>) => void): Unsubscribable => {

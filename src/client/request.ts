@@ -1,5 +1,5 @@
 /** A request that any node of the cluster can serve. */
-export type Request = {
+export type ClusterRequest = {
   /** The name of the operation, for errors: `put`, `get` … */
   readonly type: string;
   readonly key: string;

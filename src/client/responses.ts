@@ -1,6 +1,6 @@
 import type { Json } from '../../machines/json.ts';
 import { parseJson } from '../../machines/json.ts';
-import type { Request } from './request.ts';
+import type { ClusterRequest } from './request.ts';
 import { inBrief, type Refusal } from './request-failed.ts';
 
 /** What the responses of a node mean, and the errors without a response. */
@@ -12,7 +12,7 @@ export const INDEX = 'actorum-index';
 export const MODE = 'actorum-mode';
 
 /** A request that was carried out. */
-export type Reply = {
+export type ServedReply = {
   readonly status: number;
   readonly body: Json;
   /** The index of the log at which the request was applied or read. */
@@ -40,7 +40,7 @@ export function toRawResponse({ status, headers }: Response, text: string): RawR
 }
 
 /** An attempt that failed. */
-export type Failure = {
+export type FailedAttempt = {
   readonly reason: string;
   readonly status?: number;
   readonly applied: false | 'unknown';
@@ -63,10 +63,14 @@ const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503
  * Interprets a complete response.
  * @param seen the highest index that the session had seen when the request was sent
  */
-export function classify(request: Request, response: RawResponse, seen: number): Reply | Failure {
+export function classify(
+  request: ClusterRequest,
+  response: RawResponse,
+  seen: number,
+): ServedReply | FailedAttempt {
   const { status, header, body, text } = response;
   const isRead = request.method === 'GET';
-  const unusable = (reason: string): Failure => {
+  const unusable = (reason: string): FailedAttempt => {
     return { reason, status, applied: isRead ? false : 'unknown', isTransient: true };
   };
   const mode = header(MODE);
@@ -99,7 +103,7 @@ export function classify(request: Request, response: RawResponse, seen: number):
  * Interprets a response that is no success. Only a node's error is definite, and each has the field `applied`. Any other
  * response comes from a proxy, which may have passed the request on, and may have a route again soon.
  */
-export function refusal(request: Request, { status, header, body }: RawResponse): Failure {
+export function refusal(request: ClusterRequest, { status, header, body }: RawResponse): FailedAttempt {
   const { text, applied, value, accepts, issues, filling, overloaded } = (body ?? {}) as {
     readonly [name: string]: Json;
   };
@@ -131,7 +135,7 @@ const UNSENT = /^(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|.*(
 const UNTRUSTED = /SELF_SIGNED|UNABLE_TO_/;
 
 /** Interprets an error of `fetch`, which has Node's error as its `cause`. */
-export function networkFailure(request: Request, error: unknown): Failure {
+export function networkFailure(request: ClusterRequest, error: unknown): FailedAttempt {
   const { code, message } = (causeOf(error) ?? {}) as { readonly code?: unknown; readonly message?: unknown };
   const name = String(code);
   const isCertain = request.method === 'GET' || UNSENT.test(name);

@@ -1,6 +1,6 @@
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import type { CallOptions } from './perform.ts';
-import { type ListOptions, pagesOf, pathOf, read } from './reads.ts';
+import { keyPathOf, type ListOptions, pagesOf, read } from './reads.ts';
 import { RequestFailed } from './request-failed.ts';
 
 /** One node's view of a key in the conflict store, in `vv` mode. */
@@ -18,11 +18,11 @@ export type Siblings<T> = {
 };
 
 export async function readSiblings<T>(
-  connection: Connection,
+  connection: ClientConnection,
   key: string,
   options: CallOptions,
 ): Promise<Siblings<T>> {
-  const reply = await read(connection, { type: 'siblings', key, path: pathOf(key) }, options);
+  const reply = await read(connection, { type: 'siblings', key, path: keyPathOf(key) }, options);
   checkMode('siblings', key, connection);
   // The error for a missing key has only the context.
   const { values = [], conflict = false, context } = reply.body as Partial<Siblings<T>> & { context: string };
@@ -30,7 +30,7 @@ export async function readSiblings<T>(
 }
 
 export async function* listSiblings<T>(
-  connection: Connection,
+  connection: ClientConnection,
   { prefix = '', ...options }: ListOptions,
 ): AsyncGenerator<Siblings<T>, void> {
   const request = { type: 'listSiblings', key: prefix, path: '/kv' };
@@ -40,7 +40,7 @@ export async function* listSiblings<T>(
   }
 }
 
-function checkMode(type: string, key: string, { mode }: Connection): void {
+function checkMode(type: string, key: string, { mode }: ClientConnection): void {
   if (mode === 'vv') return;
   throw new RequestFailed(
     { type, key, applied: false, status: 400, node: undefined, attempts: 1 },

@@ -3,7 +3,7 @@ import { STATUSES } from '../../machines/server/actor-requests.ts';
 import {
   conditions,
   createChecker,
-  describe,
+  describeArgument,
   fields,
   PLAIN_OBJECT,
   rule,
@@ -142,7 +142,7 @@ function write(entries: v.ObjectEntries): v.GenericSchema {
       const other = dataset.typed && options.ifUnchanged?.key;
       if (other && String(other) !== String(key))
         addIssue({
-          message: `options.ifUnchanged is an entry of ${describe(other)}, but key is ${describe(key)}`,
+          message: `options.ifUnchanged is an entry of ${describeArgument(other)}, but key is ${describeArgument(key)}`,
         });
     }),
   );

@@ -12,12 +12,12 @@ import {
   timeout,
 } from 'rxjs';
 import { abortable } from '../util/abort.ts';
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import { nowMs } from './platform.ts';
-import type { Request } from './request.ts';
+import type { ClusterRequest } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
-import { type Failure, networkFailure, refusal, toRawResponse } from './responses.ts';
+import { type FailedAttempt, networkFailure, refusal, toRawResponse } from './responses.ts';
 import type { Demand } from './watch.ts';
 
 /** The server-sent events of one index. A transaction has several, and only its last one has an id. */
@@ -55,8 +55,8 @@ export class RenewalGrace {
  *   longer have the events.
  */
 export function follow(
-  connection: Connection,
-  request: Request,
+  connection: ClientConnection,
+  request: ClusterRequest,
   after: number | string,
   demand: Demand,
 ): Observable<StreamEvent> {
@@ -111,15 +111,15 @@ export function follow(
 
 /** A node or a proxy has responded with something other than a stream. */
 class Refused {
-  readonly failure: Failure;
+  readonly failure: FailedAttempt;
 
-  constructor(failure: Failure) {
+  constructor(failure: FailedAttempt) {
     this.failure = failure;
   }
 }
 
 /** Interprets an error of `eventsFrom`. */
-export function failureOf(request: Request, error: unknown): Failure {
+export function failureOf(request: ClusterRequest, error: unknown): FailedAttempt {
   return error instanceof Refused ? error.failure : networkFailure(request, error);
 }
 
@@ -128,9 +128,9 @@ export function failureOf(request: Request, error: unknown): Failure {
  * credentials. Any other end is an error.
  */
 export function eventsFrom(
-  connection: Connection,
+  connection: ClientConnection,
   node: ClusterNode,
-  request: Request,
+  request: ClusterRequest,
   demand: Demand,
 ): Observable<ReturnType<typeof fieldsOf>> {
   const open = async (signal: AbortSignal) => {

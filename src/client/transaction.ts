@@ -1,4 +1,4 @@
-import type { Connection } from './connection.ts';
+import type { ClientConnection } from './connection.ts';
 import { type ChangeOptions, perform } from './perform.ts';
 import { consistencyHeaders, type Entry, type ReadOptions } from './reads.ts';
 
@@ -57,7 +57,7 @@ export type TransactionResult<T = unknown> = {
 };
 
 export async function transact<T>(
-  connection: Connection,
+  connection: ClientConnection,
   transaction: Transaction,
   options: ChangeOptions & ReadOptions,
 ): Promise<TransactionResult<T>> {

@@ -13,7 +13,7 @@ export type TrueWrite = {
 };
 
 /** An acknowledged write that is gone, although no later write by a client that had seen it replaced it. */
-export type Loss = {
+export type CausalLoss = {
   readonly id: string;
   /** The writes that are there instead; if no value is shown, the deletes. */
   readonly survivors: readonly string[];
@@ -24,7 +24,7 @@ export type Loss = {
 };
 
 export type Anomalies = {
-  readonly lost: readonly Loss[];
+  readonly lost: readonly CausalLoss[];
   /** Versions that are shown although a write replaced them whose client had seen them. */
   readonly falseSiblings: readonly string[];
 };

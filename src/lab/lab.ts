@@ -1,10 +1,10 @@
-import type { Experiment, Finding, LabOptions, StrategyVerdict } from './experiments/experiment.ts';
+import type { Experiment, LabFinding, LabOptions, StrategyVerdict } from './experiments/experiment.ts';
 import { EXPERIMENTS } from './experiments/index.ts';
 
 /** The results of all experiments, which ran with the same options. */
-export type Results = { readonly options: LabOptions; readonly found: readonly Found[] };
+export type LabResults = { readonly options: LabOptions; readonly found: readonly ExperimentResult[] };
 
-export type Found = { readonly experiment: Experiment; readonly finding: Finding };
+export type ExperimentResult = { readonly experiment: Experiment; readonly finding: LabFinding };
 
 /** Whether a verdict is what theory predicts. */
 export function holds({ outcome, expected }: StrategyVerdict): boolean {
@@ -12,7 +12,7 @@ export function holds({ outcome, expected }: StrategyVerdict): boolean {
 }
 
 /** Describes the verdicts that theory does not predict. */
-export function surprises({ found }: Results): string[] {
+export function surprises({ found }: LabResults): string[] {
   return found.flatMap(({ experiment, finding }) =>
     finding.verdicts
       .filter((verdict) => !holds(verdict))
@@ -32,7 +32,7 @@ export function runLab(
   options: LabOptions,
   names: readonly string[] = [],
   began: (experiment: Experiment) => void = () => {},
-): Results {
+): LabResults {
   const chosen = EXPERIMENTS.filter(({ name }) => names.length === 0 || names.includes(name));
   const found = chosen.map((experiment) => {
     began(experiment);
@@ -42,7 +42,7 @@ export function runLab(
 }
 
 /** The results as plain data, for `--json` and the report. The same options give the same bytes. */
-export function dataOf({ options, found }: Results) {
+export function dataOf({ options, found }: LabResults) {
   return {
     format: 'actorum-lab',
     version: 1,

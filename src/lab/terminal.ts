@@ -1,10 +1,10 @@
 import {
-  type Finding,
+  type LabFinding,
   listDroppedWrites,
   type StrategyOutcome,
   type StrategyVerdict,
 } from './experiments/experiment.ts';
-import { type Found, holds, type Results } from './lab.ts';
+import { type ExperimentResult, holds, type LabResults } from './lab.ts';
 import { titleOf } from './strategies/index.ts';
 
 const STRATEGY_COLUMNS = 46;
@@ -24,13 +24,13 @@ const WORDS: { readonly [outcome in StrategyOutcome]?: (clients: string, count: 
 };
 
 /** The results for a terminal: for each experiment its question, a line for each strategy, and the conclusion. */
-export function printed({ options, found }: Results, withDetails: boolean): string {
+export function printed({ options, found }: LabResults, withDetails: boolean): string {
   const { nodes, skewMs, epsilonMs = skewMs, seed } = options;
   const settings = `(${nodes} nodes, the fast clock is ${skewMs} ms ahead, ε is ${epsilonMs} ms, seed ${seed})\n`;
   return [...found.map((one) => experimentText(one, withDetails)), settings].join('\n');
 }
 
-function experimentText({ experiment, finding }: Found, withDetails: boolean): string {
+function experimentText({ experiment, finding }: ExperimentResult, withDetails: boolean): string {
   const { name, title, question, lesson } = experiment;
   const withEvidence = withDetails || DEMONSTRATIONS.includes(name);
   const verdicts = finding.verdicts.flatMap((verdict) => {
@@ -52,7 +52,7 @@ function experimentText({ experiment, finding }: Found, withDetails: boolean): s
 }
 
 /** Experiments without stories have measurements, which the summary of the verdict contains. */
-function outcomeText({ strategy, outcome, summary }: StrategyVerdict, { stories }: Finding): string {
+function outcomeText({ strategy, outcome, summary }: StrategyVerdict, { stories }: LabFinding): string {
   const story = stories.find((one) => one.strategy === strategy);
   const words = WORDS[outcome];
   if (story === undefined || words === undefined) return summary;

@@ -3,7 +3,7 @@ import { ERROR } from '../../machines/error-codes.ts';
 import type { Json } from '../../machines/json.ts';
 import { parseJson } from '../../machines/json.ts';
 import type { Disk } from '../runtime/ports.ts';
-import { read } from '../wire/messages.ts';
+import { parseWithSchema } from '../wire/messages.ts';
 import { type Fields, isCount, isFields } from '../wire/values.ts';
 
 /** A hundred years in either direction. */
@@ -56,7 +56,7 @@ export class FaultHandler {
     const { src, dest, body }: Fields = isFields(message) ? message : {};
     if (!isFields(body) || body.type !== 'inject') return false;
     if (typeof src !== 'string' || typeof dest !== 'string') return false;
-    const request = read(INJECT_SCHEMA, body);
+    const request = parseWithSchema(INJECT_SCHEMA, body);
     if (request.ok) {
       const { clock_offset_ms: offsetMs, sync_delay_ms: delayMs } = request.value;
       if (offsetMs !== undefined) this.clockOffsetMs = offsetMs ?? this.#initialSettings.clockOffsetMs;

@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import { registerActors, registerProtocol, registerServedNodes } from '../cli/sim.ts';
-import { MODULE_RUNS, replyTo, type Task } from '../testing/simulator/task.ts';
+import { MODULE_RUNS, replyTo, type SimulationTask } from '../testing/simulator/task.ts';
 
 /** A process of `processPool` (worker-pool.ts). Its argument is the module of `--actors`, or empty. */
 
@@ -24,7 +24,7 @@ process.on('SIGINT', () => {});
 process.stdout.write = () => true;
 if (process.argv[2]) await registerActors(process.argv[2], loadServerTools);
 
-export default async (task: Task) => {
+export default async (task: SimulationTask) => {
   const file = task.options.protocol?.file;
   if (file !== undefined && !MODULE_RUNS.has(file)) await registerProtocol(file);
   await registerServedNodes(task.options.nemesis, loadServerTools);

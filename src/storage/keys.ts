@@ -63,9 +63,9 @@ function decodeNumberAt(key: Key, position: number): number {
   return value;
 }
 
-export type Slot = 0 | 1;
+export type SuperblockSlot = 0 | 1;
 
-export function superblockKey(slot: Slot, copy: Slot): Key {
+export function superblockKey(slot: SuperblockSlot, copy: SuperblockSlot): Key {
   return `B${slot}${copy}`;
 }
 

@@ -2,7 +2,7 @@ import type { Json } from '../../machines/json.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
 import { describeWriter, isSupported, OLDEST_FORMAT } from '../wire/format.ts';
 import type { Engine, Key, Put } from './engine.ts';
-import { type Slot, superblockKey } from './keys.ts';
+import { type SuperblockSlot, superblockKey } from './keys.ts';
 import type { Codec } from './records.ts';
 import { createCorruptionError, StorageError } from './storage-error.ts';
 
@@ -108,7 +108,7 @@ export function superblockPuts<V>(
   writesBothSlots: boolean,
   corruptCopies: readonly Key[],
 ): Put<V>[] {
-  const ownSlot: Slot = superblock.batch % 2 === 0 ? 0 : 1;
+  const ownSlot: SuperblockSlot = superblock.batch % 2 === 0 ? 0 : 1;
   const content = superblock as unknown as Json;
   if (!writesBothSlots && corruptCopies.length === 0) {
     const [first, second] = KEYS_BY_SLOT[ownSlot];
@@ -117,7 +117,7 @@ export function superblockPuts<V>(
       [second, codec.encode(second, content)],
     ];
   }
-  const slots: readonly Slot[] = writesBothSlots ? [ownSlot, ownSlot === 0 ? 1 : 0] : [ownSlot];
+  const slots: readonly SuperblockSlot[] = writesBothSlots ? [ownSlot, ownSlot === 0 ? 1 : 0] : [ownSlot];
   return slots.flatMap((slot) => {
     const isSecondFirst =
       corruptCopies.includes(superblockKey(slot, 1)) && !corruptCopies.includes(superblockKey(slot, 0));
@@ -126,7 +126,7 @@ export function superblockPuts<V>(
   });
 }
 
-const COPIES: readonly Slot[] = [0, 1];
+const COPIES: readonly SuperblockSlot[] = [0, 1];
 /** The keys of both copies, for each slot. */
 const KEYS_BY_SLOT = [
   [superblockKey(0, 0), superblockKey(0, 1)],
@@ -134,7 +134,7 @@ const KEYS_BY_SLOT = [
 ] as const;
 
 /** The state of one of the four copies of the superblock. */
-type SuperblockCopy = { readonly slot: Slot; readonly copy: Slot } & (
+type SuperblockCopy = { readonly slot: SuperblockSlot; readonly copy: SuperblockSlot } & (
   | { readonly status: 'absent' | 'corrupt' }
   | { readonly status: 'intact'; readonly superblock: Superblock }
 );
@@ -209,7 +209,12 @@ function createUnknownFormatError(format: number): StorageError {
   );
 }
 
-function readCopy<V>(engine: Engine<V>, codec: Codec<V>, slot: Slot, copy: Slot): SuperblockCopy {
+function readCopy<V>(
+  engine: Engine<V>,
+  codec: Codec<V>,
+  slot: SuperblockSlot,
+  copy: SuperblockSlot,
+): SuperblockCopy {
   const key = superblockKey(slot, copy);
   const value = engine.get(key);
   if (value === null) return { slot, copy, status: 'absent' };

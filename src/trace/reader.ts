@@ -3,10 +3,10 @@ import { isFields } from '../wire/values.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from './format.ts';
 
 /** An error in a line, as one sentence without its subject. */
-export type Problem = { readonly problem: string };
+export type TraceProblem = { readonly problem: string };
 
 /** Parses the first line of a trace. */
-export function parseHeader(line: string): TraceHeader | Problem {
+export function parseHeader(line: string): TraceHeader | TraceProblem {
   const value = parseJson(line);
   if (!isFields(value) || value.format !== TRACE_FORMAT) {
     return { problem: `is not a trace: its first line has no "format":"${TRACE_FORMAT}"` };
@@ -23,7 +23,7 @@ export function parseHeader(line: string): TraceHeader | Problem {
 }
 
 /** Parses any other line. Checks only the fields that the readers of records need. */
-export function parseRecord(line: string): TraceRecord | Problem {
+export function parseRecord(line: string): TraceRecord | TraceProblem {
   const value = parseJson(line);
   if (value === undefined) return { problem: 'is not JSON' };
   if (!isFields(value)) return { problem: 'is JSON but not a record' };

@@ -2,7 +2,7 @@ import type { Json } from '../../machines/json.ts';
 import type { Edit, FaultRecord, StateValue, StepRecord, TraceRecord, VerdictRecord } from './format.ts';
 
 /** The state of the cluster at one record of a trace: every node, and the state and context of every actor. */
-export type World = {
+export type TraceWorld = {
   /** The time of the latest record. */
   t: number;
   readonly nodes: Map<string, NodeView>;
@@ -21,12 +21,12 @@ export type NodeView = {
   /** The node sends messages, but records no steps: it is not one of our programs. */
   readonly isOpaque?: true;
   /** The context of its raft chart just before its latest crash. */
-  readonly crashedRaft?: ActorView['context'] | undefined;
+  readonly crashedRaft?: TracedActor['context'] | undefined;
   /** Ordered by their latest record, the oldest first. */
-  readonly actors: Map<string, ActorView>;
+  readonly actors: Map<string, TracedActor>;
 };
 
-export type ActorView = {
+export type TracedActor = {
   readonly chart: string;
   readonly state: StateValue;
   /** The state before the latest event. */
@@ -44,14 +44,14 @@ export type ActorView = {
 /** The most actors that are kept for each node. Those without recent records are removed first. */
 const MAX_ACTORS = 200;
 
-export function emptyWorld(nodes: readonly string[]): World {
-  const world: World = { t: 0, nodes: new Map(), cut: [], charts: {}, verdict: null };
+export function emptyWorld(nodes: readonly string[]): TraceWorld {
+  const world: TraceWorld = { t: 0, nodes: new Map(), cut: [], charts: {}, verdict: null };
   for (const node of nodes) nodeIn(world, node);
   return world;
 }
 
 /** A copy that later records do not change. */
-export function copyOf(world: World): World {
+export function copyOf(world: TraceWorld): TraceWorld {
   const nodes = new Map(
     [...world.nodes].map(([name, node]) => [name, { ...node, actors: new Map(node.actors) }]),
   );
@@ -59,7 +59,7 @@ export function copyOf(world: World): World {
 }
 
 /** Applies one record. */
-export function apply(world: World, record: TraceRecord): void {
+export function apply(world: TraceWorld, record: TraceRecord): void {
   world.t = record.t;
   switch (record.kind) {
     case 'step':
@@ -82,7 +82,7 @@ export function apply(world: World, record: TraceRecord): void {
   }
 }
 
-function applyStep(world: World, record: StepRecord): void {
+function applyStep(world: TraceWorld, record: StepRecord): void {
   const { actors } = nodeIn(world, record.node);
   const { actor, ended } = record;
   const known = actors.get(actor);
@@ -94,7 +94,7 @@ function applyStep(world: World, record: StepRecord): void {
 }
 
 /** @param known the actor before the step */
-export function actorAfter(record: StepRecord, known: ActorView | undefined): ActorView {
+export function actorAfter(record: StepRecord, known: TracedActor | undefined): TracedActor {
   const { chart, state, event, t, context, changed } = record;
   // One message may cause several events, of which the last changes nothing.
   const edits = record.edits ?? (known?.t === t ? known.edits : undefined);
@@ -114,7 +114,7 @@ export function actorAfter(record: StepRecord, known: ActorView | undefined): Ac
  * Removes one register, session or other actor of which there are many. The main actors of a node have no space or
  * slash in their names, and are kept.
  */
-function forgetOne(actors: Map<string, ActorView>): void {
+function forgetOne(actors: Map<string, TracedActor>): void {
   for (const name of actors.keys()) {
     if (!/[ /]/.test(name)) continue;
     actors.delete(name);
@@ -122,7 +122,7 @@ function forgetOne(actors: Map<string, ActorView>): void {
   }
 }
 
-function applyFault(world: World, { fault, nodes = [], cut = [], text }: FaultRecord): void {
+function applyFault(world: TraceWorld, { fault, nodes = [], cut = [], text }: FaultRecord): void {
   switch (fault) {
     case 'partition':
       world.cut = cut;
@@ -153,11 +153,11 @@ function applyFault(world: World, { fault, nodes = [], cut = [], text }: FaultRe
 
 const RUNNING = { up: true, reason: null, paused: false } as const;
 
-function change(world: World, name: string, patch: Partial<Omit<NodeView, 'actors'>>): void {
+function change(world: TraceWorld, name: string, patch: Partial<Omit<NodeView, 'actors'>>): void {
   world.nodes.set(name, { ...nodeIn(world, name), ...patch });
 }
 
-function nodeIn(world: World, name: string): NodeView {
+function nodeIn(world: TraceWorld, name: string): NodeView {
   const known = world.nodes.get(name);
   if (known !== undefined) return known;
   const node: NodeView = { ...RUNNING, actors: new Map() };
@@ -170,15 +170,15 @@ export type WorldJson = {
   readonly t: number;
   readonly nodes: readonly (readonly [
     string,
-    Omit<NodeView, 'actors'> & { readonly actors: readonly (readonly [string, ActorView])[] },
+    Omit<NodeView, 'actors'> & { readonly actors: readonly (readonly [string, TracedActor])[] },
   ])[];
-} & Pick<World, 'cut' | 'charts' | 'verdict'>;
+} & Pick<TraceWorld, 'cut' | 'charts' | 'verdict'>;
 
-export function worldToJson({ nodes, ...more }: World): WorldJson {
+export function worldToJson({ nodes, ...more }: TraceWorld): WorldJson {
   return { ...more, nodes: [...nodes].map(([name, node]) => [name, { ...node, actors: [...node.actors] }]) };
 }
 
-export function worldFromJson({ nodes, ...more }: WorldJson): World {
+export function worldFromJson({ nodes, ...more }: WorldJson): TraceWorld {
   const entries = nodes.map(([name, node]) => [name, { ...node, actors: new Map(node.actors) }] as const);
   return { ...more, nodes: new Map(entries) };
 }

@@ -24,7 +24,7 @@ export type ServiceRow = {
   readonly share: number | null;
 };
 
-export type Service = {
+export type ServiceWindows = {
   readonly widthMs: number;
   /** The first row is for all nodes together, the others for one node each. */
   readonly rows: readonly ServiceRow[];
@@ -44,7 +44,7 @@ export function serviceOf(
   nodes: readonly string[],
   endMs: number,
   load: { readonly fromMs: number; readonly toMs: number },
-): Service {
+): ServiceWindows {
   let widthMs = WIDTH_MS;
   while (endMs / widthMs > MAX_WINDOWS) widthMs *= 2;
   const size = Math.max(1, Math.ceil(endMs / widthMs));

@@ -6,9 +6,9 @@ import {
   ECHO,
   INIT,
   keyValueProtocol,
-  type Operations,
+  type OperationSchemas,
   type Protocol,
-  read,
+  parseWithSchema,
   unknownType,
 } from './messages.ts';
 import { isPeerType, peerMessage } from './peer-messages.ts';
@@ -145,7 +145,7 @@ function decodeBody(
 }
 
 function decodeInit({ src, dest }: Envelope, body: Body, msgId: number | null): Decoded {
-  const init = read(INIT, body);
+  const init = parseWithSchema(INIT, body);
   if (!init.ok) return refused({ src, dest }, msgId, init.text, true);
   const { node_id: nodeId, node_ids: nodeIds } = init.value;
   return { type: 'init.received', client: src, msgId, nodeId, nodeIds };
@@ -157,10 +157,10 @@ function decodeRequest(
   msgId: number | null,
   bytes: number,
   text: string,
-  known: Operations,
+  known: OperationSchemas,
 ): Decoded {
   const op = known.get(body.type);
-  const result = op === undefined ? read(ECHO, body) : read(op, body);
+  const result = op === undefined ? parseWithSchema(ECHO, body) : parseWithSchema(op, body);
   if (!result.ok) return refused({ src, dest }, msgId, result.text);
   const inexact = inexactNumber(text);
   if (inexact !== null) return refused({ src, dest }, msgId, inexactField(inexact));

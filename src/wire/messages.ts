@@ -274,9 +274,9 @@ const RYW_READ = v.pipe(
 );
 
 /** The schema of each operation, by the type of its request. */
-export type Operations = ReadonlyMap<string, v.GenericSchema<unknown, Opaque>>;
+export type OperationSchemas = ReadonlyMap<string, v.GenericSchema<unknown, Opaque>>;
 
-const LOG_OPERATIONS: Operations = new Map<string, v.GenericSchema<unknown, NodeOperation>>([
+const LOG_OPERATIONS: OperationSchemas = new Map<string, v.GenericSchema<unknown, NodeOperation>>([
   ['read', READ],
   ['write', WRITE],
   ['cas', CAS],
@@ -288,7 +288,7 @@ const LOG_OPERATIONS: Operations = new Map<string, v.GenericSchema<unknown, Node
 export type Protocol = {
   readonly workload: Workload;
   /** The operations that clients may request. */
-  readonly operations: Operations;
+  readonly operations: OperationSchemas;
   /** The content of Raft's messages. A workload without a log ignores it. */
   readonly shapes: StateMachineShapes;
 };
@@ -335,11 +335,11 @@ export const INIT = v.pipe(
 );
 
 /** The result of parsing a body: the parsed value, or the text of error 12. */
-export type Read<T> =
+export type ParsedBody<T> =
   { readonly ok: true; readonly value: T } | { readonly ok: false; readonly text: string };
 
 /** Parses a body with a schema. An error text names the first wrong field. */
-export function read<T>(schema: v.GenericSchema<unknown, T>, body: object): Read<T> {
+export function parseWithSchema<T>(schema: v.GenericSchema<unknown, T>, body: object): ParsedBody<T> {
   const result = v.safeParse(schema, body, { abortEarly: true });
   if (result.success) return { ok: true, value: result.output };
   return { ok: false, text: explain(result.issues[0], schema) };

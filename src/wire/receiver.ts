@@ -22,7 +22,7 @@ import {
   unknownToClients,
 } from './codec.ts';
 import { LESSON_REQUESTS } from './lesson-requests.ts';
-import { keyValueProtocol, read, unknownType } from './messages.ts';
+import { keyValueProtocol, parseWithSchema, unknownType } from './messages.ts';
 import { bytesOfJson, isCount, KEY_LIMIT_BYTES, nestsTooDeep, wrongField } from './values.ts';
 
 /**
@@ -230,7 +230,7 @@ function findRequestError(workload: Workload, body: JsonEvent, msgId: ReplyTo) {
     return { code: ERROR.notSupported, text: unknownType(body.type, { workload, operations: new Map() }) };
   if (msgId !== null && !isCount(msgId))
     return { code: ERROR.malformedRequest, text: describeWrongMsgId(msgId) };
-  const result = read(schema, body);
+  const result = parseWithSchema(schema, body);
   return result.ok ? null : { code: ERROR.malformedRequest, text: result.text };
 }
 

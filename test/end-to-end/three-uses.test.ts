@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { listCharts, listClients, type ProtocolDefinition } from '../../src/maelstrom/protocol/definition.ts';
-import { listMembers, roleOf } from '../../src/maelstrom/protocol/roles.ts';
+import { membersByRole, roleOf } from '../../src/maelstrom/protocol/roles.ts';
 import { machinesIn, withChildMachines } from '../../src/runtime/introspection/machines.ts';
 import { Coverage, mutantsOf, type PartialModel, pathsOf, takePath } from '../../src/testing/paths/index.ts';
 import { bindToNodes, countNodes } from '../../src/testing/workloads/user-protocol.ts';
@@ -86,7 +86,7 @@ describe.each(PROTOCOLS)('%s', (file) => {
       const outputs = Object.fromEntries(
         steps.flatMap(({ event }) => ('output' in event ? [[Object(event).actorId, [event.output]]] : [])),
       );
-      const input = { id, nodes, roles: listMembers(definition.roles, nodes), stored: {} };
+      const input = { id, nodes, roles: membersByRole(definition.roles, nodes), stored: {} };
       const events = (state: AnyMachineSnapshot) => eventsAt(state).map(({ event }) => event);
       // A call that has only failed in this run has no known output.
       expectPaths({ machine, inputs: [input], outputs: { ...outputs, rpc: [] }, events });

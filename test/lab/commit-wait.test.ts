@@ -5,7 +5,7 @@ import { runLab, surprises } from '../../src/lab/lab.ts';
 import type { Script } from '../../src/lab/script.ts';
 import { type Story, tell } from '../../src/lab/story.ts';
 import { STRATEGIES } from '../../src/lab/strategies/index.ts';
-import { commitWait } from '../../src/lab/strategies/last-writer-wins.ts';
+import { commitWaitStrategy } from '../../src/lab/strategies/last-writer-wins.ts';
 import { wall } from '../../src/lab/strategies/wall.ts';
 import { MORE, soakOnly } from '../support/more.ts';
 import { histories, NODES, SETTINGS } from './histories.ts';
@@ -48,7 +48,7 @@ describe('commit-wait, compared with the true time', () => {
     fc.assert(
       fc.property(within, ([ms, errors, script]) => {
         const skewMs = Object.fromEntries(NODES.map((node, i) => [node, errors[i]!]));
-        const story = tell({ ...script, skewMs }, commitWait, settings(ms));
+        const story = tell({ ...script, skewMs }, commitWaitStrategy, settings(ms));
         const stamps = timestamps(story);
         const writes = [...story.writes.values()];
         for (const first of writes) {
@@ -68,7 +68,7 @@ describe('commit-wait, compared with the true time', () => {
     fc.assert(
       fc.property(uncertainty, (ms) => {
         const inversions = (errorMs: number) =>
-          inversionsIn(tell(twoWrites(errorMs, -errorMs, 0), commitWait, settings(ms)));
+          inversionsIn(tell(twoWrites(errorMs, -errorMs, 0), commitWaitStrategy, settings(ms)));
         expect(inversions(ms)).toBe(0);
         expect(inversions(ms + 1)).toBe(1);
       }),
@@ -80,7 +80,7 @@ describe('commit-wait, compared with the true time', () => {
     fc.assert(
       fc.property(histories, uncertainty, (script, ms) => {
         const acked = new Set<string>();
-        for (const { happening, versions } of tell(script, commitWait, settings(ms)).events) {
+        for (const { happening, versions } of tell(script, commitWaitStrategy, settings(ms)).events) {
           if (happening.type === 'ack') acked.add(happening.id);
           for (const { id } of versions) {
             expect(acked.has(id) || (happening.type === 'ack' && happening.id === id)).toBe(true);
@@ -93,14 +93,14 @@ describe('commit-wait, compared with the true time', () => {
 
   it('waits for twice the uncertainty, in whole milliseconds', () => {
     for (const ms of [0, 1, 7, 100]) {
-      const { writes } = tell(twoWrites(0, 0, 10), commitWait, settings(ms));
+      const { writes } = tell(twoWrites(0, 0, 10), commitWaitStrategy, settings(ms));
       for (const { beganMs, ackedMs } of writes.values()) expect(ackedMs - beganMs).toBe(2 * ms + 1);
     }
   });
 
   it('is necessary: without it, clocks with the same errors give timestamps in the wrong order', () => {
     expect(inversionsIn(tell(chainScript(3, 50, 1), wall, settings(50)))).toBeGreaterThan(0);
-    expect(inversionsIn(tell(chainScript(3, 50, 1), commitWait, settings(50)))).toBe(0);
+    expect(inversionsIn(tell(chainScript(3, 50, 1), commitWaitStrategy, settings(50)))).toBe(0);
   });
 
   it.each([0, 100, ...soakOnly(1, 5000)])(

@@ -31,7 +31,7 @@ export function pickFilters<Given extends { readonly [Name in FilterName]?: unkn
 export type Fields = { readonly [name: string]: string | number | boolean | null };
 
 /** What lists and counts show of an actor's state. */
-export type Summary<Value = Json> = {
+export type StateSummary<Value = Json> = {
   readonly value: Value;
   readonly status: ActorStatus;
   /** The `version` of the machine that last saved the actor; null if it has none. */
@@ -42,14 +42,14 @@ export type Summary<Value = Json> = {
   readonly retrying?: true;
 };
 
-export type ListItem<Value = Json> = Summary<Value> & {
+export type ListItem<Value = Json> = StateSummary<Value> & {
   readonly id: string;
   readonly index: number;
   readonly fields: Fields;
 };
 
 /** The actors with the same state value, status and version. `since` is that of the oldest. */
-export type CountGroup<Value = Json> = Summary<Value> & { readonly count: number };
+export type CountGroup<Value = Json> = StateSummary<Value> & { readonly count: number };
 
 export type BulkResult = {
   readonly changed: number;

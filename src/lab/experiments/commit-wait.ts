@@ -119,7 +119,7 @@ function believing(strategy: Strategy, uncertaintyMs: number): Strategy {
   };
 }
 
-export const commitWait: Experiment = {
+export const commitWaitExperiment: Experiment = {
   name: 'commit-wait',
   title: 'Waiting out clock uncertainty',
   question:

@@ -1,5 +1,5 @@
 import { compare } from '../../../machines/clocks/version-vector.ts';
-import type { Loss } from '../causality.ts';
+import type { CausalLoss } from '../causality.ts';
 import type { Story } from '../story.ts';
 import type { StampedVersion, Strategy, StrategySettings } from '../strategies/strategy.ts';
 
@@ -12,7 +12,7 @@ export type Experiment = {
   readonly question: string;
   /** The explanation of the results. */
   readonly lesson: string;
-  run(options: LabOptions): Finding;
+  run(options: LabOptions): LabFinding;
 };
 
 export type LabOptions = {
@@ -25,7 +25,7 @@ export type LabOptions = {
   readonly seed: number;
 };
 
-export type Finding = {
+export type LabFinding = {
   /** One for each strategy, in the order of the strategies. */
   readonly verdicts: readonly StrategyVerdict[];
   /** The runs of the script under each strategy, which are drawn side by side. */
@@ -146,7 +146,7 @@ export function verdictOf(story: Story, expected: Expected): StrategyVerdict {
  * The lost writes, in their order. With them come the writes before them that no replica has ever shown. Those count as
  * replaced by their client's next write, although they were suppressed at once.
  */
-export function listDroppedWrites({ anomalies, writes, events }: Story): Loss[] {
+export function listDroppedWrites({ anomalies, writes, events }: Story): CausalLoss[] {
   const everShown = new Set(events.flatMap(({ versions }) => versions.map(({ id }) => id)));
   return [...writes.values()].flatMap(({ id, deletes }) => {
     const own = anomalies.lost.find((loss) => loss.id === id);
@@ -190,7 +190,7 @@ function listed(versions: readonly StampedVersion[]): string {
   return some.join(', ') || 'nothing';
 }
 
-function lossLines({ events }: Story, { id, survivors }: Loss): string[] {
+function lossLines({ events }: Story, { id, survivors }: CausalLoss): string[] {
   const lines = events.flatMap(({ atMs, clockMs, node, happening }) => {
     const clock = `at ${atMs} ms (clock of ${node}: ${clockMs} ms)`;
     if (!('id' in happening) || happening.id !== id) return [];

@@ -1,4 +1,4 @@
-import { commitWait } from './commit-wait.ts';
+import { commitWaitExperiment } from './commit-wait.ts';
 import type { Experiment } from './experiment.ts';
 import { metadataExperiment } from './metadata.ts';
 import { amnesia, backwardStep, causalSkew, skewLoss, tombstone } from './schedules.ts';
@@ -12,6 +12,6 @@ export const EXPERIMENTS: readonly Experiment[] = [
   tombstone,
   metadataExperiment,
   siblings,
-  commitWait,
+  commitWaitExperiment,
   amnesia,
 ];

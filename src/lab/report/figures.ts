@@ -1,6 +1,6 @@
 import { sum } from 'd3-array';
 import { OUTCOMES } from '../experiments/experiment.ts';
-import type { Results } from '../lab.ts';
+import type { LabResults } from '../lab.ts';
 import { titleOf } from '../strategies/index.ts';
 import { asFile } from './drawing.ts';
 import { plot } from './plot.ts';
@@ -19,7 +19,7 @@ const SHOWN: { readonly [experiment: string]: readonly string[] } = {
 };
 
 /** The pictures for docs/clocks.md, as far as their experiments and strategies ran. */
-export function figuresOf({ found }: Results): { readonly file: string; readonly text: string }[] {
+export function figuresOf({ found }: LabResults): { readonly file: string; readonly text: string }[] {
   return found.flatMap(({ experiment: { name }, finding: { stories, curves } }) => {
     const drawn = new Map([
       ...stories.map(
@@ -35,12 +35,12 @@ export function figuresOf({ found }: Results): { readonly file: string; readonly
 }
 
 /** The tables for docs/clocks.md, in Markdown, separated by empty lines. */
-export function tablesOf(results: Results): string {
+export function tablesOf(results: LabResults): string {
   return `${GENERATED}\n\n${[verdictTable(results), priceTable(results, 'all'), priceTable(results, 'few')].join('\n\n')}\n`;
 }
 
 /** The verdicts, with a row for each strategy and a column for each experiment. */
-function verdictTable({ options, found }: Results): string {
+function verdictTable({ options, found }: LabResults): string {
   const rows = options.strategies.map(({ name, title }) => [
     title,
     ...found.map(({ finding }) => {
@@ -56,7 +56,7 @@ function verdictTable({ options, found }: Results): string {
  * `metadata` did not run.
  * @param replication `all` or `few`: how many of the nodes have the key
  */
-function priceTable({ options, found }: Results, replication: 'all' | 'few'): string {
+function priceTable({ options, found }: LabResults, replication: 'all' | 'few'): string {
   const curves = found.find(({ experiment }) => experiment.name === 'metadata')?.finding.curves ?? [];
   const valuesOf = (measure: string, strategy: string) =>
     (curves.find(({ name }) => name === `${measure}-${replication}`)?.points ?? []).filter(

@@ -2,16 +2,16 @@ import { dataElement, htmlDocument } from '../../util/html/document.ts';
 import { escaped, table } from '../../util/html/markup.ts';
 import { OUTCOMES, type StrategyVerdict } from '../experiments/experiment.ts';
 import { EXPERIMENTS } from '../experiments/index.ts';
-import { dataOf, type Found, holds, type Results } from '../lab.ts';
+import { dataOf, type ExperimentResult, holds, type LabResults } from '../lab.ts';
 import type { Story } from '../story.ts';
 import { titleOf } from '../strategies/index.ts';
 import { inPage } from './drawing.ts';
 import { plot } from './plot.ts';
 import { drawStory } from './story-diagram.ts';
-import { STYLE } from './style.ts';
+import { LAB_STYLE } from './style.ts';
 
 /** The report as a self-contained HTML file, for phones and projectors, in light and dark mode. */
-export function page(results: Results): string {
+export function page(results: LabResults): string {
   const { nodes, skewMs, seed } = results.options;
   const body = `<header>
 <h1>The clocks lab</h1>
@@ -25,11 +25,11 @@ ${results.found.map(section).join('\n')}
 <p>This file contains the raw data, in the element <code>#data</code>; <code>--json</code> prints them.</p>
 </footer>
 ${dataElement('id="data"', dataOf(results))}`;
-  return htmlDocument({ title: 'The clocks lab', style: STYLE, body });
+  return htmlDocument({ title: 'The clocks lab', style: LAB_STYLE, body });
 }
 
 /** The command that reproduces this report. */
-function replayCommand({ options, found }: Results): string {
+function replayCommand({ options, found }: LabResults): string {
   const names = found.map(({ experiment }) => experiment.name);
   const { skewMs, epsilonMs, nodes, seed, strategies } = options;
   return [
@@ -42,7 +42,7 @@ function replayCommand({ options, found }: Results): string {
 }
 
 /** The main result in one example: the same two writes with wall clocks, and with a strategy that keeps both. */
-function lostWrite({ found, options }: Results): string {
+function lostWrite({ found, options }: LabResults): string {
   const { stories = [] } = found.find(({ experiment }) => experiment.name === 'skew-loss')?.finding ?? {};
   const [lost, kept] = ['wall', 'dotted'].map((name) => stories.find(({ strategy }) => strategy === name));
   const [first, second] = lost?.events.filter(({ happening }) => happening.type === 'write') ?? [];
@@ -60,7 +60,7 @@ ${kept === undefined ? '' : picture(kept, 'good', 'With version vectors, both wr
 </div>`;
 }
 
-function verdicts({ found, options }: Results): string {
+function verdicts({ found, options }: LabResults): string {
   const heads = found.map(
     ({ experiment: { name, title } }) => `<a href="#${name}" title="${escaped(title)}">${name}</a>`,
   );
@@ -96,7 +96,7 @@ function anchor(experiment: string, strategy: string): string {
  * The section of an experiment: question and explanation, the measurements, and the runs of its schedule under every
  * strategy.
  */
-function section({ experiment, finding }: Found): string {
+function section({ experiment, finding }: ExperimentResult): string {
   const { name, title, question, lesson } = experiment;
   const strategies = [...finding.stories, ...finding.verdicts].map(({ strategy }) => strategy);
   const cards = [...new Set(strategies)].map((strategy) => {

@@ -1,4 +1,4 @@
-import { drawLamport, type LamportMessage, type Note } from '../../util/html/lamport.ts';
+import { type DiagramNote, drawLamport, type LamportMessage } from '../../util/html/lamport.ts';
 import type { Drawing } from '../../util/html/plot.ts';
 import { listDroppedWrites } from '../experiments/experiment.ts';
 import type { Story, StoryEvent } from '../story.ts';
@@ -39,7 +39,7 @@ function describeEvent(
   event: StoryEvent,
   events: readonly StoryEvent[],
   lost: readonly string[],
-): (LamportMessage | Note)[] {
+): (LamportMessage | DiagramNote)[] {
   const { happening, atMs, node, clockMs } = event;
   const isLost = 'id' in happening && lost.includes(happening.id);
   const say = (words: string, kind: string) => note(atMs, node, words, isLost ? 'bad' : kind);
@@ -88,7 +88,7 @@ function describeMessage(sent: StoryEvent, id: number, events: readonly StoryEve
 }
 
 /** The versions of a replica at the end. Several versions are siblings, or were replaced and should be gone. */
-function describeEnd({ shown, anomalies, events }: Story, node: string): Note {
+function describeEnd({ shown, anomalies, events }: Story, node: string): DiagramNote {
   const endMs = events.at(-1)?.atMs ?? 0;
   const versions = shown[node] ?? [];
   const ids = listVersions({ versions });
@@ -103,7 +103,7 @@ function listVersions({ versions }: Pick<StoryEvent, 'versions'>): string {
 }
 
 /** @param kind CSS classes */
-function note(timeMs: number, lane: string, words: string, kind: string): Note {
+function note(timeMs: number, lane: string, words: string, kind: string): DiagramNote {
   return { timeMs, words, mark: { lane }, attributes: { class: kind } };
 }
 

@@ -24,7 +24,7 @@ text { font: 15px system-ui, sans-serif; fill: var(--ink); paint-order: stroke; 
 export const FIGURE_STYLE = withPlainColours(`${PICTURES}.card { fill: var(--panel); }`);
 
 /** The style of the whole page. */
-export const STYLE = `${PAGE_STYLE}
+export const LAB_STYLE = `${PAGE_STYLE}
 h2 code { font-size: 0.55em; font-weight: 400; color: var(--soft); margin-left: 0.5rem; }
 .lead, .question, .lesson, .note { max-width: 60rem; }
 .question { font-style: italic; }

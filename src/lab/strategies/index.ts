@@ -1,6 +1,6 @@
 import { clientVectors, pruned } from './client-vectors.ts';
 import { dotted } from './dotted.ts';
-import { commitWait, hybrid, lamport } from './last-writer-wins.ts';
+import { commitWaitStrategy, hybrid, lamport } from './last-writer-wins.ts';
 import { serverVectors } from './server-vectors.ts';
 import type { Strategy } from './strategy.ts';
 import { wall } from './wall.ts';
@@ -14,7 +14,7 @@ export const STRATEGIES: readonly Strategy[] = [
   pruned,
   serverVectors,
   dotted,
-  commitWait,
+  commitWaitStrategy,
 ];
 
 /** The strategy that a result is about. Its name may be followed by a comma and a remark. */

@@ -3,7 +3,7 @@ import * as lamportClock from '../../../machines/clocks/lamport.ts';
 import { commitTimestamp, interval, commitWait as waitFor } from '../../../machines/clocks/true-time.ts';
 import type { Json } from '../../../machines/json.ts';
 import { EPOCH_MS } from '../script.ts';
-import type { ReplicaSetup, Strategy, Write } from './strategy.ts';
+import type { LabWrite, ReplicaSetup, Strategy } from './strategy.ts';
 
 /** A timestamp. The name of the node breaks ties. */
 type Stamp<T extends Json> = { readonly time: T; readonly node: string };
@@ -15,7 +15,7 @@ type Clock<T extends Json> = {
    * @param seen the time of the last write that the client has seen
    */
   tick(
-    write: Write,
+    write: LabWrite,
     clockMs: number,
     seen: T | null,
   ): { readonly time: T; readonly waitMs?: number } | { readonly refused: string };
@@ -150,7 +150,7 @@ export const hybrid = lastWriterWins<hybridClock.HybridTime>({
  * Commit-wait (Corbett et al., "Spanner: Google's Globally-Distributed Database", 2012, section 4.1.2): a write
  * becomes visible only when its timestamp has passed on every clock that is within its uncertainty.
  */
-export const commitWait = lastWriterWins<number>({
+export const commitWaitStrategy = lastWriterWins<number>({
   name: 'commit-wait',
   title: 'Uncertain clock, commit-wait',
   idea: 'The timestamp is the latest possible time. A write is acknowledged when that has definitely passed.',

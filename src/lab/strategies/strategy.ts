@@ -46,7 +46,7 @@ export type StrategySettings = {
  */
 export type Context = Json;
 
-export type Write = {
+export type LabWrite = {
   /** The id of the write, which is also the value that it stores. */
   readonly id: string;
   readonly client: string;
@@ -83,7 +83,7 @@ export type StampedVersion = {
 /** The replica of one key on one node. */
 export type Replica = {
   /** @param clockMs the time on the node's own clock, which may be wrong */
-  write(write: Write, clockMs: number): Written;
+  write(write: LabWrite, clockMs: number): Written;
   /** The current versions, in the same order on all replicas; empty if the key was deleted or never written. */
   versions(): readonly StampedVersion[];
   /** The context for a client that reads. */

@@ -12,11 +12,11 @@
 
 export type { Json } from '../../../machines/json.ts';
 export {
-  type Call as RpcInput,
   type Computed,
   complete,
   type Destination,
   errorCode,
+  type RpcInput,
   reply,
   rpc,
   send,

@@ -60,7 +60,7 @@ export function roleOf<Role extends Counted>(
 }
 
 /** The nodes of each named role. It is empty for a protocol with a single `node`. */
-export function listMembers(roles: readonly Counted[], nodes: readonly string[]): RoleMembers {
+export function membersByRole(roles: readonly Counted[], nodes: readonly string[]): RoleMembers {
   return Object.fromEntries(
     assignRoles(roles, nodes).flatMap(({ role: { name }, members }) =>
       name === null ? [] : [[name, members]],
@@ -70,7 +70,7 @@ export function listMembers(roles: readonly Counted[], nodes: readonly string[])
 
 /** `viewServer n1; server n2, n3`. It is empty for a protocol with a single `node`. */
 export function describeMembers(roles: readonly Counted[], nodes: readonly string[]): string {
-  return Object.entries(listMembers(roles, nodes))
+  return Object.entries(membersByRole(roles, nodes))
     .map(([role, members]) => `${role} ${members.join(', ')}`)
     .join('; ');
 }

@@ -10,7 +10,7 @@ export function createMetadata(members: readonly string[]): Metadata {
 }
 
 /** The names of the current members, in ascending order. */
-export function listMembers({ memberships }: Pick<Metadata, 'memberships'>): string[] {
+export function listCurrentMembers({ memberships }: Pick<Metadata, 'memberships'>): string[] {
   return memberships.filter(([, changeCount]) => changeCount % 2 === 1).map(([name]) => name);
 }
 
@@ -27,7 +27,7 @@ export class ClusterMetadata {
   constructor(value: Metadata, onChange: (after: Metadata, before: Metadata) => void) {
     this.#metadata = value;
     this.#digest = computeDigest(value);
-    this.#members = listMembers(value);
+    this.#members = listCurrentMembers(value);
     this.#onChange = onChange;
   }
 
@@ -92,7 +92,7 @@ export class ClusterMetadata {
     const before = this.#metadata;
     this.#metadata = value;
     this.#digest = digest;
-    this.#members = listMembers(value);
+    this.#members = listCurrentMembers(value);
     this.#onChange(value, before);
   }
 }

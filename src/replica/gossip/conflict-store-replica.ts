@@ -13,7 +13,7 @@ import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import type { NodeStreams, Replica, ReplicaOptions } from '../replica.ts';
-import { type ClusterMetadata, createMetadata, listMembers } from './cluster-metadata.ts';
+import { type ClusterMetadata, createMetadata, listCurrentMembers } from './cluster-metadata.ts';
 import { ConflictRegisters } from './conflict-registers.ts';
 import { DeletedWrites } from './deleted-writes.ts';
 import { Gossip } from './gossip.ts';
@@ -471,7 +471,7 @@ function describeForeignNode(
 ): string {
   const describe = (metadata: Metadata) =>
     metadata.id === null
-      ? `a new cluster of ${listMembers(metadata).join(', ')}`
+      ? `a new cluster of ${listCurrentMembers(metadata).join(', ')}`
       : `the cluster ${metadata.id}`;
   const advice =
     ownMetadata.id === null

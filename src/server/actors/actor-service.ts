@@ -5,7 +5,7 @@ import type {
   FilterName,
   FilterTexts,
   ListItem,
-  Summary,
+  StateSummary,
 } from '../../client/wire/actor-lists.ts';
 import type { ActorRow, ActorSummary, OutboxMessage } from '../wire/actor-changes.ts';
 import type { FieldCondition } from '../wire/index-entries.ts';
@@ -154,7 +154,7 @@ export type FoundActor = {
 export function describeSummary(
   { value, status, version, isRetrying }: ActorSummary,
   sinceMs: number,
-): Summary {
+): StateSummary {
   return {
     value: fromJson(value),
     status,

@@ -32,7 +32,7 @@ export function printable(text: string): string {
 }
 
 /** Rows in aligned columns. A long table is taken in parts, and its columns then only grow. */
-export class Table {
+export class TextTable {
   readonly #widths: number[] = [];
   #rows: (readonly string[])[] = [];
 
@@ -115,7 +115,7 @@ export function countText(groups: readonly CountedGroup[], total: number): strin
     formatNumber(count).padStart(Math.max(5, formatNumber(total).length)),
     age(since),
   ]);
-  return `${new Table(['TYPE', 'STATE', 'STATUS', 'VERSION', 'COUNT', 'OLDEST'], ...rows).take()}\n${actors(total)}`;
+  return `${new TextTable(['TYPE', 'STATE', 'STATUS', 'VERSION', 'COUNT', 'OLDEST'], ...rows).take()}\n${actors(total)}`;
 }
 
 /** What an operator can do for an actor that is paused, suspended or unreadable. */
@@ -158,7 +158,7 @@ export function explanationText(
     ['version', version === null ? [] : [version]],
     ['context', [shortened(JSON.stringify(context ?? null), 2000)]],
     ['output', output === undefined ? [] : [shortened(JSON.stringify(output), 2000)]],
-    ['latest steps', steps.length === 0 ? [] : new Table(...steps.map(stepRow)).take().split('\n')],
+    ['latest steps', steps.length === 0 ? [] : new TextTable(...steps.map(stepRow)).take().split('\n')],
     ['to fix', isHalted ? [remedyText(snapshot)] : []],
   ];
   const lines = sections.flatMap(([name, all]) =>

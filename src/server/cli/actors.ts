@@ -14,11 +14,11 @@ import {
   tlsCaOption,
   tokenFileOption,
 } from '../../cli/command.ts';
-import { Progress, warnAs } from '../../cli/terminal.ts';
+import { ProgressLine, warnAs } from '../../cli/terminal.ts';
 import type { ActorState, ClusterActor } from '../../client/actor.ts';
 import type { ActorFilter } from '../../client/actor-list.ts';
 import { Cluster } from '../../client/cluster.ts';
-import { Connection } from '../../client/connection.ts';
+import { ClientConnection } from '../../client/connection.ts';
 import { settingsOf } from '../../client/options.ts';
 import { RequestFailed } from '../../client/request-failed.ts';
 import type { HistoryStep } from '../../client/snapshots.ts';
@@ -126,7 +126,7 @@ type Session = {
   readonly given: Options;
   readonly filter: ActorFilter;
   readonly address: HttpAddress;
-  readonly connection: Connection;
+  readonly connection: ClientConnection;
   readonly cluster: Cluster;
   /** Prints a result: as JSON with `--json`, and otherwise as its text. */
   print(result: object, text: () => string): Promise<void>;
@@ -226,7 +226,7 @@ function sessionOf(given: Options): Session {
     timeoutMs: deadlineMs,
     fetch: fetchTrusting(address.ca),
   };
-  const connection = new Connection([address.url], settingsOf(settings));
+  const connection = new ClientConnection([address.url], settingsOf(settings));
   return {
     given,
     filter: { ...pickFilters(given), ...(given.where && { where: parseWhere(given.where) }) },
@@ -291,7 +291,7 @@ async function noMatchText({ cluster, filter: { state } }: Session, type: string
 
 async function list(session: Session, type: string): Promise<boolean> {
   const { cluster, filter, given, print } = session;
-  const table = new texts.Table(texts.LIST_COLUMNS);
+  const table = new texts.TextTable(texts.LIST_COLUMNS);
   const actors = cluster.actors(type, { ...filter, limit: given.limit });
   if ((await printAll(print, given, actors, table, texts.listRow)) === 0 && !given.json)
     process.stderr.write(`${texts.printable(await noMatchText(session, type))}\n`);
@@ -301,7 +301,7 @@ async function list(session: Session, type: string): Promise<boolean> {
 async function history({ cluster, given, print }: Session, type: string, id: string): Promise<boolean> {
   const steps = cluster.actor(type, id).history({ limit: given.limit });
   if (
-    (await printAll(print, given, steps, new texts.Table(texts.STEP_COLUMNS), texts.stepRow)) === 0 &&
+    (await printAll(print, given, steps, new texts.TextTable(texts.STEP_COLUMNS), texts.stepRow)) === 0 &&
     !given.json
   )
     process.stderr.write(`${type} ${id} has no history; see meta.history of its machine\n`);
@@ -313,7 +313,7 @@ async function printAll<T extends object>(
   print: Session['print'],
   { json }: Options,
   items: AsyncIterable<T>,
-  table: texts.Table,
+  table: texts.TextTable,
   rowOf: (item: T) => readonly string[],
 ): Promise<number> {
   let printed = 0;
@@ -410,7 +410,7 @@ async function repairAll(session: Session, name: Change, type: string): Promise<
   const state = name === 'replace' ? stateOf(given) : null;
   const actors = cluster.actors(type, { ...filter, ...(limit !== undefined && { limit }) });
   const total = Math.min(limit, (await actors.count()).count);
-  const progress = new Progress();
+  const progress = new ProgressLine();
   let result: BulkResult = { changed: 0, refused: [] };
   const onProgress = (soFar: BulkResult) => {
     result = soFar;
@@ -449,7 +449,7 @@ async function migrate(session: Session, only?: string, id?: string): Promise<bo
     current: sum.current + current,
     refused: sum.refused.concat(refused),
   });
-  const progress = new Progress();
+  const progress = new ProgressLine();
   const onProgress = (soFar: BulkResult) =>
     progress.show(() => {
       const { changed, current, refused } = add(soFar);

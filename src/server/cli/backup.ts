@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { fromJson, parseJson } from '../../../machines/json.ts';
 import { command, parse, tlsCaOption, tokenFileOption } from '../../cli/command.ts';
-import { Progress } from '../../cli/terminal.ts';
+import { ProgressLine } from '../../cli/terminal.ts';
 import { monotonicMs, sleep } from '../../host/clock.ts';
 import { freshSeed } from '../../host/entropy.ts';
 import { type HttpAddress, readHttpAddress } from '../../host/http-address.ts';
@@ -58,7 +58,7 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   const [url, file] = given.operands;
   const address = readHttpAddress('URL', url, given);
   const unfinished = `${file}.${process.pid}.unfinished`;
-  const progress = new Progress();
+  const progress = new ProgressLine();
   const warnings: string[] = [];
   const reader = new BackupReader();
   async function* verified(chunks: AsyncIterable<Buffer>) {
@@ -129,7 +129,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   const address = readHttpAddress('URL', url, given);
   if (!existsSync(file))
     throw new UsageError(`there is no file "${file}"`, 'pass a file written by "actorum backup"');
-  const progress = new Progress();
+  const progress = new ProgressLine();
   let content: BackupContent;
   try {
     // Reads the whole file first, so that a corrupt backup never reaches the cluster.
@@ -185,7 +185,7 @@ async function restoreToEtcd(
   address: HttpAddress,
   file: string,
   content: BackupContent,
-  progress: Progress,
+  progress: ProgressLine,
 ): Promise<number> {
   const { EtcdRestore } = await import('../etcd/migration.ts');
   const restore = new EtcdRestore(address);

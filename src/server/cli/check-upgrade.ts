@@ -1,6 +1,6 @@
-import { Progress } from '../../cli/terminal.ts';
+import { ProgressLine } from '../../cli/terminal.ts';
 import { ActorList, type ListedActor } from '../../client/actor-list.ts';
-import type { Connection } from '../../client/connection.ts';
+import type { ClientConnection } from '../../client/connection.ts';
 import { pagesOf } from '../../client/reads.ts';
 import { wallMs } from '../../host/clock.ts';
 import { counted, formatNumber } from '../../util/format.ts';
@@ -9,7 +9,7 @@ import { openSandbox } from '../actors/executor/sandbox.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';
 import { nameOf, splitName } from '../actors/model/record.ts';
 import { createIdleContext } from '../actors/step/live-actor.ts';
-import { explainUnknown, type Fault, type Shown, show } from '../actors/step/step.ts';
+import { explainUnknown, type Shown, show, type UserCodeFault } from '../actors/step/step.ts';
 import { loadMachines } from '../load-machines.ts';
 import type { OutboxMessage } from '../wire/actor-changes.ts';
 import { decodeRow, type EncodedRow } from '../wire/actor-encoding.ts';
@@ -62,7 +62,7 @@ export async function loadTypes(files: readonly string[]): Promise<ActorTypes> {
  * @param options `ids`: the most ids of a group
  */
 export async function checkActors(
-  connection: Connection,
+  connection: ClientConnection,
   running: readonly string[],
   types: ActorTypes,
   options: { readonly ids: number; readonly stepTimeoutMs: number },
@@ -72,7 +72,7 @@ export async function checkActors(
     counts.push({ type, count: (await new ActorList(connection, type, {}).count()).count });
   const missingTypes = counts.filter(({ type }) => types.get(type) === undefined);
   const kept = counts.filter((one) => !missingTypes.includes(one));
-  const progress = new Progress();
+  const progress = new ProgressLine();
   const warn = (actor: string | null, text: string) =>
     void process.stderr.write(`${actor ?? 'the code'}: ${text}\n`);
   const sandbox = openSandbox({ stepTimeoutMs: options.stepTimeoutMs, warn, ownsProcess: false });
@@ -152,7 +152,7 @@ class Check {
     const sandbox = this.#sandbox;
     const context = this.#context;
     const problems: Pick<Shown, 'fault' | 'dropped' | 'unknown'>[] = [];
-    const addOverdue = ({ reason }: Fault) => {
+    const addOverdue = ({ reason }: UserCodeFault) => {
       problems.push({ fault: `its migration is too slow: ${reason}` });
       this.#overdue += 1;
     };

@@ -16,13 +16,13 @@ import { serveCommand } from './serve.ts';
 /** Marks the child process, and has the token of the console. Its arguments are those of `actorum serve`. */
 export const CHILD = 'ACTORUM_DEV_CHILD';
 
-export type Code = {
+export type DevCode = {
   readonly types: readonly string[];
   readonly files: readonly string[];
   readonly hasHook: boolean;
   readonly problem?: undefined;
 };
-export type Loaded = Code | { readonly problem: string };
+export type DevLoadResult = DevCode | { readonly problem: string };
 
 /** Tells the child to serve. `inspector` is the address at which its executor waits for a debugger. */
 type Start = { readonly inspector: HostAndPort | null };
@@ -31,7 +31,7 @@ const READY_POLL_MS = 20;
 
 /** The child, as its parent sees it. */
 export class DevNode {
-  readonly loaded: Promise<Loaded>;
+  readonly loaded: Promise<DevLoadResult>;
   readonly ended: Promise<void>;
   readonly #child: ChildProcess;
   #hasEnded = false;
@@ -48,7 +48,7 @@ export class DevNode {
         resolve();
       }),
     );
-    this.loaded = this.#next<Loaded>().then(
+    this.loaded = this.#next<DevLoadResult>().then(
       (loaded) => loaded ?? { problem: 'the process exited while loading the code' },
     );
   }
@@ -92,7 +92,8 @@ export async function runDevNode(args: readonly string[]): Promise<number> {
   const bearer = `Bearer ${process.env[CHILD]}`;
   delete process.env[CHILD];
   process.once('disconnect', () => process.kill(process.pid, 'SIGTERM'));
-  const tell = (message: Loaded | string) => new Promise((resolve) => process.send?.(message, resolve));
+  const tell = (message: DevLoadResult | string) =>
+    new Promise((resolve) => process.send?.(message, resolve));
   let isLoaded = false;
   try {
     return await serveCommand(args, {

@@ -24,7 +24,7 @@ import { formatMs, shortened } from '../../util/format.ts';
 import { UsageError } from '../../util/usage.ts';
 import { DEFAULTS } from '../options.ts';
 import { formatHostAndPort, type HostAndPort } from '../transport/sockets.ts';
-import { CHILD, type Code, DevNode, type Loaded, runDevNode } from './dev-node.ts';
+import { CHILD, type DevCode, type DevLoadResult, DevNode, runDevNode } from './dev-node.ts';
 import { readServeOptions } from './serve.ts';
 
 /** The default address of Node's inspector, where editors and Chrome look for it. */
@@ -140,7 +140,7 @@ class Reloader {
    * @returns undefined if the node has ended, and has said why
    * @throws UsageError when the code cannot be loaded
    */
-  async start(url: string): Promise<Code | undefined> {
+  async start(url: string): Promise<DevCode | undefined> {
     this.#url = url;
     const node = this.#fork();
     const loaded = await node.loaded;
@@ -184,7 +184,7 @@ class Reloader {
   }
 
   /** Loads the code in a new process. A later save ends that, if it still loads. */
-  #load(): Observable<readonly [DevNode, Loaded, startMs: number]> {
+  #load(): Observable<readonly [DevNode, DevLoadResult, startMs: number]> {
     return new Observable((subscriber) => {
       const [node, startMs] = [this.#fork(), monotonicMs()];
       let isLoaded = false;
@@ -196,7 +196,7 @@ class Reloader {
     });
   }
 
-  async #reload(node: DevNode, loaded: Loaded, startMs: number): Promise<void> {
+  async #reload(node: DevNode, loaded: DevLoadResult, startMs: number): Promise<void> {
     if (this.#isStopped) return;
     const { consoleUrl } = this;
     if (loaded.problem !== undefined) {
@@ -216,7 +216,7 @@ class Reloader {
   }
 
   /** Resolves with whether the node serves. */
-  async #takeOver(node: DevNode, { files, hasHook }: Code): Promise<boolean> {
+  async #takeOver(node: DevNode, { files, hasHook }: DevCode): Promise<boolean> {
     this.#hasHook = hasHook;
     this.#watch([...this.#entries, ...files]);
     this.target.next(undefined);

@@ -2,21 +2,21 @@ import { useState } from 'preact/hooks';
 import { Drawing, Zoom } from '../../ui/inspect/page/chart.tsx';
 import { Fields } from '../../ui/inspect/page/context.tsx';
 import { useKeys } from '../../ui/inspect/page/playback-buttons.tsx';
-import { change, pathOf, type Refused, RICH, request, useAction, usePolled } from './api.ts';
-import { ageText, timeText } from './clock.ts';
+import { actorPathOf, change, type Refused, RICH, request, useAction, usePolled } from './api.ts';
+import { ageText, localTimeText } from './clock.ts';
 import { Create, Replace, Send } from './forms.tsx';
 import { fieldsOf } from './history.ts';
 import { marked } from './kinds.ts';
 import { Problem, Sheet, Status, statesText, useDrawing } from './parts.tsx';
 import { listLink } from './places.ts';
-import type { Actor, Chart, DeadLetterFields } from './responses.ts';
+import type { ActorResponse, Chart, DeadLetterFields } from './responses.ts';
 import { type ShownStep, Steps, withLaterSteps } from './steps.tsx';
 import { DeadLetters, Work } from './work.tsx';
 
 type ActorProps = { readonly chart: Chart; readonly id: string; readonly files: readonly string[] };
 /** The actor is null if it does not exist. */
 type Loaded = {
-  readonly actor: Actor | null;
+  readonly actor: ActorResponse | null;
   readonly steps: readonly ShownStep[];
   readonly problem?: string;
   /** An actor that does not exist can have dead letters, too. */
@@ -25,7 +25,7 @@ type Loaded = {
 
 async function load(path: string, signal: AbortSignal, before: Loaded | undefined): Promise<Loaded> {
   let absent: DeadLetterFields = {};
-  const actor = await request<Actor>(path, { ...RICH, signal }).then(marked, (error: Refused) => {
+  const actor = await request<ActorResponse>(path, { ...RICH, signal }).then(marked, (error: Refused) => {
     if (error.status !== 404) throw error;
     absent = error.body;
     return null;
@@ -44,7 +44,7 @@ async function load(path: string, signal: AbortSignal, before: Loaded | undefine
 export function ActorScreen({ chart, id, files }: ActorProps) {
   const { type } = chart;
   const { value, error } = usePolled<Loaded>(id, async (signal, before) =>
-    load(pathOf(type, id), signal, before),
+    load(actorPathOf(type, id), signal, before),
   );
   const { drawn, problem } = useDrawing(chart, false);
   const [zoom, setZoom] = useState(1);
@@ -64,7 +64,8 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
     from: steps[place - 1]?.value ?? drawn.model.root.initial ?? {},
     event: step?.event.type ?? '',
   };
-  const when = past < 0 || step === undefined ? null : <span class="tag past">at {timeText(step.time)}</span>;
+  const when =
+    past < 0 || step === undefined ? null : <span class="tag past">at {localTimeText(step.time)}</span>;
   return (
     <>
       <Heading type={type} id={id} actor={actor} />
@@ -103,7 +104,7 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
           {actor ? (
             <Steps {...{ type, id, files, steps, place, move, choose }} problem={value?.problem} />
           ) : null}
-          <DeadLetters path={pathOf(type, id)} letters={actor ?? value?.absent ?? {}} />
+          <DeadLetters path={actorPathOf(type, id)} letters={actor ?? value?.absent ?? {}} />
           {shown ? (
             <Sheet title="Context" name="context" tools={when}>
               <Fields
@@ -117,25 +118,29 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
               <Fields fields={fieldsOf(shown.output)} changed={[]} />
             </Sheet>
           ) : null}
-          {actor ? <Work path={pathOf(type, id)} actor={actor} /> : null}
+          {actor ? <Work path={actorPathOf(type, id)} actor={actor} /> : null}
         </div>
         <div>
           {actor === null || actor?.status === 'active' ? (
             <Send
-              path={pathOf(type, id)}
+              path={actorPathOf(type, id)}
               accepts={actor?.accepts ?? drawn?.model.events ?? []}
               steps={steps}
             />
           ) : null}
-          {actor === null ? <Create path={pathOf(type, id)} id={id} /> : null}
-          {actor ? <Replace path={pathOf(type, id)} actor={actor} /> : null}
+          {actor === null ? <Create path={actorPathOf(type, id)} id={id} /> : null}
+          {actor ? <Replace path={actorPathOf(type, id)} actor={actor} /> : null}
         </div>
       </div>
     </>
   );
 }
 
-type HeadingProps = { readonly type: string; readonly id: string; readonly actor: Actor | null | undefined };
+type HeadingProps = {
+  readonly type: string;
+  readonly id: string;
+  readonly actor: ActorResponse | null | undefined;
+};
 
 function Heading({ type, id, actor }: HeadingProps) {
   const action = useAction();
@@ -144,14 +149,14 @@ function Heading({ type, id, actor }: HeadingProps) {
       type="button"
       class={look}
       disabled={action.isBusy}
-      onClick={() => action.run(() => change('POST', `${pathOf(type, id)}/${name}`, {}))}
+      onClick={() => action.run(() => change('POST', `${actorPathOf(type, id)}/${name}`, {}))}
     >
       {text}
     </button>
   );
   const remove = () => {
     if (confirm(`Delete ${type} ${id} and its history? This cannot be undone.`))
-      void action.run(() => change('DELETE', pathOf(type, id)));
+      void action.run(() => change('DELETE', actorPathOf(type, id)));
   };
   return (
     <>

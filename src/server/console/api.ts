@@ -104,7 +104,7 @@ export function changeKey(
 }
 
 /** @throws Refused for an id that a browser would remove from the path */
-export function pathOf(type: string, id: string): string {
+export function actorPathOf(type: string, id: string): string {
   if (id === '.' || id === '..')
     throw new Refused(400, `a browser cannot address the id "${id}"; use curl --path-as-is`);
   return `actors/${encoded(type)}/${encoded(id)}`;

@@ -34,7 +34,7 @@ export function ageText(sinceMs: number | null): string {
 }
 
 /** The local time of day; for another day with its date. */
-export function timeText(ms: number): string {
+export function localTimeText(ms: number): string {
   const time = new Date(ms);
   const day =
     time.toDateString() === new Date(nowMs()).toDateString()

@@ -1,5 +1,5 @@
 import { activeIds } from '../../trace/world.ts';
-import type { Group } from './responses.ts';
+import type { StateGroup } from './responses.ts';
 
 /** The actors of a state, with those of the states inside it. */
 export type Count = {
@@ -23,7 +23,7 @@ export const NO_ACTORS: Readonly<Count> = {
 };
 
 /** The counts by the path of each state. The empty path has all actors. */
-export function countsOf(groups: readonly Group[]): ReadonlyMap<string, Count> {
+export function countsOf(groups: readonly StateGroup[]): ReadonlyMap<string, Count> {
   const counts = new Map<string, Count>();
   for (const { value, status, count, since, retrying } of groups) {
     for (const id of activeIds('', value ?? {})) {

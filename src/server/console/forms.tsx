@@ -3,9 +3,9 @@ import { useState } from 'preact/hooks';
 import { fromJson } from '../../../machines/json.ts';
 import { messageOf } from '../../util/format.ts';
 import { change, useAction } from './api.ts';
-import { isSame } from './history.ts';
+import { isSameText } from './history.ts';
 import { Problem, Sheet } from './parts.tsx';
-import type { Actor, SentStep } from './responses.ts';
+import type { ActorResponse, SentStep } from './responses.ts';
 
 /** The forms that change an actor. */
 
@@ -106,9 +106,9 @@ export function Create({ path, id }: { readonly path: string; readonly id: strin
   );
 }
 
-export function Replace({ path, actor }: { readonly path: string; readonly actor: Actor }) {
+export function Replace({ path, actor }: { readonly path: string; readonly actor: ActorResponse }) {
   /** The actor as it was when the form was opened. A later step must not be overwritten. */
-  const [base, setBase] = useState<Actor | null>(null);
+  const [base, setBase] = useState<ActorResponse | null>(null);
   const [text, setText] = useState('');
   const toggle = () => {
     setBase(base === null ? actor : null);
@@ -117,7 +117,7 @@ export function Replace({ path, actor }: { readonly path: string; readonly actor
   const submit = async (given: unknown) => {
     // JSON lacks refs and classes. So a context that was not edited is not sent.
     const edited = Object.entries(given ?? {}).filter(
-      ([name, part]) => !isSame(part, base?.[name as keyof Actor]),
+      ([name, part]) => !isSameText(part, base?.[name as keyof ActorResponse]),
     );
     if (edited.length === 0) throw new Error('Edit the value or the context first.');
     await change('POST', `${path}/replace`, Object.fromEntries(edited), base?.index);

@@ -4,7 +4,7 @@ import type { SentStep } from './responses.ts';
 /** What the console makes of a history: the changes of the context, and a test. */
 
 /** `before` or `after` is undefined for a value that was added or removed. */
-export type Change = {
+export type ValueChange = {
   readonly path: readonly (string | number)[];
   readonly before: Json | undefined;
   readonly after: Json | undefined;
@@ -14,14 +14,15 @@ const MAX_CHANGES = 50;
 const MAX_DEPTH = 8;
 
 /** The innermost values that differ, at most 50. */
-export function changesOf(before: Json | undefined, after: Json | undefined): readonly Change[] {
-  const changes: Change[] = [];
-  const visit = (path: Change['path'], old: Json | undefined, next: Json | undefined): void => {
-    if (changes.length >= MAX_CHANGES || isSame(old, next)) return;
+export function changesOf(before: Json | undefined, after: Json | undefined): readonly ValueChange[] {
+  const changes: ValueChange[] = [];
+  const visit = (path: ValueChange['path'], old: Json | undefined, next: Json | undefined): void => {
+    if (changes.length >= MAX_CHANGES || isSameText(old, next)) return;
     if (path.length < MAX_DEPTH && Array.isArray(old) && Array.isArray(next)) {
       // Without the common end, an item that is removed or inserted does not move all later ones.
       let end = 0;
-      while (end < Math.min(old.length, next.length) && isSame(old.at(-1 - end), next.at(-1 - end))) end += 1;
+      while (end < Math.min(old.length, next.length) && isSameText(old.at(-1 - end), next.at(-1 - end)))
+        end += 1;
       const [olds, nexts] = [old.slice(0, old.length - end), next.slice(0, next.length - end)];
       for (let index = 0; index < Math.max(olds.length, nexts.length); index += 1)
         visit([...path, index], olds[index], nexts[index]);
@@ -35,7 +36,7 @@ export function changesOf(before: Json | undefined, after: Json | undefined): re
   return changes;
 }
 
-export function isSame(a: unknown, b: unknown): boolean {
+export function isSameText(a: unknown, b: unknown): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }
 
@@ -49,7 +50,7 @@ export function fieldsOf(value: Json): { readonly [name: string]: Json } {
 }
 
 /** `items[2].done` */
-export function pathText(path: Change['path']): string {
+export function pathText(path: ValueChange['path']): string {
   const parts = path.map((part, index) =>
     typeof part === 'number' ? `[${part}]` : index === 0 ? part : `.${part}`,
   );

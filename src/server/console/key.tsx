@@ -4,7 +4,7 @@ import { drawingOf } from '../../ui/inspect/page/charts.ts';
 import { tint } from '../../ui/inspect/page/labels.ts';
 import { counted, formatNumber, truncated } from '../../util/format.ts';
 import { changeKey, useAction, useResponse } from './api.ts';
-import { spanText, timeText } from './clock.ts';
+import { localTimeText, spanText } from './clock.ts';
 import { JsonForm } from './forms.tsx';
 import { KeyLink } from './keys.tsx';
 import { Problem, Sheet } from './parts.tsx';
@@ -158,7 +158,7 @@ function Versions({ name, register }: KeyProps) {
 /** The entries of a version's vector, or its timestamp, or its index. */
 function describeWrite(version: Register['versions'][number]): string[] {
   if ('index' in version) return [`written at index ${formatNumber(version.index)}`];
-  if ('ts' in version) return [`written at ${timeText(1000 * version.ts)}`];
+  if ('ts' in version) return [`written at ${localTimeText(1000 * version.ts)}`];
   return Object.entries(version.vector).map(([actor, count]) => `${actor}: ${count}`);
 }
 

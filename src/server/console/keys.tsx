@@ -6,7 +6,7 @@ import { counted, truncated } from '../../util/format.ts';
 import { useResponse } from './api.ts';
 import { Pages, Problem, Sheet } from './parts.tsx';
 import { encoded, keyLink } from './places.ts';
-import type { Health, Page } from './responses.ts';
+import type { Health, ListPage } from './responses.ts';
 
 const PAGE_SIZE = 20;
 /** For each page, a node of the conflict store visits all its keys. */
@@ -21,7 +21,7 @@ export function KeysScreen({ health: { node, mode } }: { readonly health: Health
   const [prefix, setPrefix] = useState('');
   const [afters, setAfters] = useState<readonly string[]>([]);
   const path = `kv?prefix=${encoded(prefix)}&limit=${PAGE_SIZE}&after=${encodeParameter(afters.at(-1) ?? '')}`;
-  const { value: page, error } = useResponse<Page<Item, string>>(path, POLL_MS);
+  const { value: page, error } = useResponse<ListPage<Item, string>>(path, POLL_MS);
   const search = (
     <form
       class="row"

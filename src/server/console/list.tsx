@@ -6,20 +6,20 @@ import { durationOf } from '../util/duration.ts';
 import { change, useAction, useResponse } from './api.ts';
 import { ageText, spanText } from './clock.ts';
 import { Pages, Problem, Sheet, STATUS_TEXTS, Status, statesText } from './parts.tsx';
-import { actorLink, type Filter, listLink, listPath } from './places.ts';
-import type { Chart, Page } from './responses.ts';
+import { actorLink, type ListFilter, listLink, listPath } from './places.ts';
+import type { Chart, ListPage } from './responses.ts';
 
 const PAGE_SIZE = 20;
 const STATUSES = [['', 'any status'], ...STATUS_TEXTS];
 
-type ListProps = { readonly chart: Chart; readonly filter: Filter };
+type ListProps = { readonly chart: Chart; readonly filter: ListFilter };
 
 /** One page of the actors that match a filter. */
 export function List({ chart, filter }: ListProps) {
   const { type } = chart;
   const [afters, setAfters] = useState<readonly string[]>([]);
   const path = listPath(type, { ...filter, limit: String(PAGE_SIZE), after: afters.at(-1) ?? '' });
-  const { value: page, error } = useResponse<Page<ListItem<StateValue>, string>>(path);
+  const { value: page, error } = useResponse<ListPage<ListItem<StateValue>, string>>(path);
   const action = useAction();
   const end = useRef<HTMLDivElement>(null);
   // On a narrow screen, the list is below the chart.
@@ -142,7 +142,7 @@ function describeFilter(name: string, text: string): string {
   return text === 'true' ? name : `${name} ${text}`;
 }
 
-async function retryAll(type: string, filter: Filter, tell: (note: string) => void): Promise<void> {
+async function retryAll(type: string, filter: ListFilter, tell: (note: string) => void): Promise<void> {
   type Result = BulkResult & { readonly next: string | null };
   let [changed, refused, reason] = [0, 0, ''];
   for (let after: string | null = ''; after !== null; ) {

@@ -1,6 +1,6 @@
 import type { TraceHeader, TraceRecord } from '../../trace/format.ts';
 import { Recording } from '../../ui/inspect/page/recording.ts';
-import { isSame } from './history.ts';
+import { isSameText } from './history.ts';
 import type { RaftMembers } from './responses.ts';
 
 /** The trace of one node, completed with what that node knows about the others. A page cannot reach them itself. */
@@ -56,7 +56,7 @@ export class NodeRecording extends Recording {
           : { log: { length }, commitIndex: Math.min(length, Number(own.commitIndex)) };
       const context = { term: own.term ?? null, ...log };
       const before = known?.actors.get('raft');
-      if (isSame([before?.state, before?.context], [state, context])) continue;
+      if (isSameText([before?.state, before?.context], [state, context])) continue;
       const event = { type: `as ${this.#self} knows it` };
       super.append({
         kind: 'step',

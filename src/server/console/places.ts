@@ -2,14 +2,14 @@ import { FILTERS, type FilterTexts } from '../../client/wire/actor-lists.ts';
 /** The screens of the console, and their addresses after `#`. */
 
 /** As the parameters of a list. */
-export type Filter = FilterTexts & { readonly [where: `where.${string}`]: string };
+export type ListFilter = FilterTexts & { readonly [where: `where.${string}`]: string };
 
 export const RETRYING = { retrying: 'true' } as const;
 
 export type Place =
   | { readonly screen: 'types' | 'cluster' | 'keys' }
   | { readonly screen: 'key'; readonly key: string }
-  | { readonly screen: 'list'; readonly type: string; readonly filter: Filter }
+  | { readonly screen: 'list'; readonly type: string; readonly filter: ListFilter }
   | { readonly screen: 'actor'; readonly type: string; readonly id: string };
 
 /** `#/`, `#/cluster`, `#/keys`, `#/keys/KEY`, `#/actors/TYPE?FILTER` or `#/actors/TYPE/ID`. Slashes need no encoding. */
@@ -34,7 +34,7 @@ export function keyLink(key: string): string {
   return `#/keys/${encoded(key)}`;
 }
 
-export function listLink(type: string, filter: Filter = {}): string {
+export function listLink(type: string, filter: ListFilter = {}): string {
   return `#/${listPath(type, filter)}`;
 }
 

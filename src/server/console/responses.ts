@@ -14,8 +14,8 @@ export type Chart = {
 };
 export type Charts = { readonly items: readonly Chart[]; readonly files: readonly string[] };
 
-export type Group = CountGroup<StateValue>;
-export type Page<Item, Next> = { readonly items: readonly Item[]; readonly next: Next | null };
+export type StateGroup = CountGroup<StateValue>;
+export type ListPage<Item, Next> = { readonly items: readonly Item[]; readonly next: Next | null };
 
 type Snapshot = SentSnapshot & { readonly output: Json };
 export type SentStep = Snapshot & SentCause;
@@ -23,7 +23,7 @@ export type SentStep = Snapshot & SentCause;
 /** The dead letters of an actor. Both fields are left out without any. */
 export type DeadLetterFields = Pick<SentExplanation, 'deadLetters' | 'deadLetterCount'>;
 
-export type Actor = Snapshot &
+export type ActorResponse = Snapshot &
   SentExplanation & {
     readonly accepts: readonly string[];
     readonly children: readonly {

@@ -1,24 +1,24 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
-import { eventText, valueText } from '../../ui/inspect/page/labels.ts';
+import { eventTypeText, valueText } from '../../ui/inspect/page/labels.ts';
 import { shortened } from '../../util/format.ts';
-import { pathOf, RICH, request, useAction } from './api.ts';
-import { timeText } from './clock.ts';
-import { type Change, changesOf, pathText, testOf } from './history.ts';
+import { actorPathOf, RICH, request, useAction } from './api.ts';
+import { localTimeText } from './clock.ts';
+import { changesOf, pathText, testOf, type ValueChange } from './history.ts';
 import { marked } from './kinds.ts';
 import { Problem, Sheet, statesText } from './parts.tsx';
-import type { Page, SentStep } from './responses.ts';
+import type { ListPage, SentStep } from './responses.ts';
 
 /** The history of an actor. */
 
-export type ShownStep = SentStep & { readonly changes: readonly Change[] };
+export type ShownStep = SentStep & { readonly changes: readonly ValueChange[] };
 
 /** The page keeps so many of the latest steps. A test gets all of them. */
 const MAX_SHOWN = 500;
 
 async function* pagesOf(path: string, after: number, options: Parameters<typeof request>[1]) {
   for (let next: number | null = after; next !== null; ) {
-    const page: Page<SentStep, number> & { truncated: boolean } = await request(
+    const page: ListPage<SentStep, number> & { truncated: boolean } = await request(
       `${path}/history?limit=1000&after=${next}`,
       options,
     );
@@ -97,9 +97,9 @@ export function Steps(props: StepsProps) {
               class={`${at === place ? 'chosen' : ''} ${step.status === 'error' ? 'failing' : ''}`}
             >
               <button type="button" onClick={() => choose(at === steps.length - 1 ? null : step.index)}>
-                <time>{timeText(step.time)}</time>
+                <time>{localTimeText(step.time)}</time>
                 <span>
-                  <b>{eventText(step.event.type).replace(/^actorum\./, '')}</b> <i>{sourceText(step)}</i>
+                  <b>{eventTypeText(step.event.type).replace(/^actorum\./, '')}</b> <i>{sourceText(step)}</i>
                 </span>
                 <span>{outcomeText(step)}</span>
                 <i>{[...new Set(step.changes.map(({ path }) => path[0]))].join(', ')}</i>
@@ -161,7 +161,7 @@ function Changes({ step: { event, changes, status, output } }: { readonly step: 
 async function download({ type, id, files }: StepsProps): Promise<void> {
   let steps: SentStep[] = [];
   let isTruncated = false;
-  for await (const { items, truncated } of pagesOf(pathOf(type, id), 0, RICH)) {
+  for await (const { items, truncated } of pagesOf(actorPathOf(type, id), 0, RICH)) {
     if (truncated) [steps, isTruncated] = [[], true];
     steps.push(...items);
   }

@@ -8,8 +8,8 @@ import { useResponse } from './api.ts';
 import { ageText, nowMs, spanText } from './clock.ts';
 import { type Count, countsOf, NO_ACTORS } from './counts.ts';
 import { type Drawn, Problem, useDrawing } from './parts.tsx';
-import { actorLink, type Filter, listLink, listPath, RETRYING } from './places.ts';
-import type { Chart, Group } from './responses.ts';
+import { actorLink, type ListFilter, listLink, listPath, RETRYING } from './places.ts';
+import type { Chart, StateGroup } from './responses.ts';
 
 /** The count of a whole type. */
 export type Sum = Count & { readonly type: string };
@@ -19,7 +19,7 @@ type TypeProps = {
   /** An active actor that has had its state for so long is marked. */
   readonly longMs: number;
   /** The filter of the list; absent on the first screen. */
-  readonly filter?: Filter;
+  readonly filter?: ListFilter;
   readonly onCounted?: (sum: Sum) => void;
   /** The list of actors. It takes the place of the list of states. */
   readonly children?: ComponentChildren;
@@ -30,7 +30,7 @@ type Counted = TypeProps & { readonly counts: ReadonlyMap<string, Count> };
 /** A type: its chart with the number of actors in each state, and the same numbers as a list. */
 export function Type(props: TypeProps) {
   const { type, version } = props.chart;
-  const { value, error } = useResponse<{ groups: readonly Group[] }>(listPath(type, { count: 'true' }));
+  const { value, error } = useResponse<{ groups: readonly StateGroup[] }>(listPath(type, { count: 'true' }));
   const { drawn, problem } = useDrawing(props.chart, true);
   const [zoom, setZoom] = useState(1);
   const counts = useMemo(() => countsOf(value?.groups ?? []), [value]);

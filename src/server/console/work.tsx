@@ -1,13 +1,13 @@
 import { useState } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
 import { Fields } from '../../ui/inspect/page/context.tsx';
-import { eventText } from '../../ui/inspect/page/labels.ts';
+import { eventTypeText } from '../../ui/inspect/page/labels.ts';
 import { counted } from '../../util/format.ts';
 import { change, useAction } from './api.ts';
-import { ageText, nowMs, spanText, timeText } from './clock.ts';
+import { ageText, localTimeText, nowMs, spanText } from './clock.ts';
 import { fieldsOf } from './history.ts';
 import { Problem, Sheet, statesText } from './parts.tsx';
-import type { Actor, DeadLetterFields } from './responses.ts';
+import type { ActorResponse, DeadLetterFields } from './responses.ts';
 
 /** An actor can have 10,000 timers and children. */
 const MAX_SHOWN = 100;
@@ -61,7 +61,7 @@ export function DeadLetters({
 }
 
 /** Selects the work that contains a text. Failing invocations and running children come first, as lists are cut off. */
-function selectWork({ timers, invocations, children }: Actor, text: string) {
+function selectWork({ timers, invocations, children }: ActorResponse, text: string) {
   const matches = (...parts: readonly unknown[]) =>
     parts.join(' ').toLowerCase().includes(text.trim().toLowerCase());
   return {
@@ -76,7 +76,7 @@ function selectWork({ timers, invocations, children }: Actor, text: string) {
 }
 
 /** The timers, the invocations and the child machines of an actor. */
-export function Work({ path, actor }: { readonly path: string; readonly actor: Actor }) {
+export function Work({ path, actor }: { readonly path: string; readonly actor: ActorResponse }) {
   const [filter, setFilter] = useState('');
   const { timers, invocations, children } = selectWork(actor, filter);
   const isCut = [timers, invocations, children].some(({ length }) => length > MAX_SHOWN);
@@ -101,8 +101,8 @@ export function Work({ path, actor }: { readonly path: string; readonly actor: A
           {timers.slice(0, MAX_SHOWN).map(({ key, event, due, child }) => (
             <li key={key} class="row">
               <span class="grow">
-                <b>{eventText(event ?? 'an event')}</b> {child === undefined ? null : <i>of {child} </i>}
-                <i title={timeText(due)}>
+                <b>{eventTypeText(event ?? 'an event')}</b> {child === undefined ? null : <i>of {child} </i>}
+                <i title={localTimeText(due)}>
                   {due > nowMs() ? `in ${spanText(due - nowMs())}` : `overdue by ${ageText(due)}`}
                 </i>
               </span>

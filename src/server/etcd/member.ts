@@ -12,8 +12,8 @@ import type { ServedNode } from '../stores/raft/served-node.ts';
 import type { KeyOperation, Outcome } from '../wire/operations.ts';
 import {
   isReadOnly,
+  type KeyTransaction,
   type StepResult,
-  type Transaction,
   type TransactionResult,
 } from '../wire/transactions.ts';
 import { etcdError, toRpcError } from './errors.ts';
@@ -126,7 +126,7 @@ export class EtcdMember {
    * @throws RpcError, as the work does
    */
   async transact(
-    transaction: Transaction,
+    transaction: KeyTransaction,
     isSerializable: boolean,
     select: Select,
     timeoutMs?: number,
@@ -137,7 +137,7 @@ export class EtcdMember {
   }
 
   /** Runs a transaction with a small result. @throws RpcError */
-  async evaluate(transaction: Transaction, { isSerializable = false } = {}): Promise<TransactionResult> {
+  async evaluate(transaction: KeyTransaction, { isSerializable = false } = {}): Promise<TransactionResult> {
     if (!isReadOnly(transaction)) return this.#commit(transaction);
     await this.awaitReadable(isSerializable);
     const result = await readInSlices(this.node, this.node.keys.query(transaction, READ_RESULT));
@@ -145,19 +145,19 @@ export class EtcdMember {
     return result;
   }
 
-  async #commit(transaction: Transaction, timeoutMs?: number): Promise<TransactionResult> {
+  async #commit(transaction: KeyTransaction, timeoutMs?: number): Promise<TransactionResult> {
     const { outcome } = await this.request(transaction, estimateSize(transaction as Json), timeoutMs);
     return fromJson(outcome.result) as TransactionResult;
   }
 
-  *#query(transaction: Transaction, select: Select): Sliced<Buffer> {
+  *#query(transaction: KeyTransaction, select: Select): Sliced<Buffer> {
     const response = yield* this.node.keys.view((keys) => this.#respondFrom(keys, transaction, select));
     if (!Buffer.isBuffer(response)) throw toRpcError(response);
     return response;
   }
 
   /** Each large value goes from the disk into the response. A list of all of them would burden the garbage collector. */
-  *#respondFrom(keys: KeyView, transaction: Transaction, select: Select): Sliced<Buffer> {
+  *#respondFrom(keys: KeyView, transaction: KeyTransaction, select: Select): Sliced<Buffer> {
     const result = yield* this.node.keys.evaluate(keys, transaction, DEFERRED_RESULT);
     if (result.type === 'error') throw toRpcError(result);
     return yield* encodeResult(this.header(result.revision), select(result), keys);

@@ -3,21 +3,21 @@ import { status } from '@grpc/grpc-js';
 import { parseJson } from '../../../machines/json.ts';
 import {
   type Bytes,
-  type Content,
   isInRange,
+  type KeyContent,
   type KeyRange,
   rangeOfKey,
 } from '../../../machines/register/values.ts';
 import { findJsonFault, nestsTooDeep } from '../../wire/values.ts';
 import { KEY_LIMIT_BYTES } from '../http/headers.ts';
 import {
-  type Bounds,
   type Comparison,
   type DeleteStep,
+  type KeyTransaction,
   MAX_STEPS,
   type PutStep,
   type ReadStep,
-  type Transaction,
+  type RevisionBounds,
   type TransactionStep,
 } from '../wire/transactions.ts';
 import { etcdError, RpcError } from './errors.ts';
@@ -51,7 +51,7 @@ export function asBuffer({ buffer, byteOffset, byteLength }: Uint8Array): Buffer
   return Buffer.from(buffer, byteOffset, byteLength);
 }
 
-export function toContent(bytes: Uint8Array): Content {
+export function toContent(bytes: Uint8Array): KeyContent {
   const buffer = asBuffer(bytes);
   const text = isUtf8(buffer) ? buffer.toString() : null;
   if (text === null || CONTROL.test(text)) return { value: buffer.toString('latin1'), encoding: 'binary' };
@@ -109,7 +109,7 @@ export function toRead(request: pb.RangeRequest): ReadStep {
   };
 }
 
-function toBounds(min: bigint, max: bigint): Bounds | null {
+function toBounds(min: bigint, max: bigint): RevisionBounds | null {
   if (min === 0n && max === 0n) return null;
   return [toNumber(min), max === 0n ? Number.MAX_SAFE_INTEGER : toNumber(max)];
 }
@@ -132,7 +132,7 @@ export function toDelete(request: pb.DeleteRangeRequest): DeleteStep {
   return { type: 'delete', range: toRange(request), returnsPrevious: request.prevKv };
 }
 
-export function toTransaction(request: pb.TxnRequest): Transaction {
+export function toTransaction(request: pb.TxnRequest): KeyTransaction {
   const transaction = toNested(request, MAX_STEPS);
   if (countParts(transaction) > MAX_NESTED_STEPS) throw etcdError('tooManyOperations');
   collectWrites(transaction.success);
@@ -141,7 +141,7 @@ export function toTransaction(request: pb.TxnRequest): Transaction {
 }
 
 /** A nested transaction may use what the longest list of its parent leaves of `maxSteps`. */
-function toNested({ compare, success, failure }: pb.TxnRequest, maxSteps: number): Transaction {
+function toNested({ compare, success, failure }: pb.TxnRequest, maxSteps: number): KeyTransaction {
   const left = maxSteps - Math.max(compare.length, success.length, failure.length);
   if (left < 0) throw etcdError('tooManyOperations');
   return {

@@ -1,5 +1,5 @@
 import { isAscii } from 'node:buffer';
-import type { Bytes, Content, KeyValue } from '../../../machines/register/values.ts';
+import type { Bytes, KeyContent, KeyValue } from '../../../machines/register/values.ts';
 import { estimateSize, valueSizeOf } from '../../replica/raft/index.ts';
 import { costOf, type Sliced } from '../../util/sliced.ts';
 import { decodeKey, type KeyItem } from '../../wire/key-item.ts';
@@ -34,15 +34,15 @@ export function formatKey(key: Bytes): Buffer {
   return Buffer.from(key, 'latin1');
 }
 
-export function formatContent(content: Content): Buffer {
+export function formatContent(content: KeyContent): Buffer {
   return Buffer.from(textOf(content), characterEncodingOf(content));
 }
 
-function textOf({ value, encoding }: Content): string {
+function textOf({ value, encoding }: KeyContent): string {
   return encoding === null ? JSON.stringify(value) : (value as string);
 }
 
-function characterEncodingOf({ encoding }: Content): BufferEncoding {
+function characterEncodingOf({ encoding }: KeyContent): BufferEncoding {
   if (encoding === 'binary') return 'latin1';
   return encoding === 'base64' ? 'base64' : 'utf8';
 }
@@ -175,7 +175,7 @@ function writeKeyValue(writer: ReverseWriter, field: number, item: KeyValue, key
   writer.wrap(field, end);
 }
 
-function writeValue(writer: ReverseWriter, content: Content): void {
+function writeValue(writer: ReverseWriter, content: KeyContent): void {
   const text = textOf(content);
   if (text !== '') writer.writeString(5, text, characterEncodingOf(content));
 }

@@ -7,10 +7,10 @@ import { isUsageError } from '../../util/usage.ts';
 import { readLoadedVersion } from '../actors/executor/code-version.ts';
 import { ExecutorCodec } from '../actors/executor/encoding.ts';
 import {
+  type ExecutorNote,
   type ExecutorSettings,
   type FromExecutor,
   NOTES_FD,
-  type Note,
   PINGS_FD,
   parseLabel,
   type ToExecutor,
@@ -38,7 +38,7 @@ const SIGNAL_MS = 250;
 
 const settings = fromJson(process.argv.splice(2)[0]!) as ExecutorSettings;
 const sendToNode = process.send!.bind(process);
-const writeNote = (note: Note) => void writeSync(NOTES_FD, `${JSON.stringify(note)}\n`);
+const writeNote = (note: ExecutorNote) => void writeSync(NOTES_FD, `${JSON.stringify(note)}\n`);
 const timers = new NamedTimers();
 const ignore = () => {};
 /** The messages that `delayMessages` holds back, or null if messages are sent at once. */

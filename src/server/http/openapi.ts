@@ -8,8 +8,8 @@ import {
   IMPORT_FIELDS,
   OPERATIONS,
   type OpenApiOperation,
-  type Operations,
   PARAMETERS,
+  type RouteOperations,
   type Schema,
 } from './route-schemas.ts';
 
@@ -20,7 +20,7 @@ export function buildDocument(
   routes: readonly { readonly method: string; readonly url: string }[],
   types: ActorTypes,
   described: ReadonlyMap<string, JsonSchemas>,
-  overrides: Operations = {},
+  overrides: RouteOperations = {},
 ): object {
   const paths: { [path: string]: { [method: string]: object } } = {};
   const schemas: { [name: string]: Schema } = { ...COMPONENTS };

@@ -14,7 +14,7 @@ import { HttpError } from '../util/http-error.ts';
 import type { AuditEntry } from './audit-log.ts';
 import type { Ask, Question } from './authorization.ts';
 import type { OpenResponses } from './open-responses.ts';
-import type { Operations } from './route-schemas.ts';
+import type { RouteOperations } from './route-schemas.ts';
 
 export type RequestChecks = {
   /** Checks the request's bearer token. Throws an `HttpError` 401 or 403 unless the token grants `rights`. */
@@ -59,7 +59,7 @@ export type RouteContext = RequestChecks & {
 export type Backend = {
   readonly actors: ActorService;
   /** Overrides for the OpenAPI document, for routes that behave differently than in the Raft store. */
-  readonly operations?: Operations;
+  readonly operations?: RouteOperations;
   /** Adds the store's routes. The server adds the console, `/batch`, `/metrics` and `/openapi.json` itself. */
   addRoutes(routes: RouteContext): void;
   addMetrics(registry: Registry): void;

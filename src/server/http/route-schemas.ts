@@ -205,9 +205,9 @@ function describeRepair(name: Repair): OpenApiOperation {
 }
 
 /** Maps each route, such as `GET /kv/*`, to its OpenAPI operations. */
-export type Operations = { readonly [route: string]: readonly OpenApiOperation[] };
+export type RouteOperations = { readonly [route: string]: readonly OpenApiOperation[] };
 
-export const OPERATIONS: Operations = {
+export const OPERATIONS: RouteOperations = {
   'GET /actors/:type/*': [
     {
       id: 'getActor',
@@ -516,7 +516,7 @@ const SIBLINGS = { values: listOf(ANY), conflict: FLAG, context: TEXT };
 /**
  * Returns the OpenAPI operations for the routes that behave differently in the conflict store than in the Raft store.
  */
-export function conflictOperations(mode: Mode): Operations {
+export function conflictOperations(mode: Mode): RouteOperations {
   const { headers, read, item, written, deleted } = {
     lww: {
       headers: [] as const,

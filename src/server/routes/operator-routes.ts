@@ -2,7 +2,7 @@ import type { FastifyRequest } from 'fastify';
 import { outcomeFields } from '../../../machines/maelstrom/replies.ts';
 import type { AdminOperation } from '../../../machines/raft/admin.ts';
 import { pause } from '../../host/clock.ts';
-import { ADMIN_OPERATIONS, read } from '../../wire/messages.ts';
+import { ADMIN_OPERATIONS, parseWithSchema } from '../../wire/messages.ts';
 import { isFields } from '../../wire/values.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
@@ -123,7 +123,7 @@ async function ask(
 ): Promise<{ readonly [name: string]: unknown }> {
   const schema = ADMIN_OPERATIONS.get(type);
   if (schema === undefined) throw new Error(`there is no schema of ${type}`);
-  const op = read(schema, { ...fields, type });
+  const op = parseWithSchema(schema, { ...fields, type });
   if (!op.ok) throw malformed(op.text);
   const { outcome } = await node.request(op.value, REQUEST_BYTES);
   if (outcome.type === 'error') throw operationFailed(outcome);

@@ -12,7 +12,7 @@ import { RESTORING_ERROR } from '../stores/raft/state/backup.ts';
 import { unavailable } from '../util/http-error.ts';
 import { scopeToTarget } from '../wire/idempotency.ts';
 import { type ClientOperation, type IdempotencyKey, isPlainKey } from '../wire/operations.ts';
-import { listSteps, type Transaction } from '../wire/transactions.ts';
+import { type KeyTransaction, listSteps } from '../wire/transactions.ts';
 
 /** How routes read and change the state of the Raft store. */
 
@@ -50,7 +50,7 @@ export async function commit(
 const RESULT_BYTES = 12 * 1024;
 
 /** Returns the bytes of a transaction's entry. Under the caller's own key, what it reads is stored for a day. */
-function weigh(transaction: Transaction, key: IdempotencyKey | null): number {
+function weigh(transaction: KeyTransaction, key: IdempotencyKey | null): number {
   const storesReads =
     key !== null && isPlainKey(key) && listSteps(transaction).some(({ type }) => type === 'get');
   return JSON.stringify(transaction).length + (storesReads ? RESULT_BYTES : 0);

@@ -26,11 +26,11 @@ import { malformed } from '../util/http-error.ts';
 import {
   type Comparison,
   isReadOnly,
+  type KeyTransaction,
   listSteps,
   MAX_STEPS,
   OPERATORS,
   type StepResult,
-  type Transaction,
   type TransactionResult,
   type TransactionStep,
   transactionOf,
@@ -119,7 +119,7 @@ export async function deletePrefix(
 async function run(
   routes: RouteContext,
   node: ServedNode,
-  transaction: Transaction,
+  transaction: KeyTransaction,
   request: FastifyRequest,
 ): Promise<{ readonly result: TransactionResult; readonly index: number }> {
   refuseConditions(request);
@@ -141,7 +141,7 @@ async function run(
 }
 
 /** Lists the prefix deletions in the branch that a transaction has taken, or in both if its result is unknown. */
-function listPrefixDeletions(transaction: Transaction, result?: TransactionResult): readonly AuditEntry[] {
+function listPrefixDeletions(transaction: KeyTransaction, result?: TransactionResult): readonly AuditEntry[] {
   const taken = result?.succeeded ? transaction.success : transaction.failure;
   return (result === undefined ? listSteps(transaction) : taken).flatMap((step) =>
     step.type === 'delete' && !isSingleKey(step.range)
@@ -150,7 +150,7 @@ function listPrefixDeletions(transaction: Transaction, result?: TransactionResul
   );
 }
 
-function* query(node: ServedNode, transaction: Transaction) {
+function* query(node: ServedNode, transaction: KeyTransaction) {
   const index = node.status().revision;
   const result = yield* node.keys.query(transaction);
   if (result.type === 'error') throw failure(result);
@@ -189,7 +189,7 @@ function* takeEntries(entries: Iterable<KeyEntry>): Sliced<KeyEntry[]> {
 async function askHook(
   routes: RouteContext,
   node: ServedNode,
-  transaction: Transaction,
+  transaction: KeyTransaction,
   request: FastifyRequest,
 ): Promise<string | null> {
   const ask = routes.bindHook(request);
@@ -214,7 +214,7 @@ function questionToRead(range: KeyRange): Question {
   return { action: isSingleKey(range) ? 'kv.read' : 'kv.list', key: bytesToText(range.from) };
 }
 
-function questionsOf(step: Exclude<TransactionStep, Transaction>): Question[] {
+function questionsOf(step: Exclude<TransactionStep, KeyTransaction>): Question[] {
   if (step.type === 'get') return [questionToRead(step.range)];
   if (step.type === 'delete')
     return [
@@ -224,7 +224,7 @@ function questionsOf(step: Exclude<TransactionStep, Transaction>): Question[] {
   return step.lease === null ? [write] : [write, { action: 'lease.use', lease: step.lease }];
 }
 
-function parseTransaction(request: FastifyRequest): Transaction {
+function parseTransaction(request: FastifyRequest): KeyTransaction {
   const body = parseBody(request.body);
   if (Array.isArray(body)) throw malformed('the body is a list; put the steps into its field success');
   const parsed = v.safeParse(BODY, body, { abortEarly: true });

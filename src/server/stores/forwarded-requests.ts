@@ -1,6 +1,6 @@
 import { ERROR } from '../../../machines/error-codes.ts';
 import { TransientMap } from '../../util/transient-map.ts';
-import type { Reply } from '../actors/owner/idempotency.ts';
+import type { ReplyCallback } from '../actors/owner/idempotency.ts';
 import type { Outcome } from '../wire/operations.ts';
 
 /** Identifies a forwarded request. `sender` names one run of a node. Its requests below `floor` are finished. */
@@ -21,7 +21,7 @@ export class ForwardedRequests {
   readonly #senders = new Map<string, Sender>();
 
   /** Returns the callback for the request's outcome, or null if the request is a duplicate that must not run. */
-  admit({ sender: name, number, floor }: Forwarded, reply: Reply): Reply | null {
+  admit({ sender: name, number, floor }: Forwarded, reply: ReplyCallback): ReplyCallback | null {
     const sender = this.#getSender(name, floor);
     const refusal = sender.refused.get(number);
     if (refusal !== undefined) reply(refusal.outcome, refusal.index);

@@ -22,6 +22,6 @@ export type {
 } from './scenario/scenario.ts';
 export type {
   Observed as ObservedActor,
-  World as ScenarioWorld,
+  ScenarioWorld,
 } from './scenario/world.ts';
 export * from './test-node/index.ts';

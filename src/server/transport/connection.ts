@@ -32,14 +32,14 @@ export type ConnectionHandlers = {
 };
 
 /** How often both ends show that they are alive. */
-export const TICK_MS = 250;
+export const KEEPALIVE_MS = 250;
 /** A connection on which nothing has arrived for so many ticks is closed. */
 const SILENT_TICKS = 6;
 /** The longest frame before the handshake, so that unauthenticated peers cannot fill the memory. */
 const HANDSHAKE_LIMIT_BYTES = 256 * 1024;
 const WORD = /^([a-z]+)(?: (.*))?$/;
 
-export class Connection {
+export class PeerConnection {
   readonly socket: Socket;
   readonly #writer: LineWriter;
   readonly #handlers: ConnectionHandlers;
@@ -98,7 +98,8 @@ export class Connection {
   /** Shows the other end that this one is alive, and closes the connection if it has been silent for too long. */
   tick(isPeerBlocked: boolean): void {
     if (!isPeerBlocked) this.#silentTicks += 1;
-    if (this.#silentTicks > SILENT_TICKS) this.drop(`unresponsive for ${(SILENT_TICKS * TICK_MS) / 1000} s`);
+    if (this.#silentTicks > SILENT_TICKS)
+      this.drop(`unresponsive for ${(SILENT_TICKS * KEEPALIVE_MS) / 1000} s`);
     else this.say(this.#reader.isWithinFrame ? 'receiving' : 'alive');
   }
 

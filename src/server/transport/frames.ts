@@ -12,7 +12,7 @@ import { crc32 } from '../../util/hash.ts';
 /** A `word` is about the connection (see connection.ts). A message is either `text` or `bytes`. */
 const KINDS = ['word', 'text', 'bytes'] as const;
 export type FrameKind = (typeof KINDS)[number];
-export type Frame = { readonly kind: FrameKind; readonly payload: Buffer };
+export type TransportFrame = { readonly kind: FrameKind; readonly payload: Buffer };
 
 /** Why a stream cannot go on. It is damaged if a checksum does not match. */
 export type FrameFault = { readonly reason: string; readonly isDamaged: boolean };
@@ -64,13 +64,13 @@ export class FrameReader {
   }
 
   /** Takes the next bytes, which must not change afterwards, and returns the intact frames that they complete. */
-  push(chunk: Buffer): Frame[] {
+  push(chunk: Buffer): TransportFrame[] {
     if (this.#fault !== null) return [];
     this.#held.push(chunk);
     this.#heldBytes += chunk.length;
     if (this.#heldBytes < this.#frameBytes) return [];
     let rest = this.#held.length === 1 ? chunk : Buffer.concat(this.#held);
-    const frames: Frame[] = [];
+    const frames: TransportFrame[] = [];
     while (rest.length > 0) {
       if (this.#frameBytes === 0) this.#fault = this.#readHeader(rest);
       if (this.#frameBytes === 0 || rest.length < this.#frameBytes) break;

@@ -45,8 +45,8 @@ export function readAnnouncement(value: unknown): Announcement | null {
 const IDENTITY = v.object({ id: v.string(), start: v.string() });
 
 /** The names of a node and of its present start. */
-export type Identity = v.InferOutput<typeof IDENTITY>;
+export type PeerIdentity = v.InferOutput<typeof IDENTITY>;
 
-export function isIdentity(value: unknown): value is Identity {
+export function isIdentity(value: unknown): value is PeerIdentity {
   return v.is(IDENTITY, value);
 }

@@ -2,10 +2,10 @@ import type { NamedTimers } from '../../host/clock.ts';
 import { freshSeed } from '../../host/entropy.ts';
 import type { ClusterFormat } from '../../wire/format.ts';
 import type { Live } from '../util/live.ts';
-import { Connection, TICK_MS } from './connection.ts';
+import { KEEPALIVE_MS, PeerConnection } from './connection.ts';
 import type { Lane } from './handshake.ts';
 import { QUEUE_LIMIT_BYTES, type TransportMessage } from './peer-transport.ts';
-import { type Credentials, explain, isLasting, openSocket, readHostAndPort } from './sockets.ts';
+import { type Credentials, explainSocketError, isLasting, openSocket, readHostAndPort } from './sockets.ts';
 
 /** Precedes the reason that another node has given for refusing a connection. */
 export const REFUSED = 'it refused: ';
@@ -18,7 +18,7 @@ export type LinkHost = {
   /** The address of the other node; null if it is unknown. */
   addressOf(node: string): string | null;
   isMember(node: string): boolean;
-  sendHandshake(connection: Connection, to: string, lane: Lane): void;
+  sendHandshake(connection: PeerConnection, to: string, lane: Lane): void;
   /** Takes the response to the handshake. Returns why the connection cannot be used, or null. */
   accept(value: unknown, from: string): string | null;
   /** Messages were dropped. */
@@ -48,7 +48,7 @@ export class OutgoingLink {
   readonly #to: string;
   readonly #lane: Lane;
   readonly #host: LinkHost;
-  #connection: Connection | null = null;
+  #connection: PeerConnection | null = null;
   #state: 'idle' | 'waiting' | 'opening' | 'handshake' | 'open' | 'closed' = 'idle';
   #queue: TransportMessage[] = [];
   #queueLength = 0;
@@ -116,7 +116,7 @@ export class OutgoingLink {
       this.#state = 'handshake';
       this.#host.sendHandshake(connection, this.#to, this.#lane);
     });
-    const connection: Connection = new Connection(socket, {
+    const connection: PeerConnection = new PeerConnection(socket, {
       onMessages: () => connection.drop('it sent messages in the wrong direction'),
       onWord: (word, value) => this.#hear(connection, word, value),
       onDamage: this.#host.onDamage,
@@ -168,7 +168,7 @@ export class OutgoingLink {
     return `it closes the connection at once: perhaps ${difference}`;
   }
 
-  #hear(connection: Connection, word: string, value: unknown): void {
+  #hear(connection: PeerConnection, word: string, value: unknown): void {
     if (connection !== this.#connection) return;
     if (word === 'refused') {
       this.#reason = REFUSED + (typeof value === 'string' ? value : 'it gave no reason');
@@ -179,7 +179,7 @@ export class OutgoingLink {
     }
   }
 
-  #opened(connection: Connection): void {
+  #opened(connection: PeerConnection): void {
     this.#state = 'open';
     this.#failures = 0;
     // The format may have risen since the handshake was sent.
@@ -196,7 +196,7 @@ export class OutgoingLink {
     const lacksResponse = this.#state !== 'open' && (reason === null || reason === 'ECONNRESET');
     const why = this.#reason ?? (lacksResponse ? this.#noResponseReason : reason);
     this.#host.onDown(
-      why === null ? null : explain(why, this.#host.tls.current),
+      why === null ? null : explainSocketError(why, this.#host.tls.current),
       this.#reason !== null || isLasting(why),
     );
     this.#forget();
@@ -206,7 +206,7 @@ export class OutgoingLink {
     // Nodes that were cut off together do not come back at the same moment.
     const jitter = 0.5 + freshSeed() / 2 ** 33;
     // An attempt that has taken long needs no further pause.
-    const restMs = Math.max(FIRST_PAUSE_MS, pauseMs - this.#ticks * TICK_MS);
+    const restMs = Math.max(FIRST_PAUSE_MS, pauseMs - this.#ticks * KEEPALIVE_MS);
     this.#host.timers.set(this.#timer, restMs * jitter, () => this.#connectIfNeeded());
   }
 

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { monotonicMs, NamedTimers } from '../../host/clock.ts';
 import { builtModuleFile } from '../../host/package.ts';
-import type { Identity } from './handshake.ts';
+import type { PeerIdentity } from './handshake.ts';
 import type { Credentials } from './sockets.ts';
 
 /**
@@ -15,7 +15,7 @@ export type Targets = { readonly addresses: readonly string[]; readonly credenti
 
 /** What the event loop sends to the thread in each interval. The thread uses it if the next one is late. */
 export type CheckIn = Targets & {
-  readonly identity: Identity;
+  readonly identity: PeerIdentity;
   readonly intervalMs: number;
   /** For how long the thread may report. */
   readonly graceMs: number;
@@ -52,7 +52,7 @@ export function allowExitOnHungDisk(): void {
 /** Has the thread watch this node's event loop, and remembers which nodes were blocked lately. */
 export class Liveness {
   readonly #intervalMs: number;
-  readonly #identity: Identity;
+  readonly #identity: PeerIdentity;
   readonly #listTargets: () => Targets;
   readonly #timers = new NamedTimers();
   /** The value of `#ticks` at the latest report about each node. */
@@ -61,7 +61,7 @@ export class Liveness {
   #ticks = 0;
   #tickedMs = monotonicMs();
 
-  constructor(intervalMs: number, identity: Identity, listTargets: () => Targets) {
+  constructor(intervalMs: number, identity: PeerIdentity, listTargets: () => Targets) {
     this.#intervalMs = intervalMs;
     this.#identity = identity;
     this.#listTargets = listTargets;

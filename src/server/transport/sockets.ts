@@ -150,7 +150,7 @@ export type Listener = {
  * @param onFailure called with the host and the reason when a TLS handshake fails
  * @throws Error when the address cannot be used; the message says only why
  */
-export async function listen(
+export async function listenForPeers(
   address: HostAndPort,
   credentials: Live<Credentials>,
   onSocket: (socket: Socket, fault: string | null) => void,
@@ -183,13 +183,14 @@ export async function listen(
     }
   });
   server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {
-    if (error.code !== 'ECONNRESET') onFailure(hostOf(socket), explain(error.code ?? error.message, tls));
+    if (error.code !== 'ECONNRESET')
+      onFailure(hostOf(socket), explainSocketError(error.code ?? error.message, tls));
     // Node leaves a connection open after its handshake has timed out.
     socket.destroy();
   });
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) =>
-      reject(new Error(explain(error.code ?? error.message))),
+      reject(new Error(explainSocketError(error.code ?? error.message))),
     );
     server.listen(address, resolve);
   });
@@ -270,7 +271,7 @@ const FAULTS: { readonly [code: string]: string } = {
 };
 
 /** What the code of an error means, and what to do. Returns other texts unchanged. */
-export function explain(code: string, tls: Credentials = null): string {
+export function explainSocketError(code: string, tls: Credentials = null): string {
   if (tls !== null && 'secrets' in tls && /^(ERR_SSL_|EPROTO$)/.test(code)) return NO_COMMON_TOKEN;
   const fault = CERTIFICATE_FAULTS[code];
   return fault === undefined ? (FAULTS[code] ?? code) : `its certificate ${fault}`;

@@ -6,13 +6,13 @@ import { isCount } from '../../wire/values.ts';
 import type { Live } from '../util/live.ts';
 import { AddressBook } from './address-book.ts';
 import { AddressExchange, type ExchangeOptions } from './address-exchange.ts';
-import { Connection, TICK_MS } from './connection.ts';
+import { KEEPALIVE_MS, PeerConnection } from './connection.ts';
 import { FormatAgreement } from './format-agreement.ts';
 import {
   type Handshake,
-  type Identity,
   isIdentity,
   type Lane,
+  type PeerIdentity,
   readAnnouncement,
   readHandshake,
 } from './handshake.ts';
@@ -30,7 +30,7 @@ import {
   formatHostAndPort,
   type HostAndPort,
   hostOf,
-  listen,
+  listenForPeers,
   readHostAndPort,
 } from './sockets.ts';
 import { rarely } from './warnings.ts';
@@ -71,7 +71,7 @@ export type TcpTransport = PeerTransport & {
 type Peer = {
   readonly main: OutgoingLink;
   readonly large: OutgoingLink;
-  readonly incoming: Map<Connection, Handshake>;
+  readonly incoming: Map<PeerConnection, Handshake>;
   sent: number;
   received: number;
   dropped: number;
@@ -104,11 +104,11 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   const timers = new NamedTimers();
   const peers = new Map<string, Peer>();
   /** Connections that have sent no handshake yet, with their age in ticks. */
-  const unidentified = new Map<Connection, number>();
+  const unidentified = new Map<PeerConnection, number>();
   let ticks = 0;
 
   const place = requireAddress(options.listen);
-  const listener = await listen(place, tls, accept, refuse);
+  const listener = await listenForPeers(place, tls, accept, refuse);
   const address = options.address ?? formatHostAndPort({ host: place.host, port: listener.port });
   const book = new AddressBook(id, address, wallMs());
   const exchange = new AddressExchange(book, { ...options, warn, onChange: followAddresses });
@@ -201,7 +201,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
   function accept(socket: Socket, certificateFault: string | null): void {
     const host = hostOf(socket);
     let sender: string | null = null;
-    const connection: Connection = new Connection(socket, {
+    const connection: PeerConnection = new PeerConnection(socket, {
       onMessages(lines) {
         const peer = sender === null ? undefined : peers.get(sender);
         if (sender === null || peer === undefined)
@@ -253,7 +253,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     }
   }
 
-  function admit(connection: Connection, found: Handshake): void {
+  function admit(connection: PeerConnection, found: Handshake): void {
     const peer = peerOf(found.from);
     listener.identify(connection.socket);
     peer.incoming.set(connection, found);
@@ -290,7 +290,7 @@ export async function openTcp(options: TcpOptions): Promise<TcpTransport> {
     }
     const members = format.current < format.supported.newest ? options.listMembers?.() : null;
     if (members) agreement.decide(members);
-    timers.set('tick', TICK_MS, tick);
+    timers.set('tick', KEEPALIVE_MS, tick);
   }
 
   exchange.learn(options.peers);
@@ -368,7 +368,7 @@ function createPeer(main: OutgoingLink, large: OutgoingLink): Peer {
 /** Why this node does not talk to another one; null if it does. */
 function refusalOf(
   { from, to, start: theirStart, addresses }: Handshake,
-  { id, start }: Identity,
+  { id, start }: PeerIdentity,
   peer: Peer | undefined,
 ): string | null {
   const there = addresses[from]?.address;
@@ -389,7 +389,7 @@ function refusalOf(
 }
 
 /** Only the handshakes of a peer reveal its start, so a stranger cannot name it. */
-function isConnectedPeer(value: unknown, peers: ReadonlyMap<string, Peer>): value is Identity {
+function isConnectedPeer(value: unknown, peers: ReadonlyMap<string, Peer>): value is PeerIdentity {
   if (!isIdentity(value)) return false;
   return [...(peers.get(value.id)?.incoming.values() ?? [])].some(({ start }) => start === value.start);
 }

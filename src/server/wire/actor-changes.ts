@@ -155,7 +155,7 @@ export type ActorChange = {
 };
 
 /** The response to the request that has led to this change. */
-export function outcomeOf({ request, row, emitted = '[]' }: ActorChange): Outcome {
+export function outcomeOfChange({ request, row, emitted = '[]' }: ActorChange): Outcome {
   return request?.outcome ?? { type: 'send_ok', view: row?.view ?? OMITTED, emitted };
 }
 

@@ -15,7 +15,7 @@ import {
   isRequestType,
 } from '../../../machines/server/actor-requests.ts';
 import type { RywOutcome, RywReadOperation } from '../../../machines/session/operations.ts';
-import type { RefusalReason, Transaction } from './transactions.ts';
+import type { KeyTransaction, RefusalReason } from './transactions.ts';
 
 /** The operations of `actorum serve`, and their outcomes. Raft carries them without knowing them. */
 
@@ -82,7 +82,7 @@ export type KeyOperation =
   | ReadOperation
   | CasOperation
   | KeyWriteOperation
-  | (Transaction & Idempotent)
+  | (KeyTransaction & Idempotent)
   | LeaseOperation
   | RenewLeasesOperation
   | KeepAliveOperation

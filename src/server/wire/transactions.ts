@@ -1,7 +1,7 @@
-import type { Bytes, Content, KeyRange, KeyValue } from '../../../machines/register/values.ts';
+import type { Bytes, KeyContent, KeyRange, KeyValue } from '../../../machines/register/values.ts';
 
 /** Runs `success` if all comparisons hold, and otherwise `failure`. All its writes get the same revision. */
-export type Transaction = {
+export type KeyTransaction = {
   readonly type: 'txn';
   readonly compare: readonly Comparison[];
   readonly success: readonly TransactionStep[];
@@ -24,13 +24,13 @@ export type Comparison = { readonly range: KeyRange; readonly operator: Comparis
    * A comparison of the value never holds for a missing key. An operand with an encoding is compared as bytes, and any
    * other as JSON.
    */
-  | { readonly field: 'value'; readonly operand: Content }
+  | { readonly field: 'value'; readonly operand: KeyContent }
 );
 
-export type TransactionStep = ReadStep | PutStep | DeleteStep | Transaction;
+export type TransactionStep = ReadStep | PutStep | DeleteStep | KeyTransaction;
 
 /** The lowest and the highest revision, both included. */
-export type Bounds = readonly [min: number, max: number];
+export type RevisionBounds = readonly [min: number, max: number];
 
 /** Reads keys. It sees the earlier writes of its transaction, unless it names a revision. */
 export type ReadStep = {
@@ -44,8 +44,8 @@ export type ReadStep = {
     readonly field: 'key' | 'value' | KeyCounter;
     readonly isDescending: boolean;
   };
-  readonly written?: Bounds;
-  readonly created?: Bounds;
+  readonly written?: RevisionBounds;
+  readonly created?: RevisionBounds;
   /** Returns only the contenders for a lock: the keys named `range.from` plus their lease id in hexadecimal. */
   readonly contenders?: boolean;
 };
@@ -54,7 +54,7 @@ export type ReadStep = {
 export type PutStep = {
   readonly type: 'put';
   readonly key: Bytes;
-  readonly content: Content | 'keep';
+  readonly content: KeyContent | 'keep';
   /** The id of a lease, null for none, or `keep`. */
   readonly lease: string | null;
   readonly returnsPrevious: boolean;
@@ -97,18 +97,18 @@ export type RefusalReason =
 export const MAX_STEPS = 128;
 
 /** Returns the transaction that always runs these steps. */
-export function transactionOf(...steps: readonly TransactionStep[]): Transaction {
+export function transactionOf(...steps: readonly TransactionStep[]): KeyTransaction {
   return { type: 'txn', compare: [], success: steps, failure: [] };
 }
 
 /** Lists the reads, puts and deletes of all branches, nested ones included. */
-export function listSteps(step: TransactionStep): Exclude<TransactionStep, Transaction>[] {
+export function listSteps(step: TransactionStep): Exclude<TransactionStep, KeyTransaction>[] {
   if (step.type !== 'txn') return [step];
   const steps = [...step.success, ...step.failure];
   // `flatMap` is slow, and few transactions are nested.
   return steps.every((inner) => inner.type !== 'txn') ? steps : steps.flatMap(listSteps);
 }
 
-export function isReadOnly(transaction: Transaction): boolean {
+export function isReadOnly(transaction: KeyTransaction): boolean {
   return listSteps(transaction).every(({ type }) => type === 'get');
 }

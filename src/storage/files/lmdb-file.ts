@@ -3,9 +3,9 @@ import { RESTORE_ADVICE, StorageError } from '../storage-error.ts';
 import {
   HEADER_BYTES,
   HEADER_OFFSETS,
+  LmdbPage,
   type OverflowReference,
   PAGE_KIND,
-  Page,
   pageKindOf,
   readNumber64,
 } from './lmdb-page.ts';
@@ -69,8 +69,8 @@ export class LmdbFile {
    * Reads a page of a tree. The caller must check that it is complete.
    * @param buffer a buffer of one page
    */
-  readPage(pageNumber: number, height: number, buffer = this.#allocatePage()): Page {
-    return new Page(
+  readPage(pageNumber: number, height: number, buffer = this.#allocatePage()): LmdbPage {
+    return new LmdbPage(
       this.#readPages(pageNumber, this.pageBytes, height === 1 ? PAGE_KIND.leaf : PAGE_KIND.branch, buffer),
     );
   }
@@ -239,7 +239,11 @@ class PointerCheck {
     return this.#latestTransaction;
   }
 
-  #visit(pageNumber: number, height: number, onRecord: ((leaf: Page, index: number) => void) | null): void {
+  #visit(
+    pageNumber: number,
+    height: number,
+    onRecord: ((leaf: LmdbPage, index: number) => void) | null,
+  ): void {
     if (height === 0) return;
     this.#markUsed(pageNumber);
     if (height === 1 && onRecord === null) return;

@@ -58,7 +58,7 @@ export function pageKindOf(page: Buffer): number {
 export type OverflowReference = { readonly page: number; readonly bytes: number };
 
 /** A copy of a branch or a leaf. Its nodes are numbered in the order of their keys. A branch has no key 0. */
-export class Page {
+export class LmdbPage {
   readonly bytes: Buffer;
   readonly isLeaf: boolean;
   readonly nodeCount: number;

@@ -4,7 +4,7 @@ import { crc32 } from '../../util/hash.ts';
 import type { Key } from '../engine.ts';
 import { type Commit, LmdbFile, type Tree } from './lmdb-file.ts';
 import { fragmentKey } from './lmdb-fragments.ts';
-import { HEADER_BYTES, type OverflowReference, type Page } from './lmdb-page.ts';
+import { HEADER_BYTES, type LmdbPage, type OverflowReference } from './lmdb-page.ts';
 
 const CACHED_PAGES = 4096;
 /** Enough for 512 MB of values. */
@@ -22,7 +22,7 @@ type Location = Buffer | OverflowReference;
  */
 export class LmdbReader {
   readonly #file: LmdbFile;
-  readonly #pageCache = new LRUCache<number, Page>({ max: CACHED_PAGES });
+  readonly #pageCache = new LRUCache<number, LmdbPage>({ max: CACHED_PAGES });
   /** Where the fragments are of each record that `slice` has read from. */
   readonly #locations = new Map<Key, readonly Location[]>();
   #locationCount = 0;
@@ -128,7 +128,7 @@ export class LmdbReader {
     this.#file.close();
   }
 
-  *#scan<T>(from: Key, to: Key, read: (leaf: Page, index: number) => T): Iterable<T> {
+  *#scan<T>(from: Key, to: Key, read: (leaf: LmdbPage, index: number) => T): Iterable<T> {
     for (let nextKey: Key | null = from; nextKey !== null && nextKey < to; ) {
       const found = this.#findLeaf(`${nextKey}\0`);
       if (found === null) return;
@@ -182,7 +182,7 @@ export class LmdbReader {
     this.#locationCount = 0;
   }
 
-  #findNode(key: Key): { readonly leaf: Page; readonly index: number } | null {
+  #findNode(key: Key): { readonly leaf: LmdbPage; readonly index: number } | null {
     const upperBound = `${key}\0`;
     const leaf = this.#findLeaf(upperBound)?.leaf;
     const index = (leaf?.countKeysBelow(upperBound) ?? 0) - 1;
@@ -205,7 +205,7 @@ export class LmdbReader {
     return { leaf: this.#getPage(pageNumber, 1), start, end };
   }
 
-  #getPage(pageNumber: number, height: number): Page {
+  #getPage(pageNumber: number, height: number): LmdbPage {
     const cached = this.#pageCache.get(pageNumber);
     if (cached !== undefined) return cached;
     const page = this.#readPage(pageNumber, height);
@@ -213,7 +213,7 @@ export class LmdbReader {
     return page;
   }
 
-  #readPage(pageNumber: number, height: number, buffer?: Buffer): Page {
+  #readPage(pageNumber: number, height: number, buffer?: Buffer): LmdbPage {
     const page = this.#file.readPage(pageNumber, height, buffer);
     const checksum = crc32(page.bytes) | 0;
     const knownChecksum = this.#checksums.get(pageNumber);
@@ -256,6 +256,10 @@ function sizeOf(location: Location): number {
 }
 
 /** A key in a branch. */
-type Separator = { readonly branch: Page; readonly index: number };
+type Separator = { readonly branch: LmdbPage; readonly index: number };
 /** A leaf, and the bounds of its keys; null at either end of the database. */
-type FoundLeaf = { readonly leaf: Page; readonly start: Separator | null; readonly end: Separator | null };
+type FoundLeaf = {
+  readonly leaf: LmdbPage;
+  readonly start: Separator | null;
+  readonly end: Separator | null;
+};

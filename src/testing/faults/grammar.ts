@@ -1,4 +1,4 @@
-import { listMembers, type RoleMembers } from '../../maelstrom/protocol/roles.ts';
+import { membersByRole, type RoleMembers } from '../../maelstrom/protocol/roles.ts';
 import { Prng } from '../../util/prng.ts';
 import { inWords, numberOption, UsageError } from '../../util/usage.ts';
 import { type Assumption, type Assumptions, listAssumptions, NodeFailures } from './assumptions.ts';
@@ -96,7 +96,7 @@ export function checkTargets(
   nodes: readonly string[],
   assumptions?: Assumptions,
 ): void {
-  const roles = listMembers(assumptions?.roles ?? [], nodes);
+  const roles = membersByRole(assumptions?.roles ?? [], nodes);
   const failures = assumptions && new NodeFailures(assumptions, nodes);
   for (const injection of injections) {
     const { fault, parameter } = injection;

@@ -4,13 +4,13 @@ import { operations, placeOf, type RecordedOperation } from './operations.ts';
 import { type CheckResult, contradiction, type Evidence, nodeOf, Problems } from './problems.ts';
 
 /** The integers from `least` to `most`, inclusive. */
-export type Range = [least: number, most: number];
+export type CounterRange = [least: number, most: number];
 
 export type CounterResult = CheckResult & {
   /** The sum of the acknowledged adds. */
   readonly sum: number;
   /** The values that the counter may have at the end, in ascending order. */
-  readonly acceptable: readonly Readonly<Range>[];
+  readonly acceptable: readonly Readonly<CounterRange>[];
   readonly finalReads: readonly number[];
 };
 
@@ -25,7 +25,7 @@ export function checkCounter(events: readonly HistoryEvent[]): CounterResult {
   const all = operations(events, false);
   const those = (f: string, outcome: string) => all.filter((one) => one.f === f && one.outcome === outcome);
   const sum = those('add', 'ok').reduce((total, { invocation }) => total + integerOf(invocation), 0);
-  let acceptable: Range[] = [[sum, sum]];
+  let acceptable: CounterRange[] = [[sum, sum]];
   for (const { invocation } of those('add', 'info')) acceptable = widened(acceptable, integerOf(invocation));
   const finals = those('final_read', 'ok');
   const countOf = ({ completion }: RecordedOperation) => integerOf(completion!);
@@ -45,9 +45,9 @@ export function checkCounter(events: readonly HistoryEvent[]): CounterResult {
 }
 
 /** The possible sums after an add that may or may not have happened. */
-function widened(ranges: readonly Range[], delta: number): Range[] {
-  const moved = ranges.map(([least, most]): Range => [least + delta, most + delta]);
-  const merged: Range[] = [];
+function widened(ranges: readonly CounterRange[], delta: number): CounterRange[] {
+  const moved = ranges.map(([least, most]): CounterRange => [least + delta, most + delta]);
+  const merged: CounterRange[] = [];
   for (const [least, most] of [...ranges, ...moved].sort(([a], [b]) => a - b)) {
     const last = merged.at(-1);
     if (last !== undefined && least <= last[1] + 1) last[1] = Math.max(last[1], most);
@@ -56,7 +56,7 @@ function widened(ranges: readonly Range[], delta: number): Range[] {
   return merged;
 }
 
-function textOf(ranges: readonly Range[]): string {
+function textOf(ranges: readonly CounterRange[]): string {
   const texts = ranges.map(([least, most]) => (least === most ? `${least}` : `between ${least} and ${most}`));
   return (texts.length > SHOWN ? [...texts.slice(0, SHOWN - 1), '…', texts.at(-1)] : texts).join(' or ');
 }

@@ -27,7 +27,7 @@ const SHOWN_CORE = 30;
  *
  * @param found the longest partial linearization that the search found
  */
-export function explain(
+export function explainViolation(
   key: Json,
   steps: readonly RegisterStep[],
   found: readonly RegisterStep[],
@@ -53,7 +53,7 @@ export function explain(
     '',
     `The register then ${state === undefined ? 'does not exist' : `holds ${state}`}. One of these operations must come next, and none can:`,
     ...abridge(
-      stuck.map((step) => `  ${describe(step.operation)}: ${obstacle(step, state)}`),
+      stuck.map((step) => `  ${describeOperation(step.operation)}: ${obstacle(step, state)}`),
       SHOWN_STUCK,
     ),
   ].join('\n');
@@ -188,7 +188,7 @@ function describeOrder(order: readonly RegisterStep[]): string[] {
   const shown = order.slice(-SHOWN_EFFECTS).map(({ operation }, i, last) => {
     const value = stateAfter(order.slice(0, order.length - last.length + i + 1));
     const isChange = operation.f !== 'read' && operation.outcome !== 'fail';
-    return `  ${describe(operation)}${isChange ? `, now ${show(JSON.parse(value!))}` : ''}`;
+    return `  ${describeOperation(operation)}${isChange ? `, now ${show(JSON.parse(value!))}` : ''}`;
   });
   const earlier = order.length - shown.length;
   return earlier > 0 ? [`  … ${earlier} earlier`, ...shown] : shown;
@@ -196,7 +196,7 @@ function describeOrder(order: readonly RegisterStep[]): string[] {
 
 /** The operations, each with a bar from its invocation to its completion. */
 function describeCore(core: readonly RegisterStep[]): string[] {
-  const lines = core.map(({ operation }) => `  ${describe(operation)}`);
+  const lines = core.map(({ operation }) => `  ${describeOperation(operation)}`);
   // The impossible operation is usually the last one, so the earlier ones are left out.
   if (core.length > SHOWN_CORE)
     return [`  … ${core.length - SHOWN_CORE} earlier`, ...lines.slice(-SHOWN_CORE)];
@@ -220,7 +220,7 @@ function abridge(lines: readonly string[], most: number): string[] {
  * Describes an operation on one line, such as
  * `client c3 at n1: cas [1,2] ok at index 7 (events 4 to 9, 1.5 to 2.3 ms)`.
  */
-export function describe(operation: RecordedOperation): string {
+export function describeOperation(operation: RecordedOperation): string {
   const { invocation, completion, process, f, outcome } = operation;
   if (process === INITIAL_PROCESS) return `the initial value ${show(invocation.value)}`;
   const reads = f === 'read' || f === 'ryw_read';

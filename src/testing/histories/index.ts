@@ -10,14 +10,14 @@
  */
 export type { Contradiction } from './contradictions.ts';
 export { contradictionsIn, lossesIn, wrongEndsIn } from './contradictions.ts';
-export type { CounterResult, Range as CounterRange } from './counter.ts';
+export type { CounterRange, CounterResult } from './counter.ts';
 export { checkCounter } from './counter.ts';
 export type { Violation } from './explanation.ts';
 export type { EventType, HistoryEvent, Json } from './history.ts';
 export { HistoryError, hasDefiniteResult, KEY_DOES_NOT_EXIST, PRECONDITION_FAILED } from './history.ts';
 export type { IndexViolation, IndicesResult } from './indices.ts';
 export { checkIndices } from './indices.ts';
-export type { Entry as KafkaEntry, KafkaResult, Offsets, Polled } from './kafka.ts';
+export type { KafkaEntry, KafkaResult, Offsets, Polled } from './kafka.ts';
 export { checkKafka } from './kafka.ts';
 export type { KeyResult, LinearizabilityOptions, LinearizabilityResult } from './linearizability.ts';
 export { checkLinearizability, linearizableEvents } from './linearizability.ts';

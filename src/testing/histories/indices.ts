@@ -1,4 +1,4 @@
-import { describe } from './explanation.ts';
+import { describeOperation } from './explanation.ts';
 import type { HistoryEvent } from './history.ts';
 import { show } from './json.ts';
 import { claimOf, highestShownBefore, ObservedVersions } from './observed-versions.ts';
@@ -146,12 +146,12 @@ function violation(
   involved: readonly RecordedOperation[],
   sources: readonly LoggedVersion[] = [],
 ): IndexViolation {
-  const lines = involved.map((operation) => `  key ${show(operation.key)}: ${describe(operation)}`);
+  const lines = involved.map((operation) => `  key ${show(operation.key)}: ${describeOperation(operation)}`);
   const places = sources.slice(0, SHOWN_SOURCES).map(({ operation, low, high }) => {
     const place = Number.isFinite(high)
       ? `index ${low}${low === high ? '' : ` to ${high}`}`
       : `index ${low} or after`;
-    return `  the value that it saw was written at ${place}: ${operation && describe(operation)}`;
+    return `  the value that it saw was written at ${place}: ${operation && describeOperation(operation)}`;
   });
   return { operations: involved, text: [`${problem}:`, ...lines, ...places].join('\n') };
 }

@@ -6,8 +6,8 @@ import { type CheckResult, contradiction, type Evidence, Problems } from './prob
 /** An offset for each key. */
 export type Offsets = { readonly [key: string]: number };
 /** The messages of a poll for each key; null stands for none. */
-export type Polled = { readonly [key: string]: readonly Entry[] | null };
-export type Entry = readonly [offset: number, message: Json];
+export type Polled = { readonly [key: string]: readonly KafkaEntry[] | null };
+export type KafkaEntry = readonly [offset: number, message: Json];
 
 export type KafkaResult = CheckResult & {
   readonly keys: number;

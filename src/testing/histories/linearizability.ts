@@ -1,4 +1,4 @@
-import { explain, type Violation } from './explanation.ts';
+import { explainViolation, type Violation } from './explanation.ts';
 import type { HistoryEvent, Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
 import { operations, type RecordedOperation } from './operations.ts';
@@ -172,7 +172,7 @@ function toKeyResult({ key, steps, result, states }: Register): KeyResult {
   const counts = { key, verdict, operations: steps.length, states };
   if (verdict === 'ok') return { ...counts, reason: 'a linearization was found' };
   if (verdict === 'illegal') {
-    return { ...counts, reason: 'no linearization exists', violation: explain(key, steps, order) };
+    return { ...counts, reason: 'no linearization exists', violation: explainViolation(key, steps, order) };
   }
   const reason =
     stopped === 'cancelled'

@@ -1,4 +1,4 @@
-import { describe } from './explanation.ts';
+import { describeOperation } from './explanation.ts';
 import type { HistoryEvent, Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
 import { claimOf, type ObservedVersion, ObservedVersions } from './observed-versions.ts';
@@ -222,8 +222,8 @@ class SessionsChecker {
     const session = second.invocation.session!;
     const text = [
       `${sessionOf(second)} violates ${guarantee}:`,
-      `  key ${show(first.key)}: ${describe(first)}`,
-      `  key ${show(second.key)}: ${describe(second)}`,
+      `  key ${show(first.key)}: ${describeOperation(first)}`,
+      `  key ${show(second.key)}: ${describeOperation(second)}`,
       problem,
     ].join('\n');
     this.#violations.push({ guarantee, session, operations: [first, second], text });

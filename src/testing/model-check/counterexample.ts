@@ -77,7 +77,7 @@ function toLines(model: Model, start: Violation['start'], steps: readonly TraceS
     const others = listOtherChangedActors(model, before, step).map(
       (name) => `; ${name}: ${model.show(world.actors[name])}`,
     );
-    const text = model.describe?.(event, before.actors[actor]) ?? eventText(event, before.actors[actor]);
+    const text = model.describe?.(event, before.actors[actor]) ?? summarizeEvent(event, before.actors[actor]);
     return [actor, text, model.show(world.actors[actor], before.actors[actor]) + others.join('')];
   });
 }
@@ -86,11 +86,11 @@ function toLines(model: Model, start: Violation['start'], steps: readonly TraceS
  * An event in a few words: `vote.request from n1 {"term":2}`, `after 5 s`.
  * @param before the state of the actor that gets it
  */
-export function eventText(event: unknown, before: unknown): string {
+export function summarizeEvent(event: unknown, before: unknown): string {
   const { type, ...fields } = event as { readonly [name: string]: unknown; readonly type: string };
   if (type === 'xstate.init') return 'is created';
   if (type === 'actorum.message')
-    return eventText({ ...(fields.event as object), from: fields.from }, before);
+    return summarizeEvent({ ...(fields.event as object), from: fields.from }, before);
   if (type === 'actorum.timer')
     return describeXStateEvent(String(fields.id), before) ?? `after the delay "${fields.id}"`;
   const sender = fields.from === undefined ? 'by' : 'from';

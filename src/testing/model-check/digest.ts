@@ -49,7 +49,7 @@ export function digest(
 }
 
 /** Whether two values have the same hash. */
-export function isSame(one: unknown, other: unknown): boolean {
+export function hasSameHash(one: unknown, other: unknown): boolean {
   const words = new Int32Array(4);
   digest(one, null, words, 0);
   digest(other, null, words, 2);

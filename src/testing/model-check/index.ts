@@ -5,7 +5,7 @@ export type { Headline } from '../workloads/workload.ts';
 export { check } from './check.ts';
 export type { Renaming as Symmetry } from './digest.ts';
 export type { EventOutcome, ExternalEvent, Model, Property, Sent, Witness, World } from './model.ts';
-export type { Limit as ProtocolLimit, ProtocolSearch } from './models/index.ts';
+export type { ProtocolLimit, ProtocolSearch } from './models/index.ts';
 export { PROTOCOLS, type Protocol } from './models/index.ts';
 export type { ProtocolBounds, ProtocolCheckOptions } from './protocol/check.ts';
 export type { ProtocolStep } from './protocol/counterexample.ts';

@@ -16,20 +16,24 @@ export type ModelOperation = {
   /** Null while the operation is open. */
   readonly until: number | null;
 };
-export type Operations = readonly ModelOperation[];
+export type ModelOperations = readonly ModelOperation[];
 
 /** Begins an operation. */
-export function invoke(operations: Operations, kind: ModelOperation['kind'], number: number): Operations {
+export function invoke(
+  operations: ModelOperations,
+  kind: ModelOperation['kind'],
+  number: number,
+): ModelOperations {
   return [...operations, { kind, number, value: null, since: countCompleted(operations), until: null }];
 }
 
 /** Completes an operation, if it is still open. */
 export function complete(
-  operations: Operations,
+  operations: ModelOperations,
   kind: ModelOperation['kind'],
   number: number,
   value: number | null,
-): Operations {
+): ModelOperations {
   const until = countCompleted(operations) + 1;
   return operations.map((operation) =>
     operation.kind === kind && operation.number === number && operation.until === null
@@ -38,12 +42,12 @@ export function complete(
   );
 }
 
-function countCompleted(operations: Operations): number {
+function countCompleted(operations: ModelOperations): number {
   return operations.filter(({ until }) => until !== null).length;
 }
 
 /** Whether each operation took effect at one moment between its beginning and its end, or at any later one if it is open. */
-export function isLinearizable(operations: Operations): boolean {
+export function isLinearizable(operations: ModelOperations): boolean {
   const moments = operations.flatMap((operation, process) => {
     const { kind: f, number, value, since, until } = operation;
     const shared = { process, f, key: 'x', node: '' };

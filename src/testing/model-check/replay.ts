@@ -1,6 +1,6 @@
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { isUsageError } from '../../util/usage.ts';
-import { isSame } from './digest.ts';
+import { hasSameHash } from './digest.ts';
 import type { EventOutcome, Model, Sent } from './model.ts';
 import { type ProtocolBounds, ProtocolCheck } from './protocol/check.ts';
 import type { ProtocolStep } from './protocol/counterexample.ts';
@@ -56,7 +56,7 @@ function statesAfter<L, E, S>(
   event: unknown,
 ): State<L, E, S>[] {
   const local = state.actors[actor]!;
-  const isRequestedStep = (one: Sent<E>) => one.to === actor && isSame(one.event, event);
+  const isRequestedStep = (one: Sent<E>) => one.to === actor && hasSameHash(one.event, event);
   const applyEvent = (found: E, from: State<L, E, S>, messages = from.messages) =>
     model.step(actor, local, found).map((outcome) => withOutcome(model, from, actor, outcome, messages));
   const message = state.messages.find(isRequestedStep);
@@ -68,7 +68,7 @@ function statesAfter<L, E, S>(
       isKept ? state.messages : state.messages.filter((one) => one !== message),
     );
   }
-  const timeout = model.timeouts(actor, local).find((one) => isSame(one, event));
+  const timeout = model.timeouts(actor, local).find((one) => hasSameHash(one, event));
   if (timeout !== undefined) return applyEvent(timeout, state);
   const external = model.externalEvents(state.shared).find(isRequestedStep);
   return external === undefined ? [] : applyEvent(external.event, { ...state, shared: external.shared });

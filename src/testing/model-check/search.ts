@@ -7,11 +7,11 @@ import { type ImmediateResponse, MAX_RESPONSES, Responder } from './responses.ts
 import type { Found, Progress, SearchOptions, TraceStep, Violation } from './result.ts';
 import { StateRecord } from './state-record.ts';
 import {
+  type CachedTransition,
   changesNothing,
   DEAD,
   IDLE,
   RESPONDS,
-  type Transition,
   TransitionCache,
   WAITS,
 } from './transition-cache.ts';
@@ -219,7 +219,7 @@ export class Search<L, E, S> {
 
   /** @param isAsleep whether only the outcomes that touch the shared state are needed */
   #takeAll(
-    transitions: readonly Transition[],
+    transitions: readonly CachedTransition[],
     actor: number,
     event: number,
     shared: number,
@@ -236,7 +236,7 @@ export class Search<L, E, S> {
 
   /** Takes one step, and adds the state after it if it is new. */
   #takeStep(
-    transition: Transition,
+    transition: CachedTransition,
     actor: number,
     event: number,
     sharedBefore: number,

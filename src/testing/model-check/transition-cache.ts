@@ -40,7 +40,7 @@ class Interner<T> {
 }
 
 /** What an event does to an actor. States, events and notes are ids. */
-export type Transition = {
+export type CachedTransition = {
   readonly local: number;
   readonly sent: readonly number[];
   /** 0 for none. */
@@ -77,7 +77,7 @@ export class TransitionCache<L, E, S> {
   readonly isRepeatable: boolean[] = [];
   readonly #model: Model<L, E, S>;
   readonly #notes: Interner<unknown>;
-  readonly #transitions: (readonly Transition[])[] = [];
+  readonly #transitions: (readonly CachedTransition[])[] = [];
   readonly #transitionIds = new PairMap();
   /** The results of `outcomeOf`, by the id of the state and then of the event; 0 if not computed yet. */
   readonly #outcomes: Uint8Array[] = [];
@@ -123,7 +123,7 @@ export class TransitionCache<L, E, S> {
   /**
    * Returns the transitions of an actor for an event: none if it is not enabled, and several if it is nondeterministic.
    */
-  transitionsOf(actor: number, local: number, event: number): readonly Transition[] {
+  transitionsOf(actor: number, local: number, event: number): readonly CachedTransition[] {
     const cached = this.#transitionIds.get(local, event);
     if (cached >= 0) return this.#transitions[cached]!;
     const effects = this.#compute(actor, local, event);
@@ -132,7 +132,7 @@ export class TransitionCache<L, E, S> {
     return effects;
   }
 
-  #compute(actor: number, local: number, event: number): readonly Transition[] {
+  #compute(actor: number, local: number, event: number): readonly CachedTransition[] {
     const name = this.#model.actors[actor]!;
     let outcomes: readonly EventOutcome<L, E>[];
     try {
@@ -240,6 +240,6 @@ export class TransitionCache<L, E, S> {
 }
 
 /** Whether a transition changes no state. It may still send responses. */
-export function changesNothing({ local, note, error }: Transition, before: number): boolean {
+export function changesNothing({ local, note, error }: CachedTransition, before: number): boolean {
   return local === before && note === 0 && error === null;
 }

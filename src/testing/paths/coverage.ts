@@ -130,7 +130,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
     this.#isStepping = true;
     try {
       const recorded = step();
-      if (own === undefined || isSame(observed(own), observed(recorded))) return recorded;
+      if (own === undefined || isDeepEqual(observed(own), observed(recorded))) return recorded;
       throw new Error(`Actorum's stepper and XState disagree after ${after}`);
     } finally {
       this.#isStepping = false;
@@ -148,14 +148,14 @@ function observed<M extends AnyStateMachine>({ snapshot, effects }: ChartStep<M>
 }
 
 /** Deep equality for numbers, strings, lists and plain objects. Identical objects are not compared further. */
-export function isSame(a: unknown, b: unknown): boolean {
+export function isDeepEqual(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
   if (Array.isArray(a) !== Array.isArray(b)) return false;
   const names = Object.keys(a);
   if (names.length !== Object.keys(b).length) return false;
   const [left, right] = [a as Fields, b as Fields];
-  return names.every((name) => Object.hasOwn(right, name) && isSame(left[name], right[name]));
+  return names.every((name) => Object.hasOwn(right, name) && isDeepEqual(left[name], right[name]));
 }
 
 type Fields = { readonly [name: string]: unknown };

@@ -2,7 +2,7 @@ import type { AnyStateNode } from 'xstate';
 import { eventText } from '../../runtime/introspection/labels.ts';
 
 /** The type of transitions in the nodes of a chart. */
-export type Transition = AnyStateNode['transitions'] extends Map<string, (infer T)[]> ? T : never;
+export type ChartTransition = AnyStateNode['transitions'] extends Map<string, (infer T)[]> ? T : never;
 
 /** A transition, its name in reports, and its index in the config. */
 export type NamedTransition = {
@@ -12,7 +12,7 @@ export type NamedTransition = {
   /** Null for an eventless transition. */
   readonly event: string | null;
   readonly index: number;
-  readonly transition: Transition;
+  readonly transition: ChartTransition;
 };
 
 /** The path of a state, separated by dots; `(root)` for the chart itself. */
@@ -39,7 +39,11 @@ export function transitionsOf(root: AnyStateNode): NamedTransition[] {
   ]);
 }
 
-function named(node: AnyStateNode, event: string | null, list: readonly Transition[]): NamedTransition[] {
+function named(
+  node: AnyStateNode,
+  event: string | null,
+  list: readonly ChartTransition[],
+): NamedTransition[] {
   return list.map((transition, index) => {
     const number = list.length === 1 ? '' : ` #${index + 1}`;
     const guard = typeName(transition.guard);
@@ -57,6 +61,6 @@ export function typeName(written: unknown): string | null {
 }
 
 /** Whether a transition has neither target nor actions. It declares that the event is ignored here. */
-export function isIdle({ target, actions }: Transition): boolean {
+export function isIdle({ target, actions }: ChartTransition): boolean {
   return target === undefined && actions.length === 0;
 }

@@ -10,7 +10,7 @@ import type {
 import { counted, formatNumber, messageOf } from '../../util/format.ts';
 import { eventNames, eventsIn } from './events.ts';
 import type { Driver, PartialModel, Reference } from './model.ts';
-import { initialStatesOf, stateName, statesOf, type Transition } from './names.ts';
+import { type ChartTransition, initialStatesOf, stateName, statesOf } from './names.ts';
 import { serializeExactly, serializeSnapshot } from './serialize.ts';
 import { type PureStepper, stepperOf } from './stepper.ts';
 
@@ -186,7 +186,7 @@ function describeCutOff<M extends AnyStateMachine>(visits: readonly Visit<M>[], 
 function canRest(node: AnyStateNode): boolean {
   const { type, always = [], parent } = node;
   const whenDone = type === 'final' ? (parent?.transitions.get(`xstate.done.state.${parent.id}`) ?? []) : [];
-  const leaves = ({ guard, target }: Transition) => guard === undefined && target !== undefined;
+  const leaves = ({ guard, target }: ChartTransition) => guard === undefined && target !== undefined;
   return (
     type !== 'history' && ![...always, ...whenDone].some(leaves) && (parent === undefined || canRest(parent))
   );

@@ -8,7 +8,7 @@ import type { Prng } from '../../util/prng.ts';
 import type { PropertyMonitor } from '../simulator/property-monitor.ts';
 import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
 import type { Reply, Request } from '../workloads/workload.ts';
-import type { Connection } from './clients.ts';
+import type { ProcessClient } from './clients.ts';
 import type { Network } from './network.ts';
 
 export type ChartConnectionOptions = {
@@ -27,7 +27,7 @@ export type ChartConnectionOptions = {
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** A client chart in the process of the test. Its messages take the same network as those of the nodes. */
-export class ChartConnection implements Connection {
+export class ChartConnection implements ProcessClient {
   readonly id: string;
   isClosed = false;
   server: string | undefined;

@@ -28,7 +28,7 @@ const NO_CODE =
 const TIMEOUT_STEPS = 10;
 
 /** One client of a run. It has one open call at a time. */
-export type Connection = {
+export type ProcessClient = {
   readonly id: string;
   call(node: string, request: Request): Promise<Reply>;
   /** Ends the open call, if there is one, without a reply. */
@@ -50,7 +50,7 @@ type Waiting = { readonly msgId: number; readonly type: string; readonly resolve
  * A client that has one request open at a time, as Maelstrom's do: it sends a request and waits for the reply, or until
  * its timeout. Any node may reply. Late replies are ignored.
  */
-export class Client implements Connection {
+export class Client implements ProcessClient {
   readonly id: string;
   hasLateReply = false;
   readonly #network: ClientNetwork;
@@ -147,7 +147,7 @@ export type Observer = {
 /** Performs an operation. @param observer replaces that of the runner */
 export type Perform = (call: Call, observer?: Observer) => Promise<CallOutcome>;
 
-type Performer = { readonly perform: Perform; connection: Connection; isBusy: boolean };
+type Performer = { readonly perform: Perform; connection: ProcessClient; isBusy: boolean };
 
 export type ClientRunnerOptions = ClientOptions & {
   readonly network: Network;
@@ -156,7 +156,7 @@ export type ClientRunnerOptions = ClientOptions & {
   /** Clients are named `c` and a number, beginning with this one. */
   readonly firstClient: number;
   /** Starts the client with this name, if the protocol has a chart for its clients. */
-  readonly openChart?: ((id: string, replies: ReplyShapes) => Connection) | undefined;
+  readonly openChart?: ((id: string, replies: ReplyShapes) => ProcessClient) | undefined;
 };
 
 /**
@@ -166,7 +166,7 @@ export type ClientRunnerOptions = ClientOptions & {
 export class ClientRunner {
   readonly #options: ClientRunnerOptions;
   readonly #clients: Clients;
-  readonly #open = new Set<Connection>();
+  readonly #open = new Set<ProcessClient>();
   /** The clients by their numbers in the workload. */
   readonly #performers = new Map<number, Performer>();
   #named: number;
@@ -270,7 +270,7 @@ export class ClientRunner {
     }
   }
 
-  #connect(replies = this.#options.replies ?? {}): Connection {
+  #connect(replies = this.#options.replies ?? {}): ProcessClient {
     const { network, timeoutMs, openChart } = this.#options;
     const id = `c${this.#named}`;
     this.#named += 1;

@@ -19,7 +19,7 @@ const MAX_LEVELS = 1000;
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]/gs;
 
 /** A message with its text as JSON. `oddity` says how the line differed from that text. */
-export type Read = {
+export type ParsedLine = {
   readonly message: MaelstromMessage;
   readonly text: string;
   readonly oddity?: string | undefined;
@@ -29,7 +29,7 @@ export type Read = {
  * Reads a line that a node wrote, as strictly as Maelstrom. It checks the envelope; only clients check bodies.
  * @returns the message, or a sentence that says what is wrong with it
  */
-export function readMessage(line: string): Read | { readonly problem: string } {
+export function readMessage(line: string): ParsedLine | { readonly problem: string } {
   const { value, text, oddity } = parsed(line);
   if (value === undefined)
     return { problem: `wrote a line that is not JSON: ${truncated(line)} (write logs to stderr)` };
@@ -45,7 +45,7 @@ export function readMessage(line: string): Read | { readonly problem: string } {
 }
 
 /** Maelstrom's parser, Cheshire, takes raw control characters in strings, and stops after the first value. */
-function parsed(line: string): Omit<Read, 'message'> & { readonly value: unknown } {
+function parsed(line: string): Omit<ParsedLine, 'message'> & { readonly value: unknown } {
   const value = parseJson(line);
   if (value !== undefined || !line.trimStart().startsWith('{')) return { value, text: line };
   const end = outerTokens(line).find(({ 0: token }) => token === '}')?.index ?? line.length;

@@ -2,7 +2,7 @@ import { formatMoment } from '../../util/format.ts';
 import type { HistoryEvent } from '../histories/index.ts';
 
 /** A failure that makes a run invalid, even if its history is linearizable. */
-export type Finding = {
+export type ProcessFinding = {
   /**
    * start: the process did not respond to init. crash: it ended later. protocol: Maelstrom would reject its output.
    * progress: the node did not recover. workload: it does not support the requests of the workload.
@@ -15,15 +15,15 @@ export type Finding = {
 };
 
 /** `at 5.4 s: n2 exited with status 3`. */
-export function describeFinding({ timeMs, node, text }: Finding): string {
+export function describeFinding({ timeMs, node, text }: ProcessFinding): string {
   return `at ${formatMoment(timeMs).trim()}: ${node} ${text}`;
 }
 
 const KEPT_OF_A_KIND = 3;
 
 /** Counts all findings and keeps the first few of each kind and node, so that memory stays bounded. */
-export class Findings {
-  readonly kept: Finding[] = [];
+export class ProcessFindings {
+  readonly kept: ProcessFinding[] = [];
   /** Unusual behaviour that Maelstrom allows, and that the author of a node may not know: the first of each kind. */
   readonly notes: string[] = [];
   /** The number of all findings, also of those that were not kept. */
@@ -31,7 +31,7 @@ export class Findings {
   readonly #counts = new Map<string, number>();
 
   /** @returns whether the finding was kept */
-  add(finding: Finding): boolean {
+  add(finding: ProcessFinding): boolean {
     this.count += 1;
     const place = `${finding.kind} ${finding.node}`;
     const earlier = this.#counts.get(place) ?? 0;

@@ -18,7 +18,7 @@ import { element, escaped } from '../../util/html/markup.ts';
 import { PAGE_STYLE } from '../../util/html/style.ts';
 import { writing } from '../../util/usage.ts';
 import type { HistoryEvent } from '../histories/index.ts';
-import type { CombinedResults, Results } from './results.ts';
+import type { CombinedResults, RunResults } from './results.ts';
 
 /** Reads of large sets make a history longer than a string can be, so it is written in parts. */
 const EVENTS_AT_ONCE = 1000;
@@ -156,8 +156,8 @@ ${lines.map((line) => `<p>${escaped(shortened(line, MAX_LETTERS))}.</p>`).join('
 
 function describe(file: string) {
   try {
-    const all = fromJson(readFileSync(file, 'utf8')) as Results | CombinedResults;
-    const runs = ('runs' in all ? all.runs : [all]) as readonly Results[];
+    const all = fromJson(readFileSync(file, 'utf8')) as RunResults | CombinedResults;
+    const runs = ('runs' in all ? all.runs : [all]) as readonly RunResults[];
     const [kind, verdict] = VERDICTS[`${all.valid}`];
     return {
       kind: kind === 'good' && runs.some(({ notExercised }) => notExercised?.length) ? 'fair' : kind,

@@ -17,12 +17,12 @@ import type { ProcessRun } from './run.ts';
 import type { Reported } from './terminal-report.ts';
 
 /** The content of `results.json` for one run, with the results of the workload's checkers under their names. */
-export type Results = ReturnType<typeof resultsOf> & { readonly [detail: string]: unknown };
+export type RunResults = ReturnType<typeof resultsOf> & { readonly [detail: string]: unknown };
 /** The content of `results.json` for several runs with the same load, as of lww-kv in both modes. */
-export type CombinedResults = Exclude<ReturnType<typeof combined>, Results>;
+export type CombinedResults = Exclude<ReturnType<typeof combined>, RunResults>;
 
 /** @param all at least one */
-export function combined(all: readonly Results[]) {
+export function combined(all: readonly RunResults[]) {
   const [first] = all;
   if (first === undefined) throw new RangeError('there are no results');
   if (all.length === 1) return first;
@@ -41,7 +41,7 @@ export function combined(all: readonly Results[]) {
 }
 
 /** Describes a finished run. @param command the command that repeats it */
-export function sourceOf(run: ProcessRun, verdict: HistoryVerdict, command: string): RunSource {
+export function processRunSource(run: ProcessRun, verdict: HistoryVerdict, command: string): RunSource {
   const { options, recorder, network, leaders, faults, load } = run;
   const { nodes, workload, seed, concurrency, rate, latency, clockOffsetsMs } = options;
   const underLoad = faults.filter(({ fromMs }) => load === null || fromMs <= load.toMs);

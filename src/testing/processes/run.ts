@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { sleepActive } from '../../host/clock.ts';
 import type { Cause } from '../../maelstrom/protocol/node-actor.ts';
-import { listMembers } from '../../maelstrom/protocol/roles.ts';
+import { membersByRole } from '../../maelstrom/protocol/roles.ts';
 import { RunTrace } from '../../trace/run-trace.ts';
 import { counted } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
@@ -26,7 +26,7 @@ import { ChartConnection } from './chart-connection.ts';
 import { Client, ClientRunner, SamplingRecorder } from './clients.ts';
 import { NO_LINE_BREAK, ProcessCluster, StartError } from './cluster.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
-import { type Finding, Findings } from './findings.ts';
+import { type ProcessFinding, ProcessFindings } from './findings.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { Network } from './network.ts';
 import { Pace } from './pace.ts';
@@ -53,7 +53,7 @@ const UNHOOKED =
  */
 export class ProcessRun {
   readonly options: RunOptions;
-  readonly findings = new Findings();
+  readonly findings = new ProcessFindings();
   readonly recorder = new SamplingRecorder(() => this.sinceStartMs());
   readonly leaders = new LeaderWatch(
     () => this.sinceStartMs(),
@@ -338,7 +338,7 @@ export class ProcessRun {
       },
       prng: this.#prng.fork(),
       cluster: faulty.target,
-      roles: listMembers(this.#host.monitor?.protocol.roles ?? [], this.options.nodes),
+      roles: membersByRole(this.#host.monitor?.protocol.roles ?? [], this.options.nodes),
       expectsLeader: () => this.leaders.seen.length > 0 || sinceStartMs() < firstLeaderDeadlineMs,
       load: { loadMs: this.options.timeMs, intervalMs: this.options.nemesisIntervalMs },
       record: (fault, nodes, text) => {
@@ -526,7 +526,7 @@ export class ProcessRun {
   }
 
   #noteLate(
-    kind: Finding['kind'],
+    kind: ProcessFinding['kind'],
     node: string,
     problem: string,
     limitMs: number,
@@ -536,7 +536,7 @@ export class ProcessRun {
     this.#note(kind, node, `${problem} within ${limitMs / 1000} s after the last fault${describeAway(away)}`);
   }
 
-  #note(kind: Finding['kind'], node: string, text: string): void {
+  #note(kind: ProcessFinding['kind'], node: string, text: string): void {
     const isKept = this.findings.add({ kind, node, timeMs: this.sinceStartMs(), text });
     if (isKept) this.#tell(`${node} ${text}`);
   }

@@ -1,6 +1,6 @@
 import { formatMs, formatNumber, formatPairs, formatTable, type Style } from '../../util/format.ts';
 import type { RunSource } from '../report/source.ts';
-import { type Counts, rowsOf, type Summary } from '../report/summary.ts';
+import { type Counts, type RunSummary, rowsOf } from '../report/summary.ts';
 import { conclude, type Judgement } from '../workloads/verdict.ts';
 import { headlineText } from '../workloads/workload.ts';
 
@@ -11,7 +11,7 @@ const LEGEND = 'failed: not applied; unknown: may have been applied';
 
 export type Reported = {
   readonly source: RunSource;
-  readonly summary: Summary;
+  readonly summary: RunSummary;
   readonly judgements: readonly Judgement[];
 };
 
@@ -46,7 +46,7 @@ export function reportLines(
   ];
 }
 
-function operationLines({ operations }: Summary): string[] {
+function operationLines({ operations }: RunSummary): string[] {
   const row = (name: string, { total, ok, refused, fail, info, latencyMs }: Counts): string[] => [
     `  ${name}`,
     ...[total, ok, refused, fail, info].map(formatNumber),
@@ -71,7 +71,7 @@ function comparison(runs: readonly Reported[]): string[] {
   ]);
 }
 
-function errorLines(summary: Summary | undefined): string[] {
+function errorLines(summary: RunSummary | undefined): string[] {
   const refusals = /: (key-does-not-exist|precondition-failed)$/;
   const errors = Object.entries(summary?.operations.errors ?? {}).filter(([error]) => !refusals.test(error));
   const lines = errors.slice(0, SHOWN_ERRORS).map(([error, count]) => `  ${formatNumber(count)} × ${error}`);

@@ -1,6 +1,6 @@
 import { group, sum } from 'd3-array';
 import { fromJson } from '../../../machines/json.ts';
-import { type Asked, type Service, serviceOf } from '../../util/availability.ts';
+import { type Asked, type ServiceWindows, serviceOf } from '../../util/availability.ts';
 import { formatNumber, shortened } from '../../util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { ALL_FAULTS } from '../faults/index.ts';
@@ -21,7 +21,7 @@ export type RunData = {
   /** In the order in which they began. */
   readonly faults: readonly ShownFault[];
   readonly levels: readonly Level[];
-  readonly service: Service;
+  readonly service: ServiceWindows;
   readonly leaderships: RunSource['leaderships'];
   /** The messages between nodes by type, the most frequent one first. */
   readonly messages: {
@@ -148,7 +148,7 @@ function shownOperations(
   const laneOf = new Map(lanes.flatMap((lane, index) => lane.operations.map((one) => [one, index] as const)));
   return all.map((operation) => {
     const { process, key, invocation, completion } = operation;
-    const outcome = outcomeOf(operation);
+    const outcome = reportedOutcome(operation);
     const error = completion === undefined ? 'the run ended first' : (completion.error ?? '');
     return {
       action: actionOf(operation),
@@ -195,7 +195,7 @@ function keptOperations(all: readonly ShownOperation[], most: number): readonly 
 }
 
 /** The outcome of an operation in the report, where refused operations are separate. */
-export function outcomeOf({ outcome, completion }: RecordedOperation): OutcomeKind {
+export function reportedOutcome({ outcome, completion }: RecordedOperation): OutcomeKind {
   return outcome === 'fail' && completion !== undefined && hasDefiniteResult(completion)
     ? 'refused'
     : outcome;

@@ -10,7 +10,7 @@ import { lamportFigure } from './draw/lamport.ts';
 import { PICTURES } from './draw/pictures.ts';
 import { headlineOf, headlineOfAll, verdictMarkup } from './headline.ts';
 import type { RunSource } from './source.ts';
-import { STYLE } from './style.ts';
+import { REPORT_STYLE } from './style.ts';
 import { summaryOf } from './summary.ts';
 import { comparisonTable, faultTable, levelTable, type ReportedRun, tiles } from './tables.ts';
 
@@ -65,7 +65,7 @@ This file is self-contained.</p>
 </footer>
 <script type="module">${script.text}</script>`;
   const policy = `default-src 'none'; style-src 'unsafe-inline'; img-src data:; script-src '${script.hash}'`;
-  return htmlDocument({ title, style: STYLE, body, policy });
+  return htmlDocument({ title, style: REPORT_STYLE, body, policy });
 }
 
 function facts({ ran, workload, seed, nodes, facts: some }: RunSource): string {

@@ -13,7 +13,7 @@ type Tally = { -readonly [name in Exclude<keyof Counts, 'latencyMs'>]: number };
 const noCounts = (): Tally => ({ total: 0, ok: 0, refused: 0, fail: 0, info: 0 });
 
 /** What is known about a run from its history alone: the counts of all operations, and its beginning for a report. */
-export class Recording {
+export class HistoryRecording {
   readonly operations = { all: noCounts(), byType: Object.create(null) as { [f: string]: Tally } };
   readonly #events: HistoryEvent[] = [];
 

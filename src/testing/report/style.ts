@@ -128,4 +128,4 @@ tbody th { font-weight: 400; }
 @media print { .tools, .keys { display: none; } }
 `;
 
-export const STYLE = `${PAGE_STYLE}${PAGE}${COLOURS}${PICTURES}`;
+export const REPORT_STYLE = `${PAGE_STYLE}${PAGE}${COLOURS}${PICTURES}`;

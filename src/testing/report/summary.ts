@@ -9,7 +9,7 @@ import type { Figure } from '../workloads/workload.ts';
 import type { RunSource } from './source.ts';
 
 /** The figures of a run. The terminal, `results.json` and the report show the same ones. */
-export type Summary = {
+export type RunSummary = {
   /** The operations during the load, without the final reads. */
   readonly operations: {
     readonly all: Counts;
@@ -62,7 +62,7 @@ export type Counts = {
 type Period = { readonly fromMs: number; readonly toMs: number };
 
 /** @throws HistoryError if the events of the run are not a valid history */
-export function summaryOf(source: RunSource): Summary {
+export function summaryOf(source: RunSource): RunSummary {
   const { history, nodes, faults, cuts, leaderships, messages, lostMessages } = source;
   const endMs = endOf(source);
   const load = source.load ?? { fromMs: 0, toMs: 0 };
@@ -110,7 +110,7 @@ export function summaryOf(source: RunSource): Summary {
  */
 export function rowsOf(
   { verdict, faults, leaderships, recoveryMs, settleMs }: RunSource,
-  summary: Summary,
+  summary: RunSummary,
 ): Figure[] {
   const { longestGap, messages } = summary;
   const share = (value: number | null): string => (value === null ? '-' : formatShare(value));
@@ -164,7 +164,7 @@ export function countsOf(samples: readonly Sample[]): Counts {
   };
 }
 
-function longestGap(samples: readonly Sample[], { fromMs, toMs }: Period): Summary['longestGap'] {
+function longestGap(samples: readonly Sample[], { fromMs, toMs }: Period): RunSummary['longestGap'] {
   const ends = samples
     .flatMap(({ served, beganMs, latencyMs }) => (served ? [beganMs + latencyMs] : []))
     .filter((endMs) => endMs > fromMs && endMs < toMs)

@@ -5,10 +5,14 @@ import { operations } from '../histories/index.ts';
 import type { RunData } from './data.ts';
 import { faultAppearance, faultWords } from './draw/frame.ts';
 import type { RunSource } from './source.ts';
-import { rowsOf, type Summary } from './summary.ts';
+import { type RunSummary, rowsOf } from './summary.ts';
 
 /** A run on the page. */
-export type ReportedRun = { readonly source: RunSource; readonly summary: Summary; readonly data: RunData };
+export type ReportedRun = {
+  readonly source: RunSource;
+  readonly summary: RunSummary;
+  readonly data: RunData;
+};
 
 /** The most rows in a table. A note names the number of omitted rows. */
 const MAX_ROWS = 200;

@@ -8,8 +8,9 @@ import type { OpenCall } from '../workloads/progress.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { drawRequestTimes, nextRequest, toScriptedReply } from '../workloads/requests.ts';
 import type { Call, CallOutcome, Clients as Drawn, Reply, Request, Workload } from '../workloads/workload.ts';
-import type { Body, Network } from './network.ts';
+import type { Network } from './network.ts';
 import type { Schedule } from './schedule.ts';
+import type { NetworkBody } from './trace.ts';
 
 /** The timeout of a client, as in Maelstrom. */
 export const CLIENT_TIMEOUT_MS = 1000;
@@ -308,7 +309,7 @@ export class Clients {
       if (reply.in_reply_to === msgId && !isOver) end(this.#shrunk(reply));
       else this.late.add(name);
     });
-    const body = { ...this.#grown(call.request as Body), msg_id: msgId };
+    const body = { ...this.#grown(call.request as NetworkBody), msg_id: msgId };
     const isRepeated = !maelstrom && session !== undefined && (f === 'read' || f === 'ryw_read');
     const send = () => {
       if (isOver) return;
@@ -323,7 +324,7 @@ export class Clients {
   }
 
   /** Replaces the numbers in a request by values of the configured size. */
-  #grown(request: Body): Body {
+  #grown(request: NetworkBody): NetworkBody {
     const { valueBytes } = this.#options;
     if (valueBytes === 0) return request;
     const grown = (field: 'value' | 'from' | 'to') =>
@@ -332,7 +333,7 @@ export class Clients {
   }
 
   /** Replaces a large value in a reply by its number. */
-  #shrunk(reply: Body): Reply & object {
+  #shrunk(reply: NetworkBody): Reply & object {
     if (this.#options.valueBytes === 0) return reply as Reply & object;
     const { value } = reply;
     const small: Json | undefined = typeof value === 'string' ? Number.parseInt(value, 10) : value;

@@ -1,7 +1,7 @@
 import { invariant } from '../../../machines/assert.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
-import { listMembers } from '../../maelstrom/protocol/roles.ts';
+import { membersByRole } from '../../maelstrom/protocol/roles.ts';
 import type { StoreOptions } from '../../replica/replica.ts';
 import { SERVICE_NAMES } from '../../trace/format.ts';
 import type { Tracer } from '../../trace/tracer.ts';
@@ -89,7 +89,7 @@ export class SimulatedCluster {
       clock: schedule,
       prng: prng.fork(),
       cluster: this.#forFaults(),
-      roles: listMembers(protocol?.roles ?? [], initialMembers),
+      roles: membersByRole(protocol?.roles ?? [], initialMembers),
       expectsLeader: () => options.store === undefined,
       record,
       tracer,

@@ -11,7 +11,7 @@ export class Digest {
   #a = 0x1eaf;
   #b = 0x5eed;
 
-  get words(): Words {
+  get words(): DigestWords {
     return { a: this.#a, b: this.#b };
   }
 
@@ -100,7 +100,7 @@ export class Digest {
 }
 
 /** The two halves of a digest. */
-export type Words = { readonly a: number; readonly b: number };
+export type DigestWords = { readonly a: number; readonly b: number };
 
 // These words stand for kinds of values, or for values. Numbers and texts are unlikely to have the same words.
 const NUMBER = 0x2b992ddf;
@@ -134,7 +134,7 @@ function placeOf(text: string): number {
   return (Math.imul(hash, 31) + text.charCodeAt(length - 1)) & (PLACES - 1);
 }
 
-function wordsOf(text: string): Words {
+function wordsOf(text: string): DigestWords {
   // Local variables are faster here than fields, which would be written for every character.
   let a = 0x811c9dc5 ^ text.length;
   let b = 0x41c6ce57;

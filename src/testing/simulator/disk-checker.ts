@@ -14,7 +14,7 @@ import {
 } from '../../../machines/raft/log.ts';
 import type { Checkpoint, Incoming } from '../../../machines/raft/types.ts';
 import type { Disk, DiskWrite, Restored, SnapshotReader } from '../../runtime/ports.ts';
-import type { Body } from './network.ts';
+import type { NetworkBody } from './trace.ts';
 
 /** The Raft state on a disk, without the checkpoint, which is written in parallel to the rest. */
 type Held = {
@@ -157,7 +157,7 @@ export class DiskChecker {
   }
 
   /** Checks a message before it is sent. @throws InvariantViolation if it promises something that is not durable */
-  sends(dest: string, body: Body): void {
+  sends(dest: string, body: NetworkBody): void {
     const { term, votedFor, log } = this.#durable;
     const promised = (holds: boolean) =>
       invariant(holds, 'a node sends a promise only after it is durable', () => {

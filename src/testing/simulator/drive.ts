@@ -63,7 +63,7 @@ const LAST = '\u0100';
 export type Done = (failure: DiskFailure | null) => void;
 
 /** A change of a drive that takes one sync. */
-export type Write = {
+export type DriveWrite = {
   readonly needsSpace: boolean;
   /** Leaves all of it on the drive, or a random part. @returns how many records */
   leave(outcome: Exclude<WriteOutcome, 'lost'>): number;
@@ -84,7 +84,7 @@ export class SimulatedDrive<V> {
   /** Called before every commit. @returns whether the commit never completes, because the machine is about to crash */
   readonly #onCommit: (number: number) => boolean;
   /** The writes that are not synced yet. */
-  readonly #writes = new Set<Write>();
+  readonly #writes = new Set<DriveWrite>();
   /** How the next commit fails; null if it does not. */
   #failing: 'io' | 'sync' | null = null;
   /** The number of crashes. */
@@ -169,7 +169,7 @@ export class SimulatedDrive<V> {
   }
 
   /** Begins a write, which counts as a commit. `done` is never called after a crash. */
-  protected write(write: Write, done: Done): void {
+  protected write(write: DriveWrite, done: Done): void {
     this.commits += 1;
     this.#writes.add(write);
     this.sticksAfter -= 1;
@@ -233,7 +233,7 @@ export class SimulatedDrive<V> {
     for (const [key, value] of records) this.content.set(key, value as V);
   }
 
-  #fail(write: Write): DiskFailure | null {
+  #fail(write: DriveWrite): DiskFailure | null {
     if (this.isFull && write.needsSpace) {
       return { kind: 'full', text: 'no space left on the simulated drive; free some space and start again' };
     }

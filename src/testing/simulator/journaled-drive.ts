@@ -4,7 +4,7 @@ import { PADDING_BYTE, PAGE_BYTES, SECTOR_BYTES } from '../../storage/journal.ts
 import { JournaledEngine, type JournalFiles } from '../../storage/journaled-engine.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { DiskCopy, WriteOutcome } from '../faults/fault.ts';
-import { CHECKED, type Done, PLAIN, SimulatedDrive, type Write } from './drive.ts';
+import { CHECKED, type Done, type DriveWrite, PLAIN, SimulatedDrive } from './drive.ts';
 
 type Bytes = Uint8Array;
 type Timing = [later: (run: () => void) => void, onCommit: (number: number) => boolean];
@@ -47,7 +47,7 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
 
   protected override mount(mounted: (engine: Engine<Bytes> | DiskFailure) => void): void {
     const { crashes } = this;
-    const write = (what: Write, done: Done) => {
+    const write = (what: DriveWrite, done: Done) => {
       if (crashes === this.crashes) this.write(what, done);
     };
     const create = () => {
@@ -122,7 +122,7 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
   }
 
   /** A write that happens as a whole or not at all. */
-  #atomic(records: number, apply: () => void): Write {
+  #atomic(records: number, apply: () => void): DriveWrite {
     const leave = (outcome: WriteOutcome) => {
       if (outcome === 'torn' && this.prng.chance(0.5)) return 0;
       apply();
@@ -132,7 +132,7 @@ class JournaledDrive extends SimulatedDrive<Bytes> {
   }
 
   /** The write of a frame, which counts as one record. */
-  #frame(path: string, frame: Bytes): Write {
+  #frame(path: string, frame: Bytes): DriveWrite {
     const leave = (outcome: WriteOutcome) => {
       this.#files.set(path, [
         ...(this.#files.get(path) ?? []),

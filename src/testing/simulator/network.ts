@@ -6,9 +6,8 @@ import type { Channels } from '../faults/assumptions.ts';
 import { deliveriesOf, Links } from '../faults/links.ts';
 import type { Schedule } from './schedule.ts';
 import type { Trace } from './trace.ts';
-import { type Body, lineOf, Packet, type TracedMessage } from './trace.ts';
+import { lineOf, type NetworkBody, Packet, type TracedMessage } from './trace.ts';
 
-export type { Body };
 /** Receives a message as a line, as from a pipe. */
 export type Deliver = (line: string) => void;
 /** Receives a message that is not a line. The receiver must not change it. */
@@ -20,7 +19,7 @@ export type Transit = {
   readonly number: number;
   readonly src: string;
   readonly dest: string;
-  readonly body: Body;
+  readonly body: NetworkBody;
   readonly sentMs: number;
   readonly dueMs: number;
 };
@@ -109,8 +108,8 @@ export class Network {
   }
 
   /** @param take called with the body of every reply, which it must not change */
-  attachClient(name: string, take: (body: Body) => void): void {
-    const deliver: Deliver = (line) => take((fromJson(line) as { body: Body }).body);
+  attachClient(name: string, take: (body: NetworkBody) => void): void {
+    const deliver: Deliver = (line) => take((fromJson(line) as { body: NetworkBody }).body);
     const hand: Hand = ({ body }) => take(body);
     this.#addresses.set(name, { deliver, isUp: () => true, hand });
   }
@@ -131,7 +130,7 @@ export class Network {
   }
 
   /** Sends a message from one node to another. */
-  send(src: string, dest: string, body: Body): void {
+  send(src: string, dest: string, body: NetworkBody): void {
     const type = String(body.type);
     this.sent.count(type, this.#schedule.nowMs);
     const fault = this.links.faultOf(src, dest);
@@ -157,14 +156,14 @@ export class Network {
   }
 
   /** Sends a message between a node and one of Maelstrom's services. It takes time, but no fault affects it. */
-  sendForService(src: string, dest: string, body: Body): void {
+  sendForService(src: string, dest: string, body: NetworkBody): void {
     this.sent.count(String(body.type), this.#schedule.nowMs);
     const delayMs = this.#prng.between(...this.#delayMs);
     this.#carry(lineOf(src, dest, body), body, true, delayMs, this.#traced(src, dest, body));
   }
 
   /** Sends a message between a client and a node. If the node takes only lines, a request need not be JSON. */
-  sendForClient(src: string, dest: string, body: Body): void {
+  sendForClient(src: string, dest: string, body: NetworkBody): void {
     const id = this.#traced(src, dest, body);
     const { clientLoss } = this.links.faultOf(src, dest);
     if (clientLoss > 0 && this.#prng.chance(clientLoss)) {
@@ -201,7 +200,7 @@ export class Network {
 
   #carry(
     carried: TracedMessage,
-    body: Body,
+    body: NetworkBody,
     asLine: boolean,
     delayMs: number,
     id: number,
@@ -245,7 +244,7 @@ export class Network {
     this.#schedule.after(delayMs, channels?.send(src, dest, { arrive, lose }) ?? arrive);
   }
 
-  #traced(src: string, dest: string, body: Body): number {
-    return this.#tracer?.sent(src, dest, body as Body & { readonly type: string }) ?? 0;
+  #traced(src: string, dest: string, body: NetworkBody): number {
+    return this.#tracer?.sent(src, dest, body as NetworkBody & { readonly type: string }) ?? 0;
   }
 }

@@ -137,7 +137,7 @@ export function linesAboutFailure(
 }
 
 /** The data of the run for the report. */
-export function sourceOf(result: RunResult): RunSource {
+export function simulationSource(result: RunResult): RunSource {
   const { options, failure, verdict, history, faults, circumstances, messages, leaderships, stats } = result;
   const { seed, seconds, concurrency, opsPerSecond, keys, minDelayMs, maxDelayMs } = options;
   return {

@@ -43,9 +43,9 @@ import { Trace } from './trace.ts';
 export type RunResult<Stats extends object = object> = ReturnType<SimulatedRun<Stats>['run']>;
 
 /** A period of a run: events happen until this virtual time, or until `isDone` holds. */
-export type Period = { readonly untilMs: number; readonly isDone: () => boolean };
+export type RunPeriod = { readonly untilMs: number; readonly isDone: () => boolean };
 /** A part of a run. It yields each period, so that a page can show the run while it happens. */
-export type Phase<Result = void> = Generator<Period, Result, undefined>;
+export type Phase<Result = void> = Generator<RunPeriod, Result, undefined>;
 
 /** The verdict of a workload's checker with further details, and all that a run has judged. */
 export type Amended = { readonly verdict: HistoryVerdict; readonly judgements: readonly Judgement[] };
@@ -66,7 +66,7 @@ export class RunFailure extends Error {}
 const NEVER = () => false;
 
 /** The period that ends at this virtual time in milliseconds, or earlier when `isDone` holds. */
-export function until(untilMs: number, isDone: () => boolean = NEVER): Period {
+export function until(untilMs: number, isDone: () => boolean = NEVER): RunPeriod {
   return { untilMs, isDone };
 }
 
@@ -92,7 +92,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   #events = 0;
   readonly #phases = this.#allPhases();
   /** The current period; null when the run is over. */
-  #period: Period | null = until(0);
+  #period: RunPeriod | null = until(0);
   #failure: string | null = null;
   /** The node whose code has thrown. */
   #failedNode: string | null = null;

@@ -16,11 +16,11 @@ import { ConflictStoreRun } from './conflict-store-run.ts';
 import { LogRun } from './log-run.ts';
 import type { SimulationOptions } from './options.ts';
 import { ProtocolRun } from './protocol-run.ts';
-import { linesAbout, sourceOf, type Wanted } from './report.ts';
+import { linesAbout, simulationSource, type Wanted } from './report.ts';
 import type { RunResult, SimulatedRun } from './run.ts';
 
 /** A run to perform. It is JSON, because another process may perform it. */
-export type Task = {
+export type SimulationTask = {
   readonly options: SimulationOptions;
   readonly isStock: boolean;
   readonly wanted: Wanted;
@@ -43,16 +43,16 @@ export type RunOutcome = {
   readonly traceHash: string;
   readonly virtualSeconds: number;
   /** Acknowledged writes of lww-kv, and how many of them were lost. */
-  readonly writes: Writes | null;
+  readonly writes: WriteCounts | null;
 };
 
-export type Writes = { readonly acknowledged: number; readonly lost: number };
+export type WriteCounts = { readonly acknowledged: number; readonly lost: number };
 
 /**
  * The reply of a worker process: the outcome, or the stack of an error in the simulator, with the lines of `--verbose`
  * before it.
  */
-export type Reply =
+export type WorkerReply =
   | { readonly outcome: RunOutcome; readonly error: null }
   | { readonly outcome: null; readonly error: string; readonly lines: readonly string[] };
 
@@ -91,7 +91,7 @@ export function createRun(
 
 /** Performs a run. @param lines receives the lines of `--verbose` if there is no callback for them */
 export function runTask(
-  { options, isStock, wanted }: Task,
+  { options, isStock, wanted }: SimulationTask,
   { observe, records, logsMessages }: Watchers = {},
   lines: string[] = [],
 ): FinishedRun {
@@ -115,7 +115,7 @@ export function runTask(
       virtualSeconds: stats.virtualSeconds,
       writes: survival === undefined ? null : { acknowledged: survival.acknowledged, lost: survival.lost },
     },
-    source: () => ({ ...sourceOf(result), messageLog }),
+    source: () => ({ ...simulationSource(result), messageLog }),
   };
 }
 
@@ -160,7 +160,7 @@ function logging(log: MessageLog, next: TraceSink | undefined): TraceSink {
 }
 
 /** Performs a run for another process. Errors become part of the reply, because it must be JSON. */
-export function replyTo(task: Task, watchers?: Watchers): Reply {
+export function replyTo(task: SimulationTask, watchers?: Watchers): WorkerReply {
   const lines: string[] = [];
   try {
     return { outcome: runTask(task, watchers, lines).outcome, error: null };

@@ -6,7 +6,7 @@ import type {
   ProtocolDefinition,
   RoleSnapshots,
 } from '../../maelstrom/protocol/definition.ts';
-import { listMembers, type RoleMembers, roleOf } from '../../maelstrom/protocol/roles.ts';
+import { membersByRole, type RoleMembers, roleOf } from '../../maelstrom/protocol/roles.ts';
 import { explainErrors, inWords, refuseUnknownOptions, UsageError } from '../../util/usage.ts';
 import type { DirectedLink } from '../faults/fault.ts';
 import { kill, killed, killForGood } from '../faults/kill.ts';
@@ -139,7 +139,7 @@ class ScriptedRun extends ProtocolRun {
     const drawn = drawProtocolOptions(seed, summarizeProtocol(protocol));
     const delays = protocol.network.synchronous ? {} : CALM;
     super(definition, { ...drawn, ...delays, nemesis: [], nodes, seconds: 0, opsPerSecond: 0 });
-    this.members = listMembers(protocol.roles, this.cluster.names);
+    this.members = membersByRole(protocol.roles, this.cluster.names);
     // Clients get their addresses in the order of their first use.
     for (const name of CLIENTS) this.clients.addressOf(name);
   }

@@ -1,22 +1,22 @@
 import type { Json } from '../../../machines/json.ts';
 import { messageOf } from '../../util/format.ts';
 import { encode } from '../../wire/codec.ts';
-import { Digest, type Words } from './digest.ts';
+import { Digest, type DigestWords } from './digest.ts';
 
 const KEPT_LINES = 400;
 
-export type Body = { readonly [name: string]: Json };
+export type NetworkBody = { readonly [name: string]: Json };
 
 /** The fields of a message in flight that the trace records. */
 export type TracedMessage = {
   readonly src: string;
   readonly dest: string;
-  readonly words: Words;
+  readonly words: DigestWords;
   readonly text: string;
 };
 
 /** A message that is sent as a line. */
-export function lineOf(src: string, dest: string, body: Body): TracedMessage {
+export function lineOf(src: string, dest: string, body: NetworkBody): TracedMessage {
   const text = encode(src, dest, body);
   const digest = new Digest();
   digest.text(text);
@@ -27,11 +27,11 @@ export function lineOf(src: string, dest: string, body: Body): TracedMessage {
 export class Packet implements TracedMessage {
   readonly src: string;
   readonly dest: string;
-  readonly body: Body;
-  readonly words: Words;
+  readonly body: NetworkBody;
+  readonly words: DigestWords;
 
   /** @throws TypeError if the body is not JSON */
-  constructor(src: string, dest: string, body: Body) {
+  constructor(src: string, dest: string, body: NetworkBody) {
     this.src = src;
     this.dest = dest;
     this.body = body;
@@ -53,7 +53,7 @@ export class Packet implements TracedMessage {
   }
 }
 
-function wordsOf(src: string, dest: string, body: Body): Words {
+function wordsOf(src: string, dest: string, body: NetworkBody): DigestWords {
   const digest = new Digest();
   try {
     digest.text(src);

@@ -14,7 +14,14 @@ import {
   type TraceSink,
 } from '../../trace/format.ts';
 import { Tracer } from '../../trace/tracer.ts';
-import { type ActorView, actorAfter, apply, copyOf, emptyWorld, type World } from '../../trace/world.ts';
+import {
+  actorAfter,
+  apply,
+  copyOf,
+  emptyWorld,
+  type TracedActor,
+  type TraceWorld,
+} from '../../trace/world.ts';
 
 /** These charts have a new actor for each request. They would bury the other actors in the visualizer. */
 const CHARTS_OF_REQUESTS: ReadonlySet<string> = new Set(['request', 'ryw-read']);
@@ -193,7 +200,7 @@ class Translator {
   readonly #definitions: ReadonlyMap<string, string>;
   #messages: string[] = [];
   /** The state of all actors after the records so far. */
-  #world: World = emptyWorld([]);
+  #world: TraceWorld = emptyWorld([]);
   /** The actors that were announced since `#announcedAtMs`, and the number of messages since then. */
   readonly #announced = new Set<string>();
   #announcedAtMs = monotonicMs();
@@ -215,7 +222,7 @@ class Translator {
   }
 
   /** Continues from this state, after records were lost. */
-  skipTo(world: World): void {
+  skipTo(world: TraceWorld): void {
     this.#world = copyOf(world);
     for (const [node, { actors }] of world.nodes) {
       for (const [name, actor] of actors) {
@@ -284,7 +291,7 @@ function parentOf(sessionId: string): string | undefined {
 type Snapshot = ReturnType<typeof snapshotOf>;
 
 function snapshotOf(
-  { state, context }: Pick<ActorView, 'state' | 'context'>,
+  { state, context }: Pick<TracedActor, 'state' | 'context'>,
   status: 'active' | 'done' | 'stopped',
 ) {
   return { status, value: state, context };

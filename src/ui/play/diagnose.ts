@@ -2,7 +2,7 @@ import type { RaftContext } from '../../../machines/raft/context.ts';
 import { type Log, lastIndex, termAt } from '../../../machines/raft/log.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { FaultBand } from '../../testing/faults/fault.ts';
-import { describe } from '../../testing/histories/explanation.ts';
+import { describeOperation } from '../../testing/histories/explanation.ts';
 import type { Contradiction } from '../../testing/histories/index.ts';
 import { originOf } from '../../testing/histories/problems.ts';
 import type { SimulationOptions } from '../../testing/simulator/options.ts';
@@ -12,9 +12,9 @@ import type { Diagnosis } from '../../trace/format.ts';
 import { roundTime } from '../../trace/tracer.ts';
 import { counted } from '../../util/format.ts';
 import { inWords } from '../../util/usage.ts';
-import { historyText, timeText } from './labels.ts';
+import { historyText, virtualTimeText } from './labels.ts';
 import { type ProtocolStep, ProtocolSteps } from './protocol-steps.ts';
-import { type Note, Session } from './session.ts';
+import { type PlayNote, PlaySession } from './session.ts';
 
 /** The most steps of each kind in a diagnosis. */
 const MOST = { evidence: 6, operations: 12, elections: 3, votes: 4, faults: 4, faultsOfChart: 40 } as const;
@@ -28,7 +28,7 @@ const MOST = { evidence: 6, operations: 12, elections: 3, votes: 4, faults: 4, f
 export function diagnose(options: SimulationOptions, failure: string): Diagnosis {
   const index = options.protocol ? null : Number(/(?:entry #|\bindex = )(\d+)/.exec(failure)?.[1]) || null;
   const chart = options.protocol && new ProtocolSteps();
-  const session = new Session(options, 0, chart?.sink);
+  const session = new PlaySession(options, 0, chart?.sink);
   // The session would read the messages as Raft's.
   if (chart) session.run.network.onTransit = null;
   const entryNotes = index === null ? [] : followEntry(session, index);
@@ -91,10 +91,10 @@ function summarize(failure: string, contradiction: Contradiction | undefined): s
 
 /** Selects the latest election that each of these nodes has won, and all elections since this time. */
 function selectElections(
-  notes: readonly Note[],
+  notes: readonly PlayNote[],
   nodes: readonly string[],
   sinceMs = Number.POSITIVE_INFINITY,
-): Note[] {
+): PlayNote[] {
   const wins = notes.filter(
     ({ rule }) => rule?.state === 'raft.candidate.vote' && rule.guard === 'hasMajority',
   );
@@ -102,14 +102,14 @@ function selectElections(
   return wins.filter((win) => own.includes(win) || win.atMs >= sinceMs).slice(-MOST.elections);
 }
 
-function selectVotes(notes: readonly Note[], term: number | undefined): Note[] {
+function selectVotes(notes: readonly PlayNote[], term: number | undefined): PlayNote[] {
   return notes.filter((note) => note.rule?.guard === 'mayVoteFor' && note.term === term).slice(-MOST.votes);
 }
 
 /** The beginning of a fault, with its end in the text. `endMs` is infinite for a fault that never ends. */
-type FaultNote = Note & { readonly endMs: number };
+type FaultNote = PlayNote & { readonly endMs: number };
 
-function describeFaults(notes: readonly Note[], bands: readonly FaultBand[]): FaultNote[] {
+function describeFaults(notes: readonly PlayNote[], bands: readonly FaultBand[]): FaultNote[] {
   return notes.flatMap((note) => {
     const band = note.band === undefined ? undefined : bands[note.band];
     if (band === undefined) return [];
@@ -117,7 +117,7 @@ function describeFaults(notes: readonly Note[], bands: readonly FaultBand[]): Fa
     // A crash without a duration is one for good.
     if (toMs === null || (fault === 'kill' && toMs === fromMs))
       return { ...note, endMs: Number.POSITIVE_INFINITY };
-    const text = toMs === fromMs ? note.text : note.text.replace(/\.$/, `, until ${timeText(toMs)}.`);
+    const text = toMs === fromMs ? note.text : note.text.replace(/\.$/, `, until ${virtualTimeText(toMs)}.`);
     return { ...note, text, endMs: toMs };
   });
 }
@@ -126,7 +126,10 @@ function describeFaults(notes: readonly Note[], bands: readonly FaultBand[]): Fa
  * Lists the faults of a user's protocol. Any of them may be the cause, since a node can depend on any other, and a crash
  * long ago may have erased its state. Of a very long list, the earliest faults that have ended are only counted.
  */
-function listAllFaults(notes: readonly Note[], bands: readonly FaultBand[]): Pick<Note, 'atMs' | 'text'>[] {
+function listAllFaults(
+  notes: readonly PlayNote[],
+  bands: readonly FaultBand[],
+): Pick<PlayNote, 'atMs' | 'text'>[] {
   const faults = describeFaults(notes, bands);
   const omitted = faults.slice(0, -MOST.faultsOfChart).filter(({ endMs }) => Number.isFinite(endMs));
   const [first] = omitted;
@@ -140,11 +143,11 @@ function listAllFaults(notes: readonly Note[], bands: readonly FaultBand[]): Pic
  * @param nodes the most important one first
  */
 function selectFaults(
-  notes: readonly Note[],
+  notes: readonly PlayNote[],
   bands: readonly FaultBand[],
   nodes: readonly string[],
   sinceMs: number,
-): Note[] {
+): PlayNote[] {
   const faults = describeFaults(notes, bands).filter(({ atMs, endMs }) => endMs >= sinceMs && endMs > atMs);
   const byImportance = nodes.flatMap((name) =>
     faults.filter(({ text }) => namesIn(text).includes(name)).reverse(),
@@ -154,8 +157,8 @@ function selectFaults(
 }
 
 /** Notes when leaders append and commit an entry at this index, and when followers replace it. The list grows with the run. */
-function followEntry({ run }: Session, index: number): Note[] {
-  const notes: Note[] = [];
+function followEntry({ run }: PlaySession, index: number): PlayNote[] {
+  const notes: PlayNote[] = [];
   const termIn = (log: Log) =>
     index >= log.base.index && index <= lastIndex(log) ? termAt(log, index) : null;
   const describe = (step: ActorStep): string | null => {
@@ -185,7 +188,8 @@ function followEntry({ run }: Session, index: number): Note[] {
 /** One line for each operation, with the reason why it must precede the next one if they form a cycle. */
 function describeOperations({ operations, labels, remarks, cycle }: Contradiction): string[] {
   const lines = operations.map((operation, i) => {
-    const text = labels === undefined ? describe(operation) : `${labels[i]}  (${originOf(operation)})`;
+    const text =
+      labels === undefined ? describeOperation(operation) : `${labels[i]}  (${originOf(operation)})`;
     const remark = cycle?.[i]?.reason ?? remarks?.[i];
     return remark === undefined ? text : `${text}: ${remark}`;
   });
@@ -194,10 +198,10 @@ function describeOperations({ operations, labels, remarks, cycle }: Contradictio
 }
 
 /** The outcomes of the operations that contradict each other, oldest first. */
-function notesOn({ operations }: Contradiction): Note[] {
+function notesOn({ operations }: Contradiction): PlayNote[] {
   return operations
     .map(({ invocation, completion }) => completion ?? invocation)
-    .map((event): Note => ({ atMs: event.timeMs, kind: 'client', text: historyText(event, '') }))
+    .map((event): PlayNote => ({ atMs: event.timeMs, kind: 'client', text: historyText(event, '') }))
     .sort((a, b) => a.atMs - b.atMs);
 }
 

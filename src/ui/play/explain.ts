@@ -4,7 +4,7 @@ import type { SimulationOptions } from '../../testing/simulator/options.ts';
 import type { RunResult } from '../../testing/simulator/run.ts';
 import { createRun } from '../../testing/simulator/task.ts';
 import { propertyOf } from './labels.ts';
-import { type Note, Session } from './session.ts';
+import { type PlayNote, PlaySession } from './session.ts';
 
 /** The number of futures from each moment. */
 export const FUTURES = 20;
@@ -19,15 +19,15 @@ const SPARE_SECONDS = 3;
 const STEPS_AROUND = [1, 3] as const;
 
 /** Of `FUTURES` runs that are the same up to this time, and have other seeds afterwards, so many fail. */
-export type Point = { readonly atMs: number; readonly failed: number };
+export type BranchPoint = { readonly atMs: number; readonly failed: number };
 
 /** Two neighbouring points of the curve, and what happened between them. */
 export type Rise = {
-  readonly from: Point;
-  readonly to: Point;
-  readonly notes: readonly Note[];
+  readonly from: BranchPoint;
+  readonly to: BranchPoint;
+  readonly notes: readonly PlayNote[];
   /** The notes with the transitions just before and after them. A random choice shows its effect a little later. */
-  readonly around: readonly Note[];
+  readonly around: readonly PlayNote[];
 };
 
 /** Why a run fails. Its parts are filled in one after the other. */
@@ -35,7 +35,7 @@ export type Explanation = {
   /** The number of runs so far. */
   runs: number;
   /** Ordered by time. */
-  readonly curve: Point[];
+  readonly curve: BranchPoint[];
   /** The largest rise of the curve; null if it never rises. */
   jump: Rise | null;
   /** The rise after which every future fails; null if that holds from the beginning. */
@@ -51,10 +51,10 @@ type Work<Result = void> = Generator<Explanation, Result, undefined>;
  * after each run, so that the caller can show progress. The same options give the same explanation.
  * @throws Error if the run does not fail
  */
-export function* explain(options: SimulationOptions): Work<Explanation> {
+export function* explainFailure(options: SimulationOptions): Work<Explanation> {
   const { virtualSeconds } = createRun(options).run().stats;
   const seconds = Math.min(options.seconds, Math.ceil(virtualSeconds) + SPARE_SECONDS);
-  const explainer = new Explainer(new Session({ ...options, seconds }, Number.POSITIVE_INFINITY));
+  const explainer = new Explainer(new PlaySession({ ...options, seconds }, Number.POSITIVE_INFINITY));
   yield* explainer.drawCurve();
   yield* explainer.shrink();
   return explainer.found;
@@ -62,11 +62,11 @@ export function* explain(options: SimulationOptions): Work<Explanation> {
 
 class Explainer {
   readonly found: Explanation = { runs: 0, curve: [], jump: null, inevitable: null, smallest: null };
-  readonly #session: Session;
+  readonly #session: PlaySession;
   readonly #result: RunResult;
   readonly #kind: string;
 
-  constructor(session: Session) {
+  constructor(session: PlaySession) {
     const { result } = session;
     if (!result?.failure) throw new Error('only a failing run can be explained');
     this.#session = session;
@@ -143,7 +143,7 @@ class Explainer {
     return result.failure !== null && kindOf(result.failure) === this.#kind ? result : null;
   }
 
-  #rise(from: Point, to: Point): Rise {
+  #rise(from: BranchPoint, to: BranchPoint): Rise {
     const all = this.#session.notes;
     const notes = all.filter(({ atMs }) => atMs > from.atMs && atMs <= to.atMs);
     const steps = all.filter(({ kind }) => kind === 'step');

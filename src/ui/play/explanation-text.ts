@@ -1,7 +1,7 @@
 import { replayCommand } from '../../testing/simulator/options.ts';
 import { counted } from '../../util/format.ts';
 import { type Explanation, FUTURES, type Rise } from './explain.ts';
-import { timeText } from './labels.ts';
+import { virtualTimeText } from './labels.ts';
 
 /** The words of an explanation, for the page and for `actorum sim --explain`. */
 
@@ -16,7 +16,7 @@ export function findingsOf({
   if (jump === null || inevitable === null) {
     return smallest === null ? [] : [{ text: 'Every future fails from the beginning.', rise: null }];
   }
-  const whenOf = ({ notes, to }: Rise) => timeText(notes.at(-1)?.atMs ?? to.atMs);
+  const whenOf = ({ notes, to }: Rise) => virtualTimeText(notes.at(-1)?.atMs ?? to.atMs);
   const text = `Look at ${whenOf(jump)}: failures jump from ${jump.from.failed} to ${jump.to.failed} of ${FUTURES}.`;
   const later = { text: `From ${whenOf(inevitable)} on, all ${FUTURES} fail.`, rise: inevitable };
   return [{ text, rise: jump }, ...(jump === inevitable ? [] : [later])];
@@ -29,7 +29,7 @@ export function faultsText({ faults, faultsBefore }: NonNullable<Explanation['sm
     faults.length < faultsBefore
       ? `It still fails with ${faults.length} of its ${counted(faultsBefore, 'fault')}:`
       : 'No run with fewer faults was found that fails:',
-    ...faults.map(({ fromMs, fault, text }) => `${timeText(fromMs)}  ${fault} ${text}`.trimEnd()),
+    ...faults.map(({ fromMs, fault, text }) => `${virtualTimeText(fromMs)}  ${fault} ${text}`.trimEnd()),
   ];
 }
 
@@ -41,12 +41,14 @@ export function explanationLines(found: Explanation): string[] {
     const { atMs, failed } = point;
     if (failed === curve[at - 1]?.failed && failed === curve[at + 1]?.failed) continue;
     const bar = `${'█'.repeat(failed).padEnd(FUTURES, '·')} ${String(failed).padStart(2)}`;
-    lines.push(`${timeText(atMs).padStart(10)}  ${bar}${point === jump?.to ? '  <- the jump' : ''}`);
+    lines.push(`${virtualTimeText(atMs).padStart(10)}  ${bar}${point === jump?.to ? '  <- the jump' : ''}`);
   }
   for (const { text, rise } of findingsOf(found)) {
     lines.push('', text);
     for (const note of rise?.around ?? []) {
-      lines.push(`${rise?.notes.includes(note) ? '>' : ' '}${timeText(note.atMs).padStart(9)}  ${note.text}`);
+      lines.push(
+        `${rise?.notes.includes(note) ? '>' : ' '}${virtualTimeText(note.atMs).padStart(9)}  ${note.text}`,
+      );
     }
   }
   if (smallest === null) return lines;

@@ -1,7 +1,7 @@
 import type { SimulationOptions } from '../../testing/simulator/options.ts';
-import { type Explanation, explain } from './explain.ts';
+import { type Explanation, explainFailure } from './explain.ts';
 import type { PlaygroundLink } from './link.ts';
-import { Session } from './session.ts';
+import { PlaySession } from './session.ts';
 import { type Clip, clipsOf, type Story } from './stories/story.ts';
 
 /** At the automatic speed, the slowest message with words takes this real time. Between such messages, time is faster. */
@@ -33,9 +33,9 @@ export type Reading = {
 /** The state of the page: a session, the passing of its time, a story and an explanation. It uses no DOM. */
 export class Game {
   /** The run at the moment that is shown. */
-  session: Session;
+  session: PlaySession;
   /** The same run at the latest moment that is known. */
-  furthest: Session;
+  furthest: PlaySession;
   isPlaying: boolean;
   /** Virtual seconds in a real second; null for the automatic speed. */
   speed: number | null = null;
@@ -50,7 +50,7 @@ export class Game {
   #wantsExplanation: boolean;
 
   constructor({ options, atMs, explains }: Omit<PlaygroundLink, 'story'>) {
-    this.session = new Session(options);
+    this.session = new PlaySession(options);
     this.furthest = this.session;
     this.soughtMs = atMs;
     this.isPlaying = atMs === null;
@@ -100,7 +100,7 @@ export class Game {
 
   /** Pauses at this virtual time in milliseconds. An earlier time is reached by replaying the run. */
   seek(ms: number): void {
-    if (ms < this.session.nowMs) this.session = new Session(this.session.options);
+    if (ms < this.session.nowMs) this.session = new PlaySession(this.session.options);
     this.soughtMs = ms;
     this.pause();
     this.#catchUp(EVENTS_PER_FRAME);
@@ -120,7 +120,7 @@ export class Game {
     this.seek(session.nowMs);
   }
 
-  /** Makes moves now, and plays the future that follows from them. @param moves as `Session.play` takes them */
+  /** Makes moves now, and plays the future that follows from them. @param moves as `PlaySession.play` takes them */
   play(...moves: readonly string[]): void {
     if (!this.takesMoves || moves.length === 0) return;
     this.#show(this.session.play(moves));
@@ -144,7 +144,7 @@ export class Game {
 
   /** Shows another run, paused at this time. */
   open(options: SimulationOptions, atMs: number): void {
-    this.#show(new Session(options));
+    this.#show(new PlaySession(options));
     this.seek(atMs);
   }
 
@@ -161,7 +161,7 @@ export class Game {
   /** Begins to explain the failure of the run. */
   explain(): void {
     this.#wantsExplanation = false;
-    this.#explaining = explain(this.session.options);
+    this.#explaining = explainFailure(this.session.options);
     this.pause();
   }
 
@@ -170,7 +170,7 @@ export class Game {
     return reading !== null && reading.index === reading.story.scenes.length ? reading.story.question : null;
   }
 
-  #show(session: Session): void {
+  #show(session: PlaySession): void {
     this.session = session;
     this.furthest = session;
     this.soughtMs = null;
@@ -196,12 +196,12 @@ export class Game {
   #lookAhead(): void {
     const { options } = this.session;
     if (options.seconds > FORESEEN_SECONDS || this.furthest.run.isOver || this.soughtMs !== null) return;
-    if (this.furthest === this.session) this.furthest = new Session(options);
+    if (this.furthest === this.session) this.furthest = new PlaySession(options);
     this.#advance(this.furthest, NEVER, this.isPlaying ? EVENTS_AHEAD : EVENTS_PER_FRAME);
   }
 
   /** @returns whether so many events were enough */
-  #advance(session: Session, toMs: number, events: number): boolean {
+  #advance(session: PlaySession, toMs: number, events: number): boolean {
     let left = Math.ceil(events / weightOf(session.options));
     session.advance(toMs, () => {
       left -= 1;

@@ -6,7 +6,7 @@ import { inWords } from '../../util/usage.ts';
 /** Describes operations, faults and failures for readers who do not know the protocol. */
 
 /** A virtual time: `1.234 s`. */
-export function timeText(ms: number): string {
+export function virtualTimeText(ms: number): string {
   return `${(ms / 1000).toFixed(3)} s`;
 }
 

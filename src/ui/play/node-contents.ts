@@ -13,7 +13,7 @@ export type Held = {
 };
 
 /** The last `count` entries in the log of a node. If the node is down, they are those on its disk. */
-export function entriesOf(
+export function lastEntriesOf(
   { raft, diskChecker }: SimulatedHost,
   count = Number.POSITIVE_INFINITY,
   seen?: Pick<Seen, 'commitIndex'>,

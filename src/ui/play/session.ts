@@ -13,7 +13,7 @@ import { historyText } from './labels.ts';
 import { type Rule, reasonsOf } from './reasons.ts';
 
 /** Something that has happened, in one sentence: a transition, a fault, or a request or reply of a client. */
-export type Note = {
+export type PlayNote = {
   readonly atMs: number;
   readonly text: string;
   readonly kind: 'step' | 'fault' | 'client';
@@ -30,9 +30,9 @@ export type Seen = {
   /** When each running timer was set, and when it expires. */
   readonly timers: Map<string, { readonly setMs: number; readonly dueMs: number }>;
   /** The latest step that changed the state, and its reason. */
-  change: ActorStep & { readonly note?: Note };
+  change: ActorStep & { readonly note?: PlayNote };
   /** The latest transition, routine included. */
-  latest: (() => Note) | null;
+  latest: (() => PlayNote) | null;
   /** Its last commit index, which pictures still show while the node is down. */
   commitIndex: number;
 };
@@ -44,12 +44,12 @@ type Worded = Transit & { readonly text: string };
 const SWEEP = 64;
 
 /** A simulated run that a player watches and changes. It only goes forwards: to go back, replay its options. */
-export class Session {
+export class PlaySession {
   /** The options that replay it, with all moves. */
   options: SimulationOptions;
   readonly run: SimulatedRun<object>;
   /** Everything but routine, oldest first. */
-  readonly notes: Note[] = [];
+  readonly notes: PlayNote[] = [];
   readonly seen = new Map<string, Seen>();
   /** Each change of the leader; `node` is null while there is none. */
   readonly leaderTerms: { readonly fromMs: number; readonly node: string | null }[] = [];
@@ -117,14 +117,14 @@ export class Session {
    * @param moves as in `--moves`, without their times: `kill:n1`
    * @returns the session that goes on: this one, or a new one if its future had other moves
    */
-  play(moves: readonly string[]): Session {
+  play(moves: readonly string[]): PlaySession {
     const tenths = Math.round(this.nowMs * 10);
     const atMs = (tenths / 10 < this.nowMs ? tenths + 1 : tenths) / 10;
     const known = this.options.moves ?? [];
     const past = known.filter((move) => move.atMs <= atMs);
     const added = readMoves(moves.map((move) => `${atMs}:${move}`).join());
     const options = { ...this.options, moves: [...past, ...added] };
-    if (past.length < known.length) return new Session(options, atMs);
+    if (past.length < known.length) return new PlaySession(options, atMs);
     this.options = options;
     for (const move of added) this.run.add(move);
     this.advance(atMs);
@@ -170,7 +170,7 @@ export class Session {
       const band = cluster.faults.bands[this.#notedFaults];
       const begins = isFault && band?.fault === event.f;
       const text = historyText(event, begins ? band.text : '');
-      const note: Note = { atMs: event.timeMs, text, kind: isFault ? 'fault' : 'client' };
+      const note: PlayNote = { atMs: event.timeMs, text, kind: isFault ? 'fault' : 'client' };
       this.notes.push(begins ? { ...note, band: this.#notedFaults } : note);
       if (begins) this.#notedFaults += 1;
       if (isFault) this.#noteLeader();

@@ -12,7 +12,7 @@ export type Diagram = {
   /** The names of the lanes, from left to right. */
   readonly lanes: readonly string[];
   /** Entries with equal times keep their order. */
-  readonly entries: readonly (LamportMessage | Note)[];
+  readonly entries: readonly (LamportMessage | DiagramNote)[];
   readonly formatTime: (timeMs: number) => string;
   /** The height of a view that scrolls sideways, in pixels. The earliest rows are left out, and texts stay whole. */
   readonly viewHeight?: number;
@@ -38,12 +38,16 @@ export type LamportMessage = Entry & {
 };
 
 /** Any other event. */
-export type Note = Entry & {
+export type DiagramNote = Entry & {
   /** A dot on this lane, or a dashed line across all lanes. Without it, the note continues the row above it. */
   readonly mark?: { readonly lane: string } | 'across';
 };
 
-type Row = { readonly timeMs: number; readonly entry: LamportMessage | Note; readonly isArrival: boolean };
+type Row = {
+  readonly timeMs: number;
+  readonly entry: LamportMessage | DiagramNote;
+  readonly isArrival: boolean;
+};
 type Point = { readonly x: number; readonly y: number };
 
 /** Sizes in pixels. */

@@ -8,7 +8,7 @@ import { requestMachine } from '../../../machines/requests/request.machine.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import type { ChartStep } from '../../../src/runtime/step.ts';
 import { driverOf, type ObservedStep, type Reference } from '../../../src/testing/paths/index.ts';
-import type { Body } from '../../../src/testing/simulator/network.ts';
+import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 import { maelstromIoReference } from './maelstrom-io.model.ts';
@@ -100,7 +100,7 @@ const happening = fc.oneof(
     arbitrary: fc.record({
       what: fc.constant('ask' as const),
       node: fc.constantFrom(...NODES),
-      body: fc.constantFrom<Body>(
+      body: fc.constantFrom<NetworkBody>(
         { type: 'write', key: 'x', value: 1 },
         { type: 'read', key: 'x' },
         { type: 'cas', key: 'x', from: 1, to: 2 },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import {
-  type Ending,
+  type ExecutorEnding,
   type ExecutorEvent,
   executorMachine,
 } from '../../../machines/server/executor.machine.ts';
@@ -10,7 +10,7 @@ import { chartTests } from './subject.ts';
 type Machine = typeof executorMachine;
 
 const MAX_SILENT_TICKS = 2;
-const endingOf = (suspect: Ending['suspect'], isCertain = false): Ending => ({
+const endingOf = (suspect: ExecutorEnding['suspect'], isCertain = false): ExecutorEnding => ({
   reason: 'a reason',
   suspect,
   isCertain,
@@ -23,7 +23,7 @@ const ENDINGS = [
   endingOf('module'),
 ];
 
-function eventsIn(state: unknown, endings: readonly Ending[]): readonly ExecutorEvent[] {
+function eventsIn(state: unknown, endings: readonly ExecutorEnding[]): readonly ExecutorEvent[] {
   if (state === 'stopped') return [];
   const ends = (state === 'running' ? endings : [UNKNOWN]).map(
     (ending) => ({ type: 'ended', ending }) as const,

@@ -9,7 +9,7 @@ import type {
 import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import { driverOf, type Model, type Path, pathsOf } from '../../../src/testing/paths/index.ts';
-import type { Body } from '../../../src/testing/simulator/network.ts';
+import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
 import { RYW_READ_INPUTS, rywReadReference } from './ryw-read.model.ts';
 
@@ -48,7 +48,7 @@ const model: Model<Machine> = {
 /** A cluster with one read, whose actor is watched. */
 class OneRead {
   readonly seen: RywReadEvent[] = [];
-  readonly replies: Body[] = [];
+  readonly replies: NetworkBody[] = [];
   /** What the actor emitted, in order. */
   readonly effects: RywReadEffect[] = [];
   snapshot: SnapshotFrom<Machine> | null = null;

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { sessionMachine } from '../../../machines/session/session.machine.ts';
 import { Sessions } from '../../../src/replica/raft/sessions.ts';
 import { driverOf, pathsOf } from '../../../src/testing/paths/index.ts';
-import type { Body } from '../../../src/testing/simulator/network.ts';
+import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
 import { sessionModel } from './session.model.ts';
 
@@ -24,7 +24,7 @@ class Showing {
   }
 
   /** Advances the log to `index` and reads at n3. @returns the reply */
-  show(client: string, index: number): Body {
+  show(client: string, index: number): NetworkBody {
     // The first entry is the leader's own. Nothing is applied before there is a leader.
     if (this.#applied === 0) {
       this.#cluster.lead('n1');
@@ -43,12 +43,12 @@ class Showing {
   }
 
   /** A read without a token. */
-  read(client: string): Body {
+  read(client: string): NetworkBody {
     return this.#ask(client, 'n3', { type: 'ryw_read', key: 'x', prefer_follower: true });
   }
 
-  #ask(client: string, node: string, body: Body): Body {
-    const replies: Body[] = [];
+  #ask(client: string, node: string, body: NetworkBody): NetworkBody {
+    const replies: NetworkBody[] = [];
     this.#cluster.request(client, node, body, (reply) => replies.push(reply));
     this.#cluster.advance(20);
     expect(replies).toHaveLength(1);

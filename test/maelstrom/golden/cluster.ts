@@ -2,8 +2,9 @@ import type { Workload } from '../../../machines/workloads.ts';
 import type { StoreOptions } from '../../../src/replica/replica.ts';
 import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import { DEFAULT_STORE, SimulatedHost } from '../../../src/testing/simulator/host.ts';
-import { type Body, Network } from '../../../src/testing/simulator/network.ts';
+import { Network } from '../../../src/testing/simulator/network.ts';
 import { Schedule } from '../../../src/testing/simulator/schedule.ts';
+import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
 import { Trace } from '../../../src/testing/simulator/trace.ts';
 import { Prng } from '../../../src/util/prng.ts';
 
@@ -112,11 +113,11 @@ export class ScriptedCluster {
    * Sends a client's request at once. @param answered is called with the body of the reply, which is not
    * reported then
    */
-  request(client: string, node: string, body: Body, answered?: (body: Body) => void): number {
+  request(client: string, node: string, body: NetworkBody, answered?: (body: NetworkBody) => void): number {
     const number = this.#nextRequest;
     this.#nextRequest += 1;
     this.#network.attach(client, (line) => {
-      const { src, body: answer } = JSON.parse(line) as { src: string; body: Body };
+      const { src, body: answer } = JSON.parse(line) as { src: string; body: NetworkBody };
       if (answered !== undefined) return answered(answer);
       const { in_reply_to, msg_id: _, ...rest } = answer;
       this.#tell(`#${in_reply_to} ${src} -> ${client}  ${JSON.stringify(rest)}`);
@@ -126,8 +127,8 @@ export class ScriptedCluster {
   }
 
   /** Sends a request, waits for the reply, and returns its body. */
-  ask(client: string, node: string, body: Body): Body {
-    let answer: Body | null = null;
+  ask(client: string, node: string, body: NetworkBody): NetworkBody {
+    let answer: NetworkBody | null = null;
     this.request(client, node, body, (given) => {
       answer = given;
     });
@@ -197,7 +198,7 @@ export class ScriptedCluster {
     return this.host(name).node?.raftReplica?.raft.snapshot.matches('leader') === true && applied.size === 1;
   }
 
-  #send(src: string, dest: string, body: Body): void {
+  #send(src: string, dest: string, body: NetworkBody): void {
     if (dest.startsWith('c')) return this.#network.sendForClient(src, dest, body);
     const summary = body.awaitsCommit === true ? 'asks for the commit index' : body.type;
     if (/^(forward|admin)/.test(String(body.type))) this.#tell(`${src} -> ${dest}  ${summary}`);

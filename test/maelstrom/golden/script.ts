@@ -1,6 +1,6 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import type { Workload } from '../../../machines/workloads.ts';
-import type { Body } from '../../../src/testing/simulator/network.ts';
+import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
 import { ScriptedCluster } from './cluster.ts';
 
 /**
@@ -84,7 +84,7 @@ function perform(
     case 'lead':
       return cluster.lead(first);
     case 'send': {
-      const body = JSON.parse(words.slice(2).join(' ')) as Body;
+      const body = JSON.parse(words.slice(2).join(' ')) as NetworkBody;
       told.push(`#${cluster.request(first, second, body)}`);
       return;
     }

@@ -9,11 +9,11 @@ import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { ReferenceState } from '../../../src/testing/simulator/reference.ts';
 import { type Phase, until } from '../../../src/testing/simulator/run.ts';
 import { gCounter } from '../../../src/testing/workloads/counters.ts';
-import { ADMIN_OPERATIONS, type Operations } from '../../../src/wire/messages.ts';
+import { ADMIN_OPERATIONS, type OperationSchemas } from '../../../src/wire/messages.ts';
 import { MORE } from '../../support/more.ts';
 import { COUNTER_SHAPES, ReplicatedCounter } from './replicated-counter.ts';
 
-const REQUESTS: Operations = new Map<string, v.GenericSchema<unknown, Opaque>>([
+const REQUESTS: OperationSchemas = new Map<string, v.GenericSchema<unknown, Opaque>>([
   ['add', v.object({ type: v.literal('add'), delta: v.number() })],
   ['read', v.object({ type: v.literal('read') })],
   ...ADMIN_OPERATIONS,

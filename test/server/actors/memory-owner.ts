@@ -1,5 +1,5 @@
 import type { AnyStateMachine } from 'xstate';
-import type { Ending } from '../../../machines/server/executor.machine.ts';
+import type { ExecutorEnding } from '../../../machines/server/executor.machine.ts';
 import type { Timers } from '../../../src/runtime/ports.ts';
 import { Executor, type ExecutorLink, type Launch } from '../../../src/server/actors/executor/executor.ts';
 import { InProcessExecutor, launchInProcess } from '../../../src/server/actors/executor/in-process.ts';
@@ -17,7 +17,7 @@ import {
   type ActorRow,
   countMessage,
   type OutboxMessage,
-  outcomeOf,
+  outcomeOfChange,
 } from '../../../src/server/wire/actor-changes.ts';
 import type {
   ActorOperation,
@@ -58,7 +58,7 @@ export class MemoryOwner {
   readonly #schedule = new Schedule();
   readonly #requests = new Map<string, NonNullable<Loaded['storedResult']>>();
   readonly #runner: Partial<RunnerHost>;
-  #endExecutor: (ending: Ending) => void = () => {};
+  #endExecutor: (ending: ExecutorEnding) => void = () => {};
   readonly #ports: Partial<OwnerHost>;
   #epoch = 0;
   #number = 0;
@@ -126,7 +126,7 @@ export class MemoryOwner {
   }
 
   /** Ends the executor, as if its process had died. The owner stays. */
-  endExecutor(ending: Partial<Ending> = {}): void {
+  endExecutor(ending: Partial<ExecutorEnding> = {}): void {
     this.#endExecutor({ reason: 'it was killed', suspect: null, isCertain: false, ...ending });
   }
 
@@ -210,7 +210,7 @@ export class MemoryOwner {
     const defer = (run: () => void) => timers.set(`defer ${++count}`, 0, run);
     const clocks = { nowMs: () => 0, wallMs: () => this.wallMs };
     const launch: Launch = (listener, reportsTasks) => {
-      let given: Ending | null = null;
+      let given: ExecutorEnding | null = null;
       const inProcess = launchInProcess({
         types: this.types,
         sandbox: NO_SANDBOX,
@@ -332,7 +332,7 @@ export class MemoryOwner {
     if (request !== undefined)
       this.#requests.set(`${request.idempotencyKey.number} ${request.idempotencyKey.clientId}`, {
         index,
-        outcome: outcomeOf(change),
+        outcome: outcomeOfChange(change),
         hash: request.hash,
       });
     return index;

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import type { Ending } from '../../../machines/server/executor.machine.ts';
+import type { ExecutorEnding } from '../../../machines/server/executor.machine.ts';
 import { ExecutorProcess } from '../../../src/server/actors/executor/child-process.ts';
 
 /**
@@ -26,7 +26,7 @@ it("the node receives the watchdog's reason, also if it pings the ended executor
     forwardsErrors: false,
     reportsTasks: false,
   };
-  const ending = await new Promise<Ending>((onEnd) => {
+  const ending = await new Promise<ExecutorEnding>((onEnd) => {
     const executor: ExecutorProcess = new ExecutorProcess(settings, {
       onLoad() {
         blockUntilEnded(executor.pid);

@@ -5,7 +5,7 @@
  */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { followActor } from '../../../src/client/actor-streams.ts';
-import { Connection } from '../../../src/client/connection.ts';
+import { ClientConnection } from '../../../src/client/connection.ts';
 import { settingsOf } from '../../../src/client/options.ts';
 
 /** A client of nodes whose streams the test writes. */
@@ -31,7 +31,7 @@ function scripted(...urls: string[]) {
       });
     return new Response(new ReadableStream({ start }), { headers: { 'content-type': 'text/event-stream' } });
   };
-  const connection = new Connection(urls, settingsOf({ fetch }));
+  const connection = new ClientConnection(urls, settingsOf({ fetch }));
   const follow = (id: string) => {
     const seen: unknown[] = [];
     const actor = { type: 't', id, since: 0, onConnection: (is: boolean) => seen.push(is) };

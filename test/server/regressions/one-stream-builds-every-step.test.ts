@@ -3,10 +3,10 @@ import { NEVER, Subject } from 'rxjs';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { JsonText } from '../../../machines/json.ts';
 import { ChangeStreams } from '../../../src/server/http/change-streams.ts';
-import type { Change } from '../../../src/server/stores/raft/change-history.ts';
+import type { CommittedChange } from '../../../src/server/stores/raft/change-history.ts';
 
 function start() {
-  const changes = new Subject<Change>();
+  const changes = new Subject<CommittedChange>();
   const node = {
     status: () => ({ revision: 0, restoredAt: 0 }),
     actors: { changes, past: () => null },
@@ -34,7 +34,7 @@ function start() {
     step(key: string, value: string | null): void {
       const summary =
         value === null ? undefined : { value, status: 'active', version: '', stamp: '', isRetrying: false };
-      changes.next({ key, index: ++index, text: { length: 2, build }, summary } as Change);
+      changes.next({ key, index: ++index, text: { length: 2, build }, summary } as CommittedChange);
     },
   };
 }

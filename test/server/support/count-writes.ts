@@ -1,11 +1,11 @@
 import { onTestFinished, vi } from 'vitest';
-import { Writes } from '../../../src/server/stores/postgres/rows.ts';
+import { RowWrites } from '../../../src/server/stores/postgres/rows.ts';
 import { ActorTables } from '../../../src/server/stores/raft/state/actor-tables.ts';
 import { onPostgres } from '../own-nodes.ts';
 
 /** Returns a function that counts the characters which the store has got since its last call. */
 export function countWrites(): () => number {
-  const lists = vi.spyOn(Writes.prototype, 'lists');
+  const lists = vi.spyOn(RowWrites.prototype, 'lists');
   const apply = vi.spyOn(ActorTables.prototype, 'apply');
   onTestFinished(() => void vi.restoreAllMocks());
   return () => {

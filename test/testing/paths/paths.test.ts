@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo, setup, spawnChild, stopChild } from 'xstate';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
-import { isSame } from '../../../src/testing/paths/coverage.ts';
+import { isDeepEqual } from '../../../src/testing/paths/coverage.ts';
 import {
   Coverage,
   coverageFaults,
@@ -13,7 +13,7 @@ import {
   takePath,
   takeWalk,
 } from '../../../src/testing/paths/index.ts';
-import { sourceOf } from '../../../src/ui/charts/formats/xstate.ts';
+import { xstateSourceOf } from '../../../src/ui/charts/formats/xstate.ts';
 import { load } from '../../ui/charts/exports.ts';
 import { player } from '../../ui/charts/player.ts';
 import { lamp, lampModel } from './toys.ts';
@@ -171,7 +171,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect([unreached, coverage.report().untaken]).toEqual([[], []]);
     const removed = mutantsOf(machine).find(({ name }) => name === '(root) xstate.route: removed')!;
     expect(pathsOf(removed.machine).unreached).toEqual(['b']);
-    expect(pathsOf(load(sourceOf(modelOf({ machine })))).unreached).toEqual([]);
+    expect(pathsOf(load(xstateSourceOf(modelOf({ machine })))).unreached).toEqual([]);
   });
 
   it('contain the events that only a wildcard takes, and the results of spawned actors', () => {
@@ -354,15 +354,15 @@ describe('isSame', () => {
   it('compares data', () => {
     fc.assert(
       fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
-        expect(isSame(a, structuredClone(a))).toBe(true);
-        expect(isSame(a, b)).toBe(isSame(b, a));
-        if (isSame(a, b)) expect(a).toEqual(b);
+        expect(isDeepEqual(a, structuredClone(a))).toBe(true);
+        expect(isDeepEqual(a, b)).toBe(isDeepEqual(b, a));
+        if (isDeepEqual(a, b)) expect(a).toEqual(b);
       }),
       { seed: 3 },
     );
-    expect(isSame([], {})).toBe(false);
-    expect(isSame({ a: undefined }, { b: undefined })).toBe(false);
-    expect(isSame({ a: 1 }, { a: 1, b: 2 })).toBe(false);
-    expect(isSame([1, 2], [1, 3])).toBe(false);
+    expect(isDeepEqual([], {})).toBe(false);
+    expect(isDeepEqual({ a: undefined }, { b: undefined })).toBe(false);
+    expect(isDeepEqual({ a: 1 }, { a: 1, b: 2 })).toBe(false);
+    expect(isDeepEqual([1, 2], [1, 3])).toBe(false);
   });
 });

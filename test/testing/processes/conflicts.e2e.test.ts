@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { checkSurvival, parseHistory, type SurvivalResult } from '../../../src/testing/histories/index.ts';
-import type { Results } from '../../../src/testing/processes/results.ts';
+import type { RunResults } from '../../../src/testing/processes/results.ts';
 import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults } from './faults-in.ts';
 import { caught, LOW_RATE, type Ran, ran, TWO_NODES } from './ran.ts';
@@ -19,7 +19,7 @@ function tested(fault: string | null, args: readonly string[] = []): Promise<Ran
 const refuted = (fault: string, args: readonly string[]) =>
   caught((seconds) => tested(fault, [...args, ...TWO_NODES, '--time-limit', String(seconds)]));
 
-const survivalOf = (results: Results | undefined) => results?.survival as SurvivalResult;
+const survivalOf = (results: RunResults | undefined) => results?.survival as SurvivalResult;
 
 /** All at once and one by one, to test the durability of unreplicated writes. */
 const KILLED = [

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestEnvironment, testCommand } from '../../../src/cli/test.ts';
 import { type HistoryEvent, parseHistory } from '../../../src/testing/histories/index.ts';
-import type { CombinedResults, Results } from '../../../src/testing/processes/results.ts';
+import type { CombinedResults, RunResults } from '../../../src/testing/processes/results.ts';
 import { SOAK } from '../../support/more.ts';
 
 /** What a run of `actorum test` left. */
@@ -11,8 +11,8 @@ export type Ran = {
   readonly code: number;
   readonly text: string;
   /** Of the first run, where there were several. */
-  readonly results: Results;
-  readonly runs: readonly Results[];
+  readonly results: RunResults;
+  readonly runs: readonly RunResults[];
   readonly history: HistoryEvent[];
   /** The text of each file with results. */
   readonly files: ReadonlyMap<string, string>;
@@ -56,8 +56,8 @@ export async function ran(args: readonly string[], interruptAfterMs?: number): P
     const files = new Map(
       written.map((file) => [file.name, readFileSync(join(directory, file.name), 'utf8')]),
     );
-    const all = JSON.parse(files.get('results.json') ?? '') as Results | CombinedResults;
-    const runs = 'runs' in all ? (all.runs as readonly Results[]) : [all as Results];
+    const all = JSON.parse(files.get('results.json') ?? '') as RunResults | CombinedResults;
+    const runs = 'runs' in all ? (all.runs as readonly RunResults[]) : [all as RunResults];
     const history = parseHistory(files.get('history.jsonl') ?? '');
     return {
       index: readFileSync(join(store, 'index.html'), 'utf8'),

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { reportPage } from '../../../src/testing/report/index.ts';
 import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
-import { sourceOf } from '../../../src/testing/simulator/report.ts';
+import { simulationSource } from '../../../src/testing/simulator/report.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
 import { LAYOUT, type Layout } from '../../support/layout.ts';
 import { soakOnly } from '../../support/more.ts';
@@ -70,7 +70,7 @@ describe.skipIf(executable === null)(
 
     it('zooms by keyboard, button and pointer, scrolls, and resets', async () => {
       const run = simulate({ ...drawOptions(4), nodes: 3, seconds: 3 });
-      const address = write('run.html', reportPage([sourceOf(run)]));
+      const address = write('run.html', reportPage([simulationSource(run)]));
       const tab = await browser.newPage({ viewport: { width: 1000, height: 900 } });
       const { errors } = watch(tab);
       await tab.goto(address, { waitUntil: 'load' });

@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { processPool } from '../../../src/cli/worker-pool.ts';
-import { type Reply, replyTo, type Task } from '../../../src/testing/simulator/task.ts';
+import { replyTo, type SimulationTask, type WorkerReply } from '../../../src/testing/simulator/task.ts';
 import { UsageError } from '../../../src/util/usage.ts';
 import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
@@ -50,7 +50,7 @@ const FAILING = [
 const PASSING = ['--seed', '1', '--test-count', '2', '--time-limit', '1'];
 
 /** In-process workers whose responses the test provides. */
-function answering(answer: (task: Task) => Reply): OpenPool {
+function answering(answer: (task: SimulationTask) => WorkerReply): OpenPool {
   return () => ({ run: async (task) => answer(task), close: async () => {} });
 }
 
@@ -164,7 +164,7 @@ describe('actorum sim --jobs', () => {
   );
 
   it('reaches no verdict after an internal error, and names the seed', async () => {
-    const task = { options: null, isStock: false, wanted: null } as unknown as Task;
+    const task = { options: null, isStock: false, wanted: null } as unknown as SimulationTask;
     const reply = replyTo(task);
     expect(reply.outcome).toBe(null);
     expect(reply.error).toMatch(/^TypeError: .*\n {4}at /);
@@ -181,7 +181,7 @@ describe('actorum sim --jobs', () => {
   });
 
   it('prints the same partial output as a single process for a run without a verdict', async () => {
-    const spoilt = (task: Task): Reply =>
+    const spoilt = (task: SimulationTask): WorkerReply =>
       replyTo({
         ...task,
         wanted: {

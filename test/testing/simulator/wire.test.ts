@@ -4,7 +4,7 @@ import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { Network } from '../../../src/testing/simulator/network.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { Schedule } from '../../../src/testing/simulator/schedule.ts';
-import type { Body } from '../../../src/testing/simulator/trace.ts';
+import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
 import { Trace } from '../../../src/testing/simulator/trace.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
@@ -69,7 +69,7 @@ describe('messages between simulated nodes', () => {
     ['an object of Date', new Date(0)],
   ])('are refused when they are not JSON: %s', (what, value) => {
     const { network } = wire();
-    const body = { type: 'odd', list: [{ value }] } as unknown as Body;
+    const body = { type: 'odd', list: [{ value }] } as unknown as NetworkBody;
     expect(() => network.send('n1', 'n2', body)).toThrow(
       `n1 sends n2 a message odd in which ${what} is not JSON`,
     );
@@ -119,13 +119,13 @@ describe('messages between simulated nodes', () => {
       { type: 'm', a: `${'x'.repeat(500)}b` },
     ],
   ])('give different trace hashes if they differ in %s', (_, a, b) => {
-    const hashOf = (body: Body) => {
+    const hashOf = (body: NetworkBody) => {
       const { network, run, trace } = wire();
       network.send('n1', 'n2', body);
       run();
       return trace.hash;
     };
-    expect(hashOf(a as unknown as Body)).not.toBe(hashOf(b as unknown as Body));
-    expect(hashOf(a as unknown as Body)).toBe(hashOf(a as unknown as Body));
+    expect(hashOf(a as unknown as NetworkBody)).not.toBe(hashOf(b as unknown as NetworkBody));
+    expect(hashOf(a as unknown as NetworkBody)).toBe(hashOf(a as unknown as NetworkBody));
   });
 });

@@ -10,7 +10,7 @@ import {
 } from 'xstate';
 import { actionText, guardText } from '../../../src/runtime/introspection/labels.ts';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
-import { sourceOf } from '../../../src/ui/charts/formats/xstate.ts';
+import { xstateSourceOf } from '../../../src/ui/charts/formats/xstate.ts';
 
 /** Runs a source as if a reader had pasted it into a file. It may import only XState. */
 export function load(source: string): AnyStateMachine {
@@ -54,7 +54,7 @@ const MAX_CONFIGURATIONS = 30;
  * in each state.
  */
 export function expectRunnableExport(machine: AnyStateMachine): void {
-  const source = sourceOf(modelOf({ machine }));
+  const source = xstateSourceOf(modelOf({ machine }));
   const loaded = load(source);
   expect(outlineOf(loaded.root), source).toEqual(outlineOf(machine.root));
   for (const guard of modelOf({ machine }).states.flatMap(({ transitions }) =>

@@ -5,7 +5,7 @@ import { catalogue } from '../../../machines/index.ts';
 import { guardText } from '../../../src/runtime/introspection/labels.ts';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
 import { activeIds } from '../../../src/trace/world.ts';
-import { sourceOf } from '../../../src/ui/charts/formats/xstate.ts';
+import { xstateSourceOf } from '../../../src/ui/charts/formats/xstate.ts';
 import { randomMachine } from '../../runtime/accelerate/random-machine.ts';
 import { Tape } from '../../runtime/accelerate/tape.ts';
 import { Calls } from '../../runtime/accelerate/user-functions.ts';
@@ -61,7 +61,7 @@ function structureOf(node: AnyStateNode): unknown {
 
 describe.each(catalogue.map((entry) => [entry.name, entry] as const))('the source of %s', (_, entry) => {
   const machine: AnyStateMachine = entry.machine;
-  const loaded = load(sourceOf(modelOf(entry)));
+  const loaded = load(xstateSourceOf(modelOf(entry)));
 
   it('has the same structure in XState as the chart', () => {
     expect(structureOf(loaded.root)).toEqual(structureOf(machine.root));
@@ -88,7 +88,7 @@ it('the source of a random machine runs, and has its structure', () => {
 
 describe('a source', () => {
   it('contains invoked actors, delays and inline functions by name, and keeps events that are ignored', () => {
-    const loaded = load(sourceOf(modelOf({ machine: player })));
+    const loaded = load(xstateSourceOf(modelOf({ machine: player })));
     expect(loaded.events).toEqual(expect.arrayContaining(player.events));
     const { playing, loading } = loaded.states.playback?.states ?? {};
     expect(loading?.invoke.map(({ src }) => src)).toEqual(['load']);
@@ -125,7 +125,7 @@ describe('a source', () => {
         stopped: { type: 'final' },
       },
     });
-    const resting = findRestingStates(load(sourceOf(modelOf({ machine }))));
+    const resting = findRestingStates(load(xstateSourceOf(modelOf({ machine }))));
     expect(modelOf({ machine }).states.filter(({ id }) => !resting.has(id))).toEqual([]);
   });
 
@@ -143,7 +143,10 @@ describe('a source', () => {
       { delays: { fixed: 250, random: () => Math.random() } },
     );
     expectRunnableExport(machine);
-    expect(load(sourceOf(modelOf({ machine }))).implementations.delays).toEqual({ fixed: 250, random: 1000 });
+    expect(load(xstateSourceOf(modelOf({ machine }))).implementations.delays).toEqual({
+      fixed: 250,
+      random: 1000,
+    });
   });
 
   it('may contain any text and any params', () => {
@@ -155,7 +158,7 @@ describe('a source', () => {
         'a-b': { on: { 'x.y': { actions: { type: 'note', params: { n: 1, list: [], none: null } } } } },
       },
     });
-    const loaded = load(sourceOf(modelOf({ name: 'odd', title: 'Odd', purpose: 'A test.', machine })));
+    const loaded = load(xstateSourceOf(modelOf({ name: 'odd', title: 'Odd', purpose: 'A test.', machine })));
     expect(structureOf(loaded.root)).toEqual(structureOf(machine.root));
   });
 });

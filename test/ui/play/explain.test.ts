@@ -2,7 +2,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { linkOf } from '../../../src/testing/simulator/read-options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
-import { explain, FUTURES } from '../../../src/ui/play/explain.ts';
+import { explainFailure, FUTURES } from '../../../src/ui/play/explain.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
 import { runCommand } from '../../support/command.ts';
 import { SOAK } from '../../support/more.ts';
@@ -45,9 +45,9 @@ if (SOAK)
   it.each(PLANTED.slice(0, 3))(
     'identifies the step at which $bug occurs, and keeps only the necessary faults',
     ({ bug, link, property, step }) => {
-      const { curve, jump, inevitable, smallest } = [...explain(readLink(`${link}&bug=${bug}`).options)].at(
-        -1,
-      )!;
+      const { curve, jump, inevitable, smallest } = [
+        ...explainFailure(readLink(`${link}&bug=${bug}`).options),
+      ].at(-1)!;
       expect(curve[0]?.failed).toBeLessThan(FUTURES / 4);
       expect(curve.at(-1)?.failed).toBe(FUTURES);
       for (const rise of [jump, inevitable]) {

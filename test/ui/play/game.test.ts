@@ -3,7 +3,7 @@ import { linkOf } from '../../../src/testing/simulator/read-options.ts';
 import { createRun } from '../../../src/testing/simulator/task.ts';
 import { Game } from '../../../src/ui/play/game.ts';
 import { readLink } from '../../../src/ui/play/link.ts';
-import { Session } from '../../../src/ui/play/session.ts';
+import { PlaySession } from '../../../src/ui/play/session.ts';
 import { Prng } from '../../../src/util/prng.ts';
 import { MORE } from '../../support/more.ts';
 
@@ -80,7 +80,7 @@ it('the highest disk latency does not fail the run', () => {
 
 it('a lost request is never written', () => {
   const outcome = (loses: boolean) => {
-    const session = new Session(readLink('moves=700:write:n1').options, 710);
+    const session = new PlaySession(readLink('moves=700:write:n1').options, 710);
     if (loses) session.play([`lose:${session.transits.find(({ text }) => text === 'write 1')?.number}`]);
     session.advance(2000);
     return [session.run.clients.recorder.events.at(-1)?.type, session.leader?.raft?.context.commitIndex];
@@ -92,7 +92,7 @@ it('a lost request is never written', () => {
 });
 
 it('a player can repair a link that the nemesis has cut', () => {
-  const session = new Session(readLink('nemesis=partition@1').options);
+  const session = new PlaySession(readLink('nemesis=partition@1').options);
   const { network } = session.run;
   session.advance(END, () => network.links.cutLinks.length > 0);
   session.play([`join:${network.links.cutLinks[0]?.join(':')}`]);

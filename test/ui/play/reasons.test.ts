@@ -6,7 +6,7 @@ import { guardPassageOf, type Passage, passageOf } from '../../../src/ui/play/co
 import { playground } from '../../../src/ui/play/link.ts';
 import { type Rule, ruleOf, sentenceOf } from '../../../src/ui/play/reasons.ts';
 import { SENTENCES } from '../../../src/ui/play/sentences.ts';
-import { Session } from '../../../src/ui/play/session.ts';
+import { PlaySession } from '../../../src/ui/play/session.ts';
 
 const FOLDER = new URL('../../../machines/raft/', import.meta.url);
 const SOURCES = Object.fromEntries(
@@ -48,7 +48,7 @@ it('finds the lines of every transition, and of its guard', () => {
 
 it('describes the transitions of a leader, including eventless ones', () => {
   const moves = '700:write:n1,900:read:n1,1100:kill:n2,1100:kill:n3,1100:kill:n4';
-  const { notes } = new Session(playground(`moves=${moves}`), 1900);
+  const { notes } = new PlaySession(playground(`moves=${moves}`), 1900);
   expect(notes.filter(({ node }) => node === 'n1').map(({ text }) => text.split(',')[0])).toEqual([
     'n1 has waited for a leader long enough',
     'n1 would vote for n4',

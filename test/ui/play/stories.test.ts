@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Session } from '../../../src/ui/play/session.ts';
+import { PlaySession } from '../../../src/ui/play/session.ts';
 import { STORIES } from '../../../src/ui/play/stories/index.ts';
 import { clipsOf, type Story } from '../../../src/ui/play/stories/story.ts';
 
@@ -11,7 +11,7 @@ function flawOf(story: Story): string | null {
   try {
     const { options, fromMs } = clipsOf(story).at(-1)!;
     const solves = (moves: readonly string[]) => {
-      const session = new Session(options, fromMs).play(moves);
+      const session = new PlaySession(options, fromMs).play(moves);
       session.advance(fromMs + 2500, () => isSolved(session));
       return isSolved(session);
     };

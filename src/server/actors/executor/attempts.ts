@@ -17,11 +17,11 @@ import { formatName, isCurrent } from '../step/step.ts';
 import { CommittedRefs } from './committed-refs.ts';
 import type { RunnerHost } from './ports.ts';
 import { ProgressEncoder } from './progress.ts';
-import type { AttemptOrder, Report } from './protocol.ts';
+import type { AttemptOrder, ExecutorReport } from './protocol.ts';
 
 type AttemptsHost = RunnerHost & {
   createContext(epoch: string, token: string): StepContext;
-  report(report: Report): void;
+  report(report: ExecutorReport): void;
   /** Queues a call into an actor's user code. */
   enqueue(actor: string, run: () => void): void;
 };

@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Duplex, Readable } from 'node:stream';
 import { fromJson } from '../../../../machines/json.ts';
-import type { Ending } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorEnding } from '../../../../machines/server/executor.machine.ts';
 import { sleep, yieldToEventLoop } from '../../../host/clock.ts';
 import { createLineSplitter } from '../../../host/lines.ts';
 import { builtModuleFile } from '../../../host/package.ts';
@@ -9,11 +9,11 @@ import { NodeCodec } from './encoding.ts';
 import type { ExecutorLink, LinkListener } from './executor.ts';
 import {
   describeFullHeap,
+  type ExecutorNote,
   type ExecutorSettings,
   type FromExecutor,
   IDLE,
   NOTES_FD,
-  type Note,
   PINGS_FD,
   parseLabel,
   type ToExecutor,
@@ -43,7 +43,7 @@ export class ExecutorProcess implements ExecutorLink {
   readonly #listener: ProcessListener;
   readonly #codec = new NodeCodec();
   /** The reason for the process's exit, if it is known from the process, from its watchdog, or from `kill`. */
-  #ending: Ending | null = null;
+  #ending: ExecutorEnding | null = null;
   #runningLabel = IDLE;
   #allocatingLabel = IDLE;
   #isOutOfMemory = false;
@@ -141,7 +141,7 @@ export class ExecutorProcess implements ExecutorLink {
   }
 
   #readNotes(lines: readonly string[]): void {
-    for (const note of parseLines<Note>(lines)) {
+    for (const note of parseLines<ExecutorNote>(lines)) {
       if ('running' in note) this.#runningLabel = note.running;
       else if ('allocating' in note) this.#allocatingLabel = note.allocating;
       else if ('ending' in note) this.#ending ??= note.ending;
@@ -175,7 +175,7 @@ export class ExecutorProcess implements ExecutorLink {
   }
 
   /** Guesses the cause of an unannounced exit: the task that was running or, if memory ran out, the top allocator. */
-  #explainExit(reason: string): Ending {
+  #explainExit(reason: string): ExecutorEnding {
     const isLeak = this.#allocatingLabel !== IDLE && (this.#isOutOfMemory || this.#runningLabel === IDLE);
     const suspect = parseLabel(isLeak ? this.#allocatingLabel : this.#runningLabel);
     return this.#isOutOfMemory ? describeFullHeap(suspect) : { reason, suspect, isCertain: false };

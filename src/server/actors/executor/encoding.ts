@@ -15,8 +15,8 @@ import { type Stepped, writesOf } from '../step/result.ts';
 import type {
   AttemptOrder,
   Command,
+  ExecutorReport,
   JobCause,
-  Report,
   StepOrder,
   StepReport,
   StepSequence,
@@ -73,7 +73,7 @@ export type EncodedCommand =
     }
   | { readonly type: 'run'; readonly sequences: readonly EncodedSequence[]; readonly showsEvents: boolean };
 export type EncodedReport =
-  | Exclude<Report, { type: 'steps' }>
+  | Exclude<ExecutorReport, { type: 'steps' }>
   | { readonly type: 'steps'; readonly sequences: readonly (readonly EncodedStepReport[])[] };
 
 /** The node's end of the channel to one executor process. */
@@ -92,7 +92,7 @@ export class NodeCodec {
     return { ...command, sequences };
   }
 
-  decode(report: EncodedReport): Report {
+  decode(report: EncodedReport): ExecutorReport {
     if (report.type !== 'steps') return report;
     return {
       type: 'steps',
@@ -142,7 +142,7 @@ export class ExecutorCodec {
     return { ...command, sequences: this.#sequences };
   }
 
-  encode(report: Report): EncodedReport {
+  encode(report: ExecutorReport): EncodedReport {
     if (report.type !== 'steps') return report;
     invariant(
       report.sequences.length === this.#sequences.length,

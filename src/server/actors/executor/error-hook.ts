@@ -1,6 +1,6 @@
 import { splitName } from '../model/record.ts';
 import { describeError } from '../model/values.ts';
-import type { Fault } from '../step/step.ts';
+import type { UserCodeFault } from '../step/step.ts';
 import type { ErrorOrigin, OnError, RunnerHost } from './ports.ts';
 
 export function locateError(name: string, event: unknown, suspended: boolean): ErrorOrigin {
@@ -9,7 +9,7 @@ export function locateError(name: string, event: unknown, suspended: boolean): E
 }
 
 /** Builds the error for a failure in which nothing was thrown, with the stack of the user's code if that is known. */
-export function faultToError({ reason, stack = '' }: Fault): Error {
+export function faultToError({ reason, stack = '' }: UserCodeFault): Error {
   const frames = stack.match(/^ +at .*/gm) ?? [];
   return Object.assign(new Error(reason), { stack: [`Error: ${reason}`, ...frames].join('\n') });
 }

@@ -1,7 +1,7 @@
 import { ReplaySubject, Subject } from 'rxjs';
 import {
-  type Ending,
   type ExecutorEffect,
+  type ExecutorEnding,
   type ExecutorEvent,
   executorMachine,
   TICK_MS,
@@ -14,7 +14,7 @@ import { TransientMap } from '../../../util/transient-map.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import { formatName } from '../step/step.ts';
 import type { RunnerHost } from './ports.ts';
-import type { ActorReport, CallResult, Command, Report } from './protocol.ts';
+import type { ActorReport, CallResult, Command, ExecutorReport } from './protocol.ts';
 
 /** Starts an executor, which runs the user's code either in a child process or in this process. */
 export type Launch = (listener: LinkListener, reportsTasks: boolean) => ExecutorLink;
@@ -32,15 +32,15 @@ export type ExecutorLink = {
 export type LinkListener = {
   onLoad(): void;
   onHeartbeat(): void;
-  onReports(reports: readonly Report[]): void;
-  onEnd(ending: Ending): void;
+  onReports(reports: readonly ExecutorReport[]): void;
+  onEnd(ending: ExecutorEnding): void;
 };
 
 /** Reports that an executor has exited, so that the steps and invocations it was running are lost. */
-export type Loss = Extract<ExecutorEffect, { type: 'recover' }>;
+export type ExecutorLoss = Extract<ExecutorEffect, { type: 'recover' }>;
 
 type ExecutorOwner = {
-  receive(message: ActorReport | Loss): void;
+  receive(message: ActorReport | ExecutorLoss): void;
   /** Called when a new executor is ready for steps. */
   wake(): void;
 };
@@ -258,7 +258,7 @@ export class Executor {
     this.#owner?.wake();
   }
 
-  #receive(reports: readonly Report[]): void {
+  #receive(reports: readonly ExecutorReport[]): void {
     for (const report of reports) {
       if (report.type === 'notice') emit(this.notices, report);
       else if (report.type === 'return') this.#completeCall(report.id, report);
@@ -277,7 +277,7 @@ export class Executor {
     for (const id of [...this.#calls.keys()]) this.#completeCall(id, { failure, isLost: true });
   }
 
-  #recover(loss: Loss): void {
+  #recover(loss: ExecutorLoss): void {
     const { ending } = loss;
     const { suspect, isCertain, reason: failure } = ending;
     const culprit = isCertain ? suspect : null;
@@ -294,14 +294,14 @@ export class Executor {
     this.#owner?.receive(loss);
   }
 
-  #reportStartFailure({ reason }: Ending): void {
+  #reportStartFailure({ reason }: ExecutorEnding): void {
     this.#startError = `the executor cannot start: ${reason}`;
     emit(this.notices, { kind: 'executor', text: this.#startError });
     this.#failCalls(this.#startError);
   }
 }
 
-function describeCulprit(culprit: Ending['suspect']): string {
+function describeCulprit(culprit: ExecutorEnding['suspect']): string {
   if (culprit === null) return '';
   if (culprit === 'module') return ' because of code that belongs to no actor';
   return ` because of ${describeCode(culprit.actor)}`;
@@ -319,4 +319,4 @@ function describeInterruption(actor: string): string {
 }
 
 /** Describes the exit of an executor that stopped at the node's request. */
-export const FINISHED: Ending = { reason: 'the node has ended it', suspect: null, isCertain: false };
+export const FINISHED: ExecutorEnding = { reason: 'the node has ended it', suspect: null, isCertain: false };

@@ -1,4 +1,4 @@
-import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import type { CodeVersion } from './code-version.ts';
 import type { EncodedCommand, EncodedReport } from './encoding.ts';
 import type { Outline } from './outline.ts';
@@ -11,7 +11,7 @@ import type { ErrorOrigin } from './ports.ts';
 
 /** The file descriptor of the socket on which the executor's watchdog thread responds to the node's pings. */
 export const WATCHDOG_FD = 4;
-/** The file descriptor to which the executor writes each `Note` synchronously, so that notes survive a crash. */
+/** The file descriptor to which the executor writes each `ExecutorNote` synchronously, so that notes survive a crash. */
 export const NOTES_FD = 5;
 /**
  * The file descriptor on which the watchdog receives the node's pings. They have a socket of their own, because Node.js
@@ -43,23 +43,23 @@ export type FromExecutor =
   | { readonly type: 'refused'; readonly message: string; readonly hint: string }
   | { readonly type: 'reports'; readonly reports: readonly EncodedReport[] };
 
-export type Note =
+export type ExecutorNote =
   /** The label of the task that the executor has just switched to. */
   | { readonly running: string }
   /** The label of the task that has allocated the most memory. */
   | { readonly allocating: string }
-  | { readonly ending: Ending };
+  | { readonly ending: ExecutorEnding };
 
 /** The task label while no user code is running. */
 export const IDLE = '';
 /** The label of user code that belongs to no task, such as a timer that a module has set while loading. */
 export const MODULE = 'module';
 
-export function formatLabel({ id, actor }: Task): string {
+export function formatLabel({ id, actor }: ExecutorTask): string {
   return `${id} ${actor}`;
 }
 
-export function parseLabel(label: string): Ending['suspect'] {
+export function parseLabel(label: string): ExecutorEnding['suspect'] {
   if (label === IDLE) return null;
   if (label === MODULE) return 'module';
   const space = label.indexOf(' ');
@@ -67,6 +67,6 @@ export function parseLabel(label: string): Ending['suspect'] {
 }
 
 /** Describes the end of an executor that ran out of memory while `suspect` was running. */
-export function describeFullHeap(suspect: Ending['suspect']): Ending {
+export function describeFullHeap(suspect: ExecutorEnding['suspect']): ExecutorEnding {
   return { reason: 'it has filled the heap', suspect, isCertain: false, isOutOfMemory: true };
 }

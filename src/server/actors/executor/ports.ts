@@ -1,10 +1,10 @@
-import type { Task } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { ActorTracer } from '../step/actor-monitor.ts';
 import type { TimeAccount } from '../step/live-actor.ts';
-import type { Fault } from '../step/step.ts';
-import type { Report } from './protocol.ts';
+import type { UserCodeFault } from '../step/step.ts';
+import type { ExecutorReport } from './protocol.ts';
 
 /** The dependencies of a `Runner`, the object that runs user code inside the executor. */
 export type RunnerHost = {
@@ -22,7 +22,7 @@ export type RunnerHost = {
   wallMs(): number;
   /** Schedules `run` for later, after the input that has already arrived has been handled. */
   defer(run: () => void): void;
-  send(reports: readonly Report[]): void;
+  send(reports: readonly ExecutorReport[]): void;
 };
 
 /** Where an error occurred. */
@@ -52,13 +52,13 @@ export type Sandbox = {
    * blocks. Any state of the process may then be half changed, so the caller must trust no later result of user code.
    * @returns the reason for the interruption, or null if there was none
    */
-  limit(run: () => void, limitMs?: number): Fault | null;
+  limit(run: () => void, limitMs?: number): UserCodeFault | null;
   /** Returns the fault of the latest `as` call if it has passed the step timeout, and otherwise null. */
-  readonly findOverrun?: () => Fault | null;
+  readonly findOverrun?: () => UserCodeFault | null;
   /** Runs a function outside of the async context of its caller. */
   isolate(run: () => void): void;
   /** Calls user code on behalf of `task`. Its errors and hangs, even after an `await`, are blamed on the task. */
-  as<T>(task: Task, call: () => T): T;
+  as<T>(task: ExecutorTask, call: () => T): T;
   /** Charges the running task's time from now on to an account, and returns the previous one. A task begins as `user`. */
   readonly chargeTo?: (account: TimeAccount) => TimeAccount;
 };

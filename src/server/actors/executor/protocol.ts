@@ -6,7 +6,7 @@ import type { Source } from '../model/sources.ts';
 import type { AttemptOutcome } from '../step/actor-monitor.ts';
 import type { Address } from '../step/live-actor.ts';
 import type { StepResult } from '../step/result.ts';
-import type { Cause, Fault, Suspension } from '../step/step.ts';
+import type { Cause, Suspension, UserCodeFault } from '../step/step.ts';
 
 /**
  * This file defines the messages between a node and its executor, which runs the user's code. Messages are plain data
@@ -37,7 +37,7 @@ export type StepOrder = {
   /** A unique string from which the step derives the keys of its timers, children and messages. */
   readonly token: string;
   /** If set, the step fails with this fault, and runs no user code. */
-  readonly fault: Fault | null;
+  readonly fault: UserCodeFault | null;
   /** The step must not start after this time, in Unix milliseconds. */
   readonly startByMs: number;
 };
@@ -109,7 +109,7 @@ export type Command =
   | { readonly type: 'start'; readonly attempt: AttemptOrder }
   | { readonly type: 'stop'; readonly id: number }
   /** Tells the `onError` hook that the node has suspended an actor outside a step. */
-  | { readonly type: 'suspended'; readonly name: string; readonly fault: Fault }
+  | { readonly type: 'suspended'; readonly name: string; readonly fault: UserCodeFault }
   /** Calls a function of `ActorCalls` or `RunnerHost.calls`. The executor responds with a `return` report. */
   | { readonly type: 'call'; readonly id: number; readonly method: string; readonly argument: unknown };
 
@@ -140,7 +140,7 @@ export type CallResult<T> =
   | { readonly failure: string; readonly isLost?: undefined }
   | { readonly failure: string; readonly isLost: true; readonly isSuspect?: true };
 
-export type Report =
+export type ExecutorReport =
   | ActorReport
   | {
       readonly type: 'notice';

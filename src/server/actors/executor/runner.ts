@@ -12,16 +12,16 @@ import { buildHistoryStep, formatEvent } from '../step/history.ts';
 import { createIdleContext, LiveActor, type StepContext } from '../step/live-actor.ts';
 import { encodeCause } from '../step/recorded-cause.ts';
 import { holdsMessage, type InvocationUpdate, writesOf } from '../step/result.ts';
-import { type Cause, type Fault, formatName, keepEvent, step } from '../step/step.ts';
+import { type Cause, formatName, keepEvent, step, type UserCodeFault } from '../step/step.ts';
 import { Attempts } from './attempts.ts';
 import { type ActorCalls, createActorCalls } from './calls.ts';
 import { faultToError, locateError, scheduleErrorHook } from './error-hook.ts';
 import type { ErrorOrigin, RunnerHost } from './ports.ts';
 import type {
   Command,
+  ExecutorReport,
   HeldEvent,
   JobCause,
-  Report,
   StepOrder,
   StepReport,
   StepSequence,
@@ -49,8 +49,8 @@ type PendingEvent = {
    */
   readonly isKept: boolean;
 };
-type EventReport = Extract<Report, { type: 'event' }>;
-type NoticeReport = Extract<Report, { type: 'notice' }>;
+type EventReport = Extract<ExecutorReport, { type: 'event' }>;
+type NoticeReport = Extract<ExecutorReport, { type: 'notice' }>;
 
 /** Executes the node's commands inside the executor: it runs steps, invocations and calls, and reports the results. */
 export class Runner {
@@ -66,7 +66,7 @@ export class Runner {
   /** The results of uncommitted steps, by step id. Running invocations receive each result once it is committed. */
   readonly #retainedResults = new TransientMap<number, InvocationUpdate>();
   #tasks: { readonly actor: string; run(): void }[] = [];
-  #reports: Report[] = [];
+  #reports: ExecutorReport[] = [];
   /** Notices are queued separately from the other reports, so that a flood of them delays no step. */
   readonly #notices: NoticeReport[] = [];
   readonly #noticeCounts = new Map<NoticeReport['kind'], number>();
@@ -146,7 +146,7 @@ export class Runner {
     const reports = sequences.map((): StepReport[] => []);
     const beganMs = nowMs();
     let runningActor = '';
-    let failRunningStep: ((fault: Fault) => unknown) | undefined;
+    let failRunningStep: ((fault: UserCodeFault) => unknown) | undefined;
     const runSequence = (sequence: StepSequence, sequenceReports: StepReport[]) => {
       const sliceStartMs = nowMs();
       let { row } = sequence;
@@ -165,7 +165,7 @@ export class Runner {
         }
         const before = row;
         const group = this.#joinGroup(openGroup, row, order, sequence.steps[position + 1]);
-        const run = (fault: Fault | null) =>
+        const run = (fault: UserCodeFault | null) =>
           this.#runStep(sequence, before, { ...order, fault }, showsEvents, group);
         failRunningStep = (fault) => {
           if (openGroup === undefined)
@@ -407,7 +407,7 @@ export class Runner {
    * @param from the key of the sending invocation, or null for the actor's actions
    */
   #stopFlood(name: string, from: string | null): void {
-    const isForActor = (report: Report): report is EventReport =>
+    const isForActor = (report: ExecutorReport): report is EventReport =>
       report.type === 'event' && report.name === name;
     // Another sender's event may stop the invocation, and then nothing is suspended. So keep all events before it.
     const lastOther = this.#reports.findLastIndex(
@@ -439,7 +439,7 @@ export class Runner {
     else this.#eventCounts.delete(name);
   }
 
-  #report(report: Report): void {
+  #report(report: ExecutorReport): void {
     if (this.#isClosed) return;
     if (report.type === 'notice') this.#addNotice(report);
     else this.#reports.push(report);

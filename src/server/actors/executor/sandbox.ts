@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
 import { runInThisContext } from 'node:vm';
 import { isMainThread, MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
-import type { Task } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import { builtModuleFile } from '../../../host/package.ts';
 import { hideCredentials } from '../model/error-fields.ts';
 import type { Sandbox } from './ports.ts';
@@ -29,11 +29,11 @@ export type SandboxOptions = {
    */
   readonly ownsProcess: boolean;
   /** Called with the task when user code starts running, and with null when it stops. */
-  onSwitch?(task: Task | null): void;
+  onSwitch?(task: ExecutorTask | null): void;
 };
 
 /** The async context of user code: its task, and the function that logs its uncaught errors. */
-type TaskContext = { readonly task: Task; readonly warn: SandboxOptions['warn'] };
+type TaskContext = { readonly task: ExecutorTask; readonly warn: SandboxOptions['warn'] };
 
 const taskStorage = new AsyncLocalStorage<TaskContext | undefined>();
 /** Runs a function in the async context in which this module was loaded, which belongs to no request. */
@@ -52,7 +52,7 @@ export const board = new TaskBoard();
 let watchdog: { readStack(): string | undefined } | null = null;
 
 /** Returns the task (an actor's step or invocation, or a call) that the running code belongs to, even after `await`. */
-export function currentTask(): Task | undefined {
+export function currentTask(): ExecutorTask | undefined {
   return taskStorage.getStore()?.task;
 }
 

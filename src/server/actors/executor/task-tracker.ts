@@ -1,11 +1,11 @@
 import { createHook, executionAsyncResource } from 'node:async_hooks';
 import { getHeapStatistics } from 'node:v8';
-import type { Task } from '../../../../machines/server/executor.machine.ts';
-import { formatLabel, IDLE, MODULE, type Note } from './messages.ts';
+import type { ExecutorTask } from '../../../../machines/server/executor.machine.ts';
+import { type ExecutorNote, formatLabel, IDLE, MODULE } from './messages.ts';
 import { board, currentTask } from './sandbox.ts';
 
 const TASK = Symbol('task');
-type Resource = { [TASK]?: Task | undefined };
+type Resource = { [TASK]?: ExecutorTask | undefined };
 
 /** Allocations are tracked once this fraction of the heap is in use. A task that allocates as much is reported. */
 const TRACKING_HEAP_SHARE = 1 / 8;
@@ -21,7 +21,7 @@ const MAX_TRACKED_TASKS = 10_000;
 export class TaskTracker {
   /** The stack of task labels for the nested calls that are running, outermost first. */
   readonly #labels: string[] = [];
-  readonly #writeNote: ((note: Note) => void) | null;
+  readonly #writeNote: ((note: ExecutorNote) => void) | null;
   #label = IDLE;
   /** The number of bytes that each actor's invocations have allocated, keyed by task label. */
   readonly #allocatedBytes = new Map<string, number>();
@@ -29,7 +29,7 @@ export class TaskTracker {
   #usedBytes = 0;
 
   /** @param write if given, it reports each task switch to the node, which then knows what ran before a sudden crash */
-  constructor(write: ((note: Note) => void) | null) {
+  constructor(write: ((note: ExecutorNote) => void) | null) {
     this.#writeNote = write;
     createHook({
       init(_id, _type, _trigger, resource: Resource) {
@@ -50,7 +50,7 @@ export class TaskTracker {
   }
 
   /** Called by the sandbox with a task when its user code starts running, and with null when it stops. */
-  readonly onSwitch = (task: Task | null): void => {
+  readonly onSwitch = (task: ExecutorTask | null): void => {
     if (task === null) this.#leave();
     else this.#enter(formatLabel(task));
   };
@@ -89,7 +89,7 @@ export class TaskTracker {
   }
 
   /** Charges heap growth to the current invocation. This finds a leak, whereas any task can hit the heap limit. */
-  #countAllocation(write: (note: Note) => void): void {
+  #countAllocation(write: (note: ExecutorNote) => void): void {
     const heap = getHeapStatistics();
     const usedBytes = heap.used_heap_size + heap.external_memory;
     const grownBytes = usedBytes - this.#usedBytes;
@@ -107,7 +107,7 @@ export class TaskTracker {
     this.#mostAllocated = { label, bytes };
   }
 
-  #forgetAllocations(write: (note: Note) => void): void {
+  #forgetAllocations(write: (note: ExecutorNote) => void): void {
     if (this.#allocatedBytes.size === 0) return;
     if (this.#mostAllocated.label !== IDLE) write({ allocating: IDLE });
     this.#allocatedBytes.clear();

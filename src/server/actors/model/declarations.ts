@@ -21,7 +21,7 @@ const declarationsByState = new WeakMap<AnyStateNode, readonly Declaration[]>();
 const spawnsByMachine = new WeakMap<AnyStateMachine, readonly Declaration[]>();
 
 /** Returns the path of a state, such as `shipping.packed`. The root has the empty path. */
-export function pathOf({ path }: AnyStateNode): string {
+export function statePathOf({ path }: AnyStateNode): string {
   return path.join('.');
 }
 
@@ -62,7 +62,7 @@ function describeAfter(node: AnyStateNode, id: string): Declaration {
   return {
     kind: 'after',
     id,
-    state: pathOf(node),
+    state: statePathOf(node),
     name: String(transitions[0]?.delay),
     targets: listTargets(transitions),
     actions: actions.length === 0 ? undefined : [...new Set(actions)].sort(),
@@ -83,7 +83,7 @@ function describeInvoke(node: AnyStateNode, position: number): Declaration {
   return {
     kind: 'invoke',
     id,
-    state: pathOf(node),
+    state: statePathOf(node),
     name: config?.id,
     targets: listTargets(done),
     ...describeChild(isInline ? (config?.src as AnyActorLogic) : String(src), [input, systemId, handlers]),
@@ -109,7 +109,7 @@ function describeChild(
 }
 
 function listTargets(transitions: readonly Transition[]): readonly string[] {
-  return [...new Set(transitions.flatMap(({ target = [] }) => target.map(pathOf)))].sort();
+  return [...new Set(transitions.flatMap(({ target = [] }) => target.map(statePathOf)))].sort();
 }
 
 /** Returns the name of an action from `setup`, or the type of the event that a built-in action sends. */

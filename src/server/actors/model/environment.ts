@@ -24,7 +24,7 @@ export type Environment = {
   /** A global cap on the `retries` option in `meta.sources`. */
   readonly maxRetries: number;
   /** Returns the machine, version and migrations to use for an actor type. Simulations edit them to imitate a deploy. */
-  deploy(code: Code): Code;
+  deploy(code: MachineCode): MachineCode;
   /** Whether to treat every event between actors as unknown. Simulations set it to produce dead letters. */
   readonly lacksMessages: boolean;
   /** Converts a configured delay, timeout or back-off into the actual time to wait, in milliseconds. */
@@ -48,7 +48,7 @@ export type Environment = {
   startWork(attempt: AttemptStart): Work;
 };
 
-export type Code = {
+export type MachineCode = {
   readonly machine: AnyStateMachine;
   readonly version: string;
   readonly chain: MigrationChain;

@@ -1,7 +1,7 @@
 import { invariant } from '../../../../machines/assert.ts';
 import type { AttemptKind, IdempotencyKey, Outcome } from '../../wire/operations.ts';
 import { type Edit, formatName } from '../step/step.ts';
-import type { Request } from './idempotency.ts';
+import type { ActiveRequest } from './idempotency.ts';
 import type { Job, JobQueue, LoadedActor } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
@@ -14,7 +14,7 @@ type AttemptsHost = {
   /** A hash of the deployed machines. It is part of each record's key, so changing them resets the counts. */
   readonly fingerprint: number;
   /** Commits an internal update together with an idempotency record, ahead of the actor's queued jobs. */
-  record(actor: LoadedActor, edit: Edit, request: Request): void;
+  record(actor: LoadedActor, edit: Edit, request: ActiveRequest): void;
 };
 
 /** A step whose attempts are being counted. `number` is the sequence number of its next attempt record. */

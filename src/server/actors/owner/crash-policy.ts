@@ -1,4 +1,4 @@
-import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import { counted } from '../../../util/format.ts';
 import type { Source } from '../model/sources.ts';
 import { formatName } from '../step/step.ts';
@@ -76,7 +76,7 @@ export class CrashPolicy {
   }
 
   /** Returns the task that has caused the crash, or null if there is no evidence against any. */
-  onCrash(ending: Ending, lost: readonly LostInvocation[]): Task | null {
+  onCrash(ending: ExecutorEnding, lost: readonly LostInvocation[]): ExecutorTask | null {
     const { suspect, isCertain } = ending;
     if (isCertain) return suspect === 'module' ? this.#continueSearch(lost) : suspect;
     const promises = lost.filter(({ isPromise }) => isPromise).length;
@@ -103,7 +103,7 @@ export class CrashPolicy {
   }
 
   /** Returns the task to blame if the actor on trial was running at the crash. */
-  #findInTrial(suspect: Ending['suspect']): Task | null {
+  #findInTrial(suspect: ExecutorEnding['suspect']): ExecutorTask | null {
     if (this.#trial === null) return null;
     const { actor, isShared } = this.#trial;
     if (suspect === 'module') return isShared ? { actor, id: 0 } : null;
@@ -122,7 +122,11 @@ export class CrashPolicy {
     };
   }
 
-  #halveConcurrency(kind: keyof Concurrency, running: number, { isOutOfMemory = false }: Ending): void {
+  #halveConcurrency(
+    kind: keyof Concurrency,
+    running: number,
+    { isOutOfMemory = false }: ExecutorEnding,
+  ): void {
     if (running <= 1) return;
     this.#throttle.halve(kind, running, { isRepeat: this.#crashSeries.crashes > 1, isOutOfMemory });
     const limit = counted(this.#throttle.limits[kind], kind.slice(0, -1));
@@ -130,7 +134,7 @@ export class CrashPolicy {
     this.#host.notify({ kind: 'executor', text });
   }
 
-  #beginTrial(suspect: Task | null, lost: readonly LostInvocation[], isShared: boolean): void {
+  #beginTrial(suspect: ExecutorTask | null, lost: readonly LostInvocation[], isShared: boolean): void {
     if (suspect === null || suspect.actor === '') return;
     const { actor } = suspect;
     const maxAgeMs = isShared || actor === this.#previousSuspect ? TRIAL.laterAgeMs : TRIAL.firstAgeMs;
@@ -143,7 +147,7 @@ export class CrashPolicy {
     this.#host.notify({ kind: 'executor', actor, text });
   }
 
-  #continueSearch(lost: readonly LostInvocation[]): Task | null {
+  #continueSearch(lost: readonly LostInvocation[]): ExecutorTask | null {
     const step = this.#search.onCrash(new Set(lost.map(({ actor }) => actor)), this.#host.wallMs());
     this.#followSearch(step);
     return step.culprit === undefined ? null : { actor: step.culprit, id: 0 };

@@ -12,10 +12,10 @@ import { nameOf } from '../model/record.ts';
 import type { Loaded } from './store.ts';
 
 /** A callback that receives a request's outcome and the commit index at which the request was applied. */
-export type Reply = (outcome: Outcome, index: number) => void;
+export type ReplyCallback = (outcome: Outcome, index: number) => void;
 
 /** A client request that is being processed. */
-export type Request = {
+export type ActiveRequest = {
   /** The key used to detect retries, or null if the request will never be retried. */
   readonly idempotencyKey: IdempotencyKey | null;
   /**
@@ -29,11 +29,11 @@ export type Request = {
   readonly ifIndex: number | undefined;
   /** The wall-clock deadline for starting the step. A later request is rejected, as its client will soon give up. */
   readonly startByMs: number;
-  readonly reply: Reply;
+  readonly reply: ReplyCallback;
   /** The outcome to store, if the owner itself has made the request. */
   readonly outcome?: Outcome;
   /** For an external event: the in-flight events with its key, including itself. They run in order. */
-  readonly copies?: Set<Request>;
+  readonly copies?: Set<ActiveRequest>;
   /** The result of the original request, if this one is a retry. Filled in when the actor is loaded. */
   storedResult: Loaded['storedResult'];
 };
@@ -42,7 +42,7 @@ export type Request = {
 const ANY_REQUEST = 0;
 
 type DeduplicatorHost = {
-  submit(name: string, op: ActorOperation, request: Request): void;
+  submit(name: string, op: ActorOperation, request: ActiveRequest): void;
   /** Reports whether this process may still queue jobs for the actor. */
   canSubmit(name: string): boolean;
 };
@@ -56,7 +56,10 @@ export class Deduplicator {
   /** Maps the idempotency key of each in-flight request to the callbacks that resume its waiting duplicates. */
   readonly #duplicates = new TransientMap<string, ((index: number) => void)[]>();
   /** The in-flight external events by their key, and the function that releases the key after the last of them. */
-  readonly #messages = new TransientMap<string, { copies: Set<Request>; release(index: number): void }>();
+  readonly #messages = new TransientMap<
+    string,
+    { copies: Set<ActiveRequest>; release(index: number): void }
+  >();
 
   constructor(host: DeduplicatorHost) {
     this.#host = host;
@@ -66,7 +69,7 @@ export class Deduplicator {
   admit(
     op: ActorOperation,
     idempotencyKey: IdempotencyKey | null,
-    reply: Reply,
+    reply: ReplyCallback,
     startByMs: number,
     refusalKey: IdempotencyKey | null,
   ): void {
@@ -109,17 +112,21 @@ export class Deduplicator {
    * @param submit queues the job that delivers the event
    * @returns false if the event must wait for an in-flight request with the same key
    */
-  admitMessage(to: string, idempotencyKey: IdempotencyKey, submit: (request: Request) => void): boolean {
+  admitMessage(
+    to: string,
+    idempotencyKey: IdempotencyKey,
+    submit: (request: ActiveRequest) => void,
+  ): boolean {
     const { clientId } = idempotencyKey;
     // Try again, unless the actor has moved to another process. In that case, its new owner delivers the event.
     const resume = () => this.#host.canSubmit(to) && this.admitMessage(to, idempotencyKey, submit);
     const { copies, release } = this.#messages.get(clientId) ?? {
-      copies: new Set<Request>(),
+      copies: new Set<ActiveRequest>(),
       release: this.#claim(idempotencyKey, resume),
     };
     if (release === null) return false;
     this.#messages.set(clientId, { copies, release });
-    const request: Request = {
+    const request: ActiveRequest = {
       idempotencyKey,
       plain: { refusalKey: null },
       hash: ANY_REQUEST,
@@ -161,7 +168,7 @@ export class Deduplicator {
 }
 
 /** Marks the queued duplicates of an applied external event as handled. Their removal commits after its step. */
-export function dropCopies(applied: Request): void {
+export function dropCopies(applied: ActiveRequest): void {
   for (const copy of applied.copies ?? []) if (copy !== applied) copy.storedResult = 'expired';
 }
 
@@ -170,7 +177,7 @@ export function dropCopies(applied: Request): void {
  * @param row the actor's current row
  * @param index the commit index of the no-op write that was committed for this retry, to confirm ownership of the actor
  */
-export function respondToRetry(request: Request, row: ActorRow | null, index: number): void {
+export function respondToRetry(request: ActiveRequest, row: ActorRow | null, index: number): void {
   const { storedResult, idempotencyKey, reply } = request;
   if (storedResult === 'expired' || storedResult === null) {
     const text = 'the request has already had its response, and its outcome is no longer known';

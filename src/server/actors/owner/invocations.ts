@@ -1,5 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
-import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import type { ProgressMark } from '../../../client/wire/progress.ts';
 import { DueQueue } from '../../../util/due-queue.ts';
 import { hash } from '../../../util/hash.ts';
@@ -272,7 +272,7 @@ export class Invocations {
    * does not count against an invocation's crash limit or retry limit.
    * @returns the task that caused the crash, or null if it is unknown
    */
-  onLoss(ending: Ending): Task | null {
+  onLoss(ending: ExecutorEnding): ExecutorTask | null {
     const nowMs = this.#host.wallMs();
     const started = this.#listOpen().filter(({ phase }) => phase !== 'waiting');
     const lost = started

@@ -8,12 +8,12 @@ import {
   type ActorRow,
   bytesOf,
   type OutboxMessage,
-  outcomeOf,
+  outcomeOfChange,
 } from '../../wire/actor-changes.ts';
 import { diffRows } from '../../wire/delta.ts';
 import { keyOfMessage, RETENTION_MS } from '../../wire/idempotency.ts';
 import type { ActorOperation, IdempotencyKey, Outcome } from '../../wire/operations.ts';
-import type { Loss } from '../executor/executor.ts';
+import type { ExecutorLoss } from '../executor/executor.ts';
 import type { ActorReport, JobCause, StepReport } from '../executor/protocol.ts';
 import { parseView, splitName } from '../model/record.ts';
 import { FAILURE_EVENT_TYPES } from '../model/xstate-internals.ts';
@@ -24,7 +24,13 @@ import { type Edit, formatName } from '../step/step.ts';
 import { StepAttempts } from './attempts.ts';
 import { ExpirySweeper } from './expiry.ts';
 import { ExternalValidator } from './external.ts';
-import { Deduplicator, dropCopies, type Reply, type Request, respondToRetry } from './idempotency.ts';
+import {
+  type ActiveRequest,
+  Deduplicator,
+  dropCopies,
+  type ReplyCallback,
+  respondToRetry,
+} from './idempotency.ts';
 import { IndexFill } from './indexes.ts';
 import { Invocations } from './invocations.ts';
 import { MigrationPass } from './migration.ts';
@@ -90,7 +96,7 @@ export class Owner {
   /** The names of actors already logged as unreadable, so that each is logged only once. */
   readonly #loggedUnreadable = new Set<string>();
   /** The messages from the executor that `work` has not handled yet. */
-  #inbox: (ActorReport | Loss)[] = [];
+  #inbox: (ActorReport | ExecutorLoss)[] = [];
   /** The writes that `work` has not sent to the store yet. */
   #unsentWrites: PendingWrite[] = [];
   #pendingWrites = 0;
@@ -211,7 +217,7 @@ export class Owner {
   request(
     op: ActorOperation,
     idempotencyKey: IdempotencyKey | null,
-    reply: Reply,
+    reply: ReplyCallback,
     deadlineMs = Number.POSITIVE_INFINITY,
     refusalKey: IdempotencyKey | null = null,
   ): void {
@@ -340,7 +346,7 @@ export class Owner {
     const isRecent = this.#host.wallMs() < this.#takenOverMs + TAKEOVER_MS;
     const isRepeat = isRecent && !id.startsWith(`${this.#store.epochOf(to)}-`);
     const cause = { type: 'message', message, traceparent, checked: this.#validator.get(message) } as const;
-    const submit = (request?: Request) => this.#queue.submit(to, cause, request, isRepeat);
+    const submit = (request?: ActiveRequest) => this.#queue.submit(to, cause, request, isRepeat);
     if (idempotencyKey !== null && this.#queue.holds(to))
       return this.#deduplicator.admitMessage(to, idempotencyKey, submit);
     submit();
@@ -360,7 +366,7 @@ export class Owner {
   }
 
   /** Handles an executor crash. If a step caused it, that step fails. If an invocation did, its actor is suspended. */
-  #recover({ ending }: Loss): void {
+  #recover({ ending }: ExecutorLoss): void {
     const culprit = this.#invocations.onLoss(ending);
     const isStep = this.#scheduler.onLoss(ending, culprit);
     if (isStep || culprit === null || culprit.actor === '') return;
@@ -475,7 +481,7 @@ export class Owner {
   /** Builds the idempotency record of a request. Returns undefined if a retry must execute the request again. */
   #buildRecord(
     name: string,
-    { idempotencyKey, plain, hash, outcome: presetOutcome }: Request,
+    { idempotencyKey, plain, hash, outcome: presetOutcome }: ActiveRequest,
     cause: JobCause | Edit,
     result: StepResult,
   ): ActorChange['request'] {
@@ -513,7 +519,7 @@ export class Owner {
     }
     if (request !== undefined) this.#noteLatency(result);
     if (request?.storedResult === null)
-      request.reply(outcomeWithoutStep(cause, result) ?? outcomeOf(change), index);
+      request.reply(outcomeWithoutStep(cause, result) ?? outcomeOfChange(change), index);
     else if (request !== undefined) respondToRetry(request, before, index);
     this.#finish(completed, change);
     if (this.#queue.length > 0) this.#host.wake();

@@ -3,9 +3,9 @@ import { TransientMap } from '../../../util/transient-map.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { countOrders, type JobCause, type StepReport } from '../executor/protocol.ts';
 import { splitName } from '../model/record.ts';
-import type { Edit, Fault } from '../step/step.ts';
+import type { Edit, UserCodeFault } from '../step/step.ts';
 import { FairQueue, type Flow } from './fair-queue.ts';
-import type { Request } from './idempotency.ts';
+import type { ActiveRequest } from './idempotency.ts';
 import type { OwnerHost } from './ports.ts';
 import type { ActorStore } from './store.ts';
 
@@ -15,13 +15,13 @@ export type Job = {
   readonly actor: LoadedActor;
   readonly cause: JobCause | Edit;
   /** The client request that is waiting for this job's result, if any. */
-  readonly request: Request | undefined;
+  readonly request: ActiveRequest | undefined;
   /** The wall-clock time of its cause. The job follows the timers that were due before that, and precedes the others. */
   readonly timeMs: number;
   /** The key of the latest timer that was put ahead of this job. If that timer cannot fire, the job runs without it. */
   timerAhead: string | null;
   /** If set, the job's step fails with this fault, and runs no user code. */
-  fault: Fault | null;
+  fault: UserCodeFault | null;
   /** Set if a previous owner may have crashed during this step, so that the attempt must be recorded first. */
   isRepeat: boolean;
 };
@@ -143,7 +143,7 @@ export class JobQueue {
    * Loads the actor, and then queues a job for it.
    * @returns false if the job is dropped because the actor is moving to another process
    */
-  submit(name: string, cause: JobCause | Edit, request?: Request, isRepeat = false): boolean {
+  submit(name: string, cause: JobCause | Edit, request?: ActiveRequest, isRepeat = false): boolean {
     // Drop an internal job if the actor is moving to another process. The timer, message or invocation behind the job
     // is still in the store, so the new owner will pick it up.
     if (request === undefined && cause.type !== 'attempt' && !this.holds(name)) return false;
@@ -206,7 +206,7 @@ export class JobQueue {
   }
 
   /** Creates a job without queuing it. The actor stays in memory until the job is passed to `finish`. */
-  createJob(actor: LoadedActor, cause: JobCause | Edit, request?: Request): Job {
+  createJob(actor: LoadedActor, cause: JobCause | Edit, request?: ActiveRequest): Job {
     actor.jobs += 1;
     const id = this.#host.executor.createId();
     const nowMs = this.#host.wallMs();

@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import {
   countOrders,
   type JobCause,
@@ -145,7 +145,7 @@ export class StepScheduler {
    * Handles an executor crash: requeues the running batch, and drops the invocation events that the executor held.
    * @returns whether a step of that batch caused the crash. That step is marked to fail
    */
-  onLoss(ending: Ending, culprit: Task | null): boolean {
+  onLoss(ending: ExecutorEnding, culprit: ExecutorTask | null): boolean {
     const { queue, executor } = this.#host;
     const batch = (this.#batch ?? []).filter(({ jobs }) => jobs.length > 0);
     const id = culprit?.id;

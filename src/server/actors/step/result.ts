@@ -7,7 +7,7 @@ import type { LiveActor } from './live-actor.ts';
 export type StepRefusal = Extract<Outcome, { type: 'error' }>;
 
 /** An error of user code. `isUnreadable` means that this code cannot load the stored actor. */
-export type Failure = {
+export type UserCodeFailure = {
   readonly text: string;
   readonly isUnreadable: boolean;
   readonly stack?: string | undefined;
@@ -43,7 +43,7 @@ export type StepResult = Diagnostics &
   (
     | Stepped
     /** The actor keeps its state with the status `error`. A message that has caused this stays in the outbox. */
-    | (Written & { readonly kind: 'suspended'; readonly failure: Failure })
+    | (Written & { readonly kind: 'suspended'; readonly failure: UserCodeFailure })
     /** Only bookkeeping has changed, such as indexed fields or attempt counters. The actor keeps its index. */
     | (Written & { readonly kind: 'updated' })
     | { readonly kind: 'deleted' }
@@ -59,7 +59,10 @@ export type StepResult = Diagnostics &
   );
 
 /** For logs and traces: the event that the machine got, and the error that it threw. */
-export type Diagnostics = { event?: AnyEventObject | undefined; readonly failure?: Failure | undefined };
+export type Diagnostics = {
+  event?: AnyEventObject | undefined;
+  readonly failure?: UserCodeFailure | undefined;
+};
 
 export const UNCHANGED: StepResult = { kind: 'unchanged' };
 export const HELD: StepResult = { kind: 'held' };

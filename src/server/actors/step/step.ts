@@ -51,13 +51,13 @@ import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { NO_UPGRADE, type Replacement, restore, UnreadableChild } from './restore.ts';
 import {
   type Diagnostics,
-  type Failure,
   HELD,
   type InvocationUpdate,
   refuse,
   type Stepped,
   type StepResult,
   UNCHANGED,
+  type UserCodeFailure,
 } from './result.ts';
 import { MAX_ROW_LENGTH, save } from './save.ts';
 
@@ -107,10 +107,12 @@ export type Edit =
   | ({ readonly type: 'suspend' } & Suspension);
 
 /** A fault outside a step. It suspends the actor only if its `source` still runs. An invocation is named by its key. */
-export type Suspension = Fault & { readonly source: 'actor' | 'invocations' | { readonly key: string } };
+export type Suspension = UserCodeFault & {
+  readonly source: 'actor' | 'invocations' | { readonly key: string };
+};
 
 /** Describes a failure of user code that is not an exception, such as a missed deadline or an executor crash. */
-export type Fault = { readonly reason: string; readonly stack?: string | undefined };
+export type UserCodeFault = { readonly reason: string; readonly stack?: string | undefined };
 
 /** What the user's code has thrown, for the `onError` hook. */
 type Thrown = { readonly thrown?: unknown };
@@ -122,7 +124,7 @@ type MachineRun = Diagnostics &
     | { readonly type: 'step.taken'; readonly isFinal: boolean; readonly result: LiveResult }
     | { readonly type: 'step.ignored'; readonly row: ActorRow }
     | { readonly type: 'step.unknown'; readonly reason: string; readonly isRefused?: true }
-    | { readonly type: 'step.failed' | 'step.unreadable'; readonly failure: Failure }
+    | { readonly type: 'step.failed' | 'step.unreadable'; readonly failure: UserCodeFailure }
   );
 
 /** A result inside the executor, where it may refer to objects of user code. */
@@ -148,7 +150,7 @@ export function step(
   row: ActorRow | null,
   cause: Cause,
   context: StepContext,
-  fault: Fault | null = null,
+  fault: UserCodeFault | null = null,
 ): LiveResult {
   const type = types.get(splitName(name)[0]);
   if (type === undefined) return refuseUnknownType(name, cause);
@@ -246,7 +248,7 @@ function reindex(
   name: string,
   row: ActorRow,
   context: StepContext,
-  fault: Fault | null,
+  fault: UserCodeFault | null,
 ): StepResult {
   const stored = { fields: row.fields, stamp: row.summary.stamp };
   if (!isStale(type.indexes, stored.stamp) && !hasFailed(stored.stamp)) return UNCHANGED;
@@ -276,7 +278,7 @@ function recordRepair(row: ActorRow | null): StepResult {
 }
 
 /** Suspends an actor: sets its status to `error` and records the reason, but keeps its state. */
-function suspend(row: ActorRow, failure: Failure): StepResult {
+function suspend(row: ActorRow, failure: UserCodeFailure): StepResult {
   const { text: reason, stack } = failure;
   const details = { suspended: reason, ...(stack && { stack: stack.slice(0, MAX_STACK_LENGTH) }) };
   return { kind: 'suspended', row: withDetails(withStatus(row, 'error', reason), details), failure };
@@ -319,7 +321,7 @@ function runMachine(
   resting: Resting,
   cause: Cause,
   context: StepContext,
-  givenFault: Fault | null,
+  givenFault: UserCodeFault | null,
 ): MachineRun {
   let fault = givenFault;
   const checkDeadline = () => {

@@ -1,7 +1,7 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
 import { listStates } from '../model/actor-types.ts';
-import { describeSpawns, describeState, pathOf } from '../model/declarations.ts';
+import { describeSpawns, describeState, statePathOf } from '../model/declarations.ts';
 import type { ChildRecord, Declaration } from '../model/record.ts';
 import { listSpawns } from '../model/xstate-internals.ts';
 import { type DeclarationChange, matchDeclarations } from './matching.ts';
@@ -25,8 +25,8 @@ export function matchMachine(
     after: [...nodes.flatMap(describeState), ...describeSpawns(machine)],
     inactive: inactive.flatMap(describeState),
     states: new Map([
-      ...inactive.map((node) => [pathOf(node), 'inactive'] as const),
-      ...nodes.map((node) => [pathOf(node), entered.includes(node) ? 'entered' : 'kept'] as const),
+      ...inactive.map((node) => [statePathOf(node), 'inactive'] as const),
+      ...nodes.map((node) => [statePathOf(node), entered.includes(node) ? 'entered' : 'kept'] as const),
     ]),
   });
 }
@@ -42,7 +42,7 @@ export function renameTargets(
   migrate: (value: Json) => unknown,
 ): readonly Declaration[] {
   const states = listStates(machine.root);
-  const paths = new Set(states.map(pathOf));
+  const paths = new Set(states.map(statePathOf));
   const targets = new Set(states.flatMap(describeState).flatMap((declaration) => declaration.targets));
   const rename = (target: string): string => {
     if (paths.has(target)) return target;

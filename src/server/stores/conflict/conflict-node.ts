@@ -28,7 +28,7 @@ import { DiskWatch, describeFullDisk } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { timed } from '../timed-disk.ts';
 import { decodeContext, encodeContext, type Scope } from './contexts.ts';
-import type { Label } from './directory.ts';
+import type { DirectoryLabel } from './directory.ts';
 
 export type ConflictSettings = Pick<StoreOptions, 'mode' | 'gossipIntervalMs' | 'tombstoneGraceMs'> & {
   /** Milliseconds to add to the wall clock when timestamping a write. It simulates clock skew. */
@@ -139,7 +139,7 @@ export class ConflictNode {
   }
 
   /** Records the options in a directory without keys, or in one of `actorum node`. */
-  #writeLabel({ disk }: OpenedDisk, label: Label): void {
+  #writeLabel({ disk }: OpenedDisk, label: DirectoryLabel): void {
     const other = label.mode === 'lww' ? 'vv' : 'lww';
     if (this.#replica.names(other).next().done) disk.write({ type: 'store', changes: [], counters: label });
     else

@@ -1,7 +1,7 @@
 import { join } from '../../../../machines/clocks/version-vector.ts';
 import type { Mode } from '../../../../machines/conflict-store/operations.ts';
 import { monotonicMs, sleep } from '../../../host/clock.ts';
-import { listMembers } from '../../../replica/gossip/cluster-metadata.ts';
+import { listCurrentMembers } from '../../../replica/gossip/cluster-metadata.ts';
 import type { StoreCounters } from '../../../replica/gossip/item-journal.ts';
 import { NodeStreams } from '../../../replica/replica.ts';
 import { StorageError } from '../../../storage/storage-error.ts';
@@ -11,15 +11,15 @@ import { isForeign, type PeerTransport, type TransportOptions } from '../../tran
 import { PeerWire } from '../peer-wire.ts';
 
 /** The options that a served node records in its directory, and must get again at every start. */
-export type Label = { readonly mode: Mode; readonly clusterName: string };
+export type DirectoryLabel = { readonly mode: Mode; readonly clusterName: string };
 
 type Cluster = NonNullable<StoreCounters['cluster']>;
 
-type StartingNode = Label & {
+type StartingNode = DirectoryLabel & {
   readonly id: string;
   /** The names in its `cluster` option; empty without that option. */
   readonly members: readonly string[];
-  formatOption(field: keyof Label | 'cluster'): string;
+  formatOption(field: keyof DirectoryLabel | 'cluster'): string;
   /** Opens a transport to its peers that writes nothing to the directory. */
   connect(clusterId: string | null, onMessages: TransportOptions['onMessages']): Promise<PeerTransport>;
 };
@@ -40,7 +40,7 @@ export async function checkDirectory(
     const fault = `the directory belongs to node ${identity.node}, and this is node ${node.id}`;
     throw new StorageError('identity', fault, 'give each node its own directory');
   }
-  const stored = counters as Partial<Label & StoreCounters>;
+  const stored = counters as Partial<DirectoryLabel & StoreCounters>;
   const { cluster = null } = stored;
   // A first start with wrong options must not bind the directory to them.
   const isUnused = cluster === null && store.count === 0;
@@ -59,7 +59,7 @@ export async function checkDirectory(
 /** The option may lag behind changes of the members, but cannot make any. */
 function checkMembers(initial: readonly string[], cluster: Cluster | null, node: StartingNode): void {
   if (node.members.length === 0) return;
-  const current = cluster === null ? initial : listMembers(cluster);
+  const current = cluster === null ? initial : listCurrentMembers(cluster);
   const known = [...initial, ...(cluster?.memberships.map(([name]) => name) ?? [])];
   const adds = node.members.some((name) => !known.includes(name));
   const removes = initial.some((name) => current.includes(name) && !node.members.includes(name));
@@ -90,7 +90,9 @@ async function confirmCluster(cluster: Cluster, node: StartingNode): Promise<Clu
 /** Returns the cluster of each peer that has responded, and the peers of other clusters. Stops at the expected id. */
 async function askPeers(cluster: Cluster, node: StartingNode) {
   const clusters = new Map<string, Cluster>();
-  const peers = [...new Set([...listMembers(cluster), ...node.members])].filter((name) => name !== node.id);
+  const peers = [...new Set([...listCurrentMembers(cluster), ...node.members])].filter(
+    (name) => name !== node.id,
+  );
   if (peers.length === 0) return { clusters, strangers: [] };
   let wire: PeerWire | null = null;
   const transport = await node.connect(cluster.id, (lines, from) => {

@@ -16,8 +16,8 @@ import {
   decodeStepColumns,
   fromText,
   MAX_TYPE_BYTES,
+  RowWrites,
   toText,
-  Writes,
 } from './rows.ts';
 import { selectTexts, TEXT_BYTES, VIEW_BYTES, VISIBLE_REQUESTS, WHOLE_VIEW } from './schema.ts';
 import type { Worker } from './worker.ts';
@@ -189,7 +189,7 @@ async function restore(query: Query, op: RestoreOperation): Promise<Outcome> {
     );
     return DONE;
   }
-  const writes = new Writes();
+  const writes = new RowWrites();
   for (const record of op.records as readonly BackupRecord[]) {
     if ('key' in record || 'lease' in record)
       return refused(

@@ -5,14 +5,14 @@ import { type ActorType, type ActorTypes, listStates } from '../../actors/model/
  * The fingerprint of each actor type that a worker runs. Workers compare these to detect a rolling deploy. A
  * fingerprint is a hash of the machine's version, states, event types and indexes.
  */
-export type Code = readonly (readonly [type: string, fingerprint: number])[];
+export type CodeFingerprints = readonly (readonly [type: string, fingerprint: number])[];
 
-export function describeCode(types: ActorTypes): Code {
+export function describeCode(types: ActorTypes): CodeFingerprints {
   return types.all.map((type) => [type.name, computeFingerprint(type)]);
 }
 
 /** Reports whether any other worker runs a different machine for this actor type. */
-export function differsIn(type: string, own: Code, others: readonly Code[]): boolean {
+export function differsIn(type: string, own: CodeFingerprints, others: readonly CodeFingerprints[]): boolean {
   const [, fingerprint] = own.find(([one]) => one === type) ?? [];
   // Treat an unknown type as different. The requesting worker knows it, but may be too new to appear in `others`.
   if (fingerprint === undefined) return true;

@@ -6,7 +6,7 @@ import type { Line } from '../../../host/lines.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import { nameOf } from '../../actors/model/record.ts';
-import type { Reply } from '../../actors/owner/idempotency.ts';
+import type { ReplyCallback } from '../../actors/owner/idempotency.ts';
 import type { Owner } from '../../actors/owner/owner.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
 import { scopeToTarget } from '../../wire/idempotency.ts';
@@ -167,7 +167,7 @@ export class Router {
       call.at = this.#own;
       call.copies += 1;
       call.receivers.add(this.#own);
-      const reply: Reply = (outcome, index) => this.#end(number, outcome, index);
+      const reply: ReplyCallback = (outcome, index) => this.#end(number, outcome, index);
       return submit(owner, op, call.forwardKey, reply, timeoutMs);
     }
     const to = this.#routes[partitionOf(name)];
@@ -336,7 +336,7 @@ function submit(
   owner: Owner,
   op: ActorOperation,
   forwardKey: IdempotencyKey | null,
-  reply: Reply,
+  reply: ReplyCallback,
   timeoutMs: number,
 ): void {
   const key = op.idempotencyKey && scopeToTarget(op.idempotencyKey, nameOf(op.actor, op.id));

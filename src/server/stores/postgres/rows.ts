@@ -7,7 +7,7 @@ import {
   type ActorRow,
   type ActorSummary,
   type OutboxMessage,
-  outcomeOf,
+  outcomeOfChange,
   type StoredStep,
 } from '../../wire/actor-changes.ts';
 import { decodeListing, decodeRow, decodeStep, encodeListing } from '../../wire/actor-encoding.ts';
@@ -225,7 +225,7 @@ type List = (string | number | boolean | null)[];
 const GARBAGE_DELAYS = { outcomes: '0', bases: '0', steps: '1 minute', tombstone: '1 hour' } as const;
 
 /** Collects the rows that one transaction writes. */
-export class Writes {
+export class RowWrites {
   /** Maps the name of each modified actor to its latest state, or to null if the actor was deleted. */
   readonly #actors = new Map<string, PostgresActor | null>();
   /** The row of each modified actor before this transaction; null if it did not exist. */
@@ -252,7 +252,7 @@ export class Writes {
     if (discarded !== undefined) this.#discarded.push(toText(name), discarded);
     if (request !== undefined) {
       const { clientId, number } = request.idempotencyKey;
-      const outcome = trimOutcome(outcomeOf(change), 0);
+      const outcome = trimOutcome(outcomeOfChange(change), 0);
       const { hash, retentionMs = RETENTION_MS.internal } = request;
       const actor = hasActorData(outcome, () => before !== null) ? name : undefined;
       this.#remember(clientId, number, { index, outcome, hash, actor }, retentionMs);

@@ -27,8 +27,8 @@ import {
   type LoadedColumns,
   type PostgresActor,
   partitionOf,
+  RowWrites,
   toText,
-  Writes,
 } from './rows.ts';
 import type { Session } from './session.ts';
 
@@ -101,7 +101,7 @@ type KnownNumbers = { highest: number; ackedBelow: number; committed: number[] }
 
 /** A group of actor writes with consecutive indexes that are committed in one transaction. */
 type Batch = {
-  readonly writes: Writes;
+  readonly writes: RowWrites;
   readonly partitions: Set<Partition>;
   readonly changes: ActorChange[];
   readonly callbacks: ((index: number) => void)[];
@@ -504,7 +504,7 @@ export class PostgresStore implements ActorStore {
       last.bytes >= this.#host.sizes.commits.bytes;
     if (!isFull && last.firstIndex + last.changes.length === index) return last;
     const batch: Batch = {
-      writes: new Writes(),
+      writes: new RowWrites(),
       partitions: new Set(),
       changes: [],
       callbacks: [],

@@ -20,7 +20,7 @@ import type { StopTimeout } from '../../actors/owner/wind-down.ts';
 import { unavailable } from '../../util/http-error.ts';
 import { TransferSize } from '../../util/transfer-size.ts';
 import type { ActorChange } from '../../wire/actor-changes.ts';
-import { type Code, describeCode, differsIn } from './code.ts';
+import { type CodeFingerprints, describeCode, differsIn } from './code.ts';
 import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { DatabaseClock } from './database-clock.ts';
 import { PARTITIONS, partitionOf } from './rows.ts';
@@ -44,7 +44,7 @@ export type Topology = {
    */
   readonly skipped: readonly (readonly [first: number, end: number])[];
   /** The distinct code versions that the live workers run, each as a list of machine fingerprints. */
-  readonly codes: readonly Code[];
+  readonly codes: readonly CodeFingerprints[];
   readonly sessions: readonly {
     readonly session: string;
     /** The unique name of the worker's process. Other workers connect to it at `address`. */
@@ -135,7 +135,7 @@ export class Worker {
   /** Emits the duration of each commit, in milliseconds. */
   readonly commitTimes = new Subject<number>();
   readonly clock = new DatabaseClock();
-  readonly #code: Code;
+  readonly #code: CodeFingerprints;
   readonly #options: WorkerOptions;
   readonly #sizes: StoreHost['sizes'];
   readonly #chart = new ChartActor('ownership', stepper);
@@ -162,7 +162,7 @@ export class Worker {
   #share = PARTITIONS;
   /** The time at which the stop timeout expires, on the monotonic clock. */
   #moveByMs = 0;
-  #codes: readonly Code[] = [];
+  #codes: readonly CodeFingerprints[] = [];
   #skipped: Topology['skipped'] = [];
   /** Lost commits below this index have already been reported. This prevents reporting the same data loss twice. */
   #reportedIndex = 0;

@@ -2,7 +2,7 @@ import type { JsonText } from '../../../../machines/json.ts';
 import type { ActorSummary } from '../../wire/actor-changes.ts';
 
 /** A committed step or deletion of the actor with the name `key`. */
-export type Change = {
+export type CommittedChange = {
   readonly key: string;
   readonly index: number;
   /** The snapshot that its streams get. */
@@ -81,7 +81,7 @@ export class ChangeHistory {
     return this.#latest;
   }
 
-  add({ index, key, text }: Change): RecordedChange {
+  add({ index, key, text }: CommittedChange): RecordedChange {
     const entry =
       typeof text === 'object' ? new DeferredChange(index, key, text) : { index, key, value: text };
     this.#open.push(entry);

@@ -7,7 +7,7 @@ import { MAX_LEAD_MS } from './keys/lease-clock.ts';
 import type { ServedReplica } from './state/served-state.ts';
 
 /** How often the leader looks for overdue leases. */
-export const TICK_MS = 100;
+export const LEASE_CHECK_MS = 100;
 /** The leader starts a round of reads when no majority has confirmed it for so long, so that the lease clock goes on. */
 const CONFIRM_MS = MAX_LEAD_MS / 2;
 /** While it has inherited leases, the leader logs the time whenever its term has grown by this share. */
@@ -68,7 +68,7 @@ export class LeaseTimer {
       }
       if (this.#isTicking || leases.count === 0) return;
       this.#isTicking = true;
-      this.#ports.timers.set('leases', TICK_MS, () => unlessCorrupt(() => this.#tick()));
+      this.#ports.timers.set('leases', LEASE_CHECK_MS, () => unlessCorrupt(() => this.#tick()));
     });
   }
 

@@ -18,9 +18,15 @@ import type { ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
 import { applyDelta } from '../../wire/delta.ts';
 import type { Outcome } from '../../wire/operations.ts';
 import { DELETED_VIEW } from '../../wire/stored-actors.ts';
-import type { Change, DeferredText, RecordedChange } from './change-history.ts';
+import type { CommittedChange, DeferredText, RecordedChange } from './change-history.ts';
 import type { RaftActors } from './raft-actors.ts';
-import type { ActorGroup, ActorTables, ActorView, AgedActor, AppliedChange } from './state/actor-tables.ts';
+import type {
+  ActorGroup,
+  ActorListing,
+  ActorTables,
+  AgedActor,
+  AppliedChange,
+} from './state/actor-tables.ts';
 import type { VerifiedDelta } from './state/actor-texts.ts';
 
 /** Provides read access to the committed actor state on the local node. It never runs user code. */
@@ -30,7 +36,7 @@ export class NodeActors {
    * Emits each committed actor step (state transition), with the actor's name `type/id` as `key` and the step's JSON
    * response as `text`. Emits null when a snapshot replaces the local state, which means that steps were skipped.
    */
-  readonly changes: Observable<Change | null>;
+  readonly changes: Observable<CommittedChange | null>;
   readonly #tables: ActorTables;
   readonly #durable: RaftActors;
 
@@ -110,7 +116,7 @@ export class NodeActors {
 }
 
 function* listMessages(
-  view: ActorView,
+  view: ActorListing,
   after: string | null,
   limit: number,
 ): Sliced<Omit<Page<OutboxMessage>, 'index'>> {
@@ -127,7 +133,7 @@ function* listMessages(
 }
 
 function* listActors(
-  view: ActorView,
+  view: ActorListing,
   type: ActorType,
   filter: ActorFilter,
   { after, limit, withRows }: ListOptions,
@@ -149,7 +155,7 @@ function* listActors(
 }
 
 function* findActors(
-  view: ActorView,
+  view: ActorListing,
   type: ActorType,
   filter: ActorFilter,
   after: string | null,
@@ -171,7 +177,7 @@ function* findActors(
   return (yield* view.listIds(prefix, groups, after, limit)).map(byId);
 }
 
-function* countActors(view: ActorView, type: string, filter: ActorFilter): Sliced<readonly CountGroup[]> {
+function* countActors(view: ActorListing, type: string, filter: ActorFilter): Sliced<readonly CountGroup[]> {
   const { beforeMs } = filter;
   const counts: CountGroup[] = [];
   for (const group of yield* view.listGroups(nameOf(type, ''), (one) => matchesFilter(filter, one))) {
@@ -185,7 +191,7 @@ function* countActors(view: ActorView, type: string, filter: ActorFilter): Slice
 /** The page size of the scan in `countOlder`. */
 const COUNT_PAGE_SIZE = 2000;
 
-function* countOlder(view: ActorView, group: ActorGroup, beforeMs: number): Sliced<number> {
+function* countOlder(view: ActorListing, group: ActorGroup, beforeMs: number): Sliced<number> {
   let count = 0;
   for (let after: string | null | undefined = null; after !== undefined; ) {
     const page: readonly AgedActor[] = yield* view.listOldest([group], after, COUNT_PAGE_SIZE);
@@ -197,7 +203,10 @@ function* countOlder(view: ActorView, group: ActorGroup, beforeMs: number): Slic
 }
 
 /** Formats a committed actor step for clients, as the actor's new state plus the events that the step emitted. */
-function formatChange({ name, row, viewDelta, emitted = '[]' }: AppliedChange, index: number): Change {
+function formatChange(
+  { name, row, viewDelta, emitted = '[]' }: AppliedChange,
+  index: number,
+): CommittedChange {
   const view = row?.view ?? DELETED_VIEW;
   const text =
     viewDelta === undefined

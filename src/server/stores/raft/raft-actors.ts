@@ -35,7 +35,7 @@ import {
 } from '../../wire/operations.ts';
 import { DueTimers } from '../due-timers.ts';
 import { ForwardedRequests } from '../forwarded-requests.ts';
-import type { ActorView, AppliedChange } from './state/actor-tables.ts';
+import type { ActorListing, AppliedChange } from './state/actor-tables.ts';
 import type { ActorHooks, ServedReplica } from './state/served-state.ts';
 
 /**
@@ -218,7 +218,7 @@ export class RaftActors implements ActorHooks {
     if (outcome !== null) return outcome;
     const name = nameOf(op.actor, op.id);
     const { stateMachine } = this.#replica;
-    function* find(view: ActorView) {
+    function* find(view: ActorListing) {
       return {
         index: stateMachine.revision,
         stored: view.get(name),
@@ -420,7 +420,7 @@ export class RaftActors implements ActorHooks {
   }
 
   /** Runs a read in slices. It calls back only if the owner that has asked still runs the actors. */
-  #search<T>(done: (found: T) => void, read: (view: ActorView) => Sliced<T>): void {
+  #search<T>(done: (found: T) => void, read: (view: ActorListing) => Sliced<T>): void {
     const { actorTables, keys } = this.#replica.stateMachine;
     const [term, restarts] = [this.#ledTerm, this.#restarts];
     const isWanted = () => term === this.#ledTerm && restarts === this.#restarts;
@@ -435,14 +435,14 @@ export class RaftActors implements ActorHooks {
   }
 }
 
-function* addDeadLetters({ outbox }: ActorView, to: string, outcome: Outcome): Sliced<Outcome> {
+function* addDeadLetters({ outbox }: ActorListing, to: string, outcome: Outcome): Sliced<Outcome> {
   const { deadLetters } = outbox.countsOf(to);
   if (deadLetters === 0) return outcome;
   const oldest = yield* outbox.read({ to, isDeadLetter: true, after: null, ...SHOWN_DEAD_LETTERS });
   return withDeadLetters(outcome, oldest, deadLetters);
 }
 
-function* findFinished(view: ActorView, type: string, beforeMs: number, limit: number) {
+function* findFinished(view: ActorListing, type: string, beforeMs: number, limit: number) {
   const groups = yield* view.listGroups(nameOf(type, ''), ({ status }) => status === 'done');
   const oldest = (yield* view.listOldest(groups, null, limit)).filter(({ sinceMs }) => sinceMs <= beforeMs);
   return oldest.map(({ id }) => ({ name: nameOf(type, id), index: view.get(nameOf(type, id))?.index ?? 0 }));

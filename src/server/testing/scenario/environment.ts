@@ -2,7 +2,7 @@ import type { AnyStateMachine } from 'xstate';
 import { withVirtualGlobals } from '../../../host/virtual-globals.ts';
 import { lacksMessages } from '../../../testing/faults/deploy.ts';
 import { hash } from '../../../util/hash.ts';
-import type { Code, Environment, InvocationResult } from '../../actors/model/environment.ts';
+import type { Environment, InvocationResult, MachineCode } from '../../actors/model/environment.ts';
 import { type ChildRecord, splitName } from '../../actors/model/record.ts';
 import { editMachine, originalChild } from './edits.ts';
 
@@ -66,7 +66,7 @@ function compressDelay(ms: number): number {
 }
 
 /** Adds `count` later versions, whose migrations change nothing. */
-function addVersions({ version, chain }: Code, count: number): Omit<Code, 'machine'> {
+function addVersions({ version, chain }: MachineCode, count: number): Omit<MachineCode, 'machine'> {
   const versions = Array.from({ length: count }, (_, at) => `${version || 0}.${at + 1}`);
   const steps = versions.map((to, at) => ({
     from: versions[at - 1] ?? version,

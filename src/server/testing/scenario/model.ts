@@ -15,10 +15,10 @@ import {
   isFinding,
   observe,
   requestsOf,
+  type ScenarioWorld,
   STILL,
   snapshotIn,
   typeOf,
-  type World,
 } from './world.ts';
 
 /** The actors share an outbox, and properties relate them. So for the search, all of them together are one actor. */
@@ -29,7 +29,7 @@ const TIMER = 'actorum.timer';
 const MESSAGE = 'actorum.message';
 
 /** The model that `scenario` builds for `check`. Its shared state is the number of events that clients have sent. */
-export type ScenarioModel = Model<World, Sent<AnyEventObject>, number>;
+export type ScenarioModel = Model<ScenarioWorld, Sent<AnyEventObject>, number>;
 
 /** Something that can happen to an actor: as a trace shows it, and as the cause of a step. */
 type Happening = Sent<AnyEventObject> & { readonly name: string; readonly cause: Cause };
@@ -59,7 +59,7 @@ export function modelOf(scenario: Scenario): ScenarioModel {
   const roles = new Map([...copy.names].map(([role, name]) => [name, role]));
   const roleOf = (name: string) => roles.get(name) ?? name;
   const { maxEvents, guess, types } = scenario;
-  const outcome = (local: World) => ({ local, sent: [], note: null });
+  const outcome = (local: ScenarioWorld) => ({ local, sent: [], note: null });
   const request = (name: string, event: AnyEventObject): Happening => ({
     name,
     to: roleOf(name),
@@ -127,7 +127,7 @@ export function modelOf(scenario: Scenario): ScenarioModel {
 /** Lists the pending timers, messages and results. */
 function pendingIn(
   scenario: Scenario,
-  { actors, outbox }: World,
+  { actors, outbox }: ScenarioWorld,
   roleOf: (name: string) => string,
 ): Happening[] {
   const all: Happening[] = [];
@@ -173,7 +173,7 @@ function linkOf({ from, to }: OutboxMessage): string {
 }
 
 /** The world after a step; null if nothing changes. @throws Error when the step fails, and that is a finding */
-function after(scenario: Scenario, world: World, { name, cause }: Happening): World | null {
+function after(scenario: Scenario, world: ScenarioWorld, { name, cause }: Happening): ScenarioWorld | null {
   const before = world.actors[name];
   const result = step(scenario.types, name, before?.row ?? null, cause, STILL);
   const { row, emitted = '[]', sent = [] } = writesOf(result);

@@ -21,7 +21,7 @@ export type Observed = {
   readonly emitted: { readonly [type: string]: number };
 };
 
-export type World = {
+export type ScenarioWorld = {
   /** The actors that exist, by their names `type/id`. */
   readonly actors: { readonly [name: string]: Observed };
   /** The events between them that are in flight, oldest first for each sender and receiver. */
@@ -129,7 +129,7 @@ export function snapshotIn(scenario: Scenario, name: string, row: ActorRow): Any
 /** The arguments of a property: the actors of a copy, and the events that are in flight to them. */
 export function argumentsIn(
   scenario: Scenario,
-  world: World,
+  world: ScenarioWorld,
   { names }: Copy,
 ): [Actors<Roles>, readonly InFlight[]] {
   const actors = [...names].map(([role, name]) => {

@@ -1,4 +1,4 @@
-import type { Ending } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorEnding } from '../../../../machines/server/executor.machine.ts';
 import type { Ports } from '../../../runtime/ports.ts';
 import type { FaultyExecutor } from '../../../testing/faults/fault.ts';
 import { Executor, type ExecutorLink, FINISHED, type LinkListener } from '../../actors/executor/executor.ts';
@@ -13,7 +13,7 @@ const MESSAGE_MS = 0.05;
 const LOAD_MS = 20;
 /** Shorter than in production, so that a run sees the end of a hang. */
 const TIMEOUT_MS = 1000;
-const KILLED: Ending = { reason: 'it was ended by SIGKILL', suspect: null, isCertain: false };
+const KILLED: ExecutorEnding = { reason: 'it was ended by SIGKILL', suspect: null, isCertain: false };
 
 /** The supervisor of `actorum serve`, with executor processes in virtual time. */
 export class SimulatedExecutor extends Executor implements FaultyExecutor {
@@ -100,7 +100,7 @@ class SimulatedProcess implements ExecutorLink {
     };
   }
 
-  #end(ending: Ending): void {
+  #end(ending: ExecutorEnding): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#after(MESSAGE_MS, () => this.#listener.onEnd(ending));

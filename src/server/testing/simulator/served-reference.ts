@@ -2,7 +2,7 @@ import type { Json } from '../../../../machines/json.ts';
 import { nameOfKey } from '../../../replica/raft/index.ts';
 import { ReferenceState } from '../../../testing/simulator/reference.ts';
 import type { LeaseOperation, LoggedOperation, RenewLeasesOperation } from '../../wire/operations.ts';
-import type { Transaction } from '../../wire/transactions.ts';
+import type { KeyTransaction } from '../../wire/transactions.ts';
 
 /** The reference for the keys of `actorum serve`. The checkers of their workloads check actors. */
 export class ServedReferenceState extends ReferenceState {
@@ -36,7 +36,7 @@ export class ServedReferenceState extends ReferenceState {
   }
 
   /** It knows what simulated clients send: flat transactions that compare the latest write of single keys. */
-  #transact({ compare, success, failure }: Transaction): void {
+  #transact({ compare, success, failure }: KeyTransaction): void {
     const holds = compare.every(
       ({ range, operand }) => (this.values.get(nameOfKey(range.from))?.[0] ?? 0) === operand,
     );

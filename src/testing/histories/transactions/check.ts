@@ -4,9 +4,15 @@ import { show } from '../json.ts';
 import { type CheckResult, contradiction, originOf, Problems } from '../problems.ts';
 import { type CycleLink, forbiddenCycles } from './cycles.ts';
 import { Graph } from './graph.ts';
-import { CONSISTENCY_MODELS, type ConsistencyModel, MODELS, type Model, type Order } from './models.ts';
-import { NONE, Table } from './table.ts';
-import { type KeyVersion, labelOf, type Report, stepsOf, type Transaction } from './transaction.ts';
+import {
+  CONSISTENCY_MODELS,
+  type ConsistencyModel,
+  type ConsistencyRules,
+  MODELS,
+  type Order,
+} from './models.ts';
+import { NONE, TransactionTable } from './table.ts';
+import { type KeyVersion, labelOf, type ReportAnomaly, stepsOf, type TransactionId } from './transaction.ts';
 import { versionsOf } from './versions.ts';
 
 export type TransactionsOptions = {
@@ -44,24 +50,26 @@ export function checkTransactions(
     const allowed = CONSISTENCY_MODELS.join(', ');
     throw new RangeError(`consistencyModels is ${show(consistencyModels)}; it takes some of ${allowed}`);
   }
-  const models = consistencyModels.map((name): Model => MODELS[name]);
+  const models = consistencyModels.map((name): ConsistencyRules => MODELS[name]);
   const problems = new Problems();
   const flag = (type: string, title: string, describe: (title: string) => Contradiction): void => {
     if (models.some(({ forbids }) => forbids.includes(type)))
       problems.add(type, () => describe(`${title} (${type})`));
     else problems.note(type, () => `${title} (${type})`);
   };
-  const table = new Table(events, (operation) => {
+  const table = new TransactionTable(events, (operation) => {
     const label = labelOf(stepsOf(operation.completion!), true);
     const title = `The reply to ${show(operation.invocation.value)} has other operations`;
     flag('changed-transaction', title, (text) => contradiction(text, [], [operation, label]));
   });
-  const report: Report = (type, title, others, culprit) =>
+  const report: ReportAnomaly = (type, title, others, culprit) =>
     flag(type, title, (text) => {
       const shown = others.filter((one) => one !== culprit).map((one) => table.evidenceOf(one));
       return contradiction(text, shown, table.evidenceOf(culprit));
     });
-  const ordersOf = (some: readonly Model[]) => [...new Set(some.flatMap((model) => model.order ?? []))];
+  const ordersOf = (some: readonly ConsistencyRules[]) => [
+    ...new Set(some.flatMap((model) => model.order ?? [])),
+  ];
   const inferring = ordersOf(models.filter(({ cycles }) => cycles === 'G-nonadjacent' || cycles === 'G2'));
   const graph = new Graph(table);
   for (let key = 0; key < table.keyCount; key += 1)
@@ -87,7 +95,11 @@ function typeOf(cycle: readonly CycleLink[]): string {
   return `${areAdjacent ? 'G2' : 'G-nonadjacent'}${suffix}`;
 }
 
-function explained(links: readonly CycleLink[], table: Table, inferring: readonly Order[]): Contradiction {
+function explained(
+  links: readonly CycleLink[],
+  table: TransactionTable,
+  inferring: readonly Order[],
+): Contradiction {
   const title = `No order fits these ${links.length} transactions: each must come before the next (${typeOf(links)})`;
   // The graph has only the ids of versions, so those of the cycle's keys are recovered once more.
   const ids = links.map(({ version }) => version).filter((id) => id !== NONE);
@@ -121,9 +133,9 @@ function explained(links: readonly CycleLink[], table: Table, inferring: readonl
 function reasonOf(
   { kind, order }: CycleLink,
   version: KeyVersion | undefined,
-  next: Transaction,
+  next: TransactionId,
   [a, b]: readonly [string, string],
-  table: Table,
+  table: TransactionTable,
 ): string {
   if (version === undefined)
     return kind === 'process' ? `one client ran ${a}, and then ${b}` : `${a} ended before ${b} began`;
@@ -136,7 +148,7 @@ function reasonOf(
       ? `${b}'s ${later} follows ${a}'s ${value} in ${key}`
       : `${a} read ${key}, and missed ${b}'s ${later}`;
   if (inference === undefined) return reason;
-  const use = (id: Transaction, used: KeyVersion): string =>
+  const use = (id: TransactionId, used: KeyVersion): string =>
     `the ${id === used.writer ? 'write' : 'read'} of ${show(used.value)} (event ${table.evidenceOf(id)[0].invocation.index})`;
   const [first, second] = [use(inference.before, version), use(inference.after, inference.version)];
   return `${reason}; ${order === 'process' ? `one client ran ${first}, and then ${second}` : `${first} ended before ${second} began`}`;

@@ -1,7 +1,7 @@
 import type { Dependency, Graph } from './graph.ts';
-import { CYCLES, type CycleClass, type Model, type Order } from './models.ts';
+import { type ConsistencyRules, CYCLES, type CycleClass, type Order } from './models.ts';
 import { NONE } from './table.ts';
-import type { Transaction } from './transaction.ts';
+import type { TransactionId } from './transaction.ts';
 
 /**
  * Finds forbidden cycles (Kingsbury and Alvaro, VLDB 2020, section 6). Strongly connected components decide in linear
@@ -12,7 +12,7 @@ import type { Transaction } from './transaction.ts';
 
 /** A transaction of a cycle, and why it precedes the next one. */
 export type CycleLink = {
-  readonly from: Transaction;
+  readonly from: TransactionId;
   readonly kind: Dependency;
   /** The order of transactions on which the dependency relies, if any. */
   readonly order: Order | undefined;
@@ -30,7 +30,7 @@ const MAX_VISITS = 3_000_000;
  * The shortest cycle of each class that a model forbids, the narrowest class first. A wider class has one only if it
  * affects further transactions.
  */
-export function forbiddenCycles(graph: Graph, models: readonly Model[]): CycleLink[][] {
+export function forbiddenCycles(graph: Graph, models: readonly ConsistencyRules[]): CycleLink[][] {
   const search = new Search(graph);
   const { components } = search;
   let suspects = new Int32Array(graph.table.length).map((_, id) => 2 * id);
@@ -194,7 +194,7 @@ function linksOf(end: Path, graph: Graph): CycleLink[] {
 
 /** A cycle of states may pass a transaction twice. Of the two loops, one has no adjacent `rw` dependencies either. */
 function simplified(cycle: CycleLink[]): CycleLink[] {
-  const places = new Map<Transaction, number>();
+  const places = new Map<TransactionId, number>();
   for (const [position, { from }] of cycle.entries()) {
     const first = places.get(from);
     places.set(from, position);

@@ -1,7 +1,7 @@
 import { Column } from '../column.ts';
 import type { Order } from './models.ts';
-import { NONE, type Table } from './table.ts';
-import type { KeyVersion, Transaction } from './transaction.ts';
+import { NONE, type TransactionTable } from './table.ts';
+import type { KeyVersion, TransactionId } from './transaction.ts';
 
 /**
  * Why one transaction precedes another (Adya 1999, section 3.1). The later one overwrote (`ww`) or read (`wr`) a write
@@ -9,7 +9,7 @@ import type { KeyVersion, Transaction } from './transaction.ts';
  */
 export type Dependency = 'ww' | 'wr' | 'rw' | Order;
 
-export type Label = {
+export type EdgeLabel = {
   /** Null for an edge that leaves a junction: it continues the dependency that led there. */
   readonly kind: Dependency | null;
   /** The edge holds only in models with this order. */
@@ -18,7 +18,7 @@ export type Label = {
 
 const ORDERS = [undefined, 'process', 'realtime'] as const;
 const KINDS = [null, 'ww', 'wr', 'rw', 'process', 'realtime'] as const;
-const LABELS: readonly Label[] = ORDERS.flatMap((order) => KINDS.map((kind) => ({ kind, order })));
+const LABELS: readonly EdgeLabel[] = ORDERS.flatMap((order) => KINDS.map((kind) => ({ kind, order })));
 
 /**
  * The dependencies between transactions. The first vertices are the transactions. The others are junctions, through
@@ -27,7 +27,7 @@ const LABELS: readonly Label[] = ORDERS.flatMap((order) => KINDS.map((kind) => (
  * An edge is a place in the columns, and takes 13 bytes.
  */
 export class Graph {
-  readonly table: Table;
+  readonly table: TransactionTable;
   /** For each vertex, its first edge. */
   readonly first = new Column();
   /** For each edge, another one from the same vertex. */
@@ -37,12 +37,12 @@ export class Graph {
   readonly version = new Column();
   readonly #labels = new Column(Uint8Array);
 
-  constructor(table: Table) {
+  constructor(table: TransactionTable) {
     this.table = table;
     while (this.first.length < table.length) this.first.push(NONE);
   }
 
-  labelOf(edge: number): Label {
+  labelOf(edge: number): EdgeLabel {
     return LABELS[this.#labels.get(edge)]!;
   }
 
@@ -80,7 +80,7 @@ export class Graph {
     const { table } = this;
     // The junction `start + id` leads to that transaction, and to those that follow it.
     const start = this.first.length;
-    const latest = new Map<number, Transaction>();
+    const latest = new Map<number, TransactionId>();
     for (let id = 0; id < table.length; id += 1) {
       const junction = this.first.push(NONE);
       if (!table.hasFailed(id)) this.#link(junction, id, null);
@@ -98,7 +98,7 @@ export class Graph {
   }
 
   /** @returns for each place in the list, a junction that leads to the transactions from there on */
-  #chain(some: readonly Transaction[]): number[] {
+  #chain(some: readonly TransactionId[]): number[] {
     return some.map((id, position) => {
       const junction = this.first.push(NONE);
       this.#link(junction, id, null);
@@ -107,7 +107,7 @@ export class Graph {
     });
   }
 
-  #link(from: number, to: number, kind: Label['kind'], version = NONE, order?: Order): void {
+  #link(from: number, to: number, kind: EdgeLabel['kind'], version = NONE, order?: Order): void {
     if (from === NONE || to === NONE || to === from) return;
     this.to.push(to);
     this.version.push(version);

@@ -6,7 +6,7 @@ export type CycleClass = (typeof CYCLES)[number];
 /** An order that transactions must respect besides their data: that of each client, or that of real time. */
 export type Order = 'process' | 'realtime';
 
-export type Model = {
+export type ConsistencyRules = {
   /** The widest class of cycles that is forbidden. */
   readonly cycles: CycleClass;
   readonly order?: Order;
@@ -14,11 +14,11 @@ export type Model = {
   readonly forbids: readonly string[];
 };
 
-function stronger(model: Model, cycles: CycleClass, ...more: string[]): Model {
+function stronger(model: ConsistencyRules, cycles: CycleClass, ...more: string[]): ConsistencyRules {
   return { cycles, forbids: [...model.forbids, ...more] };
 }
 
-const UNCOMMITTED: Model = {
+const UNCOMMITTED: ConsistencyRules = {
   cycles: 'G0',
   forbids: ['changed-transaction', 'duplicate-elements', 'garbage-element', 'cyclic-versions'],
 };
@@ -45,7 +45,7 @@ export const MODELS = {
   'strong-snapshot-isolation': { ...SNAPSHOT, order: 'realtime' },
   'strong-serializable': { ...SERIALIZABLE, order: 'realtime' },
   'strict-serializable': { ...SERIALIZABLE, order: 'realtime' },
-} as const satisfies { readonly [name: string]: Model };
+} as const satisfies { readonly [name: string]: ConsistencyRules };
 
 /** @useDeclaredType */
 export type ConsistencyModel = keyof typeof MODELS;

@@ -9,7 +9,7 @@ import {
   type MicroOperation,
   repeats,
   stepsOf,
-  type Transaction,
+  type TransactionId,
 } from './transaction.ts';
 
 /** The end of a linked list, or no transaction, step or edge. */
@@ -22,7 +22,7 @@ type State = (typeof STATES)[number];
 /** A step that uses a key. `step` is its place among all steps of the history. */
 export type Use = {
   readonly step: number;
-  readonly by: Transaction;
+  readonly by: TransactionId;
   readonly f: MicroOperation[0];
   readonly value: Json;
 };
@@ -31,7 +31,7 @@ export type Use = {
  * The transactions of a history, as columns of numbers. The table keeps no event, so a history can be streamed into it.
  * A transaction takes about 60 bytes, a step 17, and an element of a list that was read 4.
  */
-export class Table {
+export class TransactionTable {
   /** The number of transactions whose reads are known. */
   committed = 0;
   readonly #values = new Values();
@@ -80,25 +80,25 @@ export class Table {
     return this.#keys.length;
   }
 
-  hasCommitted(id: Transaction): boolean {
+  hasCommitted(id: TransactionId): boolean {
     return this.hasReads(id) || this.#stateOf(id) === 'changed';
   }
 
-  hasFailed(id: Transaction): boolean {
+  hasFailed(id: TransactionId): boolean {
     return this.#stateOf(id) === 'fail';
   }
 
   /** The transaction has committed, and the reply says what it read. */
-  hasReads(id: Transaction): boolean {
+  hasReads(id: TransactionId): boolean {
     return this.#stateOf(id) === 'ok';
   }
 
-  processOf(id: Transaction): number {
+  processOf(id: TransactionId): number {
     return this.#process.get(id);
   }
 
   /** The first transaction that began after the end of a committed one; `length` if there is none. */
-  firstLater(id: Transaction): Transaction {
+  firstLater(id: TransactionId): TransactionId {
     return this.#firstLater.get(id);
   }
 
@@ -121,7 +121,7 @@ export class Table {
   }
 
   /** Rebuilds the events of a transaction, with the fields that texts and pictures show. */
-  evidenceOf(id: Transaction): Evidence {
+  evidenceOf(id: TransactionId): Evidence {
     const steps: MicroOperation[] = [];
     for (let step = this.#firstStep.get(id); step < this.stepCount && this.#by.get(step) === id; step += 1) {
       const value = this.#values.decode(this.#value.get(step));
@@ -150,7 +150,7 @@ export class Table {
     return [operation, labelOf(steps, this.hasReads(id))];
   }
 
-  #stateOf(id: Transaction): State {
+  #stateOf(id: TransactionId): State {
     return STATES[this.#state.get(id)]!;
   }
 
@@ -185,7 +185,7 @@ export class Table {
     return key;
   }
 
-  #end(id: Transaction, invocation: HistoryEvent, completion: HistoryEvent): State {
+  #end(id: TransactionId, invocation: HistoryEvent, completion: HistoryEvent): State {
     let state = completion.type as State;
     if (state === 'ok') {
       const steps = stepsOf(completion);

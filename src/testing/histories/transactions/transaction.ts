@@ -11,7 +11,7 @@ type FunctionName = (typeof FUNCTIONS)[number];
 export type MicroOperation = readonly [f: FunctionName, key: Json, value: Json];
 
 /** The place of a transaction in the order of invocations. It is also its row in the table, and its vertex. */
-export type Transaction = number;
+export type TransactionId = number;
 
 /** The state of a key after one write, or before all. */
 export type KeyVersion = {
@@ -21,13 +21,13 @@ export type KeyVersion = {
   /** The written value or appended element; null before the first write. */
   readonly value: Json;
   /** Negative for the initial version. */
-  readonly writer: Transaction;
+  readonly writer: TransactionId;
   /** The previous write of the same transaction to the key. */
   readonly ownPrevious: KeyVersion | undefined;
   /** The writer did not write the key again. */
   isFinal: boolean;
   /** In the order of their invocations. */
-  readonly readers: Transaction[];
+  readonly readers: TransactionId[];
   /** Versions that come later in every model. */
   later: KeyVersion[];
   /** Versions that come later in models with an order of transactions. */
@@ -38,23 +38,23 @@ export type KeyVersion = {
 export type Inference = {
   readonly version: KeyVersion;
   readonly order: Order;
-  readonly before: Transaction;
-  readonly after: Transaction;
+  readonly before: TransactionId;
+  readonly after: TransactionId;
 };
 
 /** Reports an anomaly that is not a cycle. */
-export type Report = (
+export type ReportAnomaly = (
   type: string,
   title: string,
-  others: readonly Transaction[],
-  culprit: Transaction,
+  others: readonly TransactionId[],
+  culprit: TransactionId,
 ) => void;
 
 /** Whether a reply has the steps of its request. */
 export function repeats(reply: readonly MicroOperation[], request: readonly MicroOperation[]): boolean {
   const isRepeated = ([f, key, value]: MicroOperation, position: number): boolean => {
     const step = reply[position]!;
-    return f === step[0] && isSame(key, step[1]) && (f === 'r' || isSame(value, step[2]));
+    return f === step[0] && isSameValue(key, step[1]) && (f === 'r' || isSameValue(value, step[2]));
   };
   return reply.length === request.length && request.every(isRepeated);
 }
@@ -71,7 +71,7 @@ export function isMicroOperation(step: unknown): step is MicroOperation {
   return Array.isArray(step) && step.length === 3 && FUNCTIONS.includes(step[0]);
 }
 
-export function isSame(a: Json, b: Json): boolean {
+export function isSameValue(a: Json, b: Json): boolean {
   return a === b || identity(a) === identity(b);
 }
 

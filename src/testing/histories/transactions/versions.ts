@@ -2,8 +2,8 @@ import { HistoryError, type Json } from '../history.ts';
 import { identity, show } from '../json.ts';
 import { placeOf } from '../operations.ts';
 import type { Order } from './models.ts';
-import { NONE, type Table, type Use } from './table.ts';
-import { isSame, type KeyVersion, type Report, type Transaction } from './transaction.ts';
+import { NONE, type TransactionTable, type Use } from './table.ts';
+import { isSameValue, type KeyVersion, type ReportAnomaly, type TransactionId } from './transaction.ts';
 
 /**
  * Recovers the versions of each key and their order from what transactions read (Kingsbury and Alvaro, VLDB 2020,
@@ -11,7 +11,7 @@ import { isSame, type KeyVersion, type Report, type Transaction } from './transa
  */
 
 type Read = {
-  readonly reader: Transaction;
+  readonly reader: TransactionId;
   readonly value: Json;
   /** The read is the first use of the key in its transaction. */
   readonly isExternal: boolean;
@@ -23,7 +23,7 @@ type Read = {
 };
 
 type Key = {
-  readonly table: Table;
+  readonly table: TransactionTable;
   readonly name: string;
   readonly initial: KeyVersion;
   readonly versions: Map<unknown, KeyVersion>;
@@ -38,10 +38,10 @@ type Key = {
  * @throws HistoryError if a value is written to the key twice
  */
 export function versionsOf(
-  table: Table,
+  table: TransactionTable,
   keyId: number,
   orders: readonly Order[],
-  report: Report,
+  report: ReportAnomaly,
 ): KeyVersion[] {
   const key = keyOf(table, keyId);
   const isList =
@@ -51,7 +51,7 @@ export function versionsOf(
   return [key.initial, ...key.versions.values()];
 }
 
-function keyOf(table: Table, keyId: number): Key {
+function keyOf(table: TransactionTable, keyId: number): Key {
   const name = table.keyName(keyId);
   const key: Key = {
     table,
@@ -83,13 +83,13 @@ function newVersion(
   id: number,
   key: Json,
   value: Json,
-  writer: Transaction,
+  writer: TransactionId,
   ownPrevious?: KeyVersion,
 ): KeyVersion {
   return { id, key, value, writer, ownPrevious, isFinal: true, readers: [], later: [], inferred: [] };
 }
 
-function invalid({ table }: Key, id: Transaction, problem: string): HistoryError {
+function invalid({ table }: Key, id: TransactionId, problem: string): HistoryError {
   const [{ invocation }] = table.evidenceOf(id);
   return new HistoryError(placeOf(invocation), 'value', problem);
 }
@@ -111,14 +111,14 @@ function addVersion(key: Key, { step, by, value }: Use, ownPrevious: KeyVersion 
  * A register shows little of its past. Two facts hold in every model: the initial state precedes all others, and the
  * write of a transaction follows the version that it read.
  */
-function orderRegister(key: Key, report: Report): void {
+function orderRegister(key: Key, report: ReportAnomaly): void {
   const { name, initial, versions } = key;
-  const updaters = new Map<KeyVersion, Transaction>();
+  const updaters = new Map<KeyVersion, TransactionId>();
   for (const version of versions.values()) if (version.isFinal) initial.later.push(version);
   for (const read of key.reads) {
     const { reader, value, previous, writes, written, isExternal } = read;
     const expected = written > (previous?.written ?? 0) ? writes[written - 1] : previous;
-    if (expected !== undefined && !isSame(expected.value, value))
+    if (expected !== undefined && !isSameValue(expected.value, value))
       reportInternal(key, read, show(expected.value), report);
     // Many nodes return 0 for a key without a value, and Maelstrom accepts that.
     const version = versions.get(identity(value)) ?? (value === null || value === 0 ? initial : undefined);
@@ -137,7 +137,7 @@ function orderRegister(key: Key, report: Report): void {
 }
 
 /** The longest read of a list shows the order of its appends. All other appends come later. */
-function orderList(key: Key, report: Report): void {
+function orderList(key: Key, report: ReportAnomaly): void {
   const odd = key.reads.find(({ value }) => value !== null && !Array.isArray(value));
   if (odd !== undefined)
     throw invalid(
@@ -148,11 +148,11 @@ function orderList(key: Key, report: Report): void {
   const longest = key.reads.reduce((a, b) => (listOf(b).length > listOf(a).length ? b : a), key.reads[0]!);
   if (longest === undefined) return;
   const order = listOf(longest);
-  const updaters = new Map<KeyVersion, Transaction>();
+  const updaters = new Map<KeyVersion, TransactionId>();
   for (const read of key.reads) {
     const list = listOf(read);
     checkOwnAppends(key, read, report);
-    const position = list.findIndex((element, i) => !isSame(element, order[i] as Json));
+    const position = list.findIndex((element, i) => !isSameValue(element, order[i] as Json));
     const last = checkElements(key, read, report);
     if (position >= 0) {
       const title = `Two reads of ${key.name} disagree: one list has ${show(order[position])} where the other has ${show(list[position])}, at position ${position + 1}`;
@@ -180,7 +180,7 @@ function listOf({ value }: Read): readonly Json[] {
 }
 
 /** Checks where the elements of a read came from. @returns the version of the last one, if it has one */
-function checkElements(key: Key, read: Read, report: Report): KeyVersion | undefined {
+function checkElements(key: Key, read: Read, report: ReportAnomaly): KeyVersion | undefined {
   const list = listOf(read);
   const seen = new Set<KeyVersion | undefined>();
   let version: KeyVersion | undefined = key.initial;
@@ -199,13 +199,13 @@ function checkElements(key: Key, read: Read, report: Report): KeyVersion | undef
 }
 
 /** A read must be the previous read of its transaction, if there is one, and then its appends since. */
-function checkOwnAppends(key: Key, read: Read, report: Report): void {
+function checkOwnAppends(key: Key, read: Read, report: ReportAnomaly): void {
   const { previous, writes, written, isExternal } = read;
   if (isExternal) return;
   const appended = writes.slice(previous?.written ?? 0, written).map(({ value }) => value);
   const expected = previous === undefined ? appended : [...listOf(previous), ...appended];
   const found = previous === undefined ? listOf(read).slice(-written) : listOf(read);
-  if (isSame(found, expected)) return;
+  if (isSameValue(found, expected)) return;
   reportInternal(
     key,
     read,
@@ -214,7 +214,12 @@ function checkOwnAppends(key: Key, read: Read, report: Report): void {
   );
 }
 
-function reportInternal({ name }: Key, { reader, value }: Read, expected: string, report: Report): void {
+function reportInternal(
+  { name }: Key,
+  { reader, value }: Read,
+  expected: string,
+  report: ReportAnomaly,
+): void {
   const title = `A transaction read ${show(value)} from ${name}, but its own earlier steps require ${expected}`;
   report('internal', title, [], reader);
 }
@@ -225,7 +230,7 @@ function checkSource(
   read: Read,
   version: KeyVersion,
   isLatest: boolean,
-  report: Report,
+  report: ReportAnomaly,
 ): void {
   const { reader, writes, written } = read;
   const { writer, value, isFinal } = version;
@@ -245,8 +250,8 @@ function addReader(
   key: Key,
   read: Read,
   version: KeyVersion,
-  updaters: Map<KeyVersion, Transaction>,
-  report: Report,
+  updaters: Map<KeyVersion, TransactionId>,
+  report: ReportAnomaly,
 ): void {
   const { reader, value, isExternal, writes } = read;
   version.readers.push(reader);
@@ -277,7 +282,7 @@ function addReader(
 const MAX_SUCCESSORS = 32;
 
 /** @param versions the written versions of one register, with their readers */
-function inferOrder(versions: Iterable<KeyVersion>, order: Order, table: Table): void {
+function inferOrder(versions: Iterable<KeyVersion>, order: Order, table: TransactionTable): void {
   const installed = [...versions].filter(
     ({ writer, readers, isFinal }) =>
       isFinal && (table.hasCommitted(writer) || (readers.length > 0 && !table.hasFailed(writer))),
@@ -289,8 +294,8 @@ function infer(
   earlier: KeyVersion,
   version: KeyVersion,
   order: Order,
-  before: Transaction,
-  after: Transaction,
+  before: TransactionId,
+  after: TransactionId,
 ): void {
   if (!earlier.later.includes(version)) earlier.inferred.push({ version, order, before, after });
 }
@@ -299,14 +304,14 @@ function infer(
  * Each process passes through the versions in their order. A return to a version that it has left adds nothing here:
  * that read has missed a later write, which is a cycle already.
  */
-function byProcess(versions: readonly KeyVersion[], table: Table): void {
+function byProcess(versions: readonly KeyVersion[], table: TransactionTable): void {
   const uses = [
     ...versions.flatMap((version) => version.readers.map((by) => ({ by, version }))),
     ...versions.map((version) => ({ by: version.writer, version })),
   ];
   const processes = new Map<
     number,
-    { by: Transaction; version: KeyVersion; readonly seen: Set<KeyVersion> }
+    { by: TransactionId; version: KeyVersion; readonly seen: Set<KeyVersion> }
   >();
   const pairs = new Set<string>();
   // The sort is stable, so the read of a transaction stays before its write.
@@ -328,16 +333,16 @@ function byProcess(versions: readonly KeyVersion[], table: Table): void {
 type Zone = {
   readonly version: KeyVersion;
   /** The first of them to end; `NONE` if none has committed. */
-  readonly first: Transaction;
+  readonly first: TransactionId;
   /** The first transaction that began after that end. */
   readonly knownFrom: number;
   /** The last of them to begin. */
-  readonly last: Transaction;
+  readonly last: TransactionId;
   /** The earlier of the two moments. */
   readonly low: number;
 };
 
-function zoneOf(version: KeyVersion, table: Table): Zone {
+function zoneOf(version: KeyVersion, table: TransactionTable): Zone {
   const { writer, readers } = version;
   let first = table.hasCommitted(writer) ? writer : NONE;
   for (const one of readers)
@@ -350,7 +355,7 @@ function zoneOf(version: KeyVersion, table: Table): Zone {
  * A version precedes another if it was known before the last use of the other began. Zones sorted by `low` respect
  * that, unless two versions precede each other. Then one direction is enough: the late read closes the cycle.
  */
-function byRealTime(versions: readonly KeyVersion[], table: Table): void {
+function byRealTime(versions: readonly KeyVersion[], table: TransactionTable): void {
   const zones = versions.map((version) => zoneOf(version, table)).sort((a, b) => a.low - b.low);
   // Of the zones after the current one, the first to be known. A stale read has missed this one if it has missed any.
   let soonest: Zone | undefined;

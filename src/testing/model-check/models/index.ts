@@ -7,7 +7,7 @@ import { requestsModel } from './requests.ts';
 import { sessionModel } from './session.ts';
 
 /** A bound on how many times something may happen in one run of a protocol. */
-export type Limit = {
+export type ProtocolLimit = {
   /** The minimum value. Default: 0. */
   readonly least?: number;
   readonly usual: number;
@@ -28,7 +28,7 @@ export type ProtocolSearch = {
 export type Protocol = {
   readonly name: string;
   readonly purpose: string;
-  readonly limits: { readonly [name: string]: Limit };
+  readonly limits: { readonly [name: string]: ProtocolLimit };
   readonly modelOf: (limits: { readonly [name: string]: number }) => Model;
   /** The searches to run if the user sets no bounds. Without any, one search runs with the usual bounds. */
   readonly searches: readonly ProtocolSearch[];
@@ -37,7 +37,7 @@ export type Protocol = {
 function defineProtocol<const N extends string>(
   name: string,
   purpose: string,
-  limits: { readonly [name in N]: Limit },
+  limits: { readonly [name in N]: ProtocolLimit },
   modelOf: (limits: { readonly [name in N]: number }) => Model<never, never, never>,
   searches: readonly ProtocolSearch[] = [],
 ): Protocol {

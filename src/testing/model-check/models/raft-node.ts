@@ -55,7 +55,7 @@ export type NodeEvent = (RaftEvent | ModelEvent) & {
 export type EntryId = readonly [term: number, number: number];
 
 /** What happened in one turn of a node. */
-export type Note = {
+export type TurnNote = {
   /** The term whose election it has won. */
   leads: number | null;
   /** Its term and its whole state machine, if that has changed. */
@@ -69,7 +69,7 @@ export class Turn {
   readonly #stepper: Stepper<typeof raftMachine>;
   readonly #node: { -readonly [Field in keyof RaftNode]: RaftNode[Field] };
   readonly #sent: Sent<NodeEvent>[] = [];
-  readonly #note: Note = { leads: null, applied: null, written: [], read: [] };
+  readonly #note: TurnNote = { leads: null, applied: null, written: [], read: [] };
 
   constructor(stepper: Stepper<typeof raftMachine>, node: RaftNode) {
     this.#stepper = stepper;
@@ -241,12 +241,12 @@ const durableIndexOf = ({ base, entries }: Disk) => base.index + entries.length;
 export const entryIdOf = ({ term, number }: Entry): EntryId => [term, number];
 
 /** The entries that were not compacted. */
-export const entriesOf = (log: Log) => slice(log, log.base.index + 1, lastIndex(log));
+export const retainedEntries = (log: Log) => slice(log, log.base.index + 1, lastIndex(log));
 
 /** The whole log from index 1, also after a compaction. */
 export function restoreLog({ state, snapshot }: RaftNode): readonly Entry[] {
   const { log } = snapshot.context;
-  return [...state.slice(0, log.base.index), ...entriesOf(log)];
+  return [...state.slice(0, log.base.index), ...retainedEntries(log)];
 }
 
 /** All that decides what a node does next. Timers, random numbers and statistics do not. */
@@ -271,7 +271,7 @@ export function viewOf({ snapshot, disk, unsynced, state, incarnation, lossesLef
     lossesLeft,
     // Their keys are "incarnation node".
     adminRequests: new Set(Object.entries(adminRequests).map(([key, number]) => [...key.split(' '), number])),
-    log: [log.base, entriesOf(log).map(entryView)],
+    log: [log.base, retainedEntries(log).map(entryView)],
     state: state.map(entryIdOf),
     unsynced: unsynced.length,
     memberships: memberships.map(({ index, membership }) => [index, membershipView(membership)]),

@@ -6,7 +6,7 @@ import { describeEvent } from './raft-text.ts';
 import { beginOperation, type RaftWorld } from './raft-world.ts';
 
 /** One event at a node, and the exchange of messages that follows from it. */
-export type Stage = {
+export type PreludeStage = {
   readonly node: string;
   readonly event: keyof typeof EVENT_PHRASES | Extract<NodeEvent, { type: 'add' | 'remove' | 'transfer' }>;
   /** The other nodes that take part. Default: all. */
@@ -42,7 +42,7 @@ const MAX_DELIVERIES = 200;
  */
 export function startAfter(
   model: RaftModel,
-  stages: readonly Stage[],
+  stages: readonly PreludeStage[],
 ): { readonly model: RaftModel; readonly hasFailed: boolean } {
   const prelude = new Prelude(model);
   for (const stage of stages) if (!prelude.hasFailed) prelude.run(stage);
@@ -71,7 +71,7 @@ class Prelude {
     this.shared = model.shared;
   }
 
-  run(stage: Stage): void {
+  run(stage: PreludeStage): void {
     const { node, event: type, reaches = this.#model.actors } = stage;
     const group = [...new Set([node, ...reaches])];
     this.sentences.push(describeStage(stage, this.#model.actors));
@@ -96,7 +96,7 @@ class Prelude {
       this.#exchange(stage, group, { type });
   }
 
-  #exchange({ node, until, staysInFlight }: Stage, group: readonly string[], first: NodeEvent): void {
+  #exchange({ node, until, staysInFlight }: PreludeStage, group: readonly string[], first: NodeEvent): void {
     const queue: Sent<NodeEvent>[] = [{ to: node, event: first }];
     for (let count = 0; count < MAX_DELIVERIES && !this.hasFailed; count += 1) {
       const next = queue.shift() ?? this.#findPendingWork(node);
@@ -136,7 +136,7 @@ class Prelude {
   }
 }
 
-function describeStage({ node, event, reaches, until }: Stage, actors: readonly string[]): string {
+function describeStage({ node, event, reaches, until }: PreludeStage, actors: readonly string[]): string {
   const reached = actors.filter((id) => reaches?.includes(id));
   const others = reached.length > 0 ? `only ${inWords(reached, 'and')}` : 'no other node';
   const reach = reaches === undefined ? '' : `, and reaches ${others}`;

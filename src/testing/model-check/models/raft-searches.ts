@@ -3,7 +3,7 @@ import { DEFAULT_LIMITS, REPEATED_BYTES } from '../../../../machines/raft/settin
 import type { EventOutcome, Sent } from '../model.ts';
 import { createCluster, type RaftModel } from './raft.ts';
 import type { NodeEvent, RaftNode } from './raft-node.ts';
-import { type Stage, startAfter } from './raft-prelude.ts';
+import { type PreludeStage, startAfter } from './raft-prelude.ts';
 import { GOALS, type RaftProperty } from './raft-properties.ts';
 import { NO_EVENTS, type RaftLimits } from './raft-world.ts';
 
@@ -13,7 +13,7 @@ import { NO_EVENTS, type RaftLimits } from './raft-world.ts';
  */
 export type RaftSearch = {
   readonly name: string;
-  readonly prelude?: readonly Stage[];
+  readonly prelude?: readonly PreludeStage[];
   /** What may happen after the prelude. */
   readonly limits: Partial<RaftLimits>;
   /** Nodes that take no part after the prelude. */
@@ -26,17 +26,17 @@ export type RaftSearch = {
   readonly goals?: readonly RaftProperty[];
 };
 
-const N1_LEADS: Stage = { node: 'n1', event: 'campaign' };
-const N1_WRITES_ALONE: Stage = { node: 'n1', event: 'write', reaches: [] };
-const N1_WRITES_TO_N2: Stage = { node: 'n1', event: 'write', reaches: ['n2'] };
-const N1_COMPACTS: Stage = { node: 'n1', event: 'checkpoint.requested', reaches: [] };
-const N1_RESTARTS: Stage = { node: 'n1', event: 'crash' };
-const N2_TAKES_OVER: Stage = { node: 'n2', event: 'campaign', reaches: ['n3'] };
-const N2_WRITES: Stage = { node: 'n2', event: 'write', reaches: ['n3'] };
-const N2_RESTARTS: Stage = { node: 'n2', event: 'crash' };
+const N1_LEADS: PreludeStage = { node: 'n1', event: 'campaign' };
+const N1_WRITES_ALONE: PreludeStage = { node: 'n1', event: 'write', reaches: [] };
+const N1_WRITES_TO_N2: PreludeStage = { node: 'n1', event: 'write', reaches: ['n2'] };
+const N1_COMPACTS: PreludeStage = { node: 'n1', event: 'checkpoint.requested', reaches: [] };
+const N1_RESTARTS: PreludeStage = { node: 'n1', event: 'crash' };
+const N2_TAKES_OVER: PreludeStage = { node: 'n2', event: 'campaign', reaches: ['n3'] };
+const N2_WRITES: PreludeStage = { node: 'n2', event: 'write', reaches: ['n3'] };
+const N2_RESTARTS: PreludeStage = { node: 'n2', event: 'crash' };
 
-const N2_COMPACTS: Stage = { node: 'n2', event: 'checkpoint.requested', reaches: [] };
-const changeMembers = (type: 'add' | 'remove', node: string): Stage => ({
+const N2_COMPACTS: PreludeStage = { node: 'n2', event: 'checkpoint.requested', reaches: [] };
+const changeMembers = (type: 'add' | 'remove', node: string): PreludeStage => ({
   node: 'n1',
   event: { type, nodes: [node] },
 });
@@ -233,7 +233,7 @@ const RULE_SEARCHES: readonly RaftSearch[] = [
 /** Something that clients, operators or faults do to a running cluster. */
 type Feature = Pick<RaftSearch, 'name' | 'limits' | 'prelude'> & {
   /** An earlier use of the feature, which a situation leaves unfinished, or hides from a follower. */
-  readonly use?: Stage;
+  readonly use?: PreludeStage;
 };
 
 /** @param nodes the size of the cluster whose last node is promoted */
@@ -258,7 +258,7 @@ function listFeatures(nodes: number): readonly Feature[] {
 }
 
 /** A state that takes a prelude to reach. `reaches` are the nodes that see the earlier use of a feature. */
-type Situation = RaftSearch & Pick<Stage, 'reaches'>;
+type Situation = RaftSearch & Pick<PreludeStage, 'reaches'>;
 
 const SITUATIONS: readonly Situation[] = [
   {
@@ -321,7 +321,7 @@ export const RAFT_SEARCHES: readonly RaftSearch[] = [
 
 /** The search for the limits that a user has chosen. */
 function planSearch(limits: RaftLimits): Omit<RaftSearch, 'name'> {
-  const first: Stage = { ...N1_LEADS, staysInFlight: true };
+  const first: PreludeStage = { ...N1_LEADS, staysInFlight: true };
   if (limits.deposed > 0 && limits.nodes > 1) {
     const reaches = Array.from({ length: limits.nodes - 2 }, (_, i) => `n${i + 3}`);
     return { limits, prelude: [first, { ...N2_TAKES_OVER, reaches }], stopped: ['n2'] };

@@ -1,6 +1,6 @@
 import { inWords } from '../../../util/usage.ts';
 import { stateText } from '../model.ts';
-import { entriesOf, type NodeEvent, type RaftNode } from './raft-node.ts';
+import { type NodeEvent, type RaftNode, retainedEntries } from './raft-node.ts';
 
 /** The two columns of a counterexample. As in the paper's figures, each entry of a log is shown as its term. */
 
@@ -10,7 +10,7 @@ const showTerms = (entries: RaftNode['state']) => `[${entries.map(({ term }) => 
 export function showNode({ snapshot, disk }: RaftNode): string {
   const { term, votedFor, log, commitIndex } = snapshot.context;
   const markUnlessStored = (isStored: boolean) => (isStored ? '' : ' (not on disk)');
-  const [entries, stored] = [showTerms(entriesOf(log)), showTerms(disk.entries)];
+  const [entries, stored] = [showTerms(retainedEntries(log)), showTerms(disk.entries)];
   return [
     snapshot.matches({ candidate: 'preVote' }) ? 'pre-candidate' : stateText(snapshot.value).split('.')[0],
     `term ${term}${markUnlessStored(term === disk.term)}`,

@@ -1,6 +1,6 @@
 import type { ExternalEvent } from '../model.ts';
-import { complete, invoke, isLinearizable, type Operations } from '../operations.ts';
-import type { EntryId, NodeEvent, Note } from './raft-node.ts';
+import { complete, invoke, isLinearizable, type ModelOperations } from '../operations.ts';
+import type { EntryId, NodeEvent, TurnNote } from './raft-node.ts';
 
 /** What may happen to a Raft cluster in a check, and what its properties remember. */
 
@@ -52,7 +52,7 @@ export type RaftWorld = {
   readonly leaders: { readonly [term: number]: string };
   /** The committed log. An entry may be committed in a later term than its own. */
   readonly committed: readonly { readonly mark: EntryId; readonly inTerm: number }[];
-  readonly operations: Operations;
+  readonly operations: ModelOperations;
   /** For each read in order, how many entries were committed when it began; 0 once it has completed. */
   readonly readIndexes: readonly number[];
   /** The property that was broken. */
@@ -104,7 +104,7 @@ export function externalEventsOf(
   return events;
 }
 
-export function record(world: RaftWorld, id: string, { leads, applied, written, read }: Note): RaftWorld {
+export function record(world: RaftWorld, id: string, { leads, applied, written, read }: TurnNote): RaftWorld {
   let { leaders, committed, operations, readIndexes, broken } = world;
   if (leads !== null) {
     if (Object.hasOwn(leaders, leads) && leaders[leads] !== id) broken ??= ELECTION_SAFETY;

@@ -14,10 +14,10 @@ import { checkDerivedState, findMembership } from './raft-derived-state.ts';
 import {
   EMPTY_DISK,
   type NodeEvent,
-  type Note,
   type RaftNode,
   restoreLog,
   Turn,
+  type TurnNote,
   viewOf,
 } from './raft-node.ts';
 import { invariantsOf } from './raft-properties.ts';
@@ -141,7 +141,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
     },
     timeouts: (_id, node) => timeoutsOf(node),
     externalEvents: (world) => externalEventsOf(actors, world),
-    record: (world, id, note) => record(world, id, note as Note),
+    record: (world, id, note) => record(world, id, note as TurnNote),
     view: viewOf,
     show: showNode,
     describe: describeEvent,

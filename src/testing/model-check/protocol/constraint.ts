@@ -2,7 +2,7 @@ import type { NodeSnapshots, ProtocolDefinition } from '../../../maelstrom/proto
 import { satisfies } from '../../workloads/user-protocol.ts';
 import { type CheckedCluster, rootOf } from './processes.ts';
 import { memoize } from './tables.ts';
-import { type Observable, View } from './view.ts';
+import { type Observable, PredicateView } from './view.ts';
 
 /** The constraint has read something new, in which the members of a class may differ. The search must start again. */
 export class ConstraintRefined extends Error {}
@@ -21,7 +21,7 @@ export class Constraint {
   hasCutFaultFreeRun = false;
   readonly #protocol: ProtocolDefinition;
   readonly #nodes: readonly string[];
-  readonly #view: View;
+  readonly #view: PredicateView;
   readonly #classOf = new Map<Observable, number>();
   readonly #classes = new Map<string, number>();
   readonly #verdicts = new Map<string, boolean>();
@@ -32,7 +32,7 @@ export class Constraint {
   constructor(cluster: CheckedCluster) {
     this.#protocol = cluster.protocol;
     this.#nodes = cluster.nodes;
-    this.#view = new View(cluster);
+    this.#view = new PredicateView(cluster);
     this.#classify = this.#view.createClassifier();
   }
 

@@ -2,21 +2,21 @@ import type { JsonEvent } from '../../../../machines/operations.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import { CHECK_STEP_MS, type TraceSink } from '../../../trace/format.ts';
 import { Tracer } from '../../../trace/tracer.ts';
-import { isSame } from '../digest.ts';
+import { hasSameHash } from '../digest.ts';
 import { jsonText } from '../model.ts';
 import { isConsumed, listCalls } from './clients.ts';
 import type { Miss } from './fault-free-run.ts';
-import type { Beginning, ProtocolModel, Transition, World } from './model.ts';
+import type { Beginning, LocalTransition, ProtocolModel, ProtocolWorld } from './model.ts';
 import { type InternedMessage, nameOfProcess, type Process, READINGS } from './processes.ts';
 import { Nondeterminism, type ProcessState, type Reaction, repeatChoices } from './reactions.ts';
-import type { Path } from './search.ts';
-import type { Violation } from './workload-checker.ts';
+import type { SearchPath } from './search.ts';
+import type { RunViolation } from './workload-checker.ts';
 
 /** A path with the first state, and the state after each transition. */
-export type PathWithWorlds = Path & { readonly worlds: readonly World[] };
+export type PathWithWorlds = SearchPath & { readonly worlds: readonly ProtocolWorld[] };
 
 /** `miss` is the run without faults that follows, for a liveness property and for final reads. */
-export type Counterexample = Violation & { readonly run: PathWithWorlds; readonly miss: Miss | null };
+export type Counterexample = RunViolation & { readonly run: PathWithWorlds; readonly miss: Miss | null };
 
 /** A step of a counterexample, as JSON. */
 export type ProtocolStep = {
@@ -29,14 +29,14 @@ export type ProtocolStep = {
 };
 
 /** A step of the search or of a fault-free run. */
-export type Happening = Pick<Transition, 'cause' | 'reaction' | 'choices'> & {
+export type Happening = Pick<LocalTransition, 'cause' | 'reaction' | 'choices'> & {
   readonly before: ProcessState;
 };
 
 /** The number of steps to show of a run that neither ends nor repeats. */
 const MAX_FAULT_FREE_STEPS = 24;
 
-function happeningOf({ cause, reaction, choices, from }: Transition): Happening {
+function happeningOf({ cause, reaction, choices, from }: LocalTransition): Happening {
   return { cause, reaction, choices, before: from.state };
 }
 
@@ -103,13 +103,13 @@ export function* followAll(
   }
 }
 
-function matches(model: ProtocolModel, transition: Transition, step: ProtocolStep): boolean {
-  return isSame(toStep(model, happeningOf(transition)), step);
+function matches(model: ProtocolModel, transition: LocalTransition, step: ProtocolStep): boolean {
+  return hasSameHash(toStep(model, happeningOf(transition)), step);
 }
 
 /** Takes those of the steps that are possible when their turn comes, until a chart fails or the run leaves the constraint. */
 function follow(model: ProtocolModel, beginning: Beginning, steps: readonly ProtocolStep[]): PathWithWorlds {
-  const transitions: Transition[] = [];
+  const transitions: LocalTransition[] = [];
   const worlds = [beginning.world];
   if (beginning.starts.some(({ effect }) => effect?.error)) return { beginning, transitions, worlds };
   for (const step of steps) {
@@ -134,10 +134,10 @@ function follow(model: ProtocolModel, beginning: Beginning, steps: readonly Prot
  */
 export function shrink(
   model: ProtocolModel,
-  path: Path,
+  path: SearchPath,
   fails: (run: PathWithWorlds) => boolean,
 ): PathWithWorlds {
-  const retake = (transitions: readonly Transition[]) =>
+  const retake = (transitions: readonly LocalTransition[]) =>
     follow(
       model,
       path.beginning,
@@ -205,7 +205,7 @@ export function recordTrace(
   const { run, miss } = found;
   const { faultFree, loop } = listHappenings(found);
   const recorder = new Recorder(model, sink);
-  const isQueued = (message: InternedMessage, { locals }: World) =>
+  const isQueued = (message: InternedMessage, { locals }: ProtocolWorld) =>
     locals[model.indexOf(message.dest)]?.queue.includes(message);
   for (const start of run.beginning.starts) recorder.replay(happeningOf(start));
   let { world } = run.beginning;

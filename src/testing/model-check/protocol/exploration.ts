@@ -12,21 +12,21 @@ import {
   isTransient,
   mayStartFaultFreeRun,
 } from './fault-free-run.ts';
-import type { Limits, Local, ProtocolModel, World } from './model.ts';
+import type { ExplorationLimits, Local, ProtocolModel, ProtocolWorld } from './model.ts';
 import type { InternedMessage } from './processes.ts';
 import { ProgressChecker } from './progress-checker.ts';
 import { CutOff } from './reactions.ts';
 import { SafetyChecker } from './safety.ts';
-import { ClosureTooLarge, errorOf, type Path, ProtocolSearch, type SearchState } from './search.ts';
+import { ClosureTooLarge, errorOf, ProtocolSearch, type SearchPath, type SearchState } from './search.ts';
 import type { ReachableStates } from './symbolic/reachable-states.ts';
 import { SymbolicSearch } from './symbolic/search.ts';
-import { type MissedGoal, type Violation, WorkloadChecker } from './workload-checker.ts';
+import { type MissedGoal, type RunViolation, WorkloadChecker } from './workload-checker.ts';
 
 /** The model lacks runs on which a verdict depends, and has them with these changes. */
 export class LimitsTooNarrow extends Error {
-  readonly changes: Partial<Limits>;
+  readonly changes: Partial<ExplorationLimits>;
 
-  constructor(changes: Partial<Limits>) {
+  constructor(changes: Partial<ExplorationLimits>) {
     super();
     this.changes = changes;
   }
@@ -297,13 +297,13 @@ export class Exploration {
     return combination && this.#explainViolation(search.findPath(state, combination));
   }
 
-  #explainViolation(path: Path): Counterexample {
+  #explainViolation(path: SearchPath): Counterexample {
     this.#budget.isEnforced = false;
     const run = shrink(this.model, path, (one) => this.findSafetyFailure(one) !== null);
     return { ...this.findSafetyFailure(run)!, run, miss: null };
   }
 
-  findSafetyFailure({ beginning, transitions, worlds }: PathWithWorlds): Violation | null {
+  findSafetyFailure({ beginning, transitions, worlds }: PathWithWorlds): RunViolation | null {
     const error = [...beginning.starts, ...transitions].find(({ effect }) => effect?.error)?.effect?.error;
     if (error) return { property: error };
     for (const { locals, shared, duplicable } of worlds) {
@@ -315,7 +315,7 @@ export class Exploration {
     return null;
   }
 
-  #findMiss(search: ProtocolSearch, state: SearchState, goal: Goal): Path | null {
+  #findMiss(search: ProtocolSearch, state: SearchState, goal: Goal): SearchPath | null {
     if (state.isOutside) return null;
     const sets = state.leaves.map(({ locals }) => locals);
     const { history } = state.shared;
@@ -347,7 +347,7 @@ export class Exploration {
     return miss && { property: run.error ?? property.name, miss };
   }
 
-  #explainMissedGoal(path: Path, goal: Goal): Counterexample {
+  #explainMissedGoal(path: SearchPath, goal: Goal): Counterexample {
     return this.#explainMiss(path, ({ locals, shared }, { worlds }) => {
       const hasHeld = () => worlds.some((world) => this.#holds(goal, world.locals, world.shared.history));
       return this.#transientGoals.includes(goal) && hasHeld()
@@ -358,8 +358,8 @@ export class Exploration {
 
   /** @param simulate makes the run without faults that follows a run */
   #explainMiss(
-    path: Path,
-    simulate: (last: World, run: PathWithWorlds) => MissedGoal | null,
+    path: SearchPath,
+    simulate: (last: ProtocolWorld, run: PathWithWorlds) => MissedGoal | null,
   ): Counterexample {
     this.#budget.isEnforced = false;
     const findMiss = (run: PathWithWorlds) => {

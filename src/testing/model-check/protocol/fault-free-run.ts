@@ -13,12 +13,12 @@ import { GoalVerdicts } from './goal-verdicts.ts';
 import { type Beginning, type Local, ProtocolModel } from './model.ts';
 import {
   type Choose,
+  type ClientInvocation,
   createCluster,
   type Input,
   type InternedMessage,
-  type Invocation,
+  type InternedOperation,
   nameOfProcess,
-  type Operation,
   READINGS,
 } from './processes.ts';
 import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions, START } from './reactions.ts';
@@ -73,7 +73,7 @@ export class FaultFreeRun {
   #keepsHistory: boolean;
   /** For each process, when its timers are due. */
   readonly #timers: Map<string, number>[];
-  readonly #messages: (InternedMessage | Operation)[] = [];
+  readonly #messages: (InternedMessage | InternedOperation)[] = [];
   readonly #steps: Reaction[] = [];
   /** Created on first use, because most runs make no random choice. */
   #prng: Prng | null = null;
@@ -168,7 +168,7 @@ export class FaultFreeRun {
    */
   begin(
     client: string,
-    { node, request }: Invocation,
+    { node, request }: ClientInvocation,
     { timeoutMs, keepsHistory }: { readonly timeoutMs: number; readonly keepsHistory: boolean },
   ): () => AnyEventObject | null | undefined {
     const { reactions } = this.#model;

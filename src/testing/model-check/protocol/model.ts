@@ -39,7 +39,7 @@ import { fireTimer, includesZone, updateTimers, withoutTimes, type Zone } from '
 export type Local = Interned &
   LocalFields & {
     /** The transitions for each duplicable message; under null, all others. */
-    readonly transitions: Map<InternedMessage | null, readonly Transition[]>;
+    readonly transitions: Map<InternedMessage | null, readonly LocalTransition[]>;
   };
 
 type LocalFields = {
@@ -82,7 +82,7 @@ export type Effect = {
   readonly error: string | null;
 };
 
-export type Transition = {
+export type LocalTransition = {
   readonly from: Local;
   readonly cause: Input | Crash | Restart | Loss | Elapse;
   /** Null for a loss, for the passing of time, and for a crash without a restart. */
@@ -97,24 +97,24 @@ export type Transition = {
 };
 
 /** One state of the cluster. */
-export type World = {
+export type ProtocolWorld = {
   readonly locals: readonly Local[];
   readonly shared: Shared;
   readonly duplicable: ReadonlySet<InternedMessage>;
 };
 
 /** A first state, with the start of each process. There are several if a start makes a choice. */
-export type Beginning = { readonly world: World; readonly starts: readonly Transition[] };
+export type Beginning = { readonly world: ProtocolWorld; readonly starts: readonly LocalTransition[] };
 
 /** A search that continues from the end of an earlier one (stages.ts). */
-export type Stage = {
+export type SearchStage = {
   /** Their worlds may belong to another model with the same reactions. */
   readonly beginnings: readonly Beginning[];
   /** @param actor the name of a node or a client chart; null for the services */
-  allows(actor: string | null, cause: Transition['cause']): boolean;
+  allows(actor: string | null, cause: LocalTransition['cause']): boolean;
 };
 
-export type Limits = {
+export type ExplorationLimits = {
   readonly crashes: number;
   readonly timeouts: number;
   /** Whether a node on a synchronous network takes further timeouts, so that time goes on for the others (clock.ts). */
@@ -131,7 +131,7 @@ export type Limits = {
   readonly constraint: Constraint | null;
   /** Whether properties may read the history of the clients. */
   readonly isHistoryVisible: boolean;
-  readonly stage: Stage | null;
+  readonly stage: SearchStage | null;
 };
 
 const NONE: readonly never[] = [];
@@ -143,7 +143,7 @@ const ELAPSE: Elapse = { type: 'elapse' };
 export class ProtocolModel {
   readonly reactions: Reactions;
   readonly histories: Histories;
-  readonly limits: Limits;
+  readonly limits: ExplorationLimits;
   /** The first message of which a queue has refused a copy. The search then lacks some runs. */
   overflow: InternedMessage | null = null;
   /** Whether a timer could fire, and there is no bound on that. */
@@ -163,7 +163,7 @@ export class ProtocolModel {
   readonly #shared = new Map<string, Shared>();
   readonly #effects = new Map<string, Effect>();
 
-  constructor(reactions: Reactions, limits: Limits) {
+  constructor(reactions: Reactions, limits: ExplorationLimits) {
     const { cluster } = reactions;
     const { network, properties } = cluster.protocol;
     this.reactions = reactions;
@@ -229,7 +229,7 @@ export class ProtocolModel {
         ? this.reactions.message(`c${index + 1}`, first.node, { ...first.request, msg_id: 1 })
         : [];
     });
-    const options: Transition[][] = [];
+    const options: LocalTransition[][] = [];
     for (let process = 0; process < this.#failures.length; process += 1) {
       const stopped = this.#intern({
         state: this.reactions.stopped(process),
@@ -256,7 +256,7 @@ export class ProtocolModel {
   }
 
   /** The same state in this model, with new allowances of timeouts and crashes. */
-  #adopt({ locals, shared, duplicable }: World): World {
+  #adopt({ locals, shared, duplicable }: ProtocolWorld): ProtocolWorld {
     const { timeouts: timeoutsLeft, crashes } = this.limits;
     return {
       locals: locals.map((local) => this.#intern({ ...local, timeoutsLeft })),
@@ -266,9 +266,9 @@ export class ProtocolModel {
   }
 
   /** @param inbox the duplicable messages for this process */
-  listTransitions(local: Local, inbox: readonly InternedMessage[]): Transition[] {
+  listTransitions(local: Local, inbox: readonly InternedMessage[]): LocalTransition[] {
     if (local.isDown && !this.restartsLater(local.state.process)) return [];
-    const all: Transition[] = [];
+    const all: LocalTransition[] = [];
     for (const message of local.isDown ? NONE : inbox) {
       const transitions = local.transitions.get(message) ?? this.#addTransitions(local, message);
       for (const transition of transitions) all.push(transition);
@@ -278,8 +278,8 @@ export class ProtocolModel {
     return all;
   }
 
-  #addTransitions(local: Local, duplicable: InternedMessage | null): readonly Transition[] {
-    let transitions: readonly Transition[] = NONE;
+  #addTransitions(local: Local, duplicable: InternedMessage | null): readonly LocalTransition[] {
+    let transitions: readonly LocalTransition[] = NONE;
     if (duplicable === null) transitions = this.#listOwnTransitions(local);
     else if (!local.queue.includes(duplicable)) transitions = this.#deliver(local, duplicable);
     const { stage } = this.limits;
@@ -292,13 +292,13 @@ export class ProtocolModel {
   }
 
   /** The transitions that a message allows if it is the only one on its link. Their results no longer have it. */
-  listArrivals(local: Local, message: InternedMessage): Transition[] {
+  listArrivals(local: Local, message: InternedMessage): LocalTransition[] {
     const waiting = this.#intern({ ...local, queue: [...local.queue, message] });
     return [...this.#deliver(waiting, message), ...this.#loseInNetwork(waiting, message)];
   }
 
   /** Records that a run takes a transition. It stands for all choices of its step, since equal outcomes are dropped. */
-  cover(transition: Transition): void {
+  cover(transition: LocalTransition): void {
     if (transition.isCovered) return;
     transition.isCovered = true;
     const { reaction, to } = transition;
@@ -311,7 +311,7 @@ export class ProtocolModel {
   }
 
   /** The state after a transition; null if a bound forbids it. */
-  apply(world: World, { to, duplicable, effect }: Transition): World | null {
+  apply(world: ProtocolWorld, { to, duplicable, effect }: LocalTransition): ProtocolWorld | null {
     const shared = this.record(world.shared, effect);
     const locals = world.locals.with(to.state.process, to).map((local) => this.receive(local, effect));
     if (shared === null || !locals.every((local) => local !== null)) return null;
@@ -383,7 +383,7 @@ export class ProtocolModel {
     return this.#intern({ ...local, queue, orphans: NONE, clock: letTimePass(local.clock) });
   }
 
-  #listOwnTransitions(local: Local): Transition[] {
+  #listOwnTransitions(local: Local): LocalTransition[] {
     const { process, survivor } = local.state;
     if (local.isDown) {
       const state = this.reactions.stopped(process, survivor);
@@ -416,7 +416,7 @@ export class ProtocolModel {
     return restarts === 'at once' ? [CRASH_AND_RESTART] : [CRASH_AND_RESTART, CRASH];
   }
 
-  #listTimeouts(local: Local): Transition[] {
+  #listTimeouts(local: Local): LocalTransition[] {
     const { timeoutsLeft } = local;
     if ((timeoutsLeft === 0 && !this.limits.hasExtraTimeouts) || local.zone.length === 0) return [];
     this.hasUnboundedTimeouts = timeoutsLeft === Number.POSITIVE_INFINITY;
@@ -431,7 +431,7 @@ export class ProtocolModel {
     });
   }
 
-  #deliver(local: Local, message: InternedMessage): readonly Transition[] {
+  #deliver(local: Local, message: InternedMessage): readonly LocalTransition[] {
     const isOrdered = this.isOrdered(message);
     const position = local.queue.indexOf(message);
     const isOvertaken = (one: InternedMessage, index: number) =>
@@ -452,7 +452,7 @@ export class ProtocolModel {
     return this.#react(local, message, { ...local, queue, orphans });
   }
 
-  #loseInNetwork(local: Local, message: InternedMessage): Transition[] {
+  #loseInNetwork(local: Local, message: InternedMessage): LocalTransition[] {
     const isCounted = Boolean(this.limits.losses) && !this.isLossy && this.#isBetweenCharts(message);
     // Without an order, an orphan can be lost at no cost.
     const isFree = !this.isOrdered(message) && local.orphans.includes(message);
@@ -460,7 +460,7 @@ export class ProtocolModel {
   }
 
   /** On an ordered link, a message is lost when its turn has come. */
-  #lose(local: Local, message: InternedMessage, by: Loss['by']): Transition[] {
+  #lose(local: Local, message: InternedMessage, by: Loss['by']): LocalTransition[] {
     const { queue, orphans } = local;
     const position = queue.indexOf(message);
     if (this.isOrdered(message) && queue.findIndex(({ src }) => src === message.src) !== position) return [];
@@ -474,7 +474,7 @@ export class ProtocolModel {
   }
 
   /** The orphans of an ordered link are its first messages, and only the last of them can be lost. */
-  #loseOrphan(local: Local, message: InternedMessage, index: number): Transition[] {
+  #loseOrphan(local: Local, message: InternedMessage, index: number): LocalTransition[] {
     const { queue, orphans } = local;
     let position = queue.indexOf(message);
     if (this.isOrdered(message)) {
@@ -490,7 +490,7 @@ export class ProtocolModel {
     return [this.#createTransition(local, { type: 'loss', message, by: 'crash' }, null, to)];
   }
 
-  #crash(local: Local, crash: Crash): Transition[] {
+  #crash(local: Local, crash: Crash): LocalTransition[] {
     const { process, survivor } = local.state;
     if (crash.restarts)
       return this.#react(local, crash, {
@@ -505,9 +505,9 @@ export class ProtocolModel {
   }
 
   /** @param ready the process at the moment when it gets the input */
-  #react(from: Local, cause: Input | Crash | Restart, ready: LocalFields): Transition[] {
+  #react(from: Local, cause: Input | Crash | Restart, ready: LocalFields): LocalTransition[] {
     const input = cause.type === 'crash' || cause.type === 'restart' ? START : cause;
-    let transitions: Transition[] = [];
+    let transitions: LocalTransition[] = [];
     for (const reaction of this.reactions.listAll(ready.state, input)) {
       const zone = updateTimers(ready.zone, reaction.timers);
       const to = this.#intern({
@@ -526,10 +526,10 @@ export class ProtocolModel {
 
   #createTransition(
     from: Local,
-    cause: Transition['cause'],
+    cause: LocalTransition['cause'],
     reaction: Reaction | null,
     to: Local,
-  ): Transition {
+  ): LocalTransition {
     const { sent = NONE, choices = NONE, error = null } = reaction ?? {};
     const duplicable = sent.filter((message) => this.#isDuplicable(message));
     const queued = sent.filter(
@@ -607,8 +607,8 @@ function* product<T>([first, ...others]: readonly (readonly T[])[]): Generator<T
 }
 
 function findTiming(
-  { from, cause, reaction, to }: Pick<Transition, 'from' | 'cause' | 'reaction' | 'to'>,
-  { hasExtraTimeouts }: Limits,
+  { from, cause, reaction, to }: Pick<LocalTransition, 'from' | 'cause' | 'reaction' | 'to'>,
+  { hasExtraTimeouts }: ExplorationLimits,
 ): Effect['timing'] {
   if (cause.type === 'elapse') return 'elapse';
   const changes =
@@ -636,7 +636,7 @@ function isIgnored({ before, after, sent, timers, error }: Reaction): boolean {
 }
 
 /** Whether two choices differ only in their delays, and the first allows all that the second does. */
-function includes(outer: Transition, inner: Transition): boolean {
+function includes(outer: LocalTransition, inner: LocalTransition): boolean {
   if (outer.to.state !== inner.to.state || outer.effect !== inner.effect) return false;
   return idsOf(outer.duplicable) === idsOf(inner.duplicable) && includesZone(outer.to.zone, inner.to.zone);
 }

@@ -35,9 +35,9 @@ export type InternedMessage = Interned & {
   readonly body: JsonEvent;
 };
 /** What a client is asked to do. */
-export type Invocation = { readonly node: string; readonly request: AnyEventObject };
+export type ClientInvocation = { readonly node: string; readonly request: AnyEventObject };
 /** The event that gives an invocation to the client chart `dest`. */
-export type Operation = Interned & {
+export type InternedOperation = Interned & {
   readonly type: 'operation';
   readonly dest: string;
   readonly node: string;
@@ -45,7 +45,7 @@ export type Operation = Interned & {
 };
 export type Input =
   | InternedMessage
-  | Operation
+  | InternedOperation
   | { readonly type: 'timer'; readonly name: string }
   | { readonly type: 'start' };
 
@@ -70,9 +70,9 @@ type Session = {
   /** The replies with which it has completed its operations. */
   readonly replies: readonly AnyEventObject[];
   /** The operation that it has not completed yet. */
-  readonly open: Invocation | null;
+  readonly open: ClientInvocation | null;
   /** The operation that it may begin at any time. Null while it is busy, and after its last request. */
-  readonly next: Invocation | null;
+  readonly next: ClientInvocation | null;
 };
 
 export const NO_TIMER_EVENTS: Observation['timerEvents'] = new Map();

@@ -23,12 +23,12 @@ import {
   isTransient,
   mayStartFaultFreeRun,
 } from './fault-free-run.ts';
-import type { Beginning, Local, ProtocolModel, Shared, Transition } from './model.ts';
+import type { Beginning, Local, LocalTransition, ProtocolModel, Shared } from './model.ts';
 import type { ProbedRunOptions } from './probed-run.ts';
 import { indexOfClient } from './processes.ts';
 import { takeRandomStep } from './random-step.ts';
 import type { ProcessState } from './reactions.ts';
-import type { Path, ProtocolSearch } from './search.ts';
+import type { ProtocolSearch, SearchPath } from './search.ts';
 import { fingerprint, type IdSet, IdSets, memoize } from './tables.ts';
 import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
 
@@ -117,7 +117,7 @@ export class ProgressChecker {
    * Returns the path to a state from which the cluster does not recover; null if the allowance has found none.
    * @param isLast whether the search will add no further states
    */
-  findMiss(search: ProtocolSearch, isLast: boolean): Path | null {
+  findMiss(search: ProtocolSearch, isLast: boolean): SearchPath | null {
     const { spent } = this.#budget;
     const allowance = Math.max(
       ALLOWANCE.share * spent + (isLast ? ALLOWANCE.atEnd : 0),
@@ -254,7 +254,7 @@ export class ProgressChecker {
     first: 'early' | 'late',
     combinations: Combinations,
     limit: number,
-  ): Path | null {
+  ): SearchPath | null {
     const { length } = search.states;
     for (let count = 0; count < length && this.#budget.spent <= limit; count += 1) {
       const state = search.states[first === 'early' ? count : length - 1 - count]!;
@@ -266,13 +266,13 @@ export class ProgressChecker {
     return null;
   }
 
-  #sampleRandomRuns(limit: number): Path | null {
+  #sampleRandomRuns(limit: number): SearchPath | null {
     const prng = new Prng(1);
     const beginnings = [...this.#model.listBeginnings()];
     const singletons = new IdSets<Local>();
     for (let runs = 0; runs < RANDOM_RUNS.count; runs += 1) {
       const beginning = prng.pick(beginnings) as Beginning;
-      const transitions: Transition[] = [];
+      const transitions: LocalTransition[] = [];
       let step = takeRandomStep(this.#model, beginning.world, prng);
       for (
         ;

@@ -1,12 +1,12 @@
 import type { Prng } from '../../../util/prng.ts';
-import type { ProtocolModel, Transition, World } from './model.ts';
+import type { LocalTransition, ProtocolModel, ProtocolWorld } from './model.ts';
 
 /** Takes one of the steps in which no chart fails. Null if there is none. */
 export function takeRandomStep(
   model: ProtocolModel,
-  world: World,
+  world: ProtocolWorld,
   prng: Prng,
-): { readonly transition: Transition; readonly world: World } | null {
+): { readonly transition: LocalTransition; readonly world: ProtocolWorld } | null {
   if (model.limits.constraint?.holdsIn(world.locals) === false) return null;
   const transitions = world.locals.flatMap((local, process) => {
     const inbox = [...world.duplicable].filter(({ dest }) => model.indexOf(dest) === process);

@@ -10,15 +10,15 @@ import { SearchCoverage } from './coverage.ts';
 import {
   type CheckedCluster,
   type Choose,
+  type ClientInvocation,
   createProcess,
   type Input,
   type InternedMessage,
-  type Invocation,
+  type InternedOperation,
   NEW_NODE,
   NO_TIMER_EVENTS,
   nameOfProcess,
   type Observation,
-  type Operation,
   type Process,
   type Rewind,
 } from './processes.ts';
@@ -102,7 +102,7 @@ export class Reactions {
   readonly #outcomes = new Map<Decision, readonly Reaction[]>();
   readonly #serial = ++checkCount;
   readonly #timers = new Map<string, Input>();
-  readonly #operations = new Map<string, Operation>();
+  readonly #operations = new Map<string, InternedOperation>();
   readonly #live = new Map<ProcessState, Process>();
   readonly #samples = new Map<string, Reaction[]>();
   readonly #onStep: (isNew: boolean) => void;
@@ -119,7 +119,7 @@ export class Reactions {
     return memoize(this.messages, JSON.stringify([src, dest, body]), create);
   }
 
-  operation(client: string, { node, request }: Invocation): Operation {
+  operation(client: string, { node, request }: ClientInvocation): InternedOperation {
     return memoize(this.#operations, JSON.stringify([client, node, request]), () => ({
       type: 'operation',
       // The id is negative, so that it differs from that of any message.
@@ -131,7 +131,7 @@ export class Reactions {
   }
 
   /** The operation that a process may begin in this state; null unless it is an idle client chart with a further request. */
-  nextOperation({ process, session }: ProcessState): Operation | null {
+  nextOperation({ process, session }: ProcessState): InternedOperation | null {
     return session?.next ? this.operation(nameOfProcess(this.cluster, process)!, session.next) : null;
   }
 

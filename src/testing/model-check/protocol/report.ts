@@ -13,7 +13,7 @@ import { conclude, type Judgement, unjudged, violated } from '../../workloads/ve
 import { formatSteps } from '../counterexample.ts';
 import { jsonText, stateText } from '../model.ts';
 import { toCheckVerdict } from '../result.ts';
-import type { Conclusion, ProtocolCheck } from './check.ts';
+import type { CheckConclusion, ProtocolCheck } from './check.ts';
 import { MAX_DRAWS } from './choices.ts';
 import {
   type Counterexample,
@@ -72,7 +72,7 @@ export type ProtocolResult = {
   readonly growing?: readonly string[];
 };
 
-export function summarize(check: ProtocolCheck, conclusion: Conclusion): ProtocolResult {
+export function summarize(check: ProtocolCheck, conclusion: CheckConclusion): ProtocolResult {
   const { model, reactions, progress } = check;
   const { constraint } = model.limits;
   const judgements = judge(check, conclusion);
@@ -118,7 +118,7 @@ export function summarize(check: ProtocolCheck, conclusion: Conclusion): Protoco
   return { ...result, property, trace, ...(miss && { cycle: loop.map((one) => toStep(model, one)) }) };
 }
 
-function judge(check: ProtocolCheck, conclusion: Conclusion): Judgement[] {
+function judge(check: ProtocolCheck, conclusion: CheckConclusion): Judgement[] {
   switch (conclusion.type) {
     case 'holds':
       return judgeSearch(check);
@@ -142,7 +142,7 @@ function judge(check: ProtocolCheck, conclusion: Conclusion): Judgement[] {
 }
 
 /** The result for people. Its first line is the verdict. */
-export function formatResult(check: ProtocolCheck, conclusion: Conclusion, seconds: number): string {
+export function formatResult(check: ProtocolCheck, conclusion: CheckConclusion, seconds: number): string {
   const {
     states,
     assumptions,

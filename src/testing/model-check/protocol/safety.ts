@@ -5,15 +5,15 @@ import { Combinations } from './combinations.ts';
 import { type Local, listInFlight, type Shared } from './model.ts';
 import type { CheckedCluster, InternedMessage } from './processes.ts';
 import type { Leaf } from './search.ts';
-import type { Filter, ReachableStates } from './symbolic/reachable-states.ts';
+import type { LevelFilter, ReachableStates } from './symbolic/reachable-states.ts';
 import { type Interned, memoize } from './tables.ts';
-import { View } from './view.ts';
+import { PredicateView } from './view.ts';
 
 /** Evaluates `always` and `sometimes`, once for all states that they cannot tell apart. */
 export class SafetyChecker {
   /** The `sometimes` properties that have not held yet. */
   readonly unmet: Set<ProtocolProperty>;
-  readonly view: View;
+  readonly view: PredicateView;
   /** The number of combinations that were new to the properties. */
   evaluations = 0;
   readonly #invariants: readonly ProtocolProperty[];
@@ -47,7 +47,7 @@ export class SafetyChecker {
     const { properties } = cluster.protocol;
     this.#histories = histories;
     this.#current = { locals: [], history: histories.empty, listDuplicable: () => [] };
-    this.view = new View(cluster);
+    this.view = new PredicateView(cluster);
     this.#combinations = new Combinations(this.view.createClassifier());
     this.#invariants = properties.filter(({ kind }) => kind === 'always');
     this.unmet = new Set(properties.filter(({ kind }) => kind === 'sometimes'));
@@ -86,7 +86,7 @@ export class SafetyChecker {
   }
 
   /** Returns a filter for reachable states that violate an invariant, or null. */
-  findViolationIn(reachable: ReachableStates): Filter | null {
+  findViolationIn(reachable: ReachableStates): LevelFilter | null {
     if (this.#invariants.length + this.unmet.size === 0) return null;
     const unmet = [...this.unmet];
     const { readCount } = this.view;

@@ -1,7 +1,7 @@
 import TinyQueue from 'tinyqueue';
 import { PairMap } from '../tables.ts';
 import type { Constraint } from './constraint.ts';
-import type { Beginning, Effect, Local, ProtocolModel, Shared, Transition } from './model.ts';
+import type { Beginning, Effect, Local, LocalTransition, ProtocolModel, Shared } from './model.ts';
 import { countProcesses, type InternedMessage } from './processes.ts';
 import { hashOf, type IdSet, IdSets, isSubset, memoize } from './tables.ts';
 
@@ -55,7 +55,7 @@ type Label = {
 type Move = {
   readonly leaf: Leaf;
   readonly label: Label;
-  readonly transitions: Transition[];
+  readonly transitions: LocalTransition[];
   /** The leaf after the move; null if a bound forbids the move. Computed on first use. */
   result: Leaf | null | undefined;
   /** Whether some state has allowed it. */
@@ -77,7 +77,7 @@ export type SearchState = {
 };
 
 /** The steps from a first state to one combination of local states. */
-export type Path = { readonly beginning: Beginning; readonly transitions: readonly Transition[] };
+export type SearchPath = { readonly beginning: Beginning; readonly transitions: readonly LocalTransition[] };
 
 /** A process alone has too many states for decoupling, such as a counter without a bound. */
 export class ClosureTooLarge extends Error {}
@@ -158,9 +158,9 @@ export class ProtocolSearch {
   }
 
   /** Finds the steps that lead to one combination of a state, from the last to the first. */
-  findPath(last: SearchState, combination: readonly Local[]): Path {
+  findPath(last: SearchState, combination: readonly Local[]): SearchPath {
     const wanted = [...combination];
-    const reversed: Transition[] = [];
+    const reversed: LocalTransition[] = [];
     /** Undoes the silent transitions of a process, and returns the index of the seed at which they began. */
     const undoSilent = ({ process, inbox, outbox }: Leaf, seeds: readonly (Local | null)[]) => {
       let local = wanted[process]!;
@@ -175,7 +175,7 @@ export class ProtocolSearch {
     let state = last;
     for (; 'leaves' in state.parent; state = state.parent) {
       const { leaf: mover, label, transitions } = state.move!;
-      let taken: Transition | undefined;
+      let taken: LocalTransition | undefined;
       for (const leaf of state.parent.leaves) {
         const before = leaf === mover ? transitions.map(({ to }) => to) : leaf.locals.items;
         const seeds = before.map((local) => this.#model.receive(local, label.effect));
@@ -314,7 +314,7 @@ export class ProtocolSearch {
     inbox: IdSet<InternedMessage>,
     outbox: IdSet<InternedMessage>,
   ) {
-    const origins = new Map<Local, Transition | null>();
+    const origins = new Map<Local, LocalTransition | null>();
     for (const seed of seeds) if (seed !== null) origins.set(seed, null);
     if (!this.#isDecoupled) return origins;
     for (const local of origins.keys()) {
@@ -355,7 +355,7 @@ export class ProtocolSearch {
     return moves;
   }
 
-  #isSilent({ from, to, effect, duplicable }: Transition, outbox: IdSet<InternedMessage>): boolean {
+  #isSilent({ from, to, effect, duplicable }: LocalTransition, outbox: IdSet<InternedMessage>): boolean {
     return (
       effect === null &&
       duplicable.every((message) => outbox.items.includes(message)) &&

@@ -6,11 +6,11 @@ import {
   type ScriptedRequest,
 } from '../../../maelstrom/protocol/definition.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
-import { listMembers, roleOf } from '../../../maelstrom/protocol/roles.ts';
+import { membersByRole, roleOf } from '../../../maelstrom/protocol/roles.ts';
 import { SERVICE_NAMES } from '../../../trace/format.ts';
 import { refuseUnknownOptions, UsageError } from '../../../util/usage.ts';
 import type { ProtocolStep } from './counterexample.ts';
-import type { Stage } from './model.ts';
+import type { SearchStage } from './model.ts';
 import { indexOfClient } from './processes.ts';
 
 /** A message, as a goal sees it. */
@@ -38,7 +38,7 @@ export type StageOptions = {
 };
 
 /** The checked options. */
-export type StageRules = Pick<Stage, 'allows'> &
+export type StageRules = Pick<SearchStage, 'allows'> &
   Required<Pick<StageOptions, 'timeouts' | 'maxStates'>> & {
     /** Those of this stage and of all earlier ones. */
     readonly requests: ProtocolDefinition['requests'];
@@ -87,7 +87,7 @@ export function readStageOptions(
       'no value on a synchronous network, which delays no message and no timer',
     );
   const nodes = Array.from({ length: nodeCount }, (_, index) => `n${index + 1}`);
-  const members = new Map(Object.entries(listMembers(roles, nodes)));
+  const members = new Map(Object.entries(membersByRole(roles, nodes)));
   const resolve = (field: string, names: unknown): string[] => {
     const allowed = `a list of names, each one of ${[...nodes, ...members.keys()].join(', ')}, or c1 to c9`;
     if (!Array.isArray(names)) return refuse(field, allowed);

@@ -12,7 +12,7 @@ import { counted } from '../../../util/format.ts';
 import { explainErrors, refuseUnknownOptions, UsageError } from '../../../util/usage.ts';
 import { callPredicate, countNodes, listRequestTypes } from '../../workloads/user-protocol.ts';
 import { conclude, held, limited } from '../../workloads/verdict.ts';
-import { type Conclusion, ProtocolCheck } from './check.ts';
+import { type CheckConclusion, ProtocolCheck } from './check.ts';
 import {
   type Counterexample,
   followAll,
@@ -20,7 +20,7 @@ import {
   type ProtocolStep,
   toStep,
 } from './counterexample.ts';
-import { listInFlight, ProtocolModel, type Stage } from './model.ts';
+import { listInFlight, ProtocolModel, type SearchStage } from './model.ts';
 import type { InternedMessage } from './processes.ts';
 import type { Reactions } from './reactions.ts';
 import { formatRun, formatViolation } from './report.ts';
@@ -192,7 +192,7 @@ class StageSearch {
    * The types of requests are checked afterwards, because a request may be computed from a reply.
    * @throws UsageError if a client has sent an unknown one
    */
-  #search(): Conclusion {
+  #search(): CheckConclusion {
     const conclusion = this.#check.run();
     const calls = this.#check.model.histories.listAll().flat();
     for (const call of new Map(calls.map((one) => [one.request.type, one])).values()) {
@@ -239,7 +239,7 @@ class StageSearch {
       : null;
   }
 
-  #createStage(reactions: Reactions): Stage {
+  #createStage(reactions: Reactions): SearchStage {
     const runs = this.#replay(reactions, this.#prefix, this.#rules.firstSteps);
     const beginnings = runs.map(({ beginning, worlds }) => ({
       starts: beginning.starts,
@@ -294,7 +294,7 @@ class StageSearch {
     return { ...this.#prefix, starts, stages: [...this.#prefix.stages, stage] };
   }
 
-  #toError(conclusion: Conclusion): Error {
+  #toError(conclusion: CheckConclusion): Error {
     if (conclusion.type === 'nondeterminism') return new Error(conclusion.property);
     if (conclusion.type === 'counterexample') {
       const { run, headings } = this.#retrace(this.#extend(conclusion.counterexample));

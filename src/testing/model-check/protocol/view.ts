@@ -21,7 +21,7 @@ const STATES = Symbol('states');
  * Passes the nodes to functions of the user, and records what they read of each role. A pure function gives the same
  * result on snapshots that agree in all that it has read, so those need one evaluation.
  */
-export class View {
+export class PredicateView {
   /** Whether a function has read `down`. */
   readsDown = false;
   /** The number of different reads of snapshots. When it grows, earlier classes may be too coarse. */

@@ -32,18 +32,18 @@ import type { History } from './clients.ts';
 import { FaultFreeRun, type Miss } from './fault-free-run.ts';
 import type { Local, ProtocolModel } from './model.ts';
 import { ProbedRun, type ProbedRunOptions } from './probed-run.ts';
-import { type CheckedCluster, type Invocation, indexOfClient } from './processes.ts';
+import { type CheckedCluster, type ClientInvocation, indexOfClient } from './processes.ts';
 import { memoize } from './tables.ts';
 
 /** What a run violates. If a workload's checker has found it, there are its explanation and the calls that it has read. */
-export type Violation = {
+export type RunViolation = {
   readonly property: string;
   readonly explanation?: string;
   readonly calls?: readonly ClientCall[];
 };
 
 /** A violation in a run without faults. */
-export type MissedGoal = Violation & { readonly miss: Miss };
+export type MissedGoal = RunViolation & { readonly miss: Miss };
 
 /** The time that a node has to serve a final read, and the client's timeout and pause between attempts, as in `sim`. */
 const FINAL_READS = { deadlineMs: RECOVERY_MS, timeoutMs: 1000, pauseMs: 100 };
@@ -62,13 +62,13 @@ export class WorkloadChecker {
   /** The type of a final read for which the chart has no transition. The workload is then not judged. */
   unhandledRequest: string | null = null;
   /** The verdict on each history before the final reads. */
-  readonly verdicts = new Map<History, Violation | null>();
+  readonly verdicts = new Map<History, RunViolation | null>();
   /** The nodes that get the final reads and the probes of a recovery. */
   readonly servers: readonly string[];
   /** The first calls of the protocol's clients, and the later ones that need no earlier reply. */
   readonly scriptedCalls: readonly ClientCall[];
   readonly #cluster: CheckedCluster;
-  readonly #finalVerdicts = new Map<string, Violation | null>();
+  readonly #finalVerdicts = new Map<string, RunViolation | null>();
 
   constructor(cluster: CheckedCluster) {
     this.#cluster = cluster;
@@ -83,7 +83,7 @@ export class WorkloadChecker {
   }
 
   /** The operations of a call that has no others before it; none if the workload has no such request. */
-  listOperations(invocation: Invocation): ReturnType<ProtocolWorkload['toOperations']> {
+  listOperations(invocation: ClientInvocation): ReturnType<ProtocolWorkload['toOperations']> {
     const call = toOpenCall('c0', invocation);
     return this.workload.toOperations(call, [call]);
   }
@@ -115,7 +115,7 @@ export class WorkloadChecker {
   }
 
   /** @throws UsageError if the checker cannot judge the protocol's requests */
-  findViolation(history: History): Violation | null {
+  findViolation(history: History): RunViolation | null {
     const { calls } = history;
     return memoize(this.verdicts, history, () => {
       for (const call of calls) {
@@ -157,7 +157,7 @@ export class WorkloadChecker {
     return violation && { ...violation, miss: settled };
   }
 
-  #makeFinalCalls(run: FaultFreeRun): Violation | null {
+  #makeFinalCalls(run: FaultFreeRun): RunViolation | null {
     const { protocol } = this.#cluster;
     const calls = [...run.history.calls];
     const clients = this.createClients();
@@ -166,7 +166,7 @@ export class WorkloadChecker {
     const process = protocol.requests.length;
     let client = protocol.client === null ? run.addClient() : '';
     /** Repeats a call until the node serves it. */
-    const perform = (call: Call): Violation | null => {
+    const perform = (call: Call): RunViolation | null => {
       const { node, request } = call;
       for (const deadlineMs = run.nowMs + FINAL_READS.deadlineMs; run.nowMs < deadlineMs; ) {
         const findReply = run.begin(client, call, { timeoutMs: FINAL_READS.timeoutMs, keepsHistory: false });
@@ -251,7 +251,7 @@ export class WorkloadChecker {
     events: readonly HistoryEvent[],
     calls: readonly ClientCall[],
     { isUnfinished }: { readonly isUnfinished: boolean },
-  ): Violation | null {
+  ): RunViolation | null {
     const { name, rule: property } = this.workload;
     try {
       const { valid, anomalies } = this.workload.check(events, {
@@ -273,7 +273,7 @@ export class WorkloadChecker {
   }
 }
 
-function toOpenCall(client: string, { node, request }: Invocation): ClientCall {
+function toOpenCall(client: string, { node, request }: ClientInvocation): ClientCall {
   return { client, node, request, reply: null, start: 1, end: Number.POSITIVE_INFINITY };
 }
 

@@ -3,7 +3,7 @@ import { element, escaped, line, rounded, text } from '../../../util/html/markup
 import { svg } from '../../../util/html/plot.ts';
 import { type Contradiction, KEY_DOES_NOT_EXIST, type RecordedOperation } from '../../histories/index.ts';
 import { clientOf } from '../../histories/operations.ts';
-import { actionOf, outcomeOf } from '../data.ts';
+import { actionOf, reportedOutcome } from '../data.ts';
 
 const NAME = 66;
 const ROW = 54;
@@ -51,7 +51,7 @@ export function drawContradiction({ title, operations, culprits, labels }: Contr
     const culprit = culprits.includes(operation) ? ' culprit' : '';
     return {
       operation,
-      kind: `${/(read|poll)$/.test(f) ? 'reads' : 'writes'} ${outcomeOf(operation)}${culprit}`,
+      kind: `${/(read|poll)$/.test(f) ? 'reads' : 'writes'} ${reportedOutcome(operation)}${culprit}`,
       label: labelOf(operation),
       detail: detailOf(operation),
       from: places.get(invocation.index) ?? end,
@@ -108,7 +108,7 @@ function placesOf(
 function detailOf(operation: RecordedOperation): string {
   const { node, token } = operation.invocation;
   const { ts, shownIndex, error } = operation.completion ?? {};
-  const outcome = outcomeOf(operation);
+  const outcome = reportedOutcome(operation);
   const details = [node === undefined ? '' : `at ${shortened(node, MAX_NODE_LETTERS)}`];
   // The last digits of a timestamp distinguish those in one picture. The history contains all digits.
   if (ts !== undefined) details.push(`ts ${(ts % 1000).toFixed(3)}`);

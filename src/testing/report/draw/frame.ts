@@ -4,7 +4,7 @@ import { svg, ticksOf, timeText, yAxis } from '../../../util/html/plot.ts';
 import type { RunData, ShownOperation } from '../data.ts';
 
 /** The visible period of a run, and the width of the picture in pixels. */
-export type View = {
+export type Viewport = {
   readonly fromMs: number;
   readonly toMs: number;
   readonly width: number;
@@ -15,7 +15,7 @@ export type View = {
 /**
  * Draws a picture of a run as one SVG element. The same code draws it when the page is written, and in the browser.
  */
-export type Draw = (run: RunData, view: View) => string;
+export type Draw = (run: RunData, view: Viewport) => string;
 
 /** The space on the left for names and numbers, the same in all pictures, so that equal times are aligned. */
 export const LEFT = 78;
@@ -34,17 +34,17 @@ const TICK = 110;
 const LETTER = 6.4;
 
 /** The width of the plot without its margins, in pixels. */
-export function plotWidth({ width }: View): number {
+export function plotWidth({ width }: Viewport): number {
   return Math.max(40, width - LEFT - RIGHT);
 }
 
 /** Converts times to positions, in pixels from the left of the plot. */
-export function scaleOf(view: View): (timeMs: number) => number {
+export function scaleOf(view: Viewport): (timeMs: number) => number {
   const perMs = plotWidth(view) / Math.max(0.001, view.toMs - view.fromMs);
   return (timeMs) => (timeMs - view.fromMs) * perMs;
 }
 
-export type Picture = {
+export type ReportPicture = {
   readonly name: string;
   /** A description for screen readers. */
   readonly label: string;
@@ -65,7 +65,7 @@ export type Picture = {
 };
 
 /** Draws a picture with its time axis, and with thin lanes for the faults. */
-export function picture(run: RunData, view: View, about: Picture): string {
+export function picture(run: RunData, view: Viewport, about: ReportPicture): string {
   const { name, label, height, left, hasValues, marks, faults, nothing } = about;
   const x = scaleOf(view);
   const inner = plotWidth(view);
@@ -97,7 +97,7 @@ export function picture(run: RunData, view: View, about: Picture): string {
   return svg({ width: view.width, height: full, label, content }, { class: `plot ${name}` });
 }
 
-function timeAxis(view: View, height: number, hasLabels: boolean): string[] {
+function timeAxis(view: Viewport, height: number, hasLabels: boolean): string[] {
   const x = scaleOf(view);
   const inner = plotWidth(view);
   const ticks = ticksOf(view.fromMs, view.toMs, inner / TICK);
@@ -113,7 +113,7 @@ function timeAxis(view: View, height: number, hasLabels: boolean): string[] {
 }
 
 /** A lane for each kind of fault. It shows when at least one such fault was present. */
-function faultLanes({ faults }: RunData, view: View, top: number): string[] {
+function faultLanes({ faults }: RunData, view: Viewport, top: number): string[] {
   const x = scaleOf(view);
   const lasting = faults.filter(({ fromMs, toMs }) => toMs > fromMs);
   return [...group(lasting, ({ name }) => name)].map(([name, some], lane) => {
@@ -164,7 +164,7 @@ export type Bar = {
 };
 
 /** Draws a period as a bar; nothing if it is not visible. */
-export function bar(view: View, { fromMs, toMs, y, height, appearance, title, labels }: Bar): string {
+export function bar(view: Viewport, { fromMs, toMs, y, height, appearance, title, labels }: Bar): string {
   const x = scaleOf(view);
   const [left, right] = [Math.max(0, x(fromMs)), Math.min(plotWidth(view), x(toMs))];
   if (right < left) return '';

@@ -1,7 +1,7 @@
 import { groups } from 'd3-array';
 import { fromJson } from '../../../../machines/json.ts';
 import { counted, formatNumber, formatSeconds } from '../../../util/format.ts';
-import { drawLamport, type LamportMessage, type Note } from '../../../util/html/lamport.ts';
+import { type DiagramNote, drawLamport, type LamportMessage } from '../../../util/html/lamport.ts';
 import { legend } from '../../../util/html/markup.ts';
 import { svg } from '../../../util/html/plot.ts';
 import type { LoggedMessage } from '../../../util/message-log.ts';
@@ -75,13 +75,13 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
 }
 
 /** The starts and ends of the faults that last while these messages are sent. */
-function describeFaults(faults: readonly ShownFault[], arrows: readonly LamportMessage[]): Note[] {
+function describeFaults(faults: readonly ShownFault[], arrows: readonly LamportMessage[]): DiagramNote[] {
   const times = arrows
     .flatMap(({ timeMs, arrivedMs }) => [timeMs, arrivedMs ?? timeMs])
     .sort((a, b) => a - b);
   const notes = faults
     .filter(({ toMs }) => toMs >= (times[0] ?? 0))
-    .flatMap(({ name, what, colour, fromMs, toMs, ended }): Note[] => {
+    .flatMap(({ name, what, colour, fromMs, toMs, ended }): DiagramNote[] => {
       const look = { mark: 'across', attributes: faultAppearance(colour) } as const;
       const start = { ...look, timeMs: fromMs, words: `${faultWords(name)}: ${what}` };
       const end = { ...look, timeMs: toMs, words: `${faultWords(name)} ends` };

@@ -9,11 +9,11 @@ import {
   type Draw,
   faultAppearance,
   faultWords,
-  type Picture,
   picture,
   plotWidth,
+  type ReportPicture,
   scaleOf,
-  type View,
+  type Viewport,
 } from './frame.ts';
 import { drawTimeline } from './timeline.ts';
 
@@ -59,10 +59,10 @@ const messages: Draw = (run, view) => {
 /** Draws how often things happened a second, as bars that are stacked by kind. */
 function rates(
   run: RunData,
-  view: View,
+  view: Viewport,
   widthMs: number,
   series: readonly (readonly [kind: string, counts: readonly number[]])[],
-  about: Pick<Picture, 'name' | 'label' | 'faults' | 'nothing'>,
+  about: Pick<ReportPicture, 'name' | 'label' | 'faults' | 'nothing'>,
 ): string {
   const x = scaleOf(view);
   // Combines windows until each bar is wide enough to be seen.
@@ -95,7 +95,7 @@ function rates(
   });
 }
 
-function windowNote(view: View, widthMs: number): string {
+function windowNote(view: Viewport, widthMs: number): string {
   return text(plotWidth(view) - 4, 10, `windows of ${formatMs(widthMs)}`, 'window', 'end');
 }
 
@@ -160,7 +160,11 @@ const faults: Draw = (run, view) => {
   });
 };
 
-function faultBar(view: View, { name, colour, what, fromMs, toMs, ended }: ShownFault, y: number): string {
+function faultBar(
+  view: Viewport,
+  { name, colour, what, fromMs, toMs, ended }: ShownFault,
+  y: number,
+): string {
   const words = what === '' ? name : `${name}: ${what}`;
   if (toMs > fromMs) {
     const title = `${words} (${formatMs(fromMs)} to ${formatMs(toMs)}${ended ? '' : ', the end of the run'})`;

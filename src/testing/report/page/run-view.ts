@@ -1,7 +1,7 @@
 import { least } from 'd3-array';
 import { timeText } from '../../../util/html/plot.ts';
 import type { RunData, ShownOperation } from '../data.ts';
-import { LEFT, plotWidth, type View } from '../draw/frame.ts';
+import { LEFT, plotWidth, type Viewport } from '../draw/frame.ts';
 import { PICTURES } from '../draw/pictures.ts';
 import { laneAt } from '../draw/timeline.ts';
 import { type TimeRange, within, zoomed } from './window.ts';
@@ -149,7 +149,7 @@ export class RunView {
     return this.#range.toMs - this.#range.fromMs;
   }
 
-  get #view(): View {
+  get #view(): Viewport {
     return { ...this.#range, width: Math.floor(this.#panels[0]?.clientWidth ?? 1), chosen: this.#chosen };
   }
 

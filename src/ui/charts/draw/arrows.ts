@@ -4,7 +4,7 @@ import {
   type TransitionModel,
   withInner,
 } from '../../../runtime/introspection/model.ts';
-import type { Content } from './content.ts';
+import type { BoxContent } from './content.ts';
 
 /**
  * The ids of the marks inside a state: the dot that points to its initial state, and the box "any state", from which
@@ -26,12 +26,12 @@ export type Arrow = {
     readonly isBack: boolean;
   }[];
   readonly transitions: readonly TransitionModel[];
-  readonly label: Content;
+  readonly label: BoxContent;
 };
 
 export function arrowsOf(
   { root, isOverview }: ChartModel,
-  label: (transitions: readonly TransitionModel[]) => Content,
+  label: (transitions: readonly TransitionModel[]) => BoxContent,
 ): Arrow[] {
   const all = withInner(root);
   const order = new Map(all.map(({ id }, index) => [id, index]));

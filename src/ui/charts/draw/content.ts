@@ -5,7 +5,7 @@ import type {
   StateModel,
   TransitionModel,
 } from '../../../runtime/introspection/model.ts';
-import { type Block, balanced, flow, type Role, type Span, stack, words } from './text.ts';
+import { type Block, balanced, flow, stack, type TextRole, type TextSpan, words } from './text.ts';
 
 /** Arranges the text in the boxes of states and on arrows. */
 
@@ -18,7 +18,7 @@ export type Placed = {
 };
 
 /** The content of a box. `rules` are the vertical positions of separating lines. */
-export type Content = {
+export type BoxContent = {
   readonly width: number;
   readonly height: number;
   readonly placed: readonly Placed[];
@@ -43,7 +43,7 @@ const NOTE_WIDTH = 560;
 /** The diameter of the circle for a history state. */
 const HISTORY_SIZE = 28;
 
-export const ROLES: { readonly [kind in ActionKind]: Role } = {
+export const ROLES: { readonly [kind in ActionKind]: TextRole } = {
   'updates the context': 'update',
   'emits effects': 'effect',
   'is not implemented here': 'words',
@@ -57,17 +57,17 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
   const kinds = new Map(actions.map(({ name, kind }) => [name, kind]));
 
   /** `/ update, ›effect`, in the order of execution. */
-  function actionWords(names: readonly string[]): Span[][] {
+  function actionWords(names: readonly string[]): TextSpan[][] {
     return names.map((name, index) => {
       const kind = kinds.get(baseName(name)) ?? 'is not implemented here';
-      const span: Span = { role: ROLES[kind], text: kind === 'emits effects' ? `›${name}` : name };
-      const before: Span[] = index === 0 ? [{ role: 'mark', text: '/ ' }] : [];
-      const after: Span[] = index === names.length - 1 ? [] : [{ role: 'mark', text: ',' }];
+      const span: TextSpan = { role: ROLES[kind], text: kind === 'emits effects' ? `›${name}` : name };
+      const before: TextSpan[] = index === 0 ? [{ role: 'mark', text: '/ ' }] : [];
+      const after: TextSpan[] = index === names.length - 1 ? [] : [{ role: 'mark', text: ',' }];
       return [...before, span, ...after];
     });
   }
 
-  function transitionWords(event: readonly Span[][], transition: TransitionModel): Span[][] {
+  function transitionWords(event: readonly TextSpan[][], transition: TransitionModel): TextSpan[][] {
     return [
       ...event,
       ...conditionWords(transition),
@@ -77,7 +77,7 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
   }
 
   /** The label of an arrow, with a row for each of its transitions. */
-  function label(transitions: readonly TransitionModel[], maxWidth: number): Content {
+  function label(transitions: readonly TransitionModel[], maxWidth: number): BoxContent {
     const rows = transitions.map((transition) => ({
       block: flow(transitionWords(eventWords(transition), transition), maxWidth, INDENT),
       transitions: [transition],
@@ -88,12 +88,12 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
   /** The rows for everything that happens without leaving the state: entry and exit actions, and event handlers. */
   function rowsOf(state: StateModel, maxWidth: number): Row[] {
     const { entry, exit, transitions, invoked, tags } = state;
-    const row = (parts: readonly (readonly Span[])[], about: readonly TransitionModel[]): Row => ({
+    const row = (parts: readonly (readonly TextSpan[])[], about: readonly TransitionModel[]): Row => ({
       block: flow(parts, maxWidth, INDENT),
       transitions: about,
     });
-    const keyword = (text: string): Span[] => [{ role: 'mark', text }];
-    const listed = (names: readonly string[]): Span[][] =>
+    const keyword = (text: string): TextSpan[] => [{ role: 'mark', text }];
+    const listed = (names: readonly string[]): TextSpan[][] =>
       names.map((text, index) => [{ role: 'words', text: index === names.length - 1 ? text : `${text},` }]);
     const own = [
       ...(tags.length === 0 ? [] : [row([keyword('tags'), ...listed(tags)], [])]),
@@ -115,7 +115,7 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
   }
 
   /** The box of a state, with its name, its description and its rows. A box that would be too tall is made wider. */
-  function box(state: StateModel, maxWidth: number): Content {
+  function box(state: StateModel, maxWidth: number): BoxContent {
     if (state.type === 'history') {
       const block = flow(words('name', state.isDeep ? 'H*' : 'H'), maxWidth);
       const placed = [{ x: (HISTORY_SIZE - block.width) / 2, y: 6, block, transitions: [] }];
@@ -127,7 +127,7 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
   }
 
   /** Arranges the rows in as many columns as fit. */
-  function boxWithin(state: StateModel, maxWidth: number): Content {
+  function boxWithin(state: StateModel, maxWidth: number): BoxContent {
     const inner = maxWidth - 2 * PADDING;
     const name = words('name', state.key);
     const note = words('note', state.description);
@@ -156,23 +156,23 @@ export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'is
 }
 
 /** The name of the guard; `else` if there is none, but an earlier transition for the event has one. */
-function conditionWords({ guard, index, words: said }: TransitionModel): Span[][] {
+function conditionWords({ guard, index, words: said }: TransitionModel): TextSpan[][] {
   if (said !== undefined) return [];
   if (guard !== null) return [[{ role: 'guard', text: `[${guard}]` }]];
   return index === 0 ? [] : [[{ role: 'mark', text: '[else]' }]];
 }
 
-function targetWords({ leadsTo }: TransitionModel): Span[][] {
+function targetWords({ leadsTo }: TransitionModel): TextSpan[][] {
   return leadsTo === undefined ? [] : [[{ role: 'words', text: `→ ${leadsTo}` }]];
 }
 
 /** The first words of an arrow's label: the event, or the text from an overview, which may be broken into lines. */
-function eventWords(transition: TransitionModel): Span[][] {
+function eventWords(transition: TransitionModel): TextSpan[][] {
   return transition.words === undefined ? [eventWord(transition)] : words('words', transition.words);
 }
 
 /** Events that a caller sends are bold, and those that XState makes are not. */
-function eventWord({ event, label }: TransitionModel): Span[] {
+function eventWord({ event, label }: TransitionModel): TextSpan[] {
   return [{ role: event === label ? 'event' : 'words', text: label }];
 }
 
@@ -195,7 +195,7 @@ function columns(
   columnWidth: number,
   count: number,
   { padding }: { readonly padding: number },
-): Content {
+): BoxContent {
   const total = rows.reduce((sum, { block }) => sum + block.height + ROW_GAP, 0);
   const placed: Placed[] = [];
   let column = 0;

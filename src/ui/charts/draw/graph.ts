@@ -11,7 +11,7 @@ import type { Size } from './geometry.ts';
 /** The direction of the arrows: from top to bottom, or from left to right. */
 export type Direction = 'DOWN' | 'RIGHT';
 
-export type Part = {
+export type GraphPart = {
   /** In an overview, the top state has no frame and no text, and the frames of other states are smaller. */
   readonly isOverview: boolean;
   /** The state whose inner states are laid out. */
@@ -81,7 +81,7 @@ const WRAPPED: LayoutOptions = { 'elk.layered.wrapping.strategy': 'MULTI_EDGE' }
 const ON_THE_LINE: LayoutOptions = { 'elk.edgeLabels.inline': 'true' };
 
 /** The graph of a part: its top state with all inner states that are not laid out yet. */
-export function graphOf(part: Part, direction: Direction): ElkNode {
+export function graphOf(part: GraphPart, direction: Direction): ElkNode {
   const { top, arrows, done, textOf, isOverview } = part;
   const isInRows =
     top.children.length > 0 &&

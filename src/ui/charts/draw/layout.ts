@@ -2,7 +2,7 @@ import type { ELK, ElkNode } from 'elkjs/lib/elk-api.js';
 import { type ChartModel, type StateModel, withInner } from '../../../runtime/introspection/model.ts';
 import { type Arrow, arrowsOf } from './arrows.ts';
 import { isLarge, isLong } from './compact.ts';
-import { type Content, writer } from './content.ts';
+import { type BoxContent, writer } from './content.ts';
 import { moved, overlap, type Point, type Rect, type Size, straightened } from './geometry.ts';
 import { type Direction, graphOf } from './graph.ts';
 
@@ -15,7 +15,7 @@ export type Scene = Size & {
   readonly lines: ReadonlyMap<string, readonly Point[]>;
   /** The positions of labels, by the id of the arrow's first line. */
   readonly labels: ReadonlyMap<string, Point>;
-  readonly contents: ReadonlyMap<string, Content>;
+  readonly contents: ReadonlyMap<string, BoxContent>;
   /** Whether a long sequence of states is one column, because the library broke an arrow when it wrapped them. */
   readonly hasFailedWrap?: boolean;
 };
@@ -150,7 +150,7 @@ async function layoutInOneWay(
         return [state.id, write.box(state, isFrame ? (widths.get(state.id) ?? limits.frame) : limits.box)];
       }),
     );
-  const run = async (contents: ReadonlyMap<string, Content>, widths: ReadonlyMap<string, number>) => {
+  const run = async (contents: ReadonlyMap<string, BoxContent>, widths: ReadonlyMap<string, number>) => {
     const textOf = (state: StateModel) => contents.get(state.id)!;
     const leastWidth = (state: StateModel) => widths.get(state.id) ?? textOf(state).width;
     const graph = await layOut(
@@ -185,7 +185,7 @@ function isConnected({ arrows, lines, rects }: Scene): boolean {
 function sceneOf(
   graph: ElkNode,
   arrows: readonly Arrow[],
-  texts: ReadonlyMap<string, Content>,
+  texts: ReadonlyMap<string, BoxContent>,
   done: ReadonlyMap<string, Scene>,
 ): Scene {
   const rects = new Map<string, Rect>(rectsOf(graph.children ?? []));

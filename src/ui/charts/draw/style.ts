@@ -15,7 +15,7 @@ export function drawingStyle(rules: string): string {
  * The style of a drawing, for light and dark mode. The background is opaque, because a dark page may show the drawing
  * in light mode: an SVG file only knows the setting of the system.
  */
-export const STYLE = drawingStyle(`
+export const CHART_STYLE = drawingStyle(`
 .chart { font-family: ${FONTS}; }
 .chart .card { fill: var(--paper); }
 .chart .box { fill: var(--inner); stroke: var(--edge); stroke-width: 1.2; }

@@ -7,11 +7,11 @@ import {
 import { escaped } from '../../../util/html/markup.ts';
 import type { Arrow } from './arrows.ts';
 import { anyOf, dotOf } from './arrows.ts';
-import { type Content, ROLES } from './content.ts';
+import { type BoxContent, ROLES } from './content.ts';
 import { moved, overlap, type Point, type Rect, spanned } from './geometry.ts';
 import type { Scene } from './layout.ts';
-import { STYLE } from './style.ts';
-import { LINE_HEIGHT, type Line, measure, type Role, type Span } from './text.ts';
+import { CHART_STYLE } from './style.ts';
+import { LINE_HEIGHT, measure, type TextLine, type TextRole, type TextSpan } from './text.ts';
 
 /**
  * Writes a drawing as SVG. Numbers are rounded to a tenth of a pixel, so that the same chart always gives the same
@@ -25,13 +25,13 @@ const BEND = 7;
 const TIP = 8;
 
 /** Explains the kinds of text in a chart: `event [guard] / update of the context, ›effect`. */
-function legendOf({ isOverview, guards, actions }: ChartModel): Span[] {
+function legendOf({ isOverview, guards, actions }: ChartModel): TextSpan[] {
   if (isOverview || guards.length + actions.length === 0) return [];
-  const guard: Span[] = [
+  const guard: TextSpan[] = [
     { role: 'mark', text: ' ' },
     { role: 'guard', text: '[guard]' },
   ];
-  const done: Span[] = [
+  const done: TextSpan[] = [
     { role: 'update', text: 'update of the context' },
     { role: 'effect', text: '›effect' },
     { role: 'words', text: 'action' },
@@ -41,7 +41,7 @@ function legendOf({ isOverview, guards, actions }: ChartModel): Span[] {
   return [
     { role: 'event', text: 'event' },
     ...(guards.length === 0 ? [] : guard),
-    ...shown.flatMap((span, index): Span[] => [{ role: 'mark', text: index === 0 ? ' / ' : ', ' }, span]),
+    ...shown.flatMap((span, index): TextSpan[] => [{ role: 'mark', text: index === 0 ? ' / ' : ', ' }, span]),
   ];
 }
 
@@ -60,7 +60,7 @@ export function svgOf(chart: ChartModel, scene: Scene): string {
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" class="chart" role="img" xml:space="preserve" width="${width}" height="${height}" viewBox="${-MARGIN} ${-MARGIN} ${width} ${height}">`,
     `<title>${root.key === '' ? 'A statechart' : `The statechart ${escaped(title)}`}</title>`,
-    `<style>\n${STYLE}\n</style>`,
+    `<style>\n${CHART_STYLE}\n</style>`,
     `<rect class="card" x="${-MARGIN}" y="${-MARGIN}" width="${width}" height="${height}" rx="10"/>`,
     // Arrows to inner states are drawn above the frame of a state, and below its text.
     ...framed.map((state) => stateOf(scene, state, [])),
@@ -160,7 +160,7 @@ function arrowOf(scene: Scene, { source, lines, transitions, label }: Arrow): st
   ].join('\n');
 }
 
-function contentOf({ placed }: Content, at: Point, source: string): string[] {
+function contentOf({ placed }: BoxContent, at: Point, source: string): string[] {
   return placed.map(({ x, y, block, transitions }) => {
     const lines = block.lines.map((line, index) =>
       lineOf(line, at.x + x + line.indent, at.y + y + (index + 0.78) * LINE_HEIGHT),
@@ -171,8 +171,8 @@ function contentOf({ placed }: Content, at: Point, source: string): string[] {
 }
 
 /** @param anchor `end` right-aligns the line, so that it never extends beyond `x`, even in a wider font */
-function lineOf({ spans, width }: Line, x: number, y: number, anchor: 'start' | 'end' = 'start'): string {
-  const pieces = spans.map(({ role, text }: Span) => `<tspan class="${role}">${escaped(text)}</tspan>`);
+function lineOf({ spans, width }: TextLine, x: number, y: number, anchor: 'start' | 'end' = 'start'): string {
+  const pieces = spans.map(({ role, text }: TextSpan) => `<tspan class="${role}">${escaped(text)}</tspan>`);
   const end = anchor === 'end' ? ' text-anchor="end"' : '';
   return `<text x="${n(x)}" y="${n(y)}"${end} textLength="${n(width)}" lengthAdjust="spacingAndGlyphs">${pieces.join('')}</text>`;
 }
@@ -185,7 +185,7 @@ export function withFittedSpans(svg: string): string {
   const line = /<text x="([^"]*)" y="([^"]*)"( text-anchor="end")? textLength="([^"]*)" [^>]*>(.*?)<\/text>/g;
   return svg.replace(line, (_line, start: string, y: string, isEnd, length: string, pieces: string) => {
     let x = Number(start) - (isEnd ? Number(length) : 0);
-    const fitted = pieces.replace(/<tspan class="(\w+)">(.*?)</g, (_piece, role: Role, text: string) => {
+    const fitted = pieces.replace(/<tspan class="(\w+)">(.*?)</g, (_piece, role: TextRole, text: string) => {
       const width = measure([
         { role, text: text.replace(/&(\w+|#\d+);/g, (entity) => UNESCAPED.get(entity) ?? entity) },
       ]);

@@ -3,12 +3,12 @@ import { widthOf } from './glyphs.ts';
 /** Breaks text in several styles into lines that fit into a width. */
 
 /** The style of a piece of text. Drawings have a CSS class for each. */
-export type Role = 'name' | 'event' | 'words' | 'guard' | 'update' | 'effect' | 'note' | 'mark';
+export type TextRole = 'name' | 'event' | 'words' | 'guard' | 'update' | 'effect' | 'note' | 'mark';
 
-export type Span = { readonly role: Role; readonly text: string };
+export type TextSpan = { readonly role: TextRole; readonly text: string };
 
-export type Line = {
-  readonly spans: readonly Span[];
+export type TextLine = {
+  readonly spans: readonly TextSpan[];
   /** The distance from the left edge of the block, in pixels. */
   readonly indent: number;
   /** The width in pixels, without the indentation. */
@@ -16,9 +16,9 @@ export type Line = {
 };
 
 /** Lines below each other, with their total size in pixels. */
-export type Block = { readonly lines: readonly Line[]; readonly width: number; readonly height: number };
+export type Block = { readonly lines: readonly TextLine[]; readonly width: number; readonly height: number };
 
-const SIZES: { readonly [role in Role]: number } = {
+const SIZES: { readonly [role in TextRole]: number } = {
   name: 14,
   event: 12,
   words: 12,
@@ -28,17 +28,17 @@ const SIZES: { readonly [role in Role]: number } = {
   note: 11.5,
   mark: 12,
 };
-const BOLD: ReadonlySet<Role> = new Set(['name', 'event']);
+const BOLD: ReadonlySet<TextRole> = new Set(['name', 'event']);
 
 export const LINE_HEIGHT = 15;
 
 /** The font size in pixels, and the weight. */
-export function fontOf(role: Role): { readonly size: number; readonly bold: boolean } {
+export function fontOf(role: TextRole): { readonly size: number; readonly bold: boolean } {
   return { size: SIZES[role], bold: BOLD.has(role) };
 }
 
 /** The width of spans on one line, in pixels. */
-export function measure(spans: readonly Span[]): number {
+export function measure(spans: readonly TextSpan[]): number {
   return spans.reduce((sum, { role, text }) => {
     const { size, bold } = fontOf(role);
     return sum + widthOf(text, size, bold);
@@ -50,8 +50,8 @@ export function measure(spans: readonly Span[]): number {
  * indented.
  * @param words each a list of spans that stay together. A space is added between two words
  */
-export function flow(words: readonly (readonly Span[])[], maxWidth: number, indent = 0): Block {
-  const lines: { spans: Span[]; indent: number }[] = [];
+export function flow(words: readonly (readonly TextSpan[])[], maxWidth: number, indent = 0): Block {
+  const lines: { spans: TextSpan[]; indent: number }[] = [];
   for (const word of words) {
     const last = lines.at(-1);
     const longer = last === undefined ? [] : joined([...last.spans, ...spaced(word)]);
@@ -62,7 +62,7 @@ export function flow(words: readonly (readonly Span[])[], maxWidth: number, inde
 }
 
 /** Like `flow`, but with lines of similar length. */
-export function balanced(words: readonly (readonly Span[])[], maxWidth: number): Block {
+export function balanced(words: readonly (readonly TextSpan[])[], maxWidth: number): Block {
   const widest = flow(words, maxWidth);
   let best = widest;
   for (let narrower = maxWidth; narrower > maxWidth / 2; narrower -= 4) {
@@ -78,27 +78,27 @@ export function stack(blocks: readonly Block[]): Block {
   return block(blocks.flatMap(({ lines }) => lines));
 }
 
-function block(lines: readonly Line[]): Block {
+function block(lines: readonly TextLine[]): Block {
   const width = Math.max(0, ...lines.map((line) => line.indent + line.width));
   return { lines, width, height: lines.length * LINE_HEIGHT };
 }
 
 /** Splits plain text into words of one style. */
-export function words(role: Role, text: string): Span[][] {
+export function words(role: TextRole, text: string): TextSpan[][] {
   return text
     .split(/\s+/)
     .filter((word) => word !== '')
     .map((word) => [{ role, text: word }]);
 }
 
-function spaced(word: readonly Span[]): Span[] {
+function spaced(word: readonly TextSpan[]): TextSpan[] {
   const [first, ...rest] = word;
   return first === undefined ? [] : [{ role: 'mark', text: ' ' }, first, ...rest];
 }
 
 /** Combines neighbouring spans of the same style, including the space between them. */
-function joined(spans: readonly Span[]): Span[] {
-  const all: Span[] = [];
+function joined(spans: readonly TextSpan[]): TextSpan[] {
+  const all: TextSpan[] = [];
   for (const [index, span] of spans.entries()) {
     const last = all.at(-1);
     const isGap = span.text === ' ' && spans[index + 1]?.role === last?.role;

@@ -1,7 +1,7 @@
 import type { ChartModel } from '../../../runtime/introspection/model.ts';
 import { escaped } from '../../../util/html/markup.ts';
 import { drawModel } from '../draw/index.ts';
-import { drawingStyle, STYLE } from '../draw/style.ts';
+import { CHART_STYLE, drawingStyle } from '../draw/style.ts';
 import { overviewOf } from '../overview.ts';
 import { LEGEND, type Section, sectionsOf } from '../sections.ts';
 import { fileForEach } from './format.ts';
@@ -75,7 +75,7 @@ ${contents.join('\n')}
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>${escaped(charts.length === 1 ? (charts[0]?.title ?? '') : 'Statecharts')}</title>
 <style>
-${STYLE}
+${CHART_STYLE}
 ${HOVER_STYLE}
 ${PAGE_STYLE}
 </style>
@@ -110,7 +110,7 @@ const PAGE_WIDTH = 1184;
  * the default.
  */
 async function figureOf(chart: ChartModel, caption: string): Promise<string> {
-  const drawing = (await drawModel(chart)).replace(`<style>\n${STYLE}\n</style>\n`, '');
+  const drawing = (await drawModel(chart)).replace(`<style>\n${CHART_STYLE}\n</style>\n`, '');
   const width = Number(/ width="([\d.]+)"/.exec(drawing)?.[1]);
   const fits = width <= PAGE_WIDTH ? ' class="narrow"' : '';
   return `<figure>

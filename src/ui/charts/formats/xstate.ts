@@ -12,14 +12,14 @@ export const xstate = fileForEach(
   'xstate',
   'source code that can be pasted into the Stately editor or opened with the XState extension',
   '.xstate.js',
-  sourceOf,
+  xstateSourceOf,
   { showsOverviews: false },
 );
 
 /** Stands in for a delay that the chart computes. */
 const PLACEHOLDER_DELAY_MS = 1000;
 
-export function sourceOf(chart: ChartModel): string {
+export function xstateSourceOf(chart: ChartModel): string {
   const { title, purpose, definition, delaysMs } = chart;
   const config = withChoicesAsEvents(definition as StateConfig, mayCompleteInLoop(chart));
   const { guards, actions, actors, delays } = listNames(config);

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { type ActorView, activeIds, type World } from '../../../trace/world.ts';
+import { activeIds, type TracedActor, type TraceWorld } from '../../../trace/world.ts';
 import { drawingOf, isBeingDrawn, sizeOf } from './charts.ts';
 import { useSize } from './frames.tsx';
 import { stateText } from './labels.ts';
@@ -13,10 +13,10 @@ const ZOOM = 1.3;
 const PADDING = 10;
 
 type ChartProps = {
-  readonly world: World;
+  readonly world: TraceWorld;
   readonly node: string;
   readonly name: string;
-  readonly actor: ActorView | undefined;
+  readonly actor: TracedActor | undefined;
   readonly setView: SetView;
   readonly scales?: DrawingProps['scales'];
   /** More controls for the header. */
@@ -79,7 +79,7 @@ type DrawingProps = {
   /** It is safe to embed: it was made from the chart, with all texts escaped. */
   readonly svg: string;
   /** The actor whose states and latest transition are highlighted. */
-  readonly actor?: Pick<ActorView, 'chart' | 'state' | 'from' | 'event' | 'ignored'> | undefined;
+  readonly actor?: Pick<TracedActor, 'chart' | 'state' | 'from' | 'event' | 'ignored'> | undefined;
   readonly zoom: number;
   /** The height into which it is made to fit, in pixels; by default that of its element. */
   readonly height?: number;
@@ -118,13 +118,13 @@ export function Drawing({ svg, actor, zoom, height, scales = SCALES, children }:
   );
 }
 
-function absenceText({ charts }: World, actor: ActorView | undefined): string {
+function absenceText({ charts }: TraceWorld, actor: TracedActor | undefined): string {
   if (actor === undefined) return 'This actor does not exist at this point in the run.';
   return isBeingDrawn(charts[actor.chart]) ? 'Drawing the chart …' : 'This actor has no chart.';
 }
 
 /** Every actor. Those of a node are sorted by their names. */
-function actorsIn({ nodes }: World): { readonly node: string; readonly name: string }[] {
+function actorsIn({ nodes }: TraceWorld): { readonly node: string; readonly name: string }[] {
   return [...nodes].flatMap(([node, { actors }]) =>
     [...actors.keys()].sort().map((name) => ({ node, name })),
   );
@@ -133,7 +133,7 @@ function actorsIn({ nodes }: World): { readonly node: string; readonly name: str
 /** Highlights the active states in a drawing, and the transition that has led to them. */
 export function light(
   within: HTMLElement,
-  { event, from, chart, ignored }: Pick<ActorView, 'event' | 'from' | 'chart' | 'ignored'>,
+  { event, from, chart, ignored }: Pick<TracedActor, 'event' | 'from' | 'chart' | 'ignored'>,
   active: readonly string[],
 ): void {
   // The chart's root state is always active, so it is not highlighted.

@@ -1,11 +1,11 @@
-import type { NodeView, World } from '../../../trace/world.ts';
+import type { NodeView, TraceWorld } from '../../../trace/world.ts';
 import type { Flight } from './arrows.ts';
 import { useSize } from './frames.tsx';
-import { entriesOf, logOf, statusesOf } from './node-status.ts';
+import { entriesFrom, logOf, statusesOf } from './node-status.ts';
 import { Client, MAX_BOXES, MAX_LABELS, RingLink, RingMember, RingMessage, ringOf } from './ring.tsx';
 
 type ClusterProps = {
-  readonly world: World;
+  readonly world: TraceWorld;
   readonly nodes: readonly string[];
   /** The messages that are being delivered. */
   readonly flights: readonly Flight[];
@@ -51,7 +51,7 @@ export function ClusterPicture({ world, nodes, flights, chosen, choose }: Cluste
 /** The terms of the last entries of a log. */
 function boxesOf(node: NodeView | undefined) {
   const first = (logOf(node)?.length ?? 0) - MAX_BOXES + 1;
-  return entriesOf(node, first, MAX_BOXES).map(({ term, isCommitted }) => ({
+  return entriesFrom(node, first, MAX_BOXES).map(({ term, isCommitted }) => ({
     text: `t${term}`,
     isCommitted,
   }));

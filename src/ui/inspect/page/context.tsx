@@ -1,10 +1,10 @@
 import type { Json } from '../../../../machines/json.ts';
 import type { TraceRecord } from '../../../trace/format.ts';
-import type { ActorView } from '../../../trace/world.ts';
+import type { TracedActor } from '../../../trace/world.ts';
 import { truncated } from '../../../util/format.ts';
-import { eventText, valueText } from './labels.ts';
+import { eventTypeText, valueText } from './labels.ts';
 
-type ContextProps = { readonly actor: ActorView | undefined; readonly changed: readonly string[] };
+type ContextProps = { readonly actor: TracedActor | undefined; readonly changed: readonly string[] };
 
 /** The fields of an actor's context. Those that the latest record has changed are highlighted. */
 export function Context({ actor, changed }: ContextProps) {
@@ -14,7 +14,7 @@ export function Context({ actor, changed }: ContextProps) {
     <section class="panel">
       <header class="row">
         <h2>Context</h2>
-        <span class="quiet">{actor === undefined ? '' : `latest event: ${eventText(actor.event)}`}</span>
+        <span class="quiet">{actor === undefined ? '' : `latest event: ${eventTypeText(actor.event)}`}</span>
       </header>
       <Fields fields={settings === undefined ? fields : { ...fields, settings }} changed={changed} />
     </section>

@@ -1,5 +1,5 @@
 import { isProtocolActor } from '../../../trace/format.ts';
-import { actorAfter, type World } from '../../../trace/world.ts';
+import { actorAfter, type TraceWorld } from '../../../trace/world.ts';
 import { Chart } from './chart.tsx';
 import { drawingOf, sizeOf } from './charts.ts';
 import { Controls } from './controls.tsx';
@@ -82,7 +82,7 @@ function Panels(props: Props) {
 }
 
 /** The actor that has taken the latest step at a running node. A child is still shown at the step that ends it. */
-function findLatestActor({ recording, player }: Props, world: World) {
+function findLatestActor({ recording, player }: Props, world: TraceWorld) {
   for (let at = player.moment; at > recording.before; at -= 1) {
     const record = recording.recordAt(at);
     if (record?.kind !== 'step' || !isProtocolActor(record.actor)) continue;

@@ -1,4 +1,4 @@
-import { drawLamport, type LamportMessage, type Note } from '../../../util/html/lamport.ts';
+import { type DiagramNote, drawLamport, type LamportMessage } from '../../../util/html/lamport.ts';
 import { svg } from '../../../util/html/plot.ts';
 import { latestArrows } from './arrows.ts';
 import { useSize } from './frames.tsx';
@@ -19,7 +19,7 @@ export function Diagram({ recording, player, view }: Props) {
   const firstMs = messages[0]?.timeMs ?? 0;
   const notes = picture.news
     .filter(({ t }) => t >= firstMs && t <= nowMs)
-    .map(({ t, text, isElection }): Note => {
+    .map(({ t, text, isElection }): DiagramNote => {
       const attributes = { class: isElection ? 'election' : 'fault', 'data-ms': String(t) };
       return { timeMs: t, words: text, mark: 'across', attributes };
     });

@@ -4,7 +4,7 @@ import { isProtocolActor, type StepRecord } from '../../../trace/format.ts';
 import { reveal } from './chart.tsx';
 import { useSize } from './frames.tsx';
 import { fieldsText, stateText, tint, valueText } from './labels.ts';
-import { describe, findRecords, MAX_SEARCHED } from './records.ts';
+import { describeRecord, findRecords, MAX_SEARCHED } from './records.ts';
 import type { Filter, Props } from './view.ts';
 
 const CHOICES = { steps: 'steps', messages: 'messages', faults: 'faults', all: 'routine' } as const;
@@ -43,7 +43,7 @@ export function Events({ recording, player, view, setView }: Props) {
       <ol class="scroller" ref={list}>
         {found.map((at) => {
           const record = recording.recordAt(at)!;
-          const [who, what, more, appearance] = describe(record, recording.picture);
+          const [who, what, more, appearance] = describeRecord(record, recording.picture);
           const go = () => {
             player.show(at);
             if (recording.picture.runsUserProtocol) setView({ node: null, actor: null });

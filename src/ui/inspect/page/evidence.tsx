@@ -1,7 +1,7 @@
 import type { Diagnosis } from '../../../trace/format.ts';
 import { formatSeconds } from '../../../util/format.ts';
 import { COLUMNS, LogGrid } from './log-grid.tsx';
-import { entriesOf, logOf } from './node-status.ts';
+import { entriesFrom, logOf } from './node-status.ts';
 import type { Props } from './view.ts';
 
 /** The logs of all nodes at the current moment, and the steps that led to a failure. */
@@ -22,7 +22,7 @@ function Logs({ recording, player, diagnosis }: Props & { readonly diagnosis: Di
   const logs = views.flatMap((node) => logOf(node) ?? []);
   if (logs.length === 0) return null;
   const termsAt = (index: number) =>
-    new Set(views.flatMap((node) => entriesOf(node, index, 1)).map(({ term }) => term));
+    new Set(views.flatMap((node) => entriesFrom(node, index, 1)).map(({ term }) => term));
   // Two logs can begin to differ only where one of them begins a term.
   const conflicts = logs
     .flatMap(({ terms }) => terms.map(([index]) => index))
@@ -33,7 +33,7 @@ function Logs({ recording, player, diagnosis }: Props & { readonly diagnosis: Di
   const rows = [...nodes].map(([name, node]) => ({
     name,
     isDown: !node.up,
-    entries: entriesOf(node, first, COLUMNS),
+    entries: entriesFrom(node, first, COLUMNS),
   }));
   return (
     <section>

@@ -1,10 +1,10 @@
-import type { World } from '../../../trace/world.ts';
+import type { TraceWorld } from '../../../trace/world.ts';
 import { counted } from '../../../util/format.ts';
 import { inWords } from '../../../util/usage.ts';
 import { isCut, type NodeStatus, statusesOf } from './node-status.ts';
 
 /** The current moment in one sentence: the leader, and the nodes that are down, paused or cut off. */
-export function headlineOf(world: World): string {
+export function headlineOf(world: TraceWorld): string {
   const statuses = statusesOf(world, [...world.nodes.keys()]);
   const facts = [
     opaqueNodesOf(world) ?? leadershipOf(statuses),
@@ -17,7 +17,7 @@ export function headlineOf(world: World): string {
 }
 
 /** The roles of other programs and of users' protocols are not known. */
-function opaqueNodesOf({ nodes }: World): string | null {
+function opaqueNodesOf({ nodes }: TraceWorld): string | null {
   const running = [...nodes].filter(
     ([, { isOpaque, actors }]) => (isOpaque && actors.size === 0) || actors.has('node'),
   );
@@ -60,7 +60,7 @@ function problemOf(
 }
 
 /** Describes a partition in which every node can still reach another one. */
-function partitionOf(world: World, statuses: readonly NodeStatus[]): string | null {
+function partitionOf(world: TraceWorld, statuses: readonly NodeStatus[]): string | null {
   const alone = new Set(statuses.filter(({ isCutOff }) => isCutOff).map(({ name }) => name));
   const links = world.cut.filter(([from, to]) => !alone.has(from) && !alone.has(to));
   const [first] = links;
@@ -80,7 +80,7 @@ function partitionOf(world: World, statuses: readonly NodeStatus[]): string | nu
 }
 
 /** Groups of nodes that can reach each other, directly or through others, in at least one direction. */
-function groupsOf(world: World, names: readonly string[]): string[][] {
+function groupsOf(world: TraceWorld, names: readonly string[]): string[][] {
   const groups: string[][] = [];
   const left = new Set(names);
   for (const name of names) {

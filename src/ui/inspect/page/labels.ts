@@ -11,7 +11,7 @@ export function stateText(chart: string, state: StateValue): string {
 }
 
 /** An event's type for people. XState's own types contain the ids of actors and states. */
-export function eventText(type: string): string {
+export function eventTypeText(type: string): string {
   const [, kind = '', rest = ''] = /^xstate\.([a-z]+)\.?(.*)$/.exec(type) ?? [];
   if (kind === '') return type;
   if (kind === 'init') return 'start';

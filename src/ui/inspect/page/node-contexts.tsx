@@ -2,9 +2,9 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Json } from '../../../../machines/json.ts';
 import { countOmitted, pathsBelow } from '../../../trace/bound.ts';
 import { type Edit, isProtocolActor } from '../../../trace/format.ts';
-import type { ActorView } from '../../../trace/world.ts';
+import type { TracedActor } from '../../../trace/world.ts';
 import { reveal } from './chart.tsx';
-import { eventText, stateText, tint, valueText } from './labels.ts';
+import { eventTypeText, stateText, tint, valueText } from './labels.ts';
 import { statusesOf } from './node-status.ts';
 import type { chosenActor, Props } from './view.ts';
 
@@ -59,7 +59,7 @@ export function NodeContexts({
                 ) : null}
                 <span class="badge">{stateText(actor.chart, actor.state) || null}</span>
                 <i>
-                  {view?.actors.has(name) ? eventText(actor.event) : 'ended'} at{' '}
+                  {view?.actors.has(name) ? eventTypeText(actor.event) : 'ended'} at{' '}
                   {recording.formatTime(actor.t)}
                 </i>
               </button>
@@ -74,7 +74,7 @@ export function NodeContexts({
 }
 
 /** Marks what the actor's latest step has changed. */
-function ActorContext({ actor: { context, edits = [] } }: { readonly actor: ActorView }) {
+function ActorContext({ actor: { context, edits = [] } }: { readonly actor: TracedActor }) {
   const written = edits.filter(({ to }) => to !== undefined).map(({ path }) => path);
   const list = useRef<HTMLDListElement>(null);
   useLayoutEffect(() => {

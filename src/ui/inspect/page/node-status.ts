@@ -1,12 +1,12 @@
 import { greatest, range } from 'd3-array';
 import type { TracedLog } from '../../../trace/bound.ts';
 import { SERVICE_NAMES } from '../../../trace/format.ts';
-import { type ActorView, activeIds, type NodeView, type World } from '../../../trace/world.ts';
+import { activeIds, type NodeView, type TracedActor, type TraceWorld } from '../../../trace/world.ts';
 
 /** The state of a node at one moment, for pictures, cards and the headline. */
 export type NodeStatus = {
   readonly name: string;
-  readonly role: Role;
+  readonly role: NodeRole;
   /** The role in words. */
   readonly text: string;
   /** The current term of the node; null for nodes without elections. */
@@ -15,7 +15,7 @@ export type NodeStatus = {
   readonly isCutOff: boolean;
 };
 
-export type Role =
+export type NodeRole =
   | 'leader'
   /** A leader that has not learned yet that another node leads a later term. */
   | 'old-leader'
@@ -27,7 +27,7 @@ export type Role =
   /** A node without elections, as in the conflict store. */
   | 'other';
 
-export function statusesOf(world: World, nodes: readonly string[]): NodeStatus[] {
+export function statusesOf(world: TraceWorld, nodes: readonly string[]): NodeStatus[] {
   const leader = leaderIn(world);
   return nodes.map((name) => {
     if (SERVICE_NAMES.includes(name))
@@ -40,7 +40,7 @@ export function statusesOf(world: World, nodes: readonly string[]): NodeStatus[]
 }
 
 /** @param leads whether no other node leads a later term */
-export function roleOf(node: NodeView | undefined, leads: boolean): Role {
+export function roleOf(node: NodeView | undefined, leads: boolean): NodeRole {
   if (node?.up === false) return 'down';
   if (node?.paused === true) return 'paused';
   if (node === undefined || (node.actors.size === 0 && !node.isOpaque)) return 'starting';
@@ -52,7 +52,7 @@ export function roleOf(node: NodeView | undefined, leads: boolean): Role {
 }
 
 /** The leader with the highest term. A paused leader counts, too. */
-export function leaderIn(world: World): string | null {
+export function leaderIn(world: TraceWorld): string | null {
   const leaders = [...world.nodes].filter(([, { actors }]) => {
     const raft = actors.get('raft');
     return raft !== undefined && activeIds(raft.chart, raft.state).includes('raft.leader');
@@ -67,7 +67,7 @@ export function termOf(node: NodeView | undefined): number | null {
 }
 
 /** The context of a node's raft chart. For a node that is down, it is the last one before the crash. */
-function raftContextOf(node: NodeView | undefined): ActorView['context'] | undefined {
+function raftContextOf(node: NodeView | undefined): TracedActor['context'] | undefined {
   return node?.actors.get('raft')?.context ?? node?.crashedRaft;
 }
 
@@ -77,7 +77,7 @@ export function logOf(node: NodeView | undefined): TracedLog | undefined {
 }
 
 /** Up to `count` entries of a node's log from the index `first`. A trace has their terms, but not their operations. */
-export function entriesOf(node: NodeView | undefined, first: number, count: number) {
+export function entriesFrom(node: NodeView | undefined, first: number, count: number) {
   const { length = 0, terms = [] } = logOf(node) ?? {};
   const commitIndex = Number(raftContextOf(node)?.commitIndex);
   return range(first, Math.min(first + count, length + 1)).flatMap((index) => {
@@ -86,13 +86,13 @@ export function entriesOf(node: NodeView | undefined, first: number, count: numb
   });
 }
 
-function isCutOff(world: World, name: string): boolean {
+function isCutOff(world: TraceWorld, name: string): boolean {
   const others = [...world.nodes.keys()].filter((other) => other !== name);
   return others.length > 0 && others.every((other) => isCut(world, name, other) && isCut(world, other, name));
 }
 
 /** Whether a partition drops the messages from one node to another. */
-export function isCut({ cut }: World, from: string, to: string): boolean {
+export function isCut({ cut }: TraceWorld, from: string, to: string): boolean {
   return cut.some(([a, b]) => a === from && b === to);
 }
 
@@ -108,7 +108,7 @@ export function latestUserActorOf(node: NodeView | undefined): string | undefine
 }
 
 /** The actor that exchanges messages with the other nodes. */
-export function mainActorOf(node: NodeView | undefined): readonly [string, ActorView] | null {
+export function mainActorOf(node: NodeView | undefined): readonly [string, TracedActor] | null {
   if (node === undefined) return null;
   const raft = node.actors.get('raft');
   if (raft !== undefined) return ['raft', raft];

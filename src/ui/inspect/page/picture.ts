@@ -1,8 +1,8 @@
 import { bisector } from 'd3-array';
 import { SERVICE_NAMES, type TraceRecord } from '../../../trace/format.ts';
-import type { World } from '../../../trace/world.ts';
+import type { TraceWorld } from '../../../trace/world.ts';
 import { messageText } from '../../../util/html/messages.ts';
-import { isUserChart, type Role, roleOf, termOf } from './node-status.ts';
+import { isUserChart, type NodeRole, roleOf, termOf } from './node-status.ts';
 
 /** A message, as the pictures of a run need it. */
 export type Arrow = {
@@ -27,7 +27,7 @@ export type Arrow = {
 };
 
 /** The role of a node from `t` on. */
-export type Phase = { readonly t: number; readonly role: Role };
+export type RolePhase = { readonly t: number; readonly role: NodeRole };
 
 export type Band = { readonly fromMs: number; toMs: number | null };
 /** An election, a fault or a note, to which the player can jump. */
@@ -44,7 +44,7 @@ export class Picture {
   arrows: Arrow[] = [];
   /** The families of all messages so far. */
   readonly families = new Set<string>();
-  readonly phases = new Map<string, Phase[]>();
+  readonly phases = new Map<string, RolePhase[]>();
   bands: Band[] = [];
   /** In the order of their times. */
   news: News[] = [];
@@ -63,7 +63,7 @@ export class Picture {
    * Adds a record.
    * @param world the state of the cluster after it
    */
-  add(record: TraceRecord, world: World): void {
+  add(record: TraceRecord, world: TraceWorld): void {
     const { t } = record;
     switch (record.kind) {
       case 'step':
@@ -102,7 +102,7 @@ export class Picture {
   }
 
   /** Begins after missing records, with the roles of the nodes in `world`. */
-  begin(world: World): void {
+  begin(world: TraceWorld): void {
     const { t } = world;
     if (Object.keys(world.charts).some(isUserChart)) this.firstUserChartMs ??= t;
     for (const node of world.nodes.keys()) this.#see(node, t, world);
@@ -196,7 +196,7 @@ export class Picture {
   }
 
   /** Begins a phase if the role of a node has changed. */
-  #see(node: string, t: number, world: World): void {
+  #see(node: string, t: number, world: TraceWorld): void {
     if (!this.nodes.includes(node)) this.nodes.push(node);
     const view = world.nodes.get(node);
     if (view?.actors.has('node')) this.runsUserProtocol = true;

@@ -1,6 +1,6 @@
 import { bisector } from 'd3-array';
 import { CHECK_STEP_MS, type TraceHeader, type TraceRecord } from '../../../trace/format.ts';
-import { apply, copyOf, emptyWorld, type World } from '../../../trace/world.ts';
+import { apply, copyOf, emptyWorld, type TraceWorld } from '../../../trace/world.ts';
 import { formatSeconds } from '../../../util/format.ts';
 import { Picture } from './picture.ts';
 
@@ -33,9 +33,9 @@ export class Recording {
   records: TraceRecord[] = [];
   picture = new Picture([]);
   readonly #maxRecords: number;
-  #world: World = emptyWorld([]);
-  #keyframes: World[] = [];
-  #near: { moment: number; world: World } | null = null;
+  #world: TraceWorld = emptyWorld([]);
+  #keyframes: TraceWorld[] = [];
+  #near: { moment: number; world: TraceWorld } | null = null;
 
   constructor(maxRecords = MAX_RECORDS) {
     this.#maxRecords = maxRecords;
@@ -56,7 +56,7 @@ export class Recording {
   }
 
   /** The latest state of the cluster. */
-  get world(): World {
+  get world(): TraceWorld {
     return this.#world;
   }
 
@@ -73,7 +73,7 @@ export class Recording {
   }
 
   /** Continues after a gap, with the state of the cluster behind it. */
-  rebase(before: number, missed: number, world: World): void {
+  rebase(before: number, missed: number, world: TraceWorld): void {
     this.missed += missed;
     this.picture = new Picture([...world.nodes.keys()]);
     this.picture.begin(world);
@@ -116,7 +116,7 @@ export class Recording {
   }
 
   /** The state of the cluster at a moment. The caller must not change it. */
-  worldAt(moment: number): World {
+  worldAt(moment: number): TraceWorld {
     const count = Math.min(Math.max(moment - this.before, 0), this.records.length);
     if (count === this.records.length) return this.#world;
     const frame = Math.floor(count / KEYFRAME_EVERY);
@@ -138,7 +138,7 @@ export class Recording {
     return this.before + bisector((record: TraceRecord) => record.t).right(this.records, t);
   }
 
-  #restart(before: number, world: World): void {
+  #restart(before: number, world: TraceWorld): void {
     this.before = before;
     this.records = [];
     this.#keyframes = [];

@@ -1,6 +1,6 @@
 import { isProtocolActor, SERVICE_NAMES, type TraceRecord } from '../../../trace/format.ts';
 import { activeIds } from '../../../trace/world.ts';
-import { eventText, fieldsText, stateText } from './labels.ts';
+import { eventTypeText, fieldsText, stateText } from './labels.ts';
 import { isHeartbeat, type Picture } from './picture.ts';
 import type { Recording } from './recording.ts';
 import type { Filter } from './view.ts';
@@ -13,7 +13,7 @@ export const MAX_SEARCHED = 50_000;
 /** A record for people: who, what, more about it, and the name of its colour. */
 export type Described = readonly [who: string, what: string, more: string, appearance: string];
 
-export function describe(record: TraceRecord, picture: Picture): Described {
+export function describeRecord(record: TraceRecord, picture: Picture): Described {
   switch (record.kind) {
     case 'step': {
       const { node, actor, chart, state, event, effects = [] } = record;
@@ -21,14 +21,14 @@ export function describe(record: TraceRecord, picture: Picture): Described {
         // XState makes an id such as "0.paxos.reading" for an invoked actor that has none.
         const source = event.src ?? event.actorId;
         const sender = source === undefined || /^\d+\./.test(String(source)) ? '' : ` from ${source}`;
-        return [actor.replace('node', node), eventText(event.type) + sender, fieldsText(event), 'ink'];
+        return [actor.replace('node', node), eventTypeText(event.type) + sender, fieldsText(event), 'ink'];
       }
       const after = [stateText(chart, state), ...effects.map(({ type }) => type)].filter(
         (text) => text !== '',
       );
       return [
         `${node} ${actor}`.trim(),
-        eventText(event.type),
+        eventTypeText(event.type),
         after.length === 0 ? '' : `→ ${after.join(' · ')}`,
         'ink',
       ];
@@ -41,7 +41,7 @@ export function describe(record: TraceRecord, picture: Picture): Described {
       const fields = picture.runsUserProtocol ? fieldsText(body) : '';
       if (record.kind === 'lost') return [way, `${type} lost (${record.why})`, fields, 'lost'];
       if (isDuplicate(record, picture)) return [way, `${type} duplicated`, fields, 'refusal'];
-      return [way, `${eventText(type)} ${record.kind === 'send' ? 'sent' : 'arrived'}`, fields, 'append'];
+      return [way, `${eventTypeText(type)} ${record.kind === 'send' ? 'sent' : 'arrived'}`, fields, 'append'];
     }
     case 'fault':
       return [(record.nodes ?? ['network']).join(' '), record.fault, record.text, 'fault'];
@@ -116,7 +116,7 @@ function passes(record: TraceRecord, picture: Picture, filter: Filter, words: re
     kind === 'step' && picture.runsUserProtocol
       ? [record.state, record.effects, record.edits?.map(({ path, to }) => [path.join('.'), to])]
       : [];
-  const text = [kind, ...describe(record, picture).slice(0, 3), JSON.stringify(results)]
+  const text = [kind, ...describeRecord(record, picture).slice(0, 3), JSON.stringify(results)]
     .join(' ')
     .toLowerCase();
   return words.every((word) => text.includes(word));

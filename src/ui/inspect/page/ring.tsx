@@ -1,5 +1,5 @@
 import type { ComponentChildren } from 'preact';
-import type { World } from '../../../trace/world.ts';
+import type { TraceWorld } from '../../../trace/world.ts';
 import { tint } from './labels.ts';
 import { isCut, type NodeStatus } from './node-status.ts';
 
@@ -81,7 +81,7 @@ export function asButton(label: string, press: () => void) {
   return { role: 'button', tabindex: 0, 'aria-label': label, onClick: press, onKeyDown } as const;
 }
 
-type LinkProps = { readonly ring: Ring; readonly world: World; readonly a: string; readonly b: string };
+type LinkProps = { readonly ring: Ring; readonly world: TraceWorld; readonly a: string; readonly b: string };
 
 /** A link has two halves. Each is red when the messages of the node at its end are dropped. */
 export function RingLink({ ring, world, a, b }: LinkProps) {

@@ -1,4 +1,4 @@
-import type { World } from '../../../trace/world.ts';
+import type { TraceWorld } from '../../../trace/world.ts';
 import { latestUserActorOf, leaderIn, mainActorOf } from './node-status.ts';
 import type { Player } from './player.ts';
 import type { Recording } from './recording.ts';
@@ -51,7 +51,7 @@ export function hasDetails({ recording, view }: Props): boolean {
 }
 
 /** The actor that is shown in detail, with its node; undefined when it does not live at this moment. */
-export function chosenActor({ recording, view }: Pick<Props, 'recording' | 'view'>, world: World) {
+export function chosenActor({ recording, view }: Pick<Props, 'recording' | 'view'>, world: TraceWorld) {
   const [culprit] = recording.world.verdict?.diagnosis?.nodes ?? [];
   const node = view.node ?? culprit ?? leaderIn(world) ?? recording.picture.nodes[0] ?? '';
   const own = world.nodes.get(node);

@@ -1,6 +1,6 @@
 import { hasLog } from '../../../../machines/workloads.ts';
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
-import { cutsBetween, type Session } from '../session.ts';
+import { cutsBetween, type PlaySession } from '../session.ts';
 import { chosenHost, type Props } from './view.ts';
 
 /** A button and its moves. Without moves it is disabled. */
@@ -64,7 +64,7 @@ export function Actions(props: Props) {
 
 function actionsAt(
   { name, isDown, slowMs, clockOffsetMs }: SimulatedHost,
-  { hosts, run }: Session,
+  { hosts, run }: PlaySession,
 ): Action[] {
   const others = hosts.map((host) => host.name).filter((other) => other !== name);
   const linked = others.filter((other) => run.network.links.isSound(name, other));
@@ -82,7 +82,7 @@ function actionsAt(
   ];
 }
 
-function actionsOn({ hosts, leader, run, options, nowMs }: Session): Action[] {
+function actionsOn({ hosts, leader, run, options, nowMs }: PlaySession): Action[] {
   const { moves = [] } = options;
   // The leader is on the smaller side.
   const from = Math.max(0, hosts.indexOf(leader!));

@@ -12,12 +12,12 @@ import { Guide } from './guide.tsx';
 import { Inside, Logs, Notes } from './inside.tsx';
 import { Player } from './player.tsx';
 import { VerdictPanel } from './verdict.tsx';
-import { chosenHost, type Props, type View, worldOf } from './view.ts';
+import { chosenHost, type PlayerView, type Props, worldOf } from './view.ts';
 
 /** The page: the cluster with its controls, and beside it the guide and the details. */
 export function App({ game }: { readonly game: Game }) {
-  const [view, setWholeView] = useState<View>({ chosen: null, dialog: null });
-  const setView = (patch: Partial<View>) => setWholeView((before) => ({ ...before, ...patch }));
+  const [view, setWholeView] = useState<PlayerView>({ chosen: null, dialog: null });
+  const setView = (patch: Partial<PlayerView>) => setWholeView((before) => ({ ...before, ...patch }));
   const props = { game, view, setView };
   useKeys({ Escape: () => setView({ chosen: null }) });
   const current = game.reading?.story;

@@ -1,7 +1,7 @@
 import { useRef, useState } from 'preact/hooks';
 import { lastTerm } from '../../../../machines/raft/log.ts';
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
-import type { World } from '../../../trace/world.ts';
+import type { TraceWorld } from '../../../trace/world.ts';
 import { useMoves, useSize } from '../../inspect/page/frames.tsx';
 import { isCut, statusesOf } from '../../inspect/page/node-status.ts';
 import { familyOf } from '../../inspect/page/picture.ts';
@@ -19,8 +19,8 @@ import {
   ringOf,
 } from '../../inspect/page/ring.tsx';
 import { operationText, outcomeText } from '../labels.ts';
-import { clockText, entriesOf, valuesOf } from '../node-contents.ts';
-import type { Session } from '../session.ts';
+import { clockText, lastEntriesOf, valuesOf } from '../node-contents.ts';
+import type { PlaySession } from '../session.ts';
 import { type Props, worldOf } from './view.ts';
 
 const MAX_MESSAGES = 60;
@@ -71,7 +71,7 @@ export function Board(props: Props) {
               ring={ring}
               status={hasClock ? { ...status, text: clockText(session.nowMs + host.clockOffsetMs) } : status}
               boxes={[
-                ...entriesOf(host, MAX_BOXES, session.seen.get(host.name)),
+                ...lastEntriesOf(host, MAX_BOXES, session.seen.get(host.name)),
                 ...values.slice(-MAX_BOXES),
               ]}
               isChosen={view.chosen === host.name}
@@ -93,7 +93,7 @@ export function Board(props: Props) {
 }
 
 /** What the only client waits for, or has learned last. */
-function clientOf({ run, options }: Session): { text: string; colour?: string } {
+function clientOf({ run, options }: PlaySession): { text: string; colour?: string } {
   if (options.opsPerSecond > 0) return { text: 'clients' };
   const latest = run.clients.recorder.events.findLast(({ process }) => process !== 'nemesis');
   if (latest === undefined) return { text: 'client' };
@@ -162,7 +162,7 @@ function Messages({
   setView,
   ring,
   world,
-}: Props & { readonly ring: Ring; readonly world: World }) {
+}: Props & { readonly ring: Ring; readonly world: TraceWorld }) {
   useMoves(game);
   const { transits, nowMs, run } = game.session;
   const shown = transits.slice(-MAX_MESSAGES);

@@ -3,9 +3,9 @@ import type { StateValue } from '../../../trace/format.ts';
 import { inWords } from '../../../util/usage.ts';
 import { COLUMNS, LogGrid } from '../../inspect/page/log-grid.tsx';
 import { Overview } from '../../inspect/page/overview.tsx';
-import { timeText } from '../labels.ts';
-import { entriesOf, valuesOf } from '../node-contents.ts';
-import type { Note, Seen } from '../session.ts';
+import { virtualTimeText } from '../labels.ts';
+import { lastEntriesOf, valuesOf } from '../node-contents.ts';
+import type { PlayNote, Seen } from '../session.ts';
 import type { Props } from './view.ts';
 
 /** One node in detail: its state in words, its chart and its log. */
@@ -93,7 +93,7 @@ function Roles({ seen: { change }, state }: { readonly seen: Seen; readonly stat
 /** The ends of the logs below each other, or the values of the conflict store. */
 export function Logs({ game, hosts }: Props & { readonly hosts: readonly SimulatedHost[] }) {
   if (hosts.some(({ node }) => node?.storeReplica)) return <Values hosts={hosts} />;
-  const logs = hosts.map((host) => entriesOf(host, COLUMNS, game.session.seen.get(host.name)));
+  const logs = hosts.map((host) => lastEntriesOf(host, COLUMNS, game.session.seen.get(host.name)));
   if (logs.flat().length === 0 && !hosts.some(({ raft }) => raft)) return null;
   const first = Math.max(COLUMNS, ...logs.flat().map(({ index }) => index)) - COLUMNS + 1;
   const rows = hosts.map(({ name, isDown }, row) => ({ name, isDown, entries: logs[row] ?? [] }));
@@ -129,8 +129,8 @@ export function Notes({
   setView,
   notes,
   marked = [],
-}: Props & { readonly notes: readonly Note[]; readonly marked?: readonly Note[] }) {
-  const showCode = (note: Note) => {
+}: Props & { readonly notes: readonly PlayNote[]; readonly marked?: readonly PlayNote[] }) {
+  const showCode = (note: PlayNote) => {
     game.pause();
     setView({ dialog: note });
   };
@@ -140,7 +140,7 @@ export function Notes({
       {notes.map((note, place) => (
         <li key={place} class={`${note.kind} ${marked.includes(note) ? 'marked' : ''}`}>
           <button type="button" class="quiet" title="go to this moment" onClick={() => game.seek(note.atMs)}>
-            {timeText(note.atMs)}
+            {virtualTimeText(note.atMs)}
           </button>
           <span>
             {note.text}{' '}

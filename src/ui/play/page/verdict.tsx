@@ -1,9 +1,9 @@
 import { linkOf } from '../../../testing/simulator/read-options.ts';
 import { headlineText } from '../../../testing/workloads/workload.ts';
 import { pathOf } from '../../inspect/page/ring.tsx';
-import { type Explanation, FUTURES, type Point } from '../explain.ts';
+import { type BranchPoint, type Explanation, FUTURES } from '../explain.ts';
 import { CURVE_TEXT, faultsText, findingsOf } from '../explanation-text.ts';
-import { propertyOf, timeText } from '../labels.ts';
+import { propertyOf, virtualTimeText } from '../labels.ts';
 import { Notes } from './inside.tsx';
 import type { Props } from './view.ts';
 
@@ -83,7 +83,7 @@ const [LEFT, RIGHT, TOP, BOTTOM] = [46, 390, 12, 130];
 function Curve({ game, found: { curve, jump } }: Props & { readonly found: Explanation }) {
   const endMs = game.furthest.nowMs;
   const xOf = (ms: number) => LEFT + ((RIGHT - LEFT) * ms) / endMs;
-  const placeOf = ({ atMs, failed }: Point) => ({
+  const placeOf = ({ atMs, failed }: BranchPoint) => ({
     x: xOf(atMs),
     y: BOTTOM - ((BOTTOM - TOP) * failed) / FUTURES,
   });
@@ -105,7 +105,7 @@ function Curve({ game, found: { curve, jump } }: Props & { readonly found: Expla
         0 s
       </text>
       <text x={RIGHT} y={BOTTOM + 16}>
-        {timeText(endMs)}
+        {virtualTimeText(endMs)}
       </text>
       <path class="area" d={pathOf(start, ...places, end)} />
       {jump === null ? null : <path class="jump" d={pathOf(placeOf(jump.from), placeOf(jump.to))} />}

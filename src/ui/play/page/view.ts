@@ -1,21 +1,21 @@
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
 import { linkOf } from '../../../testing/simulator/read-options.ts';
-import { type ActorView, emptyWorld, type World } from '../../../trace/world.ts';
+import { emptyWorld, type TracedActor, type TraceWorld } from '../../../trace/world.ts';
 import type { Game } from '../game.ts';
-import type { Note, Session } from '../session.ts';
+import type { PlayNote, PlaySession } from '../session.ts';
 
 /** What the player has selected. */
-export type View = {
+export type PlayerView = {
   /** The name of a node, or the number of a message. */
   readonly chosen: string | number | null;
   /** The open dialog: the link of the session, or the code of a transition. */
-  readonly dialog: 'share' | Note | null;
+  readonly dialog: 'share' | PlayNote | null;
 };
 
 export type Props = {
   readonly game: Game;
-  readonly view: View;
-  readonly setView: (patch: Partial<View>) => void;
+  readonly view: PlayerView;
+  readonly setView: (patch: Partial<PlayerView>) => void;
 };
 
 export function chosenHost({ game, view }: Props): SimulatedHost | undefined {
@@ -23,17 +23,17 @@ export function chosenHost({ game, view }: Props): SimulatedHost | undefined {
 }
 
 /** The link that opens this session at its present moment. */
-export function addressOf({ options, nowMs }: Session): string {
+export function addressOf({ options, nowMs }: PlaySession): string {
   return `${location.href.split('#')[0]}#${linkOf(options)}&t=${Math.ceil(nowMs * 1000) / 1000}`;
 }
 
 /** The session in the form that the parts of the live view take. */
-export function worldOf({ hosts, run, nowMs: t }: Session): World {
+export function worldOf({ hosts, run, nowMs: t }: PlaySession): TraceWorld {
   const world = { ...emptyWorld([]), t, cut: run.network.links.cutLinks };
   for (const { name, raft, node, isDown, isRunning, failure } of hosts) {
-    const actors = new Map<string, ActorView>();
+    const actors = new Map<string, TracedActor>();
     const up = !isDown && failure === null;
-    const [chart, state] = raft === null ? ['io', 'serving'] : ['raft', raft.value as ActorView['state']];
+    const [chart, state] = raft === null ? ['io', 'serving'] : ['raft', raft.value as TracedActor['state']];
     const context = { term: raft?.context.term ?? null };
     if (node !== null) actors.set(chart, { chart, state, from: state, context, event: '', t });
     world.nodes.set(name, { up, reason: null, paused: up && node !== null && !isRunning, actors });

@@ -1,9 +1,9 @@
 import type { SimulatedHost } from '../../../testing/simulator/host.ts';
-import { entriesOf, valuesOf } from '../node-contents.ts';
-import type { Session } from '../session.ts';
+import { lastEntriesOf, valuesOf } from '../node-contents.ts';
+import type { PlaySession } from '../session.ts';
 
 /** Something that is true or false at a moment of a run. Several nodes are written as `n1 n2`. */
-export type Fact = (session: Session) => boolean;
+export type Fact = (session: PlaySession) => boolean;
 
 export const FIVE = 'n1 n2 n3 n4 n5';
 
@@ -23,12 +23,12 @@ export function isIn(nodes: string, state: string): Fact {
 
 /** @param value as `entryText` shows it */
 export function hasLogged(nodes: string, value: string): Fact {
-  return each(nodes, (host) => entriesOf(host).some(({ text }) => text === value));
+  return each(nodes, (host) => lastEntriesOf(host).some(({ text }) => text === value));
 }
 
 export function hasCommitted(nodes: string, value: string): Fact {
   return each(nodes, (host) =>
-    entriesOf(host).some(({ text, isCommitted }) => isCommitted && text === value),
+    lastEntriesOf(host).some(({ text, isCommitted }) => isCommitted && text === value),
   );
 }
 

@@ -1,5 +1,5 @@
 import { playground } from '../link.ts';
-import { Session } from '../session.ts';
+import { PlaySession } from '../session.ts';
 import type { Fact } from './facts.ts';
 
 /** Where a part of a story begins. Without `anew` and `back`, it continues the part before it. */
@@ -48,7 +48,7 @@ export type Story = {
 };
 
 /** A period of a run, in virtual milliseconds. */
-export type Clip = Pick<Session, 'options'> & { readonly fromMs: number; readonly toMs: number };
+export type Clip = Pick<PlaySession, 'options'> & { readonly fromMs: number; readonly toMs: number };
 
 const LONGEST_SCENE_MS = 2500;
 /** A scene goes on for a moment, so that the messages of its last step have left their sender. */
@@ -61,7 +61,7 @@ const LINGER_MS = 9;
  */
 export function clipsOf(story: Story): Clip[] {
   const clips: Clip[] = [];
-  const reach = (session: Session, fact: Fact, text: string) => {
+  const reach = (session: PlaySession, fact: Fact, text: string) => {
     session.advance(session.nowMs + LONGEST_SCENE_MS, () => fact(session));
     if (!fact(session)) throw new Error(`the story ${story.id} does not show this: ${text}`);
     session.advance(Math.ceil(session.nowMs) + LINGER_MS);
@@ -70,7 +70,7 @@ export function clipsOf(story: Story): Clip[] {
   for (const part of [...story.scenes, story.question]) {
     const before = part.anew ? undefined : clips.at(part.back ?? -1);
     const own = playground(`${story.options}&${part.options ?? ''}`);
-    const session = new Session({ ...own, moves: before?.options.moves ?? [] }, before?.toMs);
+    const session = new PlaySession({ ...own, moves: before?.options.moves ?? [] }, before?.toMs);
     if (before === undefined && story.opens) reach(session, story.opens, 'its beginning');
     const { options, nowMs: fromMs } = session.play(part.moves ?? []);
     const toMs = 'until' in part ? reach(session, part.until, part.text) : Number.POSITIVE_INFINITY;

@@ -1,7 +1,12 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Json } from '../../../../machines/json.ts';
-import { type Content, isInRange, rangeOfKey, rangeOfPrefix } from '../../../../machines/register/values.ts';
+import {
+  isInRange,
+  type KeyContent,
+  rangeOfKey,
+  rangeOfPrefix,
+} from '../../../../machines/register/values.ts';
 import type { PageItem } from '../../../../src/replica/raft/registers/pages.ts';
 import { hashState } from '../../../../src/replica/raft/state-hash.ts';
 import { estimateSize, StateItems } from '../../../../src/replica/raft/state-items.ts';
@@ -84,14 +89,14 @@ class Replica {
   }
 }
 
-function put(key: string, content: Content): TransactionStep {
+function put(key: string, content: KeyContent): TransactionStep {
   return { type: 'put', key, content, lease: null, returnsPrevious: false };
 }
 
-function drawContent(prng: Prng): Content {
+function drawContent(prng: Prng): KeyContent {
   const length = prng.chance(0.005) ? 70_000 : prng.pick([0, 20, 200, 600, 3000]);
   const fill = (units: string) => `${prng.below(1e6)}`.padEnd(length, units);
-  return prng.pick<() => Content>([
+  return prng.pick<() => KeyContent>([
     () => ({ value: fill('\0\xff"'), encoding: 'binary' }),
     () => ({ value: fill('é漢\ud800'), encoding: 'text' }),
     () => ({ value: { text: fill('😀'), list: [null, 1.5] }, encoding: null }),
@@ -117,11 +122,11 @@ it.each(Array.from({ length: MORE }, (_, i) => i + 1))(
   (seed) => {
     const prng = new Prng(seed);
     const [steady, restarted] = [new Replica(), new Replica()];
-    const model = new Map<string, Content>();
+    const model = new Map<string, KeyContent>();
     for (let entry = 1; entry <= 120; entry += 1) {
       const steps = Array.from({ length: prng.below(80) }, () => drawStep(prng));
       for (const step of steps) {
-        if (step.type === 'put') model.set(step.key, step.content as Content);
+        if (step.type === 'put') model.set(step.key, step.content as KeyContent);
         if (step.type === 'delete')
           for (const key of model.keys()) if (isInRange(step.range, key)) model.delete(key);
       }

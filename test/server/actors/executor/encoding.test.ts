@@ -4,7 +4,7 @@ import { ExecutorCodec, NodeCodec } from '../../../../src/server/actors/executor
 import type {
   AttemptOrder,
   Command,
-  Report,
+  ExecutorReport,
   StepReport,
 } from '../../../../src/server/actors/executor/protocol.ts';
 import { buildRow, viewText } from '../../../../src/server/actors/model/record.ts';
@@ -46,7 +46,7 @@ function openChannel() {
       });
       const encoded = structuredClone(executor.encode({ type: 'steps', sequences: [steps] }));
       return () => {
-        const { sequences } = node.decode(encoded) as Extract<Report, { type: 'steps' }>;
+        const { sequences } = node.decode(encoded) as Extract<ExecutorReport, { type: 'steps' }>;
         expect(sequences).toEqual([steps]);
         return sequences.flat().map((step) => writesOf(step).row ?? null);
       };

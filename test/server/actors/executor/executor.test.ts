@@ -12,11 +12,11 @@ import {
   sendTo,
 } from 'xstate';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { Task } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import { Executor } from '../../../../src/server/actors/executor/executor.ts';
 import { launchInProcess } from '../../../../src/server/actors/executor/in-process.ts';
 import { NO_SANDBOX, type Sandbox } from '../../../../src/server/actors/executor/ports.ts';
-import type { Report } from '../../../../src/server/actors/executor/protocol.ts';
+import type { ExecutorReport } from '../../../../src/server/actors/executor/protocol.ts';
 import { Runner } from '../../../../src/server/actors/executor/runner.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { listInvocations, parseDetails } from '../../../../src/server/actors/model/record.ts';
@@ -170,8 +170,8 @@ describe('a step that crashes the executor while it handles the result of a prom
         asking: { invoke: { src: fromPromise(async () => 1), onDone: { actions: () => endExecutor() } } },
       },
     });
-    let running: Task;
-    const as = <T>(task: Task, call: () => T) => {
+    let running: ExecutorTask;
+    const as = <T>(task: ExecutorTask, call: () => T) => {
       running = task;
       return call();
     };
@@ -307,7 +307,7 @@ describe('fair scheduling of actors', () => {
   });
 
   it('a flood of errors delays no response, hides no `log` line, and is counted in the log', () => {
-    const messages: (readonly Report[])[] = [];
+    const messages: (readonly ExecutorReport[])[] = [];
     const machine = createMachine({ id: 't', entry: log('created') });
     const schedule = new Schedule();
     const runner = new Runner({

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { createMachine, fromCallback, fromPromise, setup } from 'xstate';
-import type { Ending, Task } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import { InProcessExecutor } from '../../../../src/server/actors/executor/in-process.ts';
 import { NO_SANDBOX } from '../../../../src/server/actors/executor/ports.ts';
 import { MemoryOwner } from '../memory-owner.ts';
@@ -14,7 +14,7 @@ const LISTENER: Job = { size: 0, ms: 1e9, isCallback: true };
 const FULL_HEAP = { isOutOfMemory: true };
 
 /** Jobs that hold memory while they run. The executor dies in the largest or latest one if they exceed `CAPACITY`. */
-function workshop(ending: Partial<Ending>) {
+function workshop(ending: Partial<ExecutorEnding>) {
   const running = new Set<Running>();
   const counts = { crashes: 0 };
   const begin = (input: unknown, finish: () => void) => {
@@ -146,7 +146,7 @@ it.each([
   { fate: 'becomes a dead letter after two crashes', maxCrashes: 9, crashes: 2, kept: [true] },
 ])('an event from SQL whose schema crashes the executor $fate', async ({ maxCrashes, ...expected }) => {
   let crashes = 0;
-  let suspect: Task | null = null;
+  let suspect: ExecutorTask | null = null;
   const validate = (value: unknown) => {
     if (crashes === maxCrashes) return { value };
     crashes += 1;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createMachine, fromPromise } from 'xstate';
-import type { Task } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import { NO_SANDBOX, type Sandbox } from '../../../../src/server/actors/executor/ports.ts';
 import { MemoryOwner } from '../memory-owner.ts';
 
@@ -11,7 +11,7 @@ const OFFENDERS = [
 
 /** Starts an owner whose actors end the executor on `HANG`, after a second of its time. */
 function start(call = () => Promise.resolve()) {
-  let running: Task | null = null;
+  let running: ExecutorTask | null = null;
   let noticesAtEnd = -1;
   const hang = () => {
     // Unlike a process, this executor finishes its batch. Its successor starts after a notice.

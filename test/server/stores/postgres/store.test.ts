@@ -9,7 +9,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { connect } from '../../../../src/client/index.ts';
-import type { Reply } from '../../../../src/server/actors/owner/idempotency.ts';
+import type { ReplyCallback } from '../../../../src/server/actors/owner/idempotency.ts';
 import { Owner } from '../../../../src/server/actors/owner/owner.ts';
 import { buildDeployError } from '../../../../src/server/actors/owner/reads.ts';
 import { backupCommand, restoreCommand } from '../../../../src/server/cli/backup.ts';
@@ -103,8 +103,8 @@ it.each([
 );
 
 it('runs no copy of a forwarded request after its refusal, so the client gets the definite error', async () => {
-  const replies: Reply[] = [];
-  const owner = { request: (_op: unknown, _key: unknown, reply: Reply) => replies.push(reply) };
+  const replies: ReplyCallback[] = [];
+  const owner = { request: (_op: unknown, _key: unknown, reply: ReplyCallback) => replies.push(reply) };
   const events = new Subject<WorkerEvent>();
   const sender = new Router('a', { events, owner: null } as never, null as never);
   const receiver = new Router(

@@ -12,7 +12,7 @@ import type { StoreResponse } from '../../../../src/server/actors/actor-service.
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { awaitReadable } from '../../../../src/server/routes/raft-requests.ts';
 import { PROMPT_COMMIT_MS } from '../../../../src/server/stores/raft/keys/leases.ts';
-import { TICK_MS as LEASE_TICK_MS } from '../../../../src/server/stores/raft/lease-timer.ts';
+import { LEASE_CHECK_MS } from '../../../../src/server/stores/raft/lease-timer.ts';
 import type { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
 import { simulatedCore } from '../../../../src/server/testing/simulator/actor-run.ts';
 import { ServedReferenceState } from '../../../../src/server/testing/simulator/served-reference.ts';
@@ -20,7 +20,7 @@ import { HttpError } from '../../../../src/server/util/http-error.ts';
 import { actorProtocol } from '../../../../src/server/wire/actor-messages.ts';
 import type { ClientOperation } from '../../../../src/server/wire/operations.ts';
 import {
-  type Transaction,
+  type KeyTransaction,
   type TransactionResult,
   type TransactionStep,
   transactionOf,
@@ -264,7 +264,7 @@ export class KeyRun extends LogRun {
       // Most renewals are in time, and stay in the leader's memory. The others race with the expiry, also of a new leader.
       const isLate = this.#random.chance(0.25);
       if (isLate && round > 1 && this.#random.chance(0.6)) this.#transferLeadership();
-      await (isLate ? this.#sleep(ttlMs + LEASE_TICK_MS, ttlMs) : this.#sleep(0.7 * ttlMs, 0.2 * ttlMs));
+      await (isLate ? this.#sleep(ttlMs + LEASE_CHECK_MS, ttlMs) : this.#sleep(0.7 * ttlMs, 0.2 * ttlMs));
     }
     if (this.#random.chance(0.4) || !this.#isActive) return;
     lease.revokedMs = this.schedule.nowMs;
@@ -364,7 +364,7 @@ export class KeyRun extends LogRun {
   /** Reads behind the routes' own barrier. `seen` is the token of a session, or null for a linearizable read. */
   async #read(
     host: SimulatedHost,
-    transaction: Transaction,
+    transaction: KeyTransaction,
     seen: number | null = null,
     maxPauseMs = 3,
   ): Promise<TransactionResult> {
@@ -387,13 +387,13 @@ export class KeyRun extends LogRun {
     throw new GaveUp();
   }
 
-  #readLocally(host: SimulatedHost, transaction: Transaction): TransactionResult | null {
+  #readLocally(host: SimulatedHost, transaction: KeyTransaction): TransactionResult | null {
     const node = nodeOf(host);
     const result = node && unlessCorrupt(() => runToEnd(node.keys.query(transaction)));
     return result?.type === 'txn' ? result : null;
   }
 
-  async #transact(transaction: Transaction): Promise<TransactionResult | 'fail' | 'info'> {
+  async #transact(transaction: KeyTransaction): Promise<TransactionResult | 'fail' | 'info'> {
     const outcome = (await this.#ask(transaction))?.outcome;
     if (outcome?.type === 'txn_ok') return JSON.parse(outcome.result) as TransactionResult;
     return outcome?.type === 'error' && isDefinite(outcome.code) ? 'fail' : 'info';

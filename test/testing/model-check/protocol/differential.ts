@@ -23,7 +23,11 @@ import {
   FaultFreeRun,
   isTransient,
 } from '../../../../src/testing/model-check/protocol/fault-free-run.ts';
-import type { Local, ProtocolModel, World } from '../../../../src/testing/model-check/protocol/model.ts';
+import type {
+  Local,
+  ProtocolModel,
+  ProtocolWorld,
+} from '../../../../src/testing/model-check/protocol/model.ts';
 import { isDefaultClient, rootOf } from '../../../../src/testing/model-check/protocol/processes.ts';
 import { CutOff } from '../../../../src/testing/model-check/protocol/reactions.ts';
 import { ProtocolSearch } from '../../../../src/testing/model-check/protocol/search.ts';
@@ -168,8 +172,9 @@ function listQuietViews(generated: Generated): string[] {
 
 /** Counts the states of a model one by one, with all messages in flight. Whether these are orphans makes no difference. */
 function countWorlds(model: ProtocolModel): number {
-  const worlds = new Map<string, World>();
-  const add = (world: World) => worlds.set(`${world.locals.map(({ id }) => id)} ${world.shared.id}`, world);
+  const worlds = new Map<string, ProtocolWorld>();
+  const add = (world: ProtocolWorld) =>
+    worlds.set(`${world.locals.map(({ id }) => id)} ${world.shared.id}`, world);
   for (const { world } of model.listBeginnings()) add(world);
   const names = new Set<string>();
   for (const world of worlds.values()) {
@@ -188,7 +193,9 @@ function countWorlds(model: ProtocolModel): number {
 /** Simulates a fault-free run from every single state of the cluster. Null if there are too many. */
 function missesGoal(model: ProtocolModel, goal: ProtocolProperty): boolean | null {
   const stopsAtGoal = isTransient(model.reactions, goal);
-  const worlds = new Map<string, World>([...model.listBeginnings()].map(({ world }, i) => [`${i}`, world]));
+  const worlds = new Map<string, ProtocolWorld>(
+    [...model.listBeginnings()].map(({ world }, i) => [`${i}`, world]),
+  );
   for (const world of worlds.values()) {
     if (worlds.size > MAX_STATES) return null;
     const run = new FaultFreeRun(model, goal, world.locals, null);

@@ -18,7 +18,7 @@ import {
   type Process,
 } from '../../../../src/testing/model-check/protocol/processes.ts';
 import { Reactions, START } from '../../../../src/testing/model-check/protocol/reactions.ts';
-import { View } from '../../../../src/testing/model-check/protocol/view.ts';
+import { PredicateView } from '../../../../src/testing/model-check/protocol/view.ts';
 import { Prng } from '../../../../src/util/prng.ts';
 import { MORE } from '../../../support/more.ts';
 
@@ -147,7 +147,7 @@ describe('the view of a property', () => {
     const starts = [0, 1].map(
       (process) => reactions.react(reactions.stopped(process), START, chooseFirst).after,
     );
-    const view = new View(cluster);
+    const view = new PredicateView(cluster);
     read(view.observeSnapshots(starts.map((state) => ({ state, isDown: false }))));
     const classify = view.createClassifier();
     const noticed = starts.flatMap((state, process) =>

@@ -28,7 +28,7 @@ import type {
   ReadLeaseOperation,
   Stamps,
 } from '../../../wire/operations.ts';
-import { MAX_STEPS, type Transaction, type TransactionResult } from '../../../wire/transactions.ts';
+import { type KeyTransaction, MAX_STEPS, type TransactionResult } from '../../../wire/transactions.ts';
 import { DeletedBytes, estimateLargePage } from './deleted-bytes.ts';
 import { KeyHistory } from './history.ts';
 import { CompactedError, KeyView } from './key-view.ts';
@@ -41,8 +41,8 @@ import {
   JSON_RESULT,
   planTransaction,
   type ResultFormat,
-  refuse,
   refuseDeletion,
+  refuseTransaction,
   type TransactionPlan,
   type TransactionRefusal,
 } from './transaction.ts';
@@ -59,7 +59,7 @@ const MAX_RUN_LENGTH = 64;
  * checkpoint. Only nested transactions have enough puts to exceed it.
  */
 const MAX_REWRITTEN_BYTES = MAX_STEPS * LONG_PAGE.length;
-const SCATTERED_PUTS_REFUSAL = refuse(
+const SCATTERED_PUTS_REFUSAL = refuseTransaction(
   'tooLarge',
   `the puts of the transaction change more than ${MAX_REWRITTEN_BYTES} bytes of stored keys; split it into parts of at most ${MAX_STEPS} puts`,
 );
@@ -159,7 +159,7 @@ export class KeyStore {
     try {
       return yield* work(new KeyView(items, this.table.pages.freeze(items), this.#getHistory));
     } catch (error) {
-      if (error instanceof CompactedError) return refuse('compacted', error.message);
+      if (error instanceof CompactedError) return refuseTransaction('compacted', error.message);
       throw error;
     } finally {
       items.close();
@@ -167,14 +167,14 @@ export class KeyStore {
   }
 
   /** Evaluates a read-only transaction on a fixed view of this node's own state. */
-  query(transaction: Transaction, format = JSON_RESULT): Sliced<TransactionResult | TransactionRefusal> {
+  query(transaction: KeyTransaction, format = JSON_RESULT): Sliced<TransactionResult | TransactionRefusal> {
     return this.view((keys) => this.evaluate(keys, transaction, format));
   }
 
   /** Evaluates a read-only transaction on a view. */
   *evaluate(
     keys: KeyView,
-    transaction: Transaction,
+    transaction: KeyTransaction,
     format: ResultFormat,
   ): Sliced<TransactionResult | TransactionRefusal> {
     const context = { keys, leases: this.leases, revision: keys.revision, format };
@@ -183,7 +183,7 @@ export class KeyStore {
   }
 
   /** Estimates the length of a transaction's result. */
-  estimateResult(transaction: Transaction): number {
+  estimateResult(transaction: KeyTransaction): number {
     return estimateResult(this.#createLiveView(), transaction);
   }
 
@@ -297,7 +297,7 @@ export class KeyStore {
     return { type: 'lease_ok', id, ttlMs: this.leases.measure(id).ttlMs, revision: this.revision };
   }
 
-  *#transact(transaction: Transaction & Stamps): Sliced<Outcome> {
+  *#transact(transaction: KeyTransaction & Stamps): Sliced<Outcome> {
     const context = {
       keys: this.#createLiveView(),
       leases: this.leases,

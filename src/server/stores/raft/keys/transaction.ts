@@ -35,15 +35,15 @@ import {
 import { contentToBytes, toPrintable } from '../../../wire/content.ts';
 import type { Outcome } from '../../../wire/operations.ts';
 import {
-  type Bounds,
   type Comparison,
   type DeleteStep,
+  type KeyTransaction,
   listSteps,
   type PutStep,
   type ReadStep,
   type RefusalReason,
+  type RevisionBounds,
   type StepResult,
-  type Transaction,
   type TransactionResult,
   type TransactionStep,
 } from '../../../wire/transactions.ts';
@@ -100,7 +100,7 @@ export type TransactionPlan = {
 
 export type TransactionRefusal = Extract<Outcome, { type: 'error' }>;
 
-export function refuse(reason: RefusalReason, text: string): TransactionRefusal {
+export function refuseTransaction(reason: RefusalReason, text: string): TransactionRefusal {
   return { type: 'error', code: ERROR.abort, text, reason };
 }
 
@@ -114,9 +114,9 @@ export function refuseDeletion(fittingKeyCount: number): TransactionRefusal {
 /** Refuses a revision that is not between `oldest` and `latest`. */
 export function checkRevision(revision: number, oldest: number, latest: number): TransactionRefusal | null {
   if (revision < oldest)
-    return refuse('compacted', `revision ${revision} is compacted; the oldest is ${oldest}`);
+    return refuseTransaction('compacted', `revision ${revision} is compacted; the oldest is ${oldest}`);
   if (revision > latest)
-    return refuse('futureRevision', `revision ${revision} is above the latest, ${latest}`);
+    return refuseTransaction('futureRevision', `revision ${revision} is above the latest, ${latest}`);
   return null;
 }
 
@@ -126,7 +126,7 @@ export function checkRevision(revision: number, oldest: number, latest: number):
  * @throws CompactedError if the history advances during a pause, and drops a revision that a step reads
  */
 export function* planTransaction(
-  transaction: Transaction,
+  transaction: KeyTransaction,
   context: TransactionContext,
 ): Sliced<TransactionPlan | TransactionRefusal> {
   const draft = new TransactionDraft(context);
@@ -137,7 +137,7 @@ export function* planTransaction(
   return draft.limitRefusal ?? { type: 'plan', result, writes: draft.writes };
 }
 
-const SCAN_LIMIT_REFUSAL = refuse(
+const SCAN_LIMIT_REFUSAL = refuseTransaction(
   'tooLarge',
   `the transaction scans more than ${MAX_SCANNED_BYTES} bytes besides its largest range; split it, or narrow its ranges`,
 );
@@ -146,7 +146,7 @@ const SCAN_LIMIT_REFUSAL = refuse(
  * Estimates how many characters the longer branch would return on the present keys. It reads no value and few keys, and
  * assumes `MAX_RESULT_LENGTH` for more.
  */
-export function estimateResult(keys: KeyView, transaction: Transaction): number {
+export function estimateResult(keys: KeyView, transaction: KeyTransaction): number {
   return Math.max(
     estimateSteps(keys, listSteps({ ...transaction, failure: [] })),
     estimateSteps(keys, listSteps({ ...transaction, success: [] })),
@@ -194,7 +194,7 @@ type Branch = {
   readonly succeeded: boolean;
   readonly steps: readonly (LeafStep | Branch)[];
 };
-type LeafStep = Exclude<TransactionStep, Transaction>;
+type LeafStep = Exclude<TransactionStep, KeyTransaction>;
 
 function listLeafSteps(step: LeafStep | Branch): readonly LeafStep[] {
   if (step.type !== 'txn') return [step];
@@ -227,7 +227,7 @@ function checkSteps(
     if (step.type !== 'put') continue;
     const { key, content, lease } = step;
     if ((content === 'keep' || lease === 'keep') && keys.find(key) === undefined)
-      return refuse('keyNotFound', 'the key does not exist, so it has no value or lease to keep');
+      return refuseTransaction('keyNotFound', 'the key does not exist, so it has no value or lease to keep');
     if (lease !== null && lease !== 'keep' && !leases.has(lease)) return LEASE_NOT_FOUND;
   }
   for (const step of steps) {
@@ -278,7 +278,7 @@ class TransactionDraft {
     return this.writes.length === 0 ? this.#keys.revision : this.#context.revision;
   }
 
-  *chooseBranch({ compare, success, failure }: Transaction): Sliced<Branch> {
+  *chooseBranch({ compare, success, failure }: KeyTransaction): Sliced<Branch> {
     let succeeded = true;
     for (const comparison of compare) succeeded &&= yield* this.#holdsForRange(comparison);
     const steps: (LeafStep | Branch)[] = [];
@@ -480,7 +480,7 @@ class TransactionDraft {
     const { maxLength } = this.#context.format;
     this.#resultLength += length;
     if (this.#resultLength > maxLength)
-      this.limitRefusal ??= refuse(
+      this.limitRefusal ??= refuseTransaction(
         'tooLarge',
         `the result has more than ${maxLength} characters; read fewer keys at a time`,
       );
@@ -539,6 +539,6 @@ function passesFilters(key: Bytes, item: KeyItem, step: ReadStep): boolean {
   return isWithin(written, step.written) && isWithin(created, step.created);
 }
 
-function isWithin(revision: number, bounds: Bounds | undefined): boolean {
+function isWithin(revision: number, bounds: RevisionBounds | undefined): boolean {
   return bounds === undefined || (revision >= bounds[0] && revision <= bounds[1]);
 }

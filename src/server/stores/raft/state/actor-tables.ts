@@ -197,10 +197,10 @@ export class ActorTables {
   }
 
   /** Runs a read on a view of the actors, which writes after its first step do not affect. */
-  *view<T>(read: (view: ActorView) => Sliced<T>): Sliced<T> {
+  *view<T>(read: (view: ActorListing) => Sliced<T>): Sliced<T> {
     const items = this.#items.freeze();
     try {
-      return yield* read(new ActorView(items));
+      return yield* read(new ActorListing(items));
     } finally {
       items.close();
     }
@@ -507,7 +507,7 @@ export class ActorTables {
 }
 
 /** Lists the actors as of one moment, in slices. */
-export class ActorView {
+export class ActorListing {
   readonly outbox: OutboxView;
   readonly #items: ItemReader;
 

@@ -20,7 +20,7 @@ import {
 } from '../../../../replica/raft/index.ts';
 import type { ActorStep } from '../../../../runtime/chart-actor.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
-import { outcomeOf } from '../../../wire/actor-changes.ts';
+import { outcomeOfChange } from '../../../wire/actor-changes.ts';
 import { type CommitOperation, decodeChange } from '../../../wire/actor-encoding.ts';
 import { hasActorData } from '../../../wire/idempotency.ts';
 import {
@@ -313,7 +313,7 @@ export class ServedState implements CheckableStateMachine {
     if (request !== undefined) {
       const { idempotencyKey, hash, retentionMs } = request;
       const options = { retentionMs, isNewKey: op.isNewKey };
-      const outcome = outcomeOf(change);
+      const outcome = outcomeOfChange(change);
       const actor = hasActorData(outcome, () => !isDeletedSince(this.items, name, index)) ? name : undefined;
       this.idempotency.record(idempotencyKey, { index, outcome, hash, actor }, options);
     }

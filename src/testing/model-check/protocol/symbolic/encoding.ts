@@ -1,4 +1,4 @@
-import type { Beginning, Effect, Local, ProtocolModel, Shared, Transition } from '../model.ts';
+import type { Beginning, Effect, Local, LocalTransition, ProtocolModel, Shared } from '../model.ts';
 import type { InternedMessage } from '../processes.ts';
 import { type IdSet, IdSets, type Interned, memoize } from '../tables.ts';
 
@@ -13,7 +13,7 @@ import { type IdSet, IdSets, type Interned, memoize } from '../tables.ts';
 
 /** A link between two processes, by their indexes. */
 export type Ends = { readonly src: number; readonly dest: number };
-export type Level =
+export type EncodingLevel =
   | { readonly type: 'process'; readonly process: number }
   | ({ readonly type: 'link' } & Ends)
   | { readonly type: 'shared' };
@@ -25,17 +25,17 @@ type Link = Interned & {
 };
 
 /** Maps the value of one level to its values after a step. There are none if that value forbids the step. */
-export type Change = (value: number) => readonly number[];
+export type LevelChange = (value: number) => readonly number[];
 
 /** What a step does below its process, with a change for each level that it concerns. */
-export type Label = Interned & { readonly changes: readonly (Change | undefined)[] };
+export type StepLabel = Interned & { readonly changes: readonly (LevelChange | undefined)[] };
 
 /** A transition between two values at the level of its process. */
 export type LocalStep = {
   readonly from: number;
   readonly to: number;
-  readonly label: Label;
-  readonly transition: Transition;
+  readonly label: StepLabel;
+  readonly transition: LocalTransition;
 };
 
 /** A message needs a link that has no level, so the search must start again with another encoding. */
@@ -52,9 +52,9 @@ export class MissingLink extends Error {
 const CLOSED = 0;
 const NONE: readonly never[] = [];
 
-export class Encoding {
+export class StateEncoding {
   readonly model: ProtocolModel;
-  readonly levels: readonly Level[];
+  readonly levels: readonly EncodingLevel[];
   /** The local states, indexed by their ids. */
   readonly locals: Local[] = [];
   readonly shared = new Map<number, Shared>();
@@ -64,14 +64,14 @@ export class Encoding {
   work = 0;
   readonly #links: Link[] = [{ id: CLOSED, queue: NONE, deliverable: this.noMessages }];
   readonly #linksByQueue = new Map<string, Link>();
-  readonly #labels = new Map<Effect | null, Map<string, Label>>();
+  readonly #labels = new Map<Effect | null, Map<string, StepLabel>>();
   #labelCount = 0;
   /** For each local state, its steps for each message; under null, all others. */
   readonly #steps: Map<InternedMessage | null, readonly LocalStep[]>[] = [];
 
   constructor(model: ProtocolModel, links: readonly Ends[]) {
     this.model = model;
-    const levels: Level[] = [];
+    const levels: EncodingLevel[] = [];
     for (let process = 0; process <= model.reactions.cluster.nodes.length; process += 1) {
       const own = links
         .filter(({ src, dest }) => Math.max(src, dest) === process)
@@ -127,12 +127,12 @@ export class Encoding {
     });
   }
 
-  #createLabel(taken: InternedMessage | null, { to, effect }: Transition): Label {
+  #createLabel(taken: InternedMessage | null, { to, effect }: LocalTransition): StepLabel {
     const { process } = to.state;
     const queued = effect?.queued ?? NONE;
     const takenLevel = taken && this.#findLevel(taken);
     const queuedLevels = queued.map((message) => this.#findLevel(message));
-    const changes = this.levels.map((level, index): Change | undefined => {
+    const changes = this.levels.map((level, index): LevelChange | undefined => {
       if (level.type === 'process') return undefined;
       if (level.type === 'shared') return effect === null ? undefined : this.#createSharedChange(effect);
       if (to.isDown && level.dest === process) return () => [CLOSED];
@@ -148,7 +148,7 @@ export class Encoding {
     };
   }
 
-  #createSharedChange(effect: Effect): Change | undefined {
+  #createSharedChange(effect: Effect): LevelChange | undefined {
     if (effect.calls.length + effect.crashes + effect.losses === 0) return undefined;
     return cache((id) => {
       const next = this.model.record(this.shared.get(id)!, effect);
@@ -214,7 +214,7 @@ export function findEnds(model: ProtocolModel, { src, dest }: InternedMessage): 
   return { src: model.indexOf(src), dest: model.indexOf(dest) };
 }
 
-function cache(change: Change): Change {
+function cache(change: LevelChange): LevelChange {
   const known: (readonly number[])[] = [];
   return (value) => {
     known[value] ??= change(value);

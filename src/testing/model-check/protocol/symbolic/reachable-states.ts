@@ -1,14 +1,14 @@
 import TinyQueue from 'tinyqueue';
-import type { Beginning, Local, Shared, Transition } from '../model.ts';
+import type { Beginning, Local, LocalTransition, Shared } from '../model.ts';
 import type { InternedMessage } from '../processes.ts';
-import type { Path } from '../search.ts';
+import type { SearchPath } from '../search.ts';
 import { memoize } from '../tables.ts';
 import { type Diagrams, EMPTY, UNIT } from './diagrams.ts';
-import { type Encoding, findEnds, type Level, type LocalStep } from './encoding.ts';
+import { type EncodingLevel, findEnds, type LocalStep, type StateEncoding } from './encoding.ts';
 import type { Saturation } from './saturation.ts';
 
 /** Selects states by the value at each level. */
-export type Filter = (depth: number, value: number) => boolean;
+export type LevelFilter = (depth: number, value: number) => boolean;
 
 /** A state on the way back to a beginning, with the step to the next one. A low rank suggests an early state. */
 type Trail = {
@@ -20,7 +20,7 @@ type Trail = {
 /** The result of a symbolic search: every reachable state, and the way to each. */
 export class ReachableStates {
   readonly #diagrams: Diagrams;
-  readonly #encoding: Encoding;
+  readonly #encoding: StateEncoding;
   readonly #failure: LocalStep | null;
   readonly #root: number;
   readonly #beginnings: readonly Beginning[];
@@ -38,17 +38,17 @@ export class ReachableStates {
   }
 
   /** Returns the steps to an error of a chart, or null. */
-  findFailure(): Path | null {
+  findFailure(): SearchPath | null {
     const step = this.#failure;
     if (step === null) return null;
     const top = this.#findDepth(step);
-    const enablesStep: Filter = (depth, value) =>
+    const enablesStep: LevelFilter = (depth, value) =>
       depth === top ? value === step.from : step.label.changes[depth]?.(value).length !== 0;
     return this.findPath(enablesStep, step);
   }
 
   /** Returns a filter for a shared state that passes the test, or null. Call it only if no chart fails. */
-  findShared(test: (shared: Shared) => boolean): Filter | null {
+  findShared(test: (shared: Shared) => boolean): LevelFilter | null {
     const { levels, shared } = this.#encoding;
     const found = [...shared.values()].find(test);
     return found === undefined ? null : (depth, value) => depth < levels.length - 1 || value === found.id;
@@ -61,7 +61,7 @@ export class ReachableStates {
   findCombination(
     classify: { local(local: Local): string; shared(shared: Shared): number },
     test: (locals: readonly Local[], shared: Shared) => boolean,
-  ): Filter | null {
+  ): LevelFilter | null {
     const diagrams = this.#diagrams;
     const { levels, locals, shared } = this.#encoding;
     const samples = new Map<string, number>();
@@ -94,7 +94,7 @@ export class ReachableStates {
    * Finds the steps to a state that passes a filter. It walks back through the reachable states, early ones first.
    * @param lastStep a step to take in that state
    */
-  findPath(filter: Filter, lastStep?: LocalStep): Path {
+  findPath(filter: LevelFilter, lastStep?: LocalStep): SearchPath {
     const beginnings = new Map(this.#beginnings.map((one) => [this.#encoding.encode(one).join(), one]));
     const { ranks, stepsTo } = this.#rankLocals();
     const listLocals = (vector: readonly number[]) =>
@@ -150,7 +150,7 @@ export class ReachableStates {
   }
 
   /** Selects the states from which a step leads to this one. */
-  #selectSources(step: LocalStep, target: readonly number[]): Filter {
+  #selectSources(step: LocalStep, target: readonly number[]): LevelFilter {
     const top = this.#findDepth(step);
     return (depth, value) => {
       if (depth === top) return value === step.from;
@@ -165,7 +165,7 @@ export class ReachableStates {
 
   /** @param deadEnds the nodes in which no vector passes the filter */
   *#listVectors(
-    filter: Filter,
+    filter: LevelFilter,
     depth = 0,
     node = this.#root,
     deadEnds = new Set<number>(),
@@ -184,11 +184,11 @@ export class ReachableStates {
   }
 
   /** Takes the steps of a trail in the model, where each message that a crash loses is a step of its own. */
-  #retrace(beginning: Beginning, first: Trail, lastStep: LocalStep | undefined): Path {
+  #retrace(beginning: Beginning, first: Trail, lastStep: LocalStep | undefined): SearchPath {
     const { model, levels } = this.#encoding;
-    const transitions: Transition[] = [];
+    const transitions: LocalTransition[] = [];
     let { world } = beginning;
-    const take = (process: number, isWanted: (transition: Transition) => boolean) => {
+    const take = (process: number, isWanted: (transition: LocalTransition) => boolean) => {
       const transition = model.listTransitions(world.locals[process]!, []).find(isWanted)!;
       transitions.push(transition);
       world = model.apply(world, transition)!;
@@ -196,7 +196,7 @@ export class ReachableStates {
     const takeStep = ({ transition }: LocalStep) =>
       take(transition.to.state.process, (one) => isSameStep(one, transition));
     /** Drops orphans until a link has as many messages as the encoded `value`. */
-    const truncate = (level: Level, value: number) => {
+    const truncate = (level: EncodingLevel, value: number) => {
       if (level.type !== 'link') return;
       const isOnLink = (message: InternedMessage) =>
         findEnds(model, message).src === level.src && model.isOrdered(message);
@@ -218,7 +218,7 @@ export class ReachableStates {
 }
 
 /** Whether two transitions differ only in the queues of their local states. */
-function isSameStep({ cause, reaction }: Transition, other: Transition): boolean {
+function isSameStep({ cause, reaction }: LocalTransition, other: LocalTransition): boolean {
   if (cause.type === 'loss' && other.cause.type === 'loss')
     return cause.message === other.cause.message && cause.by === other.cause.by;
   return cause === other.cause && reaction === other.reaction;

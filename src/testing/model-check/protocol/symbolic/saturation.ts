@@ -3,7 +3,7 @@ import { PairMap } from '../../tables.ts';
 import type { InternedMessage } from '../processes.ts';
 import type { IdSet } from '../tables.ts';
 import { Diagrams, EDGE, EMPTY, UNIT } from './diagrams.ts';
-import type { Encoding, Label, LocalStep } from './encoding.ts';
+import type { LocalStep, StateEncoding, StepLabel } from './encoding.ts';
 
 /**
  * Computes all reachable states as one decision diagram (Ciardo, Lüttgen and Siminiceanu, "Saturation: An Efficient
@@ -22,7 +22,7 @@ const SATURATED = -1;
 
 export class Saturation {
   readonly diagrams = new Diagrams();
-  readonly encoding: Encoding;
+  readonly encoding: StateEncoding;
   /** A reachable step in which a chart fails. The diagram lacks its results. */
   failure: LocalStep | null = null;
   readonly #onWork: () => void;
@@ -36,7 +36,7 @@ export class Saturation {
   #unions = 0;
 
   /** @param onWork called often. It may throw; the tables then keep most of the work for the next attempt */
-  constructor(encoding: Encoding, onWork: () => void) {
+  constructor(encoding: StateEncoding, onWork: () => void) {
     const { levels, model } = encoding;
     this.encoding = encoding;
     this.#onWork = onWork;
@@ -116,7 +116,7 @@ export class Saturation {
   }
 
   /** Applies a label to a saturated node, and saturates the result. */
-  #applyLabel(depth: number, node: number, label: Label): number {
+  #applyLabel(depth: number, node: number, label: StepLabel): number {
     if (depth >= label.changes.length) return node;
     const known = this.#images.get(node, label.id);
     if (known >= 0) return known;

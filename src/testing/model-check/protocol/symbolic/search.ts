@@ -1,7 +1,7 @@
 import { isClient } from '../../../../maelstrom/protocol/node-actor.ts';
 import type { ProtocolModel } from '../model.ts';
 import { EMPTY } from './diagrams.ts';
-import { Encoding, type Ends, findEnds, MissingLink } from './encoding.ts';
+import { type Ends, findEnds, MissingLink, StateEncoding } from './encoding.ts';
 import { ReachableStates } from './reachable-states.ts';
 import { Saturation, TooDeep } from './saturation.ts';
 
@@ -85,7 +85,9 @@ export class SymbolicSearch {
       .map((message) => findEnds(this.#model, message));
     for (const ends of [...used, ...missing]) this.#links.set(`${ends.src} ${ends.dest}`, ends);
     this.#polledAt = 0;
-    return new Saturation(new Encoding(this.#model, [...this.#links.values()]), () => this.#checkLimits());
+    return new Saturation(new StateEncoding(this.#model, [...this.#links.values()]), () =>
+      this.#checkLimits(),
+    );
   }
 
   #checkLimits(): void {
