@@ -84,6 +84,8 @@ describe('the operations', () => {
     expect(await settled(loop())).toEqual(['b/1', 5]);
   });
 
+  const send = (value: unknown) => client().actor('t', 'a').send({ type: 'GO', value });
+
   test.each([
     [
       () => connect('n1:7070'),
@@ -99,13 +101,14 @@ describe('the operations', () => {
     ],
     [() => client().put('x', [null, Number.NaN]), 'value.1 is NaN'],
     [() => client().put('x', Object.assign([1], { total: 9 })), 'value is an array with named fields'],
+    [() => send(Object.assign([1], { total: 9 })), 'event.value is an array with named fields'],
+    [() => send(new (class Frame extends ArrayBuffer {})(2)), 'event.value is a Frame, which cannot be sent'],
     [
-      () =>
-        client()
-          .actor('t', 'a')
-          .send({ type: 'GO', rows: Object.assign([1], { total: 9 }) }),
-      'rows is an array with named fields',
+      () => send([new (class Hash extends Uint8Array {})(2)]),
+      'event.value.0 is a Hash, which cannot be sent',
     ],
+    [() => send(Object.assign(new Date(0), { timeZone: 'UTC' })), 'is a Date with the field "timeZone"'],
+    [() => send(Object.assign(new Map(), { limit: 9 })), 'is a Map with the field "limit"'],
     [() => client().get('..'), 'key is ".."; it must be able to be part of a URL'],
     [() => client().watch({ key: 'x' } as never), 'target.prefix is missing'],
     [() => client().put('x', 1, { lease: { id: '1' } as never }), 'as in lease.id'],

@@ -229,6 +229,13 @@ test('any value round-trips through rich JSON, which is its plain JSON plus type
   );
 });
 
+test('an AggregateError keeps its errors in an event and in a snapshot', async () => {
+  const item = new AggregateError([new RangeError('too far'), new Date(5)], 'all failed');
+  const actor = client().cluster.actor<typeof notes>('notes', 'errors');
+  const { errors } = (await actor.send({ type: 'ADD', item })).context.items[0] as AggregateError;
+  expect(errors).toMatchObject([{ name: 'RangeError', message: 'too far' }, new Date(5)]);
+});
+
 test.each([
   [['Date', 'item']],
   [['Map', '__proto__']],

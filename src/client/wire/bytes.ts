@@ -14,6 +14,7 @@ type NodeBuffer = Uint8Array & {
 /** Browsers have no `Buffer`, and older runtimes have no `Float16Array`. */
 const platform = globalThis as unknown as { readonly [name: string]: ViewClass | undefined } & {
   readonly Buffer?: {
+    readonly prototype: object;
     from(buffer: ArrayBufferLike, offset?: number, length?: number): NodeBuffer;
     isBuffer(value: unknown): boolean;
   };
@@ -41,9 +42,12 @@ export function binaryKindOf(value: Binary): string {
   return isBuffer(value) ? 'Buffer' : Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 
-/** Reports whether a value is binary, and is not an instance of a subclass. */
-export function isBuiltInBinary(value: object): value is Binary {
-  return isBinary(value) && Object.getPrototypeOf(value) === platform[binaryKindOf(value)]?.prototype;
+/** Reports whether a binary value is not an instance of a subclass. It may come from another realm. */
+export function isBuiltInBinary(value: Binary): boolean {
+  const prototype = Object.getPrototypeOf(value);
+  if (isBuffer(value)) return prototype === platform.Buffer?.prototype;
+  // Only the prototypes of the built-in classes have these fields.
+  return ['BYTES_PER_ELEMENT', 'byteLength'].some((name) => Object.hasOwn(prototype, name));
 }
 
 /** Returns the Base64 of a value. Of a view, only its own range of the underlying buffer counts. */

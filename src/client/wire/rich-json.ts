@@ -1,5 +1,13 @@
 import { fromJson, type JsonText, TYPES_MARK } from '../../../machines/json.ts';
-import { binaryKindOf, decodeBytes, encodeBytes, isBinary, isBinaryKind, isBuffer } from './bytes.ts';
+import {
+  binaryKindOf,
+  decodeBytes,
+  encodeBytes,
+  isBinary,
+  isBinaryKind,
+  isBuffer,
+  isBuiltInBinary,
+} from './bytes.ts';
 
 /**
  * How dates, maps and the like travel: as plain JSON, with a field `$types` that says what each such value was. Nodes and
@@ -113,8 +121,9 @@ export function plainText(
       // In a request, an undefined field counts as missing, as options and schemas expect.
       const kind = kindOf(original, onLoss === undefined || Array.isArray(this));
       if (kind !== undefined) types.push([kind, ...repeats.addPath(pathOf(name))]);
-      else if (onLoss !== undefined) {
-        const loss = original === given ? describeLoss(given) : 'an object with toJSON';
+      if (onLoss !== undefined) {
+        const loss =
+          kind === undefined ? describeJsonLoss(original, given) : describeKindLoss(original, kind);
         if (loss !== null) onLoss(loss, pathOf(name));
       }
     }
@@ -130,12 +139,7 @@ export function plainText(
       given instanceof Map || given instanceof Set
         ? [...given]
         : given instanceof Error
-          ? {
-              ...given,
-              name: given.name,
-              message: given.message,
-              ...('cause' in given && { cause: given.cause }),
-            }
+          ? errorFieldsOf(given)
           : given;
     const written = hideBuffers(container);
     outer.push([given, written, name, outer.at(-1)?.[3] || repeats.seen.has(identity), identity]);
@@ -145,8 +149,45 @@ export function plainText(
   return (text ?? 'null') as JsonText;
 }
 
-/** Describes a value of which JSON would lose a part at the outermost level. Null for any other. */
-function describeLoss(value: unknown): string | null {
+/** The fields of an error in JSON: the enumerable ones, and the standard ones except for the stack. */
+export function errorFieldsOf(error: Error): Fields {
+  const { name, message, cause } = error;
+  return {
+    ...error,
+    name,
+    message,
+    ...('cause' in error && { cause }),
+    ...(Object.hasOwn(error, 'errors') && { errors: (error as AggregateError).errors }),
+  };
+}
+
+/** Describes a value of which its kind in `$types` would lose a part. Null for any other. */
+function describeKindLoss(value: unknown, kind: string): string | null {
+  if (typeof value !== 'object' || value === null || kind === 'Error' || kind === 'Buffer') return null;
+  if (isBinary(value)) return isBuiltInBinary(value) ? null : `a ${value.constructor.name}`;
+  const field = findAddedField(value);
+  return field === undefined ? null : `a ${kind} with the field "${field}"`;
+}
+
+/**
+ * Returns a field that was added to a built-in object, such as the time zone that a subclass of `Date` keeps.
+ * @param items the number of leading fields that are the content itself, as the characters of a string are
+ */
+export function findAddedField(container: object, items = 0): string | undefined {
+  // immer 10 freezes a map or a set by giving it methods of its own that throw. They are not data.
+  const isFreezingStub = (name: string) =>
+    ['set', 'add', 'clear', 'delete'].includes(name) && typeof (container as Fields)[name] === 'function';
+  return Object.keys(container)
+    .slice(items)
+    .find((name) => !isFreezingStub(name));
+}
+
+/**
+ * Describes a value of which JSON would lose a part at the outermost level. Null for any other.
+ * @param converted the value after its `toJSON`
+ */
+function describeJsonLoss(value: unknown, converted: unknown): string | null {
+  if (value !== converted) return 'an object with toJSON';
   if (Array.isArray(value)) return hasNamedFields(value) ? 'an array with named fields' : null;
   const isLost =
     typeof value === 'object'

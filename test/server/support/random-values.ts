@@ -143,6 +143,7 @@ const CONTAINERS: { readonly [kind: string]: () => object } = {
   hidden: () => Object.defineProperty(new Point(), 'id', { value: 1n, writable: true, configurable: true }),
   error: () => createError(TypeError),
   declined: () => createError(Declined),
+  aggregate: () => Object.assign(new AggregateError([createError(TypeError), 1n]), { stack: 'the stack' }),
 };
 
 /** A primitive or an object of the graph, by its position. */

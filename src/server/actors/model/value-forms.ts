@@ -1,5 +1,11 @@
-import { type Binary, binaryKindOf, encodeBytes, isBinary, isBuffer } from '../../../client/wire/bytes.ts';
-import { kindOf } from '../../../client/wire/rich-json.ts';
+import {
+  type Binary,
+  binaryKindOf,
+  encodeBytes,
+  isBinary,
+  isBuiltInBinary,
+} from '../../../client/wire/bytes.ts';
+import { errorFieldsOf, findAddedField, kindOf } from '../../../client/wire/rich-json.ts';
 import { formatDate, PLAIN, TAG } from './tagged-json.ts';
 
 /** This file describes the outermost level of a value: as it is stored (`Form`), and as clients see it (`Display`). */
@@ -60,24 +66,9 @@ export function builtInFormOf(value: object): Form {
   return refuseField(name, findAddedField(value, name === 'String' ? String(value).length : 0)) ?? form;
 }
 
-/** @param items the number of leading fields that are the content itself, as the characters of a string are */
-function findAddedField(container: object, items: number): string | undefined {
-  // immer 10 freezes a map or a set by giving it methods of its own that throw. They are not data.
-  const isFreezingStub = (name: string) =>
-    ['set', 'add', 'clear', 'delete'].includes(name) && typeof (container as Fields)[name] === 'function';
-  return Object.keys(container)
-    .slice(items)
-    .find((name) => !isFreezingStub(name));
-}
-
 function binaryFormOf(value: Binary): Form {
   const kind = binaryKindOf(value);
-  const prototype = Object.getPrototypeOf(value);
-  // Only the prototypes of the built-in classes have these fields, in any realm.
-  const isBuiltIn = isBuffer(value)
-    ? prototype === Buffer.prototype
-    : ['BYTES_PER_ELEMENT', 'byteLength'].some((name) => Object.hasOwn(prototype, name));
-  if (!isBuiltIn) return refuse(explainUnstorable(value));
+  if (!isBuiltInBinary(value)) return refuse(explainUnstorable(value));
   if ('resizable' in value && value.resizable)
     return refuse('it is a resizable ArrayBuffer; store a slice of it');
   const added = mayHaveFields(value) ? Object.keys(value).find((name) => !/^\d+$/.test(name)) : undefined;
@@ -196,9 +187,7 @@ function shallowJsonOf(value: unknown): unknown {
   if (value instanceof Map || value instanceof Set) return [...value];
   if ([Number, String, Boolean, BigInt].some((box) => value instanceof box))
     return shallowJsonOf((value as object).valueOf());
-  if (!(value instanceof Error)) return value;
-  const { name, message } = value;
-  return { ...value, name, message, ...('cause' in value && { cause: value.cause }) };
+  return value instanceof Error ? errorFieldsOf(value) : value;
 }
 
 /** One field of an object in a view. It is `stored`, `shown`, or `both`. */

@@ -54,7 +54,7 @@ export function listExactValues(codec: Codec, root: Fields, refs: Refs): ExactVa
   const visit = (value: unknown, path: string[], position: number | null): void => {
     if (isObject(value) && refs.addressOf(value) !== undefined) return;
     const isUnique = isObject(value) && !repeated.has(value);
-    if (isUnique && isBuiltInBinary(value))
+    if (isUnique && isBinary(value) && isBuiltInBinary(value))
       found.bytes?.push({ path, kind: binaryKindOf(value), checksum: crc32(encodeBytes(value)) });
     else if (isUnique && isJsonContainer(value)) {
       for (const [at, [name, field]] of Object.entries(value).entries())
