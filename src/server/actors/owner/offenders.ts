@@ -74,7 +74,9 @@ export class Offenders {
   holdsBack(job: Job): boolean {
     if (this.#offences.size === 0 || job.fault !== null) return false;
     const nowMs = this.#host.wallMs();
-    for (const [kind, { atMs }] of this.#offences) if (nowMs > atMs + MEMORY_MS) this.#offences.delete(kind);
+    // An offence in the future means that the clock was set back, which must not prolong the wait.
+    for (const [kind, { atMs }] of this.#offences)
+      if (nowMs < atMs || nowMs > atMs + MEMORY_MS) this.#offences.delete(kind);
     const offence = this.#offences.get(classify(job) ?? '');
     if (offence === undefined || offence.count === 1) return false;
     const { actor, count, atMs, yieldsUntilMs } = offence;

@@ -79,3 +79,13 @@ it.each(OFFENDERS)(
     expect(response[0]?.text).toContain('it hangs');
   },
 );
+
+it('a wall clock that is set back does not prolong the wait of an offender', async () => {
+  const { owner, begin } = start();
+  for (const stepBackMs of [0, 0, 3_600_000]) {
+    owner.wallMs -= stepBackMs;
+    const response = begin('t/a', 'HANG', 5000);
+    for (let round = 0; round < 60; round += 1) await owner.advance(100);
+    expect(response[0]?.text).toContain('it hangs');
+  }
+});
