@@ -55,6 +55,7 @@ const NODE_ONLY = [
   '^src/trace/run-trace\\.ts$',
   '^src/storage/files/',
   '^src/replica/open-disk\\.ts$',
+  '^src/server/util/transfer-size\\.ts$',
   '^src/server/testing/simulator/served-run\\.ts$',
   '^src/server/actors/step/actor-monitor\\.ts$',
   '^src/server/actors/executor/(child-process|code-version|sandbox|task-board|task-tracker|watchdog)\\.ts$',
