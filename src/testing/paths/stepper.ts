@@ -38,10 +38,11 @@ export function isOwnChart({ root, implementations }: AnyStateMachine): boolean 
   );
   // A user's machine may have no actions at all, and use history states, which our stepper lacks.
   if (pure.size === 0) return false;
-  return statesOf(root).every(({ invoke, after, entry, exit, transitions, always = [] }) => {
+  return statesOf(root).every(({ config, invoke, entry, exit, transitions, always = [] }) => {
     const actions = [...transitions.values(), always].flat().flatMap((transition) => transition.actions);
     const names = [...entry, ...exit, ...actions].map(typeName);
-    return invoke.length + after.length === 0 && names.every((name) => name !== null && pure.has(name));
+    const waits = invoke.length > 0 || config.after !== undefined;
+    return !waits && names.every((name) => name !== null && pure.has(name));
   });
 }
 

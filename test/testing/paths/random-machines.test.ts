@@ -79,5 +79,7 @@ it('Coverage and the mutants accept every machine, and fail only where the machi
       if (statesOf(machine.root).length < 5) mutantsOf(machine);
     },
   );
-  fc.assert(property, { numRuns: 100 * MORE });
+  // A machine with only pure actions and an empty `after`.
+  const emptyAfter = Object.assign(new Uint8Array(124), { 14: 110, 19: 63, 20: 1, 21: 75 });
+  fc.assert(property, { numRuns: 100 * MORE, examples: [[emptyAfter, Array(10).fill(0)]] });
 });
