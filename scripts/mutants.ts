@@ -124,7 +124,8 @@ function runTests(
 ): { readonly verdict: Verdict; readonly text: string } {
   if (before.failed > 0 || before.timedOut)
     return { verdict: 'BROKEN', text: 'its test fails without the bug' };
-  if (before.passed === 0) return { verdict: 'BROKEN', text: 'no test has this name' };
+  if (before.passed === 0)
+    return { verdict: 'BROKEN', text: 'no test has this name, or its file needs "npm run build"' };
   const path = join(copy, mutant.file);
   const source = readFileSync(path, 'utf8');
   const places = source.split(mutant.search).length - 1;
