@@ -203,11 +203,11 @@ it('a stalled snapshot gives way to a deletion, but not to each one', async ({ s
   await succeed('POST', '/leader', '{"to":"n1"}');
   const leader = cluster.node('n1');
   const readDisk = () => leader.health().members[0]!.disk!;
-  // Each of three prefixes has 3 MB. The small writes push them out of the log.
-  for (let i = 0; i < 45; i += 1) await succeed('PUT', `/kv/${Math.floor(i / 15)}-${i}`, VALUE);
+  // Each of three prefixes has 2.6 MB. The small writes push them out of the log.
+  for (let i = 0; i < 39; i += 1) await succeed('PUT', `/kv/${Math.floor(i / 13)}-${i}`, VALUE);
   for (let i = 0; i < 50; i += 1) await succeed('PUT', '/kv/small', '1');
   await succeed('POST', '/compact', '{}');
-  // The disk stays full until all three are deleted.
+  // Until all three are deleted, less than the reserve is free. So each deletion forces a checkpoint.
   writeFileSync(join(root, 'filler'), Buffer.alloc(readDisk().freeBytes - 6.5 * MIB));
 
   await start('n3');
