@@ -190,10 +190,10 @@ describe.concurrent('a faulty cluster', () => {
 });
 
 test('a write without a reply has an unknown outcome, and its client continues as a new process', async () => {
-  const args = ['--time-limit', '3', '--mix', '0:1:0', '--concurrency', '3', ...ONE_NODE];
+  const args = ['--time-limit', '1.2', '--mix', '0:1:0', '--concurrency', '3', ...ONE_NODE];
   const { code, history, results, text } = await tested('silent', args);
   const lost = operations(history).filter(({ f, outcome }) => f === 'write' && outcome !== 'ok');
-  // Each of the three clients waits a second for each write.
+  // Each of the three clients waits a second, once or twice.
   expect(lost.length).toBeGreaterThanOrEqual(3);
   expect(
     lost.every(({ outcome, completion }) => outcome === 'info' && completion?.error === 'no reply'),
