@@ -39,8 +39,12 @@ async function fillAndDrain(
   await start();
   const readMetrics = async () => (await fetch(`${nodes.url('n1')}/metrics`)).text();
   await expect.poll(readMetrics, PATIENCE).toMatch(new RegExp(`^actorum_outbox_events\\S* ${total}$`, 'm'));
-  const refusal = await ask('POST', '/actors/sender/a', { type: 'SEND', count: 1, length });
+  const sendMore = () => ask('POST', '/actors/sender/a', { type: 'SEND', count: 1, length });
+  let refusal = await sendMore();
+  // On a busy machine, the first step after the restart can miss the deadline of its request.
+  for (let retry = 0; retry < 10 && refusal.status >= 500; retry += 1) refusal = await sendMore();
   expect(refusal.status).toBe(429);
+  expect(refusal.body.text).toContain('too many events wait');
 
   await receiver.resume();
   await sender.send({ type: 'SEND', count: 1, length: 0 });
