@@ -91,14 +91,15 @@ describe('a node with a trace or a live view', () => {
         child.stdin?.write(`${JSON.stringify({ src: 'c1', dest: 'n1', body })}\n`);
       }
       const isAnswered = () => answers.includes(`"in_reply_to":${1000 + requests - 1},`);
-      await expect.poll(isAnswered).toBe(true);
+      // Tracing these requests takes ten CPU seconds.
+      await expect.poll(isAnswered, { timeout: 600_000 }).toBe(true);
       let told = '';
       trace.on('data', (chunk) => {
         told += String(chunk);
       });
       trace.resume();
       child.stdin?.write(`${JSON.stringify({ src: 'c1', dest: 'n1', body: write(3) })}\n`);
-      await expect.poll(() => told.includes('"kind":"dropped"'), { timeout: 20_000 }).toBe(true);
+      await expect.poll(() => told.includes('"kind":"dropped"')).toBe(true);
       child.stdin?.end();
       await new Promise((resolve) => child.once('close', resolve));
       const records = recordsIn(told);
