@@ -133,10 +133,17 @@ export function invokedText({ src, id, input }: Invoke): string {
 }
 
 /**
- * The text for an event of a transition: `after 5 s`, `done`, `error`, or the type of the event.
+ * The text for an event of a transition: `after 5 s`, `done`, `error`, or the type of the event. The events of one state
+ * have different texts, because coverage is counted by them.
  * @param type empty for an eventless transition
  */
 export function eventText(node: AnyStateNode, type: string): string {
+  const text = describeEvent(node, type);
+  // A state may have both `onDone` and an event of the type `done`.
+  return text !== type && node.transitions.has(text) ? `(${text})` : text;
+}
+
+function describeEvent(node: AnyStateNode, type: string): string {
   if (type === '') return 'always';
   if (type === '*') return 'any other event';
   const after = node.after.find(({ eventType }) => eventType === type);
@@ -148,7 +155,16 @@ export function eventText(node: AnyStateNode, type: string): string {
   const invoked = [node.config.invoke].flat()[index];
   const isOnly = node.invoke.length + (node.config.onDone === undefined ? 0 : 1) === 1;
   if (owner === node.id || (invoked !== undefined && isOnly)) return outcome;
-  return `${invoked === undefined ? owner : invokedText(invoked)} ${outcome}`;
+  return `${invoked === undefined ? owner : invocationText(node, index)} ${outcome}`;
+}
+
+/** Invocations of the same actor in one state are told apart by their ids, or else by their numbers. */
+function invocationText(node: AnyStateNode, index: number): string {
+  const invocations = [node.config.invoke ?? []].flat();
+  const texts = invocations.map(invokedText);
+  const text = texts[index]!;
+  if (texts.indexOf(text) === texts.lastIndexOf(text)) return text;
+  return invocations[index]!.id ?? `${text} #${index + 1}`;
 }
 
 function delayText({ machine }: AnyStateNode, delay: unknown): string {

@@ -108,9 +108,8 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
   /** XState itself evaluates each guard, inside `and` and `or`, so it may be of any kind. */
   #withRecordingGuards(machine: M): M {
     const config = configOf(machine);
-    // By the names of their transitions, which XState then shows if a guard throws.
     const guards: { [name: string]: unknown } = {};
-    for (const { name, node, event, index, transition } of this.#transitions) {
+    for (const [position, { name, node, event, index, transition }] of this.#transitions.entries()) {
       if (transition.guard === undefined) continue;
       const results = new Set<boolean>();
       this.#guardResults.set(name, results);
@@ -118,9 +117,11 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
         if (this.#isStepping) results.add(result);
         return result;
       };
-      guards[name] = or([and([transition.guard as () => boolean, record(true)]), record(false)]);
+      // XState shows this name if the guard throws. The position keeps it from replacing any other guard.
+      const guard = `${name} (transition ${position + 1})`;
+      guards[guard] = or([and([transition.guard as () => boolean, record(true)]), record(false)]);
       const list = transitionList(config, node, event);
-      setTransitions(config, node, event, list.with(index, { ...list[index], guard: name }));
+      setTransitions(config, node, event, list.with(index, { ...list[index], guard }));
     }
     return createMachineFromConfig(config, machine).provide({ guards } as never) as M;
   }

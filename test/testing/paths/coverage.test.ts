@@ -1,5 +1,16 @@
 import { describe, expect, it } from 'vitest';
-import { and, assign, createMachine, enqueueActions, not, or, sendParent, setup, stateIn } from 'xstate';
+import {
+  and,
+  assign,
+  createMachine,
+  enqueueActions,
+  fromPromise,
+  not,
+  or,
+  sendParent,
+  setup,
+  stateIn,
+} from 'xstate';
 import {
   Coverage,
   coverageFaults,
@@ -92,6 +103,33 @@ describe('coverage', () => {
     expect(coverage.report().oneSided).toContain('closed push [isFree] is never false');
     for (const path of pathsOf(door).paths) takePath(path, coverage, anything);
     expect(coverage.report()).toMatchObject({ guards: 4, oneSided: [], untaken: [] });
+  });
+
+  it('tells apart the transitions of equal invocations, and an event that is named like their results', () => {
+    const failing = (target: string, isTaken: boolean) => ({ target, guard: () => isTaken });
+    const machine = setup({ actors: { work: fromPromise(async () => {}) } }).createMachine({
+      initial: 'several',
+      states: {
+        several: {
+          invoke: [
+            { src: 'work', onError: failing('single', true) },
+            { src: 'work', onError: failing('single', false) },
+            { src: 'work', id: 'backup', onError: failing('single', false) },
+          ],
+        },
+        single: {
+          invoke: { src: 'work', id: 'only', onError: failing('several', true) },
+          on: { error: failing('several', false) },
+        },
+      },
+    });
+    const coverage = new Coverage(machine);
+    const events = [`0.${machine.id}.several`, 'only'].map((id) => ({ type: `xstate.error.actor.${id}` }));
+    takePath({ input: undefined, events }, coverage, anything);
+    expect(coverage.report()).toMatchObject({
+      guards: 5,
+      untaken: ['several work #2 error', 'several backup error', 'single error'],
+    });
   });
 
   it('accepts actions that involve other actors, and executes no side effect', () => {
