@@ -641,6 +641,28 @@ it('a commit uses the ballast if another program fills the disk after the check 
   expect(value.equals(engine.get('a')!)).toBe(true);
 });
 
+it('a commit that changes more pages than the disk can copy at once is written in parts', async ({
+  skip,
+}) => {
+  const cluster = await EmbeddedCluster.plan([]);
+  const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+  const engine = await LmdbEngine.open(root);
+  onTestFinished(() => engine.close());
+  const keys = Array.from({ length: 2000 }, (_, number) => `item ${String(number).padStart(4, '0')}`);
+  const putAll = (suffix: string, bytes: number) => {
+    const batch = keys.map((key) => [key + suffix, Buffer.alloc(bytes, key)] as const);
+    return new Promise((done) => engine.commit(batch, done));
+  };
+  expect(await putAll('', 1500)).toBeNull();
+  writeFileSync(join(root, 'other'), Buffer.alloc(availableBytes(root) - MIB));
+
+  // Like the removal records of a checkpoint, these take little space, but each lies beside an old record.
+  expect(await putAll(' removed', 10)).toBeNull();
+  expect([...engine.keys('item', 'iten')]).toEqual(keys.flatMap((key) => [key, `${key} removed`]));
+  expect(await putAll(' too large', 8000)).toMatchObject({ kind: 'full' });
+  expect(keys.filter((key) => !Buffer.alloc(1500, key).equals(engine.get(key)!))).toEqual([]);
+});
+
 it('a partial write of LMDB counts as a lack of space, even if the ballast has shrunk since', async ({
   skip,
 }) => {

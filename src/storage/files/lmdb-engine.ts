@@ -23,6 +23,8 @@ const MAX_FRAGMENTS_PER_TRANSACTION = 4096;
 
 type Bytes = Uint8Array;
 type Database = RootDatabase<Buffer, Buffer>;
+/** The fragments that write or remove one record. */
+type RecordChange = readonly Put<Bytes>[];
 
 /** A small transaction that leaves all records as they are. */
 const EMPTY_TRANSACTION: readonly Put<Bytes>[] = [
@@ -115,13 +117,10 @@ export class LmdbEngine implements Engine<Bytes> {
   commit(batch: readonly Put<Bytes>[], done: (failure: DiskFailure | null) => void): void {
     this.#enqueue(() => this.#writeBatch(batch)).then(
       () => done(null),
-      (error: CommitError) => {
+      async (error: Error) => {
         if (error instanceof StorageError) return done({ kind: 'corrupt', text: error.message });
-        // lmdb-js passes the reason in a second promise, which is always rejected.
-        (error.commitError ?? Promise.reject(error)).catch((reason: NativeError) => {
-          const { kind, text } = this.#classify(reason);
-          done({ kind, text: `a commit to ${this.#path} failed: ${text}` });
-        });
+        const { kind, text } = this.#classify((await findReason(error)) ?? error);
+        done({ kind, text: `a commit to ${this.#path} failed: ${text}` });
       },
     );
   }
@@ -151,19 +150,46 @@ export class LmdbEngine implements Engine<Bytes> {
 
   /** Writes the fragments of a batch. Those of one record are always in the same transaction. */
   async #writeBatch(batch: readonly Put<Bytes>[]): Promise<void> {
-    const fragments: Put<Bytes>[] = [];
+    const changes: RecordChange[] = [];
+    let fragmentCount = 0;
     // A removal finds only committed fragments, so only the last change of each key is written.
     const lastChanges = new Map(batch);
     for (const [key, value] of batch) {
       if (lastChanges.get(key) !== value) continue;
-      if (fragments.length >= MAX_FRAGMENTS_PER_TRANSACTION) await this.#commitFragments(fragments.splice(0));
-      if (value === null)
-        for (const storedKey of this.#reader.listFragmentKeys(key)) fragments.push([storedKey, null]);
-      else
-        for (const [number, fragment] of splitValue(value, this.#reader.fragmentBytes).entries())
-          fragments.push([fragmentKey(key, number), fragment]);
+      if (fragmentCount >= MAX_FRAGMENTS_PER_TRANSACTION) {
+        await this.#commitChanges(changes.splice(0));
+        fragmentCount = 0;
+      }
+      const change = this.#listFragments(key, value);
+      changes.push(change);
+      fragmentCount += change.length;
     }
-    await this.#commitFragments(fragments);
+    await this.#commitChanges(changes);
+  }
+
+  #listFragments(key: Key, value: Bytes | null): RecordChange {
+    if (value === null) return Array.from(this.#reader.listFragmentKeys(key), (stored) => [stored, null]);
+    const fragments = splitValue(value, this.#reader.fragmentBytes);
+    return fragments.map((fragment, number) => [fragmentKey(key, number), fragment]);
+  }
+
+  /**
+   * LMDB copies each page that a transaction changes, so small records that are scattered over the database need far more
+   * space than their size until the commit. If the disk lacks that space, each half gets a transaction of its own. An
+   * empty transaction before it makes the pages reusable that the previous one has freed.
+   */
+  async #commitChanges(changes: readonly RecordChange[]): Promise<void> {
+    try {
+      await this.#commitFragments(changes.flat());
+    } catch (error) {
+      const reason = await findReason(error);
+      if (changes.length < 2 || reason === undefined || !this.#isFull(reason)) throw error;
+      const middle = Math.floor(changes.length / 2);
+      for (const half of [changes.slice(0, middle), changes.slice(middle)]) {
+        await this.#commitWithRetry(EMPTY_TRANSACTION);
+        await this.#commitChanges(half);
+      }
+    }
   }
 
   /**
@@ -186,12 +212,14 @@ export class LmdbEngine implements Engine<Bytes> {
     try {
       await this.#commitTransaction(fragments);
     } catch (error) {
-      const isWorthRetrying = await (error as CommitError).commitError?.catch(
-        (reason: NativeError) => reason.code === MDB_BAD_TXN || this.#classify(reason).kind === 'full',
-      );
-      if (!isWorthRetrying) throw error;
+      const reason = await findReason(error);
+      if (reason === undefined || (reason.code !== MDB_BAD_TXN && !this.#isFull(reason))) throw error;
       await this.#commitTransaction(fragments);
     }
+  }
+
+  #isFull(reason: NativeError): boolean {
+    return this.#classify(reason).kind === 'full';
   }
 
   #classify(reason: NativeError): DiskFailure {
@@ -274,6 +302,11 @@ export class LmdbEngine implements Engine<Bytes> {
 
 type CommitError = Error & { commitError?: Promise<never> };
 type NativeError = Error & { code?: number };
+
+/** Returns why a commit has failed, which lmdb-js passes in a rejected promise. Undefined for any other error. */
+async function findReason(error: unknown): Promise<NativeError | undefined> {
+  return (error as CommitError).commitError?.catch((reason: NativeError) => reason);
+}
 
 type UndeclaredOptions = Record<'maxFreeSpaceToLoad' | 'maxFreeSpaceToRetain', number>;
 
