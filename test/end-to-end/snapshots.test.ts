@@ -18,6 +18,9 @@ it('a node without a data directory gets a snapshot from other nodes without one
   const write = (key: number) =>
     cluster.until('c1', 'n1', { type: 'write', key, value: key }, ({ type }) => type === 'write_ok');
   await write(0);
+  // A node that has missed the first election votes only after its readmission. Until then, the majority needs n3.
+  for (const name of ['n1', 'n2'])
+    await cluster.until('c1', name, { type: 'members', local: true }, ({ recovering }) => !recovering);
   // The leader keeps its log for a follower that has responded recently. So each round cuts n3 off for longer.
   for (let round = 1; !cluster.sent.has('snapshot.request'); round += 1) {
     expect(round, 'the number of rounds without a snapshot').toBeLessThan(6);
