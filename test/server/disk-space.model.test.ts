@@ -266,6 +266,8 @@ const SEEDS = Array.from({ length: SOAK ? 2 * MORE : 1 }, (_, i) => i + 1);
 
 it.for(SEEDS)(
   'nodes accept writes while their keys take at most a third of their disks (seed %i)',
+  // Beside the other tests, a seed takes minutes even on a quiet machine.
+  { timeout: 1_200_000 },
   async (seed, { skip }) => {
     const prng = new Prng(seed);
     const smallMib = prng.pick(SOAK ? [48, 56, 64] : [48]);

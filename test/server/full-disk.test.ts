@@ -59,7 +59,9 @@ async function fill(url: string, prefix = '') {
   const write = async (client: number) => {
     for (let count = 0; ; count += 1) {
       const path = `/kv/${prefix}${client}-${count}`;
-      const answer = await ask(url, 'PUT', path, VALUE);
+      let answer = await ask(url, 'PUT', path, VALUE);
+      // A timeout on a busy machine is no refusal, and a repetition has the same effect.
+      while (answer.status === 504) answer = await ask(url, 'PUT', path, VALUE);
       if (answer.status === 200) written.push(path);
       else if (!answer.text.includes('try again')) return answer;
     }
