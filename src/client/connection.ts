@@ -4,9 +4,10 @@ import { type SessionEvent, sessionMachine } from '../../machines/session/sessio
 import { Batches } from './batches.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import type { ClientSettings } from './options.ts';
-import { after, nowMs, randomBits } from './platform.ts';
+import { after, nowMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';
 import { RICH_JSON } from './wire/rich-json.ts';
+import { WriteSeries } from './write-series.ts';
 
 /** The client asks the nodes for their roles at most so often. */
 const SEARCH_MS = 2000;
@@ -22,11 +23,7 @@ export class ClientConnection {
   /** The mode of the conflict store, once a response has named it. Null for other stores. */
   mode: string | null = null;
   readonly #closing = new AbortController();
-  readonly #id = Array.from({ length: 4 }, () => randomBits().toString(36)).join('');
-  #lastWrite = 0;
-  #oldestWrite = 1;
-  /** The numbers of the writes without an outcome. */
-  readonly #openWrites = new Set<number>();
+  readonly #series: WriteSeries[] = [];
   /** The chart of the session. It has the highest index that any response has shown. */
   readonly session = createActor(sessionMachine).start();
   /** The inbox of the session. */
@@ -66,20 +63,17 @@ export class ClientConnection {
   }
 
   /**
-   * Gives a write a name by which the cluster recognises its repetitions. The cluster may forget all writes before the
-   * oldest open one, so call `end` when the write has its outcome.
+   * Gives a write a name by which the cluster recognises its repetitions. Call `end` when the write has its outcome.
+   * While a delayed write keeps its series full, later writes use another one.
    */
   named(write: ClusterRequest): { readonly request: ClusterRequest; end(): void } {
-    this.#lastWrite += 1;
-    const number = this.#lastWrite;
-    this.#openWrites.add(number);
-    while (!this.#openWrites.has(this.#oldestWrite)) this.#oldestWrite += 1;
-    const headers = {
-      ...write.headers,
-      'idempotency-key': `${this.#id}-${number}`,
-      'idempotency-floor': String(this.#oldestWrite),
-    };
-    return { request: { ...write, headers }, end: () => void this.#openWrites.delete(number) };
+    let series = this.#series.find(({ isFull }) => !isFull);
+    if (series === undefined) {
+      series = new WriteSeries();
+      this.#series.push(series);
+    }
+    const { headers, end } = series.begin();
+    return { request: { ...write, headers: { ...write.headers, ...headers } }, end };
   }
 
   /** Sends a request to one node, once. */

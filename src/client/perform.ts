@@ -132,7 +132,7 @@ export async function perform(
   try {
     if (turn !== null) await lifetime.awaitTurn(turn, Math.min(OVERLOAD.leastLeftMs, deadlineMs / 4));
     const needsNumber = given.method !== 'GET' && idempotencyKey === undefined && connection.mode === null;
-    // The cluster remembers a limited range of numbers, which other writes would use up while this one waits.
+    // A write gets its number after its turn. The cluster keeps all later results for as long as that number is open.
     named = needsNumber ? connection.named(given) : undefined;
     request = named?.request ?? request;
     while (!lifetime.isOver && last?.failure.isTransient !== false) {

@@ -1,5 +1,6 @@
 import { ERROR } from '../../../machines/error-codes.ts';
 import { escapeKey, type Json, lengthOf, OMITTED } from '../../../machines/json.ts';
+import { MAX_RESULTS } from '../../client/wire/idempotency.ts';
 import type { OutboxMessage } from './actor-changes.ts';
 import type { BackupRecord } from './backup.ts';
 import { type IdempotencyKey, isPlainKey, type Outcome } from './operations.ts';
@@ -36,8 +37,6 @@ export const RETENTION_MS = {
   least: 60_000,
   most: 36_525 * 24 * 3_600_000,
 } as const;
-/** The most results that the Raft store keeps for a client that does not acknowledge its responses. */
-export const MAX_RESULTS = 10_000;
 /** A stored result includes the view of its actor only if the view has at most this many characters. */
 export const MAX_VIEW_LENGTH = 2048;
 /** Only this many results of one client include a view. */

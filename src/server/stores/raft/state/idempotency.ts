@@ -1,5 +1,6 @@
 import { ERROR } from '../../../../../machines/error-codes.ts';
 import type { Json } from '../../../../../machines/json.ts';
+import { MAX_RESULTS } from '../../../../client/wire/idempotency.ts';
 import { type FrozenItems, hasItem, type StateItems, walkItems } from '../../../../replica/raft/index.ts';
 import { hash } from '../../../../util/hash.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
@@ -14,7 +15,6 @@ import {
   encodeResult,
   fitsInline,
   isOverflowed,
-  MAX_RESULTS,
   OVERFLOWED,
   overflowName,
   RETENTION_MS,
