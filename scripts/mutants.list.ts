@@ -760,6 +760,15 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/guarantees/one-interface.test.ts',
     title: 'distinguishes leases whose ids have the same prefix',
   },
+  // The store remembers a write for as long as its client retries it.
+  {
+    name: 'later writes push a delayed one out of its series',
+    file: 'src/client/write-series.ts',
+    search: 'return this.#next - this.#floor >= MAX_SPAN;',
+    replace: 'return false;',
+    test: 'test/server/regressions/delayed-write-is-overtaken.test.ts',
+    title: '',
+  },
   // A lock has one holder at a time.
   {
     name: 'a waiter takes the lock when its predecessor gives up',
