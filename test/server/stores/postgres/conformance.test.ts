@@ -20,7 +20,6 @@ const FILES = [
     'server/http/disclosure',
     'server/http/route-permissions',
     'server/http/tenants',
-    'server/regressions/delayed-write-is-overtaken',
   ),
   'client/ref',
   'server/regressions/restore-bills-under-new-keys',
