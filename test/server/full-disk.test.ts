@@ -520,6 +520,8 @@ it('a node starts on a full disk without its ballast, too', async ({ skip }) => 
 });
 
 const crawler = setup({ actors: { download: fromPromise(() => setTimeout(1, VALUE)) } }).createMachine({
+  // The default history is limited to 4 MB. Four actors could then run forever in the space that checkpoints free.
+  meta: { history: 100_000 },
   context: { pages: 0 },
   initial: 'loading',
   states: {
@@ -559,7 +561,8 @@ it('actors that grow without requests are throttled before the disk is full, and
   const pages = await pagesOf('a');
   for (const id of ids.slice(1))
     expect((await ask(node.url, 'DELETE', `/actors/crawler/${id}`)).status).toBe(200);
-  await expect.poll(() => pagesOf('a'), PATIENCE).toBeGreaterThan(pages);
+  // A checkpoint alone could free the space for a few more pages.
+  await expect.poll(() => pagesOf('a'), PATIENCE).toBeGreaterThan(1.5 * pages);
 });
 
 it.runIf(SOAK).for([1, 40])(
