@@ -22,7 +22,10 @@ export class PeerLinks {
   static async start(ids: readonly string[]): Promise<PeerLinks> {
     // Only this serialization can carry an infinite bandwidth.
     const proxies = fork(new URL('peer-proxies.ts', import.meta.url), ids, { serialization: 'advanced' });
-    const [addresses] = await once(proxies, 'message');
+    const hasExited = once(proxies, 'exit').then(([status]) => {
+      throw new Error(`the proxies between the nodes have exited with status ${status}`);
+    });
+    const [addresses] = await Promise.race([once(proxies, 'message'), hasExited]);
     return new PeerLinks(proxies, addresses);
   }
 
