@@ -32,6 +32,11 @@ const BACKLOG_S = 8;
 const SHORTEST_QUIET_MS = 5 * 60_000;
 /** How much the peak of the last third of the quiet time may exceed that of the third before it. */
 const MAX_GROWTH = 1.1;
+/**
+ * The time between two forced garbage collections in the quiet time. On its own, a node collects only every two to four
+ * minutes, and its memory doubles in between. The peak of a third would mostly show where in that cycle the third ends.
+ */
+const COLLECTION_MS = 20_000;
 const RECOVERY_MS = 60_000;
 /** A burst brings the orders of so many seconds at once. */
 const BURST_S = 30;
@@ -76,7 +81,11 @@ function readOptions(): {
 const { store, minutes, rate } = readOptions();
 const shop = new Shop();
 process.env.SOAK_PAYMENTS = await shop.open();
-process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ''} --max-old-space-size=${HEAP_MB}`;
+process.env.NODE_OPTIONS = [
+  process.env.NODE_OPTIONS ?? '',
+  `--max-old-space-size=${HEAP_MB}`,
+  `--require ${JSON.stringify(join(import.meta.dirname, 'soak/collect-garbage.cjs'))}`,
+].join(' ');
 const deployment = await Deployment.plan(store);
 /** What has happened since the last row of the table. */
 const notes: string[] = [];
@@ -255,7 +264,9 @@ async function soak(): Promise<boolean> {
   await checkRecovery('the hostile actors');
   notes.push('no more faults');
   const quietMs = Date.now();
+  const collections = setInterval(() => deployment.collectGarbage(), COLLECTION_MS);
   while (Date.now() < beganMs + 2 * halfMs && shop.violations.length === 0) await setTimeout(1000);
+  clearInterval(collections);
   const endMs = Date.now();
   stopLoad();
   const dead = IDS.filter((id) => deployment.nodes.hasEnded(id));

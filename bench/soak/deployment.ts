@@ -94,6 +94,15 @@ export class Deployment {
     await Promise.all(ids.map((id) => this.nodes.ready(id)));
   }
 
+  /** Starts a full garbage collection in each running node and its executor. See `collect-garbage.cjs`. */
+  collectGarbage(): void {
+    for (const id of IDS) {
+      if (this.nodes.hasEnded(id)) continue;
+      const pid = this.nodes.pid(id)!;
+      for (const one of [pid, ...listChildren(pid)]) process.kill(one, 'SIGUSR2');
+    }
+  }
+
   async slowDownLinks(): Promise<void> {
     const links = this.#peerLinks ?? this.#database!.link;
     links.bandwidth = { up: SLOW_LINK.bandwidth, down: SLOW_LINK.bandwidth };
