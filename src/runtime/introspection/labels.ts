@@ -139,8 +139,14 @@ export function invokedText({ src, id, input }: Invoke): string {
  */
 export function eventText(node: AnyStateNode, type: string): string {
   const text = describeEvent(node, type);
+  if (text === type) return text;
+  // The id of one invocation may be the name of another's actor.
+  const alike = [...node.transitions.keys()].filter(
+    (other) => other !== text && describeEvent(node, other) === text,
+  );
+  if (alike.length > 1) return `${text} (${alike.indexOf(type) + 1})`;
   // A state may have both `onDone` and an event of the type `done`.
-  return text !== type && node.transitions.has(text) ? `(${text})` : text;
+  return node.transitions.has(text) ? `(${text})` : text;
 }
 
 function describeEvent(node: AnyStateNode, type: string): string {

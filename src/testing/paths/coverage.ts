@@ -48,7 +48,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
   readonly #ownStepper: PureStepper<M> | null;
   readonly #entered = new Set<AnyStateNode>();
   readonly #taken = new Set<unknown>();
-  readonly #guardResults = new Map<string, Set<boolean>>();
+  readonly #guardResults: (readonly [name: string, results: ReadonlySet<boolean>])[] = [];
   /** A reference may call `snapshot.can()`, which evaluates guards, too. */
   #isStepping = false;
   #runs = 0;
@@ -98,8 +98,8 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
       unentered: states.filter((node) => !this.#entered.has(node)).map(stateName),
       transitions: transitions.length,
       untaken: transitions.filter(({ transition }) => !this.#taken.has(transition)).map(({ name }) => name),
-      guards: this.#guardResults.size,
-      oneSided: [...this.#guardResults].flatMap(([name, results]) =>
+      guards: this.#guardResults.length,
+      oneSided: this.#guardResults.flatMap(([name, results]) =>
         [true, false].filter((result) => !results.has(result)).map((result) => `${name} is never ${result}`),
       ),
     };
@@ -112,7 +112,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
     for (const [position, { name, node, event, index, transition }] of this.#transitions.entries()) {
       if (transition.guard === undefined) continue;
       const results = new Set<boolean>();
-      this.#guardResults.set(name, results);
+      this.#guardResults.push([name, results]);
       const record = (result: boolean) => () => {
         if (this.#isStepping) results.add(result);
         return result;

@@ -132,6 +132,28 @@ describe('coverage', () => {
     });
   });
 
+  it('tells apart an invocation from one whose id is the name of its actor', () => {
+    const onError = { target: 'failed', guard: () => true };
+    const work = fromPromise(async () => {});
+    const machine = setup({ actors: { work, fetch: work } }).createMachine({
+      initial: 'busy',
+      states: {
+        busy: {
+          invoke: [
+            { src: 'work', id: 'fetch', onError },
+            { src: 'work', id: 'backup', onError },
+            { src: 'fetch', onError },
+          ],
+        },
+        failed: {},
+      },
+    });
+    expect(new Coverage(machine).report()).toMatchObject({
+      guards: 3,
+      untaken: ['busy fetch error (1)', 'busy backup error', 'busy fetch error (2)'],
+    });
+  });
+
   it('accepts actions that involve other actors, and executes no side effect', () => {
     const calls: string[] = [];
     const machine = createMachine({
