@@ -134,11 +134,10 @@ export class IdempotencyRecords {
    */
   find({ clientId, number }: IdempotencyKey): StoredResult | 'expired' | null {
     if (!this.has(clientId)) return null;
-    const { results, ackedBelow } = this.#readClient(clientId);
-    const encodedResult = results.get(number);
+    const { encodedResult, ackedBelow } = this.#lookUp(clientId, number);
     if (encodedResult === undefined) return number < ackedBelow ? 'expired' : null;
     if (!isOverflowed(encodedResult)) return readResult(this.#items, encodedResult);
-    const overflow = this.#readClient(overflowName(clientId, number)).results.get(number);
+    const overflow = this.#lookUp(overflowName(clientId, number), number).encodedResult;
     return overflow === undefined ? 'expired' : readResult(this.#items, overflow);
   }
 
@@ -234,6 +233,18 @@ export class IdempotencyRecords {
   flush(): void {
     for (const [clientId, client] of this.#changedClients) this.#writeClient(clientId, client);
     this.#changedClients.clear();
+  }
+
+  /** It builds no map of the stored results, which would cost milliseconds for each retry of a busy client. */
+  #lookUp(
+    clientId: string,
+    number: number,
+  ): { encodedResult: EncodedResult | undefined; ackedBelow: number } {
+    const client = this.#changedClients.get(clientId);
+    if (client !== undefined)
+      return { encodedResult: client.results.get(number), ackedBelow: client.ackedBelow };
+    const [, ackedBelow = 0, results = []] = this.#items.peek<ClientItem>(REQUESTS_PREFIX + clientId) ?? [];
+    return { encodedResult: results.findLast((result) => result[0] === number)?.[1], ackedBelow };
   }
 
   #readClient(clientId: string): ClientRecords {
