@@ -200,7 +200,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/raft/registers/pages.ts',
     search: 'changedGroups.add(this.#groupStarts.nextLowerKey(start)!)',
     replace: 'void start',
-    test: 'test/replica/raft/registers/key-layout.test.ts',
+    test: 'test/server/stores/raft/keys/key-layout.test.ts',
     title: 'each page is in one group of the index',
   },
   {
@@ -208,7 +208,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/raft/registers/value-blocks.ts',
     search: 'if (isSparse(usage)) this.#sparseBlocks.push(block);',
     replace: '',
-    test: 'test/replica/raft/registers/key-layout.test.ts',
+    test: 'test/server/stores/raft/keys/key-layout.test.ts',
     title: 'keeps every key and value',
   },
   {
@@ -216,7 +216,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/raft/registers/value-blocks.ts',
     search: 'const PURGE_FACTOR = 2;',
     replace: 'const PURGE_FACTOR = 0;',
-    test: 'test/replica/raft/registers/key-layout.test.ts',
+    test: 'test/server/stores/raft/keys/key-layout.test.ts',
     title: 'take at most about twice',
   },
   {
@@ -224,7 +224,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/raft/registers/value-blocks.ts',
     search: 'if (block === this.#openBlock) this.#openNextBlock();',
     replace: '',
-    test: 'test/replica/raft/registers/key-layout.test.ts',
+    test: 'test/server/stores/raft/keys/key-layout.test.ts',
     title: 'return their own values',
   },
   {
@@ -232,7 +232,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/server/stores/raft/keys/history.ts',
     search: 'if (valueId !== undefined) block.replacedValues.push(valueId, valueSizeOf(replaced));',
     replace: '',
-    test: 'test/replica/raft/registers/key-layout.test.ts',
+    test: 'test/server/stores/raft/keys/key-layout.test.ts',
     title: 'return their own values',
   },
   {
@@ -240,7 +240,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/raft/registers/pages.ts',
     search: 'lower === entry ? page + otherPage : otherPage + page',
     replace: 'otherPage + page',
-    test: 'test/replica/raft/registers/key-layout.test.ts',
+    test: 'test/server/stores/raft/keys/key-layout.test.ts',
     title: 'pages stay a third full',
   },
   {
@@ -248,7 +248,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/raft/registers/pages.ts',
     search: 'page.length < reader.page.length',
     replace: 'false',
-    test: 'test/replica/raft/registers/key-layout.test.ts',
+    test: 'test/server/stores/raft/keys/key-layout.test.ts',
     title: 'pages stay a third full',
   },
   {

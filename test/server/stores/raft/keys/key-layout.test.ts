@@ -1,35 +1,36 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../../machines/json.ts';
 import {
   isInRange,
   type KeyContent,
   rangeOfKey,
   rangeOfPrefix,
-} from '../../../../machines/register/values.ts';
-import type { PageItem } from '../../../../src/replica/raft/registers/pages.ts';
-import { hashState } from '../../../../src/replica/raft/state-hash.ts';
-import { estimateSize, StateItems } from '../../../../src/replica/raft/state-items.ts';
-import type { SnapshotReader } from '../../../../src/runtime/ports.ts';
-import { KeyStore } from '../../../../src/server/stores/raft/keys/key-store.ts';
-import { HASHED_PREFIXES } from '../../../../src/server/stores/raft/state/served-state.ts';
-import type { LoggedOperation, Stamps } from '../../../../src/server/wire/operations.ts';
-import { SERVED_ITEMS } from '../../../../src/server/wire/state-items.ts';
-import { type TransactionStep, transactionOf } from '../../../../src/server/wire/transactions.ts';
-import type { DurableDisk } from '../../../../src/storage/durable-disk.ts';
-import { Prng } from '../../../../src/util/prng.ts';
-import { runToEnd, SLICE_BUDGET } from '../../../../src/util/sliced.ts';
-import { encodeRecord } from '../../../../src/wire/key-page.ts';
-import { isStateItem } from '../../../../src/wire/state-items.ts';
-import { createServerState, type ServerState } from '../../../server/support/served-state.ts';
-import { CrashEngine } from '../../../support/crash-engine.ts';
-import { start } from '../../../support/disk-model.ts';
-import { MORE } from '../../../support/more.ts';
+} from '../../../../../machines/register/values.ts';
+import type { PageItem } from '../../../../../src/replica/raft/registers/pages.ts';
+import { hashState } from '../../../../../src/replica/raft/state-hash.ts';
+import { estimateSize, StateItems } from '../../../../../src/replica/raft/state-items.ts';
+import type { SnapshotReader } from '../../../../../src/runtime/ports.ts';
+import { KeyStore } from '../../../../../src/server/stores/raft/keys/key-store.ts';
+import { HASHED_PREFIXES } from '../../../../../src/server/stores/raft/state/served-state.ts';
+import type { LoggedOperation, Stamps } from '../../../../../src/server/wire/operations.ts';
+import { SERVED_ITEMS } from '../../../../../src/server/wire/state-items.ts';
+import { type TransactionStep, transactionOf } from '../../../../../src/server/wire/transactions.ts';
+import type { DurableDisk } from '../../../../../src/storage/durable-disk.ts';
+import { Prng } from '../../../../../src/util/prng.ts';
+import { runToEnd, SLICE_BUDGET } from '../../../../../src/util/sliced.ts';
+import { encodeRecord } from '../../../../../src/wire/key-page.ts';
+import { isStateItem } from '../../../../../src/wire/state-items.ts';
+import { CrashEngine } from '../../../../support/crash-engine.ts';
+import { start } from '../../../../support/disk-model.ts';
+import { MORE } from '../../../../support/more.ts';
+import { createServerState, type ServerState } from '../../../support/served-state.ts';
 
 /** How keys and values are laid out in pages and blocks, with enough of them to split, merge and purge. */
 
 const ALL = rangeOfPrefix('');
 const HISTORY_BYTES = 20_000;
+const ENTRIES_PER_BATCH = 200;
 
 /** A state on a disk with real records. */
 class Replica {
@@ -54,6 +55,11 @@ class Replica {
       hardState: null,
       log: { from: number, entries: [{ ...entry, op: null }] },
     });
+    // A write takes time in proportion to the records of its batch.
+    if (number % ENTRIES_PER_BATCH === 0) {
+      this.#disk.sync(() => {});
+      this.#commitAll();
+    }
     return this.state.apply(number, [entry])[0]?.outcome;
   }
 
