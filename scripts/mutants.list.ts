@@ -769,6 +769,14 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/regressions/delayed-write-is-overtaken.test.ts',
     title: '',
   },
+  {
+    name: 'a write is repeated after a sleep in which the store has forgotten it',
+    file: 'src/client/perform.ts',
+    search: 'if (mayBeApplied && wallClockMs() > repeatableUntilMs) break;',
+    replace: '',
+    test: 'test/client/connect.test.ts',
+    title: 'is not repeated after a sleep',
+  },
   // A lock has one holder at a time.
   {
     name: 'a waiter takes the lock when its predecessor gives up',

@@ -2,7 +2,8 @@ import { escapeKey } from '../../machines/json.ts';
 import { aborts } from '../util/abort.ts';
 import type { Exchange, Exchanged } from './batches.ts';
 import type { ClientConnection } from './connection.ts';
-import { after, nowMs, randomBits } from './platform.ts';
+import { LONGEST_DEADLINE_MS } from './options.ts';
+import { after, nowMs, randomBits, wallClockMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import { classify, type FailedAttempt, MODE, networkFailure, type ServedReply } from './responses.ts';
@@ -135,7 +136,10 @@ export async function perform(
     // A write gets its number after its turn. The cluster keeps all later results for as long as that number is open.
     named = needsNumber ? connection.named(given) : undefined;
     request = named?.request ?? request;
+    const repeatableUntilMs = wallClockMs() + LONGEST_DEADLINE_MS;
     while (!lifetime.isOver && last?.failure.isTransient !== false) {
+      // The deadline's timer stops while the computer sleeps, and the cluster may have forgotten the write meanwhile.
+      if (mayBeApplied && wallClockMs() > repeatableUntilMs) break;
       why = 'all nodes have failed recently';
       const startedAtMs = nowMs();
       const node = nodes.choose(startedAtMs);

@@ -3,6 +3,9 @@
 /** A time in milliseconds that never goes back. */
 export const nowMs = (): number => performance.now();
 
+/** Milliseconds since the Unix epoch. Unlike `nowMs`, it also advances while the computer sleeps, and it can jump. */
+export const wallClockMs = (): number => Date.now();
+
 /** 32 random bits. */
 export const randomBits = (): number => crypto.getRandomValues(new Uint32Array(1))[0]!;
 

@@ -160,6 +160,40 @@ describe('failures', () => {
     },
   );
 
+  describe.each(['cut', 'unsure'] as const)('a write with the fault "%s"', (fault) => {
+    /** The computer sleeps during the first attempt. Only its wall clock advances. */
+    const sleepAtFirstAttempt = (minutes: number) => {
+      nodes.faultOf = () => {
+        if (nodes.asked.length === 1) {
+          vi.setSystemTime(Date.now() + minutes * 60_000);
+          return fault;
+        }
+        if (minutes > 60) nodes.expireResults();
+        return undefined;
+      };
+    };
+
+    test('is not repeated after a sleep that outlasts its stored result', async () => {
+      sleepAtFirstAttempt(61);
+      const error = await errorOf(client().put('x', 1));
+      expect([error.applied, nodes.log]).toEqual(['unknown', [{ key: 'x', value: 1 }]]);
+    });
+
+    test('is repeated after a shorter sleep', async () => {
+      sleepAtFirstAttempt(29);
+      expect(await settled(client().put('x', 1))).toMatchObject({ index: 1 });
+      expect(nodes.log).toHaveLength(1);
+    });
+  });
+
+  test('a write that was certainly not applied is repeated after any sleep', async () => {
+    nodes.faultOf = () => {
+      vi.setSystemTime(Date.now() + 24 * 3_600_000);
+      return nodes.asked.length === 1 ? 'busy' : undefined;
+    };
+    expect(await settled(client().put('x', 1))).toMatchObject({ index: 1 });
+  });
+
   test.each([
     [
       'refused',

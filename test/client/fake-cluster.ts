@@ -81,6 +81,11 @@ export class FakeCluster {
     return index;
   }
 
+  /** Forgets the responses to all writes, as nodes do an hour after a client's last write. */
+  expireResults(): void {
+    this.#series.clear();
+  }
+
   /** Shows all streams how far they are, as nodes do every 15 seconds. */
   keepAlive(): void {
     const text = `: keep-alive\nid: ${this.log.length}\n\n`;
@@ -183,7 +188,9 @@ export class FakeCluster {
 
 /** Replaces timers and random numbers, until `vi.useRealTimers()`. */
 export function virtualTime(seed = 1): Prng {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'] });
+  vi.useFakeTimers({
+    toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance', 'Date'],
+  });
   const prng = new Prng(seed);
   vi.spyOn(crypto, 'getRandomValues').mockImplementation((bits) => {
     if (bits instanceof Uint32Array) bits[0] = prng.below(2 ** 32);
