@@ -1,8 +1,7 @@
 // Builds dist/: the executable, the modules of the libraries and commands, the pages, the types, and the client package.
 // See docs/decisions/0002-dependencies.md.
-import { spawn } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
 import {
   appendFileSync,
   chmodSync,
@@ -72,20 +71,6 @@ function licences(names) {
 }
 
 if (withTypes) rmSync('dist', { recursive: true, force: true });
-
-/** Resolves with the exit code of the command, or with null if a signal has ended it. */
-async function run(command, ...args) {
-  const [status] = await once(spawn(command, args, { stdio: 'inherit' }), 'exit');
-  return status;
-}
-
-// These read only the sources, so they run beside the builds below.
-const typeBuilds = withTypes
-  ? [
-      run('node_modules/.bin/tsc', '-p', 'scripts/tsconfig.types.json'),
-      run(process.execPath, 'scripts/client-package.mjs', 'dist/actorum-client'),
-    ]
-  : [];
 
 /** The sources of the modules in dist/, by their names. Each export of package.json is one. */
 const modules = {
@@ -280,5 +265,12 @@ const fingerprints = [...sources].map((file) => ({
 }));
 writeFileSync('dist/sources.json', JSON.stringify(fingerprints));
 
-const statuses = await Promise.all(typeBuilds);
-if (statuses.some((status) => status !== 0)) process.exit(1);
+function run(command, ...args) {
+  const { status } = spawnSync(command, args, { stdio: 'inherit' });
+  if (status !== 0) process.exit(status ?? 1);
+}
+
+if (withTypes) {
+  run('node_modules/.bin/tsc', '-p', 'scripts/tsconfig.types.json');
+  run(process.execPath, 'scripts/client-package.mjs', 'dist/actorum-client');
+}
