@@ -771,11 +771,11 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a write is repeated after a sleep in which the store has forgotten it',
-    file: 'src/client/perform.ts',
-    search: 'if (mayBeApplied && wallClockMs() > repeatableUntilMs) break;',
+    file: 'src/client/connection.ts',
+    search: 'if (wallClockMs() > expiresAtMs) throw new Error(EXPIRED_WRITE);',
     replace: '',
     test: 'test/client/connect.test.ts',
-    title: 'is not repeated after a sleep',
+    title: 'when the computer sleeps',
   },
   // A lock has one holder at a time.
   {

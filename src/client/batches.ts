@@ -199,7 +199,10 @@ function lengthOf({ request: { path, body = '' } }: Call): number {
 
 function batchOf(calls: readonly Call[]): ClusterRequest {
   const list = calls.map(({ request: { method, path, headers, body } }) => ({ method, path, headers, body }));
-  return { type: 'batch', key: '', method: 'POST', path: '/batch', body: JSON.stringify(list) };
+  const expiresAtMs = Math.min(
+    ...calls.map(({ request }) => request.expiresAtMs ?? Number.POSITIVE_INFINITY),
+  );
+  return { type: 'batch', key: '', method: 'POST', path: '/batch', body: JSON.stringify(list), expiresAtMs };
 }
 
 /** The result of each call of a batch; null if the batch was refused as such, so that the calls must go one by one. */

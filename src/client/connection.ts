@@ -4,8 +4,8 @@ import { type SessionEvent, sessionMachine } from '../../machines/session/sessio
 import { Batches } from './batches.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import type { ClientSettings } from './options.ts';
-import { after, nowMs } from './platform.ts';
-import type { ClusterRequest } from './request.ts';
+import { after, nowMs, wallClockMs } from './platform.ts';
+import { type ClusterRequest, EXPIRED_WRITE } from './request.ts';
 import { RICH_JSON } from './wire/rich-json.ts';
 import { WriteSeries } from './write-series.ts';
 
@@ -78,12 +78,14 @@ export class ClientConnection {
 
   /** Sends a request to one node, once. */
   async send(node: ClusterNode, request: ClusterRequest, signal: AbortSignal): Promise<Response> {
-    const { method, path, headers, body } = request;
+    const { method, path, headers, body, expiresAtMs = Number.POSITIVE_INFINITY } = request;
     const { token: given, fetch, credentials } = this.options;
     const token = typeof given === 'function' ? await given() : given;
     // The error of `fetch` would quote the token.
     if (/[\0\r\n]/.test(String(token).trimEnd()))
       throw new TypeError('option "token" has a line break: it must be one token, not a token file');
+    // The request may have waited for its token, or for the refusal of its batch.
+    if (wallClockMs() > expiresAtMs) throw new Error(EXPIRED_WRITE);
     const init = {
       method,
       headers: {

@@ -4,7 +4,7 @@ import type { Exchange, Exchanged } from './batches.ts';
 import type { ClientConnection } from './connection.ts';
 import { LONGEST_DEADLINE_MS } from './options.ts';
 import { after, nowMs, randomBits, wallClockMs } from './platform.ts';
-import type { ClusterRequest } from './request.ts';
+import { type ClusterRequest, EXPIRED_WRITE } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import { classify, type FailedAttempt, MODE, networkFailure, type ServedReply } from './responses.ts';
 
@@ -136,10 +136,16 @@ export async function perform(
     // A write gets its number after its turn. The cluster keeps all later results for as long as that number is open.
     named = needsNumber ? connection.named(given) : undefined;
     request = named?.request ?? request;
-    const repeatableUntilMs = wallClockMs() + LONGEST_DEADLINE_MS;
+    let expiresAtMs = 0;
     while (!lifetime.isOver && last?.failure.isTransient !== false) {
-      // The deadline's timer stops while the computer sleeps, and the cluster may have forgotten the write meanwhile.
-      if (mayBeApplied && wallClockMs() > repeatableUntilMs) break;
+      if (last === undefined || !mayBeApplied) expiresAtMs = wallClockMs() + LONGEST_DEADLINE_MS;
+      else if (wallClockMs() > expiresAtMs) {
+        last = {
+          node: last.node,
+          failure: { reason: EXPIRED_WRITE, applied: 'unknown', isTransient: false },
+        };
+        break;
+      }
       why = 'all nodes have failed recently';
       const startedAtMs = nowMs();
       const node = nodes.choose(startedAtMs);
@@ -152,7 +158,7 @@ export async function perform(
       const mayShare = options.batch && !request.isAlone && !repeatsAlone(last?.failure, batches.isCrowded);
       const isUnrepeatable = request.method !== 'GET' && named === undefined && idempotencyKey === undefined;
       const response = await lifetime.wait<Exchanged>(isUnrepeatable ? deadlineMs : timeoutMs, (done) =>
-        batches.exchange(node, addTimeout(request, lifetime.leftMs), mayShare, done),
+        batches.exchange(node, addTimeLimits(request, lifetime.leftMs, expiresAtMs), mayShare, done),
       );
       if (response !== undefined && 'header' in response && response.header(MODE) !== null) {
         connection.mode = response.header(MODE);
@@ -231,10 +237,10 @@ async function backOff(
   return true;
 }
 
-/** Tells the node how long the caller of a write still waits. */
-function addTimeout(request: ClusterRequest, leftMs: number): ClusterRequest {
+/** Tells the node how long the caller of a write still waits, and the connection until when it may send the write. */
+function addTimeLimits(request: ClusterRequest, leftMs: number, expiresAtMs: number): ClusterRequest {
   if (request.method === 'GET') return request;
-  return { ...request, headers: { ...request.headers, 'actorum-timeout-ms': String(leftMs) } };
+  return { ...request, expiresAtMs, headers: { ...request.headers, 'actorum-timeout-ms': String(leftMs) } };
 }
 
 function addKey(request: ClusterRequest, key: string): ClusterRequest {

@@ -11,4 +11,13 @@ export type ClusterRequest = {
   readonly body?: string;
   /** A batch cannot carry it, because it has a query or is not for one key or actor. */
   readonly isAlone?: boolean;
+  /**
+   * The time on the wall clock after which a write must not be sent, because the cluster may have forgotten an earlier
+   * attempt. The deadline cannot ensure this: its timer stops while the computer sleeps.
+   */
+  readonly expiresAtMs?: number;
 };
+
+/** Why a write is not sent after its `expiresAtMs`. */
+export const EXPIRED_WRITE =
+  'the clock has advanced by more than 30 minutes, as after a sleep, so a retry could apply the write twice';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { connect, DELETE, RequestFailed } from '../../src/client/index.ts';
-import { FakeCluster, settled, virtualTime } from './fake-cluster.ts';
+import { FakeCluster, type Fault, settled, virtualTime } from './fake-cluster.ts';
 
 let nodes: FakeCluster;
 const client = (options = {}) => connect(nodes.urls, { fetch: nodes.fetch, ...options });
@@ -160,38 +160,61 @@ describe('failures', () => {
     },
   );
 
-  describe.each(['cut', 'unsure'] as const)('a write with the fault "%s"', (fault) => {
-    /** The computer sleeps during the first attempt. Only its wall clock advances. */
-    const sleepAtFirstAttempt = (minutes: number) => {
-      nodes.faultOf = () => {
-        if (nodes.asked.length === 1) {
-          vi.setSystemTime(Date.now() + minutes * 60_000);
-          return fault;
-        }
-        if (minutes > 60) nodes.expireResults();
-        return undefined;
-      };
+  describe('when the computer sleeps', () => {
+    /** Only the wall clock advances. */
+    const sleep = (minutes: number) => {
+      vi.setSystemTime(Date.now() + minutes * 60_000);
+      if (minutes > 60) nodes.expireResults();
+    };
+    /** A `fetch` that sleeps between the arrival of the first request and its result. */
+    const sleepingOnce = (minutes: number): typeof nodes.fetch => {
+      return (url, init) => nodes.fetch(url, init).finally(() => nodes.asked.length === 1 && sleep(minutes));
+    };
+    const failFirst = (...faults: Fault[]) => {
+      nodes.faultOf = () => faults[nodes.asked.length - 1];
+    };
+    const expectAppliedOnce = async (write: PromiseLike<unknown>, key: string) => {
+      expect(await errorOf(write)).toMatchObject({
+        applied: 'unknown',
+        message: expect.stringContaining('the clock has advanced by more than 30 minutes'),
+      });
+      expect(nodes.log.filter((written) => written.key === key)).toHaveLength(1);
     };
 
-    test('is not repeated after a sleep that outlasts its stored result', async () => {
-      sleepAtFirstAttempt(61);
-      const error = await errorOf(client().put('x', 1));
-      expect([error.applied, nodes.log]).toEqual(['unknown', [{ key: 'x', value: 1 }]]);
+    test.each(['cut', 'unsure'] as const)('a write with the fault "%s" is not repeated', async (fault) => {
+      failFirst(fault);
+      await expectAppliedOnce(client({ fetch: sleepingOnce(61) }).put('x', 1), 'x');
     });
 
-    test('is repeated after a shorter sleep', async () => {
-      sleepAtFirstAttempt(29);
-      expect(await settled(client().put('x', 1))).toMatchObject({ index: 1 });
+    test('a retry that was waiting for its token is not sent', async () => {
+      failFirst('cut');
+      const token = async () => {
+        if (nodes.asked.length === 1) sleep(61);
+        return 'secret';
+      };
+      await expectAppliedOnce(client({ token }).put('x', 1), 'x');
+    });
+
+    test('the writes of a batch that a proxy gives up are not sent one by one', async () => {
+      const fetch: typeof nodes.fetch = async (url, init) => {
+        const response = await sleepingOnce(61)(url, init);
+        return nodes.asked.length === 1 ? new Response('timeout', { status: 408 }) : response;
+      };
+      const cluster = client({ fetch });
+      await Promise.all(['x', 'y'].map((key) => expectAppliedOnce(cluster.put(key, 1), key)));
+    });
+
+    test('a write is repeated after a short sleep', async () => {
+      failFirst('cut');
+      expect(await settled(client({ fetch: sleepingOnce(29) }).put('x', 1))).toMatchObject({ index: 1 });
       expect(nodes.log).toHaveLength(1);
     });
-  });
 
-  test('a write that was certainly not applied is repeated after any sleep', async () => {
-    nodes.faultOf = () => {
-      vi.setSystemTime(Date.now() + 24 * 3_600_000);
-      return nodes.asked.length === 1 ? 'busy' : undefined;
-    };
-    expect(await settled(client().put('x', 1))).toMatchObject({ index: 1 });
+    test('a sleep does not count before the first attempt that may have been applied', async () => {
+      failFirst('refused', 'cut');
+      expect(await settled(client({ fetch: sleepingOnce(600) }).put('x', 1))).toMatchObject({ index: 1 });
+      expect(nodes.log).toHaveLength(1);
+    });
   });
 
   test.each([
