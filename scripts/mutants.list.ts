@@ -777,6 +777,14 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/client/connect.test.ts',
     title: 'when the computer sleeps',
   },
+  {
+    name: "a proxy's response to a batch counts as a certain refusal",
+    file: 'src/client/batches.ts',
+    search: 'if (refusal(batch, result).applied === false) {',
+    replace: 'if (true) {',
+    test: 'test/client/connect.test.ts',
+    title: 'a batch that a proxy gives up',
+  },
   // A lock has one holder at a time.
   {
     name: 'a waiter takes the lock when its predecessor gives up',

@@ -3,7 +3,7 @@ import { type Attempt, Attempts, type Send } from './attempts.ts';
 import type { ClusterNode } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';
-import { type RawResponse, toRawResponse } from './responses.ts';
+import { type RawResponse, refusal, toRawResponse } from './responses.ts';
 
 /** The response to one attempt, or the error of `fetch`. */
 export type Exchanged = RawResponse | { readonly error: unknown };
@@ -44,7 +44,7 @@ const MAX_CALLS = 256;
 const MAX_LENGTH = 160_000;
 /** About the characters of a call besides its path and its body. */
 const CALL_LENGTH = 60;
-/** The client sends no batch for so long after a proxy has refused one. */
+/** The client sends no batch for so long after a node or a proxy has refused one. */
 const REFUSED_MS = 60_000;
 /** A longer response is read in chunks, each of which shows that the node is there. */
 const SHORT_BYTES = 16 * 1024;
@@ -141,13 +141,34 @@ export class Batches {
     }
     this.#attempts.end(attempt);
     this.#open -= 1;
-    const results = calls.length > 1 ? resultsIn(result, calls.length) : [result];
-    if (results === null) this.#refusedUntilMs = nowMs() + REFUSED_MS;
-    for (const [position, call] of calls.entries()) {
-      if (results !== null) finish(call, results[position]!);
-      else if (call.done !== null) void this.#transmit([call]);
-    }
+    if (calls.length > 1) this.#finishBatch(calls, request, result);
+    else finish(calls[0]!, result);
     if (this.#waiting.length > 0) this.#schedule();
+  }
+
+  /**
+   * Gives each call its result. Only a batch that a node has certainly not applied is sent again from here, call by
+   * call. After any other failure, `perform` decides on a retry, because it tracks what may have been applied.
+   */
+  #finishBatch(calls: readonly Call[], batch: ClusterRequest, result: Exchanged): void {
+    if ('error' in result || result.status >= 500 || result.status === 429) {
+      for (const call of calls) finish(call, result);
+      return;
+    }
+    const { status, body } = result;
+    if (status === 200 && Array.isArray(body) && body.length === calls.length) {
+      for (const [position, call] of calls.entries()) finish(call, toResponse(body[position] as Item));
+      return;
+    }
+    this.#refusedUntilMs = nowMs() + REFUSED_MS;
+    if (refusal(batch, result).applied === false) {
+      for (const call of calls) if (call.done !== null) void this.#transmit([call]);
+      return;
+    }
+    const error = new Error(
+      `POST /batch returned ${status} from a server that is not an Actorum node; check the proxy, or set \`batch: false\``,
+    );
+    for (const call of calls) finish(call, { error });
   }
 }
 
@@ -203,13 +224,6 @@ function batchOf(calls: readonly Call[]): ClusterRequest {
     ...calls.map(({ request }) => request.expiresAtMs ?? Number.POSITIVE_INFINITY),
   );
   return { type: 'batch', key: '', method: 'POST', path: '/batch', body: JSON.stringify(list), expiresAtMs };
-}
-
-/** The result of each call of a batch; null if the batch was refused as such, so that the calls must go one by one. */
-function resultsIn(result: Exchanged, count: number): readonly Exchanged[] | null {
-  if ('error' in result || result.status >= 500 || result.status === 429) return Array(count).fill(result);
-  if (result.status !== 200 || !Array.isArray(result.body) || result.body.length !== count) return null;
-  return (result.body as readonly Item[]).map(toResponse);
 }
 
 function toResponse(item: Item): RawResponse {

@@ -7,17 +7,26 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test.each(Array.from({ length: 3 * MORE }, (_, i) => i))(
+test.each(Array.from({ length: 10 * MORE }, (_, i) => i))(
   'writes are applied once, errors report their outcome correctly, and sessions are monotonic (seed %i)',
   async (seed) => {
     const prng = virtualTime(seed);
     const nodes = new FakeCluster();
-    nodes.faultOf = () => (prng.chance(0.4) ? prng.pick(FAULTS) : undefined);
+    let busyUntilMs = 0;
+    nodes.faultOf = () => {
+      if (performance.now() < busyUntilMs) return 'busy';
+      if (!prng.chance(0.4)) return undefined;
+      // An election follows some faults, so that all retries of a call may be refused.
+      if (prng.chance(0.3)) busyUntilMs = performance.now() + 300;
+      return prng.pick(FAULTS);
+    };
     /** The outcome of each written value: its index, or whether it may be applied. */
     const outcomes = new Map<number, number | false | 'unknown'>();
     let lastValue = 0;
 
-    const client = () => connect(nodes.urls, { fetch: nodes.fetch, deadlineMs: 100 + prng.below(5000) });
+    // With a short deadline, a call often ends before a retry has found out what an earlier attempt did.
+    const client = () =>
+      connect(nodes.urls, { fetch: nodes.fetch, deadlineMs: 100 + prng.below(prng.pick([100, 5000])) });
     const work = async (cluster: Cluster, consistency: 'session' | 'linearizable') => {
       for (let i = 0; i < 15; i += 1) {
         const key = prng.pick(['x', 'y']);
@@ -28,10 +37,14 @@ test.each(Array.from({ length: 3 * MORE }, (_, i) => i))(
           expect(entry.index).toBeGreaterThanOrEqual(nodes.at(key, seen).written);
           expect(entry.value).toBe(nodes.at(key, entry.index).value);
         }
-        lastValue += 1;
-        const value = lastValue;
-        const options = prng.chance(0.5) && entry !== undefined ? { ifUnchanged: entry } : {};
-        outcomes.set(value, await cluster.put(key, value, options).then(({ index }) => index, appliedBy));
+        const put = async () => {
+          lastValue += 1;
+          const value = lastValue;
+          const options = prng.chance(0.5) && entry !== undefined ? { ifUnchanged: entry } : {};
+          outcomes.set(value, await cluster.put(key, value, options).then(({ index }) => index, appliedBy));
+        };
+        // Writes that start together share a batch.
+        await Promise.all(Array.from({ length: 1 + prng.below(3) }, put));
       }
     };
     const [one, other] = [client(), client()];

@@ -149,7 +149,7 @@ describe('failures', () => {
     expect(performance.now() - startMs).toBeLessThan(100);
   });
 
-  test.each(['late', 'cut', 'unsure'] as const)(
+  test.each(['late', 'cut', 'unsure', 'abandoned'] as const)(
     'a write with the fault "%s" is applied once',
     async (fault) => {
       nodes.faultOf = () => (nodes.asked.length === 1 ? fault : undefined);
@@ -159,6 +159,14 @@ describe('failures', () => {
       expect(nodes.log).toEqual([{ key: 'x', value: 1 }]);
     },
   );
+
+  test('the writes of a batch that a proxy gives up are unknown, even if all retries are refused', async () => {
+    nodes.faultOf = ({ path }) => (path === '/batch' ? 'abandoned' : 'busy');
+    const cluster = client({ deadlineMs: 1000 });
+    const errors = await Promise.all(['x', 'y'].map((key) => errorOf(cluster.put(key, 1))));
+    expect(nodes.log).toHaveLength(2);
+    expect(errors.map(({ applied }) => applied)).toEqual(['unknown', 'unknown']);
+  });
 
   describe('when the computer sleeps', () => {
     /** Only the wall clock advances. */
@@ -196,12 +204,20 @@ describe('failures', () => {
     });
 
     test('the writes of a batch that a proxy gives up are not sent one by one', async () => {
-      const fetch: typeof nodes.fetch = async (url, init) => {
-        const response = await sleepingOnce(61)(url, init);
-        return nodes.asked.length === 1 ? new Response('timeout', { status: 408 }) : response;
-      };
-      const cluster = client({ fetch });
+      failFirst('abandoned');
+      const cluster = client({ fetch: sleepingOnce(61) });
       await Promise.all(['x', 'y'].map((key) => expectAppliedOnce(cluster.put(key, 1), key)));
+    });
+
+    test('the writes of such a batch are not sent after a sleep that follows refused retries', async () => {
+      nodes.faultOf = ({ path }) => (path === '/batch' ? 'abandoned' : 'busy');
+      const cluster = client();
+      const writes = ['x', 'y'].map((key) => expectAppliedOnce(cluster.put(key, 1), key));
+      setTimeout(() => {
+        sleep(61);
+        failFirst();
+      }, 500);
+      await Promise.all(writes);
     });
 
     test('a write is repeated after a short sleep', async () => {

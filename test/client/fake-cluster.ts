@@ -5,9 +5,10 @@ import { Prng } from '../../src/util/prng.ts';
  * - `refused`: nothing listens. `busy`: 503, not applied. `unrouted`: a proxy returns 404.
  * - `lost`: the request never arrives. `late`: it is applied after two seconds, without a response.
  * - `cut`: it is applied, and the connection breaks before the response. `unsure`: it is applied, with status 504.
+ * - `abandoned`: it is applied, and a proxy returns 408.
  */
-export type Fault = 'refused' | 'busy' | 'unrouted' | 'lost' | 'late' | 'cut' | 'unsure';
-export const FAULTS: readonly Fault[] = ['refused', 'busy', 'lost', 'late', 'cut', 'unsure'];
+export const FAULTS = ['refused', 'busy', 'unrouted', 'lost', 'late', 'cut', 'unsure', 'abandoned'] as const;
+export type Fault = (typeof FAULTS)[number];
 
 export type Asked = {
   readonly node: string;
@@ -61,6 +62,9 @@ export class FakeCluster {
       case 'unsure':
         answer();
         return refusal(504, 'no response from the leader', 'unknown');
+      case 'abandoned':
+        answer();
+        return new Response('timeout', { status: 408 });
       case undefined:
         signal?.throwIfAborted();
         return asked.headers.get('Accept') === 'text/event-stream' ? this.#stream(asked, signal) : answer();

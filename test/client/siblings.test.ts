@@ -63,3 +63,38 @@ it('retries a write only if it was definitely not applied', async () => {
   await expect(cluster.put('k', 1)).rejects.toMatchObject({ applied: 'unknown' });
   expect((await cluster.siblings('k')).values).toEqual([1]);
 });
+
+/** Writes two keys in one batch, whose response `respond` replaces. Returns each outcome, and the key's siblings. */
+async function putBatch(respond: (forward: () => Promise<Response>) => Promise<Response>) {
+  const cluster = connect((await startConflictNode()).url, {
+    ...PATIENT,
+    fetch: (url, init) =>
+      String(url).endsWith('/batch') ? respond(() => fetch(url, init)) : fetch(url, init),
+  });
+  // The first response tells the client that this is a conflict store.
+  await cluster.get('x');
+  const outcomes = await Promise.allSettled([cluster.put('x', 1), cluster.put('y', 1)]);
+  const siblings = (await cluster.listSiblings()).map(({ values }) => values);
+  cluster.close();
+  return { outcomes, siblings };
+}
+
+it.each([200, 307, 404, 408])(
+  'repeats no write of a batch to which a proxy responds with %i',
+  async (status) => {
+    const { outcomes, siblings } = await putBatch(async (forward) => {
+      await (await forward()).text();
+      return new Response('<html>', { status });
+    });
+    expect(siblings).toEqual([[1], [1]]);
+    const reason = { applied: 'unknown', message: expect.stringContaining('batch: false') };
+    expect(outcomes).toMatchObject([{ reason }, { reason }]);
+  },
+);
+
+it('sends the writes of a batch one by one if a node refuses the batch', async () => {
+  const refusal = { code: 403, text: 'this token may not read', applied: false };
+  const { outcomes, siblings } = await putBatch(async () => Response.json(refusal, { status: 403 }));
+  expect(siblings).toEqual([[1], [1]]);
+  expect(outcomes).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }]);
+});
