@@ -89,7 +89,8 @@ describe.each(PROTOCOLS)('%s', (file) => {
       const input = { id, nodes, roles: membersByRole(definition.roles, nodes), stored: {} };
       const events = (state: AnyMachineSnapshot) => eventsAt(state).map(({ event }) => event);
       // A call that has only failed in this run has no known output.
-      expectPaths({ machine, inputs: [input], outputs: { ...outputs, rpc: [] }, events });
+      if ('rpc' in machine.implementations.actors) outputs.rpc = [];
+      expectPaths({ machine, inputs: [input], outputs, events });
     }
   });
 });

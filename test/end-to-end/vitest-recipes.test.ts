@@ -86,10 +86,10 @@ it.runIf(SOAK)('the tests of a lab pass our Raft, and fail the skeleton and thre
   );
 });
 
-it.runIf(SOAK)('the test of every path passes, and names the path on which a changed machine fails', () => {
+it.runIf(SOAK)('the generated tests pass, and name the path on which a changed machine fails', () => {
   const [recipe] = recipesIn('test-your-machines.md');
   writeFileSync(join(project, 'src/paths.test.ts'), String(recipe));
-  expect(runVitest()).toMatchObject({ status: 0, output: expect.stringMatching(/1[0-9] passed/) });
+  expect(runVitest()).toMatchObject({ status: 0, output: expect.stringMatching(/\b[89] passed/) });
   changeMachine('context.attempts < 3', 'context.attempts < 4');
   const failure = expect.stringContaining('pay, error, after 2 s, error, after 2 s, error, after 2 s');
   expect(runVitest()).toMatchObject({ status: 1, output: failure });

@@ -44,6 +44,6 @@ it('resumes in each state that a history state can remember', () => {
       paused: { on: { resume: 'working.last' } },
     },
   });
-  const resumed = pathsOf(machine).paths.filter(({ name }) => name.endsWith('resume'));
+  const resumed = pathsOf({ machine, all: true }).paths.filter(({ name }) => name.endsWith('resume'));
   expect(resumed.map(({ state }) => state.value)).toEqual(steps.map(([working]) => ({ working })));
 });

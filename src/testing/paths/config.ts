@@ -10,9 +10,9 @@ export type StateConfig = {
   [name: string]: unknown;
 };
 
-/** A deep copy of a chart's config. Functions and objects with a class are shared. Routes become transitions of the root. */
+/** A copy of a chart's states. Transitions and data, such as the context, are shared. Routes become transitions of the root. */
 export function configOf(machine: AnyStateMachine): StateConfig {
-  const config = copy(machine.config) as StateConfig;
+  const config = copyState(machine.config as StateConfig);
   const routes = machine.root.transitions.get(ROUTE) ?? [];
   const transitions = routes.map(({ target = [], guard, actions, reenter }) => {
     for (const node of target) delete stateConfig(config, node).route;
@@ -30,16 +30,16 @@ export function toTarget({ id }: AnyStateNode): string {
   return `#${id.replace(/[\\.]/g, '\\$&')}`;
 }
 
-function copy(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(copy);
-  if (typeof value !== 'object' || value === null || !isPlain(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, copy(inner)]));
-}
-
-/** Whether an object was written as `{ … }`, and is no actor logic. */
-function isPlain(value: object): boolean {
-  const isLiteral = [Object.prototype, null].includes(Object.getPrototypeOf(value));
-  return isLiteral && !('getInitialSnapshot' in value);
+function copyState(state: StateConfig): StateConfig {
+  const copy = { ...state };
+  if (state.on) copy.on = { ...state.on };
+  if (state.after) copy.after = { ...state.after };
+  if (state.invoke) copy.invoke = listOf(state.invoke).map((one) => ({ ...(one as object) }));
+  if (state.states)
+    copy.states = Object.fromEntries(
+      Object.entries(state.states).map(([name, inner]) => [name, copyState(inner)]),
+    );
+  return copy;
 }
 
 /** The part of a copied config that describes a state. */
@@ -60,7 +60,7 @@ export function transitionList(
   const [holder, field] = placeOf(state, node.id, event);
   // In `on`, an undefined transition is one that ignores the event.
   const list = holder === state.on && field in holder ? [holder[field]].flat() : listOf(holder[field]);
-  return list.map((one) => (typeof one === 'object' ? one : { target: one }) as TransitionConfig);
+  return list.map((one) => (typeof one === 'object' ? { ...one } : { target: one }) as TransitionConfig);
 }
 
 type Fields = { [field: string]: unknown };

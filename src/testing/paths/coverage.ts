@@ -1,24 +1,9 @@
-import {
-  type AnyMachineSnapshot,
-  type AnyStateMachine,
-  type AnyStateNode,
-  and,
-  type InputFrom,
-  or,
-} from 'xstate';
-import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
+import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode, InputFrom } from 'xstate';
 import type { ChartStep } from '../../runtime/step.ts';
-import { configOf, createMachineFromConfig, setTransitions, transitionList } from './config.ts';
 import type { ChartRun, Driver } from './model.ts';
-import {
-  initialStatesOf,
-  isIdle,
-  type NamedTransition,
-  stateName,
-  statesOf,
-  transitionsOf,
-} from './names.ts';
-import { createXStateStepper, isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
+import { isIdle, type NamedTransition, stateName, statesOf } from './names.ts';
+import { createRecorder, type Recorder } from './recorder.ts';
+import { isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
 
 /** The coverage of a chart. A run is one sequence of events from the chart's start. */
 export type Report = {
@@ -42,41 +27,39 @@ export type Report = {
  * through its stepper, as in a node. Both must agree, so the coverage of the copy is also that of the stepper.
  */
 export class Coverage<M extends AnyStateMachine> implements Driver<M> {
-  readonly #transitions: readonly NamedTransition[];
-  readonly #copy: M;
-  readonly #copyStepper: PureStepper<M>;
+  readonly #recorder: Recorder<M>;
   readonly #ownStepper: PureStepper<M> | null;
   readonly #entered = new Set<AnyStateNode>();
-  readonly #taken = new Set<unknown>();
-  readonly #guardResults: (readonly [name: string, results: ReadonlySet<boolean>])[] = [];
-  /** A reference may call `snapshot.can()`, which evaluates guards, too. */
-  #isStepping = false;
+  readonly #taken = new Set<NamedTransition>();
+  readonly #guardResults = { true: new Set<NamedTransition>(), false: new Set<NamedTransition>() };
   #runs = 0;
   #steps = 0;
 
   constructor(machine: M) {
-    checkXStateVersion(machine, machine.id);
-    this.#ownStepper = isOwnChart(machine) ? stepperOf(machine) : null;
-    this.#transitions = transitionsOf(machine.root);
-    this.#copy = this.#withRecordingGuards(machine);
-    this.#copyStepper = createXStateStepper(this.#copy, ({ _transitions: transitions, snapshot }) => {
-      for (const transition of transitions) this.#taken.add(transition);
-      this.#enter((snapshot as AnyMachineSnapshot)._nodes);
+    this.#recorder = createRecorder(machine, {
+      onMicrostep: (taken, activeStates) => {
+        for (const transition of taken) this.#taken.add(transition);
+        for (const state of activeStates) this.#entered.add(state);
+      },
+      onGuard: (transition, result) => {
+        this.#guardResults[`${result}`].add(transition);
+        return result;
+      },
     });
+    this.#ownStepper = isOwnChart(machine) ? stepperOf(machine) : null;
   }
 
   start(input: InputFrom<M>): ChartRun<M> {
     this.#runs += 1;
     let own = this.#ownStepper?.start(input);
-    let recorded = this.#record('the start', own, () => this.#copyStepper.start(input));
-    this.#enter([...initialStatesOf(this.#copy.root), ...(recorded.snapshot as AnyMachineSnapshot)._nodes]);
+    let recorded = checkAgreement('the start', own, this.#recorder.start(input));
     return {
       first: own ?? recorded,
       step: (event) => {
         this.#steps += 1;
         const before = (own ?? recorded).snapshot;
         own = this.#ownStepper?.step(before, event);
-        recorded = this.#record(event.type, own, () => this.#copyStepper.step(recorded.snapshot, event));
+        recorded = checkAgreement(event.type, own, this.#recorder.step(recorded.snapshot, event));
         const { snapshot: after, effects } = own ?? recorded;
         return { before, event, after, effects };
       },
@@ -84,63 +67,36 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
   }
 
   report(): Report {
-    const states = statesOf(this.#copy.root).filter(({ type }) => type !== 'history');
-    const keyOf = ({ node, event, index }: NamedTransition) => JSON.stringify([node.path, event, index]);
-    const copies = new Map(transitionsOf(this.#copy.root).map((one) => [keyOf(one), one.transition]));
-    const transitions = this.#transitions
-      .map((one) => ({ name: one.name, transition: copies.get(keyOf(one))! }))
-      .filter(({ transition }) => !isIdle(transition));
+    const { machine, transitions: all } = this.#recorder;
+    const states = statesOf(machine.root).filter(({ type }) => type !== 'history');
+    const transitions = all.filter(({ transition }) => !isIdle(transition));
+    const guarded = all.filter(({ transition }) => transition.guard !== undefined);
     return {
-      chart: this.#copy.id,
+      chart: machine.id,
       runs: this.#runs,
       steps: this.#steps,
       states: states.length,
       unentered: states.filter((node) => !this.#entered.has(node)).map(stateName),
       transitions: transitions.length,
-      untaken: transitions.filter(({ transition }) => !this.#taken.has(transition)).map(({ name }) => name),
-      guards: this.#guardResults.length,
-      oneSided: this.#guardResults.flatMap(([name, results]) =>
-        [true, false].filter((result) => !results.has(result)).map((result) => `${name} is never ${result}`),
+      untaken: transitions.filter((one) => !this.#taken.has(one)).map(({ name }) => name),
+      guards: guarded.length,
+      oneSided: guarded.flatMap((one) =>
+        Object.entries(this.#guardResults)
+          .filter(([, seen]) => !seen.has(one))
+          .map(([result]) => `${one.name} is never ${result}`),
       ),
     };
   }
+}
 
-  /** XState itself evaluates each guard, inside `and` and `or`, so it may be of any kind. */
-  #withRecordingGuards(machine: M): M {
-    const config = configOf(machine);
-    const guards: { [name: string]: unknown } = {};
-    for (const [position, { name, node, event, index, transition }] of this.#transitions.entries()) {
-      if (transition.guard === undefined) continue;
-      const results = new Set<boolean>();
-      this.#guardResults.push([name, results]);
-      const record = (result: boolean) => () => {
-        if (this.#isStepping) results.add(result);
-        return result;
-      };
-      // XState shows this name if the guard throws. The position keeps it from replacing any other guard.
-      const guard = `${name} (transition ${position + 1})`;
-      guards[guard] = or([and([transition.guard as () => boolean, record(true)]), record(false)]);
-      const list = transitionList(config, node, event);
-      setTransitions(config, node, event, list.with(index, { ...list[index], guard }));
-    }
-    return createMachineFromConfig(config, machine).provide({ guards } as never) as M;
-  }
-
-  /** @param own the result of the same step in the stepper of this project */
-  #record(after: string, own: ChartStep<M> | undefined, step: () => ChartStep<M>): ChartStep<M> {
-    this.#isStepping = true;
-    try {
-      const recorded = step();
-      if (own === undefined || isDeepEqual(observed(own), observed(recorded))) return recorded;
-      throw new Error(`Actorum's stepper and XState disagree after ${after}`);
-    } finally {
-      this.#isStepping = false;
-    }
-  }
-
-  #enter(states: readonly AnyStateNode[]): void {
-    for (const state of states) this.#entered.add(state);
-  }
+/** @param own the result of the same step in the stepper of this project */
+function checkAgreement<M extends AnyStateMachine>(
+  after: string,
+  own: ChartStep<M> | undefined,
+  recorded: ChartStep<M>,
+): ChartStep<M> {
+  if (own === undefined || isDeepEqual(observed(own), observed(recorded))) return recorded;
+  throw new Error(`Actorum's stepper and XState disagree after ${after}`);
 }
 
 function observed<M extends AnyStateMachine>({ snapshot, effects }: ChartStep<M>) {

@@ -1,7 +1,18 @@
-import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode, EventFromLogic, SnapshotFrom } from 'xstate';
+import type {
+  AnyActor,
+  AnyActorLogic,
+  AnyMachineSnapshot,
+  AnyStateMachine,
+  EventFromLogic,
+  SnapshotFrom,
+} from 'xstate';
+import { detectInvocationKind } from '../../runtime/introspection/invocation-kind.ts';
 import { eventText } from '../../runtime/introspection/labels.ts';
+import { truncated } from '../../util/format.ts';
 import { ROUTE } from './config.ts';
 import type { PartialModel } from './model.ts';
+import { stateName } from './names.ts';
+import { endedChildOf, pendingOf } from './pending.ts';
 
 type Event = { readonly type: string; readonly [field: string]: unknown };
 
@@ -10,9 +21,10 @@ const OTHER = 'other';
 
 /** The events that can happen in a state, those of the model first. */
 export function eventsIn<M extends AnyStateMachine>(
-  { machine, events = [], outputs = {} }: PartialModel<M>,
+  model: PartialModel<M>,
   snapshot: SnapshotFrom<M>,
 ): EventFromLogic<M>[] {
+  const { machine, events = [] } = model;
   const { _nodes: nodes, status } = snapshot as AnyMachineSnapshot;
   if (status !== 'active') return typeof events === 'function' ? [...events(snapshot)] : [];
   const descriptors = [...new Set(nodes.flatMap((node) => node.ownEvents))];
@@ -23,7 +35,11 @@ export function eventsIn<M extends AnyStateMachine>(
     type: ROUTE,
     to: `#${target?.[0]?.id}`,
   }));
-  const ends = [...listEnds(nodes, descriptors, outputs), ...routes].filter(({ type }) => !known.has(type));
+  const { timers } = pendingOf(snapshot);
+  const delays = timers.running.filter(({ id }) => timers.fire(id) !== null).map(({ id }) => ({ type: id }));
+  const ends = [...listResults(model, snapshot, descriptors), ...delays, ...routes].filter(
+    ({ type }) => !known.has(type),
+  );
   return [...own, ...ends] as EventFromLogic<M>[];
 }
 
@@ -54,54 +70,109 @@ function listSentEvents(
   });
 }
 
-/** The results of the invoked actors, the delays, and the results of spawned actors that a transition names. */
-function listEnds(
-  nodes: readonly AnyStateNode[],
+/** An invoked or spawned actor. `name` is that of its logic in `setup`, or else its id. */
+type Child = { readonly id: string; readonly name: string; readonly logic?: AnyActorLogic | undefined };
+
+/** Stands in `outputs` and `errors` for the spawned actors that have neither a name nor an id. */
+export const ANONYMOUS = '(anonymous)';
+
+export function listChildren({ _nodes: nodes, children }: AnyMachineSnapshot): Child[] {
+  const actors = Object.values<AnyActor | undefined>(children).filter((actor) => actor !== undefined);
+  const unimplemented = nodes.flatMap(({ invoke }) => invoke).filter(({ id }) => children[id] === undefined);
+  return [...actors, ...unimplemented].map((child) => {
+    const { id, src, sessionId, logic } = child as AnyActor;
+    const isNamed = typeof src === 'string' && !src.startsWith('xstate.invoke.');
+    return { id, name: isNamed ? src : id === sessionId ? ANONYMOUS : id, logic };
+  });
+}
+
+/** The examples that an option such as `outputs` gives for a child. */
+export function findExamples<T>(
+  option: { readonly [actor: string]: readonly T[] } | undefined,
+  { id, name }: Child,
+): readonly T[] | undefined {
+  const key = [id, name].find((one) => Object.hasOwn(option ?? {}, one));
+  return key === undefined ? undefined : option?.[key];
+}
+
+/** The beginning of the message of `createFailure`. */
+export const SIMULATED_FAILURE = 'simulated failure of';
+
+/** The error with which a request fails if there is no example. It has no stack, which would differ between runs. */
+export function createFailure(actor: string): Error {
+  return Object.defineProperty(new Error(`${SIMULATED_FAILURE} ${actor}`), 'stack', { value: '' });
+}
+
+/**
+ * The ends of the running children, and of the actors that a transition names. A promise can always fail. Another actor
+ * fails only if the machine handles that, or if `errors` has an example.
+ */
+function listResults(
+  { outputs, errors }: Pick<PartialModel<AnyStateMachine>, 'outputs' | 'errors'>,
+  snapshot: AnyMachineSnapshot,
   descriptors: readonly string[],
-  outputs: NonNullable<PartialModel<AnyStateMachine>['outputs']>,
 ): Event[] {
-  const listResults = (id: string, src = id): Event[] => [
-    ...(outputs[id] ?? outputs[src] ?? [undefined]).map((output) => ({
-      type: `xstate.done.actor.${id}`,
-      output,
-      actorId: id,
-    })),
-    { type: `xstate.error.actor.${id}`, error: new Error(`${id} failed`), actorId: id },
-  ];
-  const ofStates = nodes.flatMap((node) => [
-    ...node.invoke.flatMap(({ id, src }) => listResults(id, String(src))),
-    ...[...new Set(node.after.map(({ eventType }) => eventType))].map((type) => ({ type })),
-  ]);
-  const named = descriptors.flatMap(
-    (type) => /^xstate\.(?:done|error)\.actor\.(.*[^*])$/s.exec(type)?.[1] ?? [],
-  );
-  const isSpawned = (id: string) => !nodes.some(({ invoke }) => invoke.some((one) => one.id === id));
-  const ofSpawned = [...new Set(named)].filter(isSpawned).flatMap((id) => listResults(id));
-  return [...ofStates, ...ofSpawned].filter(({ type }) => descriptors.some((one) => matches(one, type)));
+  const children = listChildren(snapshot);
+  const named = [...new Set(descriptors.flatMap((type) => endedChildOf(type) ?? []))]
+    .filter((id) => !children.some((child) => child.id === id))
+    .map((id): Child => ({ id, name: id }));
+  const isHandled = (type: string) => descriptors.some((one) => matches(one, type));
+  const { ended } = pendingOf(snapshot);
+  return [...children, ...named].flatMap((child) => {
+    const { id: actorId, name, logic } = child;
+    if (ended.includes(actorId)) return [];
+    const [done, failed] = [`xstate.done.actor.${actorId}`, `xstate.error.actor.${actorId}`];
+    // An actor without an implementation counts as a promise if the machine waits for its result.
+    const isPromise = () =>
+      logic ? detectInvocationKind(logic) === 'promise' : isHandled(done) && !named.includes(child);
+    const results = isHandled(done) ? (findExamples(outputs, child) ?? [undefined]) : [];
+    const reasons =
+      findExamples(errors, child) ?? (isHandled(failed) || isPromise() ? [createFailure(name)] : []);
+    return [
+      ...results.map((output) => ({ type: done, output, actorId })),
+      ...reasons.map((error) => ({ type: failed, error, actorId })),
+    ];
+  });
 }
 
-/** The events of a state in words, as a drawing has them: their types, `done` or `after 2 s`. */
-export function eventNames<M extends AnyStateMachine>(
-  { events }: PartialModel<M>,
-  snapshot: SnapshotFrom<M>,
+/** An event in words, as a drawing has it: its type, `done` or `after 2 s`. Its data is added if others have that type. */
+export function eventName(
+  { events }: PartialModel<AnyStateMachine>,
+  snapshot: AnyMachineSnapshot,
+  event: Event,
   possible: readonly Event[],
-): string[] {
-  const nodes: readonly AnyStateNode[] = (snapshot as AnyMachineSnapshot)._nodes;
-  const names = possible.map(({ type }) => {
-    const node = nodes.find(({ transitions }) => transitions.has(type));
-    return node === undefined ? type : eventText(node, type);
-  });
+): string {
+  const childOf = (type: string) => listChildren(snapshot).find(({ id }) => id === endedChildOf(type));
+  const ownerOf = (type: string) => snapshot._nodes.find(({ transitions }) => transitions.has(type));
+  const labelOf = (type: string) => {
+    const [node, child] = [ownerOf(type), childOf(type)];
+    if (node !== undefined) return eventText(node, type);
+    return child === undefined ? type : `${child.name} ${type.split('.')[1]}`;
+  };
+  const { type, ...data } = event;
+  const words = [labelOf(type)];
+  // Parallel states may have the same label, such as `done`.
+  const isAmbiguous =
+    type.startsWith('xstate.') && possible.some((one) => one.type !== type && labelOf(one.type) === words[0]);
+  if (isAmbiguous && ownerOf(type)) words.push(`in ${stateName(ownerOf(type)!)}`);
   // A function may yield thousands of events with much data.
-  if (typeof events === 'function') return names;
-  return possible.map((event, index) => {
-    const name = names[index]!;
-    return names.indexOf(name) === names.lastIndexOf(name) ? name : `${name} ${dataText(event)}`;
-  });
+  if (typeof events !== 'function' && possible.some((one) => one !== event && one.type === type))
+    words.push(
+      dataText(endedChildOf(type) === undefined ? data : 'output' in data ? data.output : data.error),
+    );
+  return words.join(' ');
 }
 
-function dataText({ type, ...data }: Event): string {
+/** A value for a name or a message, with at most so many characters. */
+export function dataText(value: unknown, most = 200): string {
+  const replace = (_name: string, inner: unknown) => {
+    if (inner instanceof Error) return { ...inner, message: inner.message };
+    if (inner instanceof Map || inner instanceof Set) return [...inner];
+    if (typeof inner === 'function') return '(function)';
+    return typeof inner === 'bigint' || Number.isNaN(inner) ? String(inner) : inner;
+  };
   try {
-    return JSON.stringify(type.startsWith('xstate.done.') ? data.output : data) ?? 'undefined';
+    return truncated(JSON.stringify(value, replace) ?? 'undefined', most);
   } catch {
     return '…'; // for example an element of a page
   }

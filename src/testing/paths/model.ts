@@ -1,4 +1,11 @@
-import type { AnyStateMachine, EmittedFrom, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
+import type {
+  AnyStateMachine,
+  ContextFrom,
+  EmittedFrom,
+  EventFromLogic,
+  InputFrom,
+  SnapshotFrom,
+} from 'xstate';
 import type { ChartStep } from '../../runtime/step.ts';
 import { stepperOf } from './stepper.ts';
 
@@ -15,12 +22,29 @@ export type Model<M extends AnyStateMachine> = {
   /** What an invoked actor may return, by its id or its name in `setup`. Without it, `undefined`. */
   readonly outputs?: { readonly [actor: string]: readonly unknown[] };
   /**
+   * The errors with which an invoked actor may fail, by its id or its name in `setup`. An empty list means that it never
+   * fails. Default: one `Error` for each promise, and for each other actor with an `onError`.
+   */
+  readonly errors?: { readonly [actor: string]: readonly unknown[] };
+  /** Conditions by name, each of which must return true in every state of the search. */
+  readonly invariants?: { readonly [name: string]: (snapshot: SnapshotFrom<M>) => boolean };
+  /**
+   * Bounds context fields that grow, such as `{ retries: 3 }`. The search distinguishes the first so many values that it
+   * finds for a field, and treats all later ones as equal. With 0, it ignores the field.
+   */
+  readonly maxValues?: { readonly [Field in keyof ContextFrom<M>]?: number };
+  /** Whether to return a path for each event in each state, and not only a covering suite. Default: false. */
+  readonly all?: boolean;
+  /**
    * The part of a state that decides how the chart continues, as one string. There must be finitely many of these
    * strings, so that all paths can be generated. Leave out counters, or return no more events when a counter is high
    * enough.
    */
   readonly serialize: (snapshot: SnapshotFrom<M>) => string;
-  /** The number of states for each input after which the search is cut off. Large contexts count more. Default: 20,000. */
+  /**
+   * The number of states for each input after which the search is cut off. A state with many events or a large context
+   * counts more. Default: 20,000.
+   */
   readonly maxStates?: number;
 };
 

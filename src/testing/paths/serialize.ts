@@ -1,10 +1,47 @@
 import type { AnyActorRef, AnyMachineSnapshot } from 'xstate';
 
-/** The active states, the history, the children and the context of a snapshot. */
-export function serializeSnapshot({
+/** Numbers the different values of each context field, in the order of their first occurrence. */
+export class FieldValues {
+  /** The length of all that was serialized so far. */
+  characters = 0;
+  /** Most steps leave most fields as they are, so each object is serialized once. */
+  readonly #fields = new Map<
+    string,
+    { readonly byText: Map<string, number>; readonly byIdentity: Map<unknown, number> }
+  >();
+
+  numberOf(field: string, value: unknown): number {
+    if (!this.#fields.has(field)) this.#fields.set(field, { byText: new Map(), byIdentity: new Map() });
+    const { byText, byIdentity } = this.#fields.get(field)!;
+    if (!byIdentity.has(value)) {
+      const text = serializeExactly(value);
+      this.characters += text.length;
+      if (!byText.has(text)) byText.set(text, byText.size);
+      byIdentity.set(value, byText.get(text)!);
+    }
+    return byIdentity.get(value)!;
+  }
+
+  /** The number of each field's value. Values from the field's bound on have the same number. */
+  numbersOf(context: object = {}, bounds: { readonly [field: string]: number | undefined } = {}) {
+    const numbers: { [field: string]: number } = {};
+    for (const [field, value] of Object.entries(context)) {
+      const bound = Object.hasOwn(bounds, field) ? bounds[field]! : Number.POSITIVE_INFINITY;
+      if (bound > 0) numbers[field] = Math.min(bound, this.numberOf(field, value));
+    }
+    return numbers;
+  }
+
+  /** Makes later calls notice objects that have changed since they were serialized. */
+  forgetIdentities(): void {
+    for (const { byIdentity } of this.#fields.values()) byIdentity.clear();
+  }
+}
+
+/** The active states, the history and the children of a snapshot. */
+export function serializeControlState({
   _nodes: nodes,
   historyValue,
-  context,
   children,
   status,
 }: AnyMachineSnapshot): string {
@@ -13,9 +50,7 @@ export function serializeSnapshot({
   const running = new Set(
     Object.values<AnyActorRef | undefined>(children).flatMap((child) => (child ? nameOf(child) : [])),
   );
-  return (
-    JSON.stringify([status, idsOf(nodes), history.sort(), [...running].sort()]) + serializeExactly(context)
-  );
+  return JSON.stringify([status, idsOf(nodes), history.sort(), [...running].sort()]);
 }
 
 /** A child without an id of its own gets a new one at each spawn. */
@@ -33,22 +68,34 @@ function identify(value: object): number {
 }
 
 /** Keeps the differences that JSON loses, and that the model checker sees: classes, sets, maps, errors and `undefined`. */
-export function serializeExactly(value: unknown, parents: readonly unknown[] = []): string {
-  if (typeof value === 'function') return `function ${identify(value)}`;
-  if (typeof value !== 'object' || value === null) return typeof value + JSON.stringify(String(value));
-  if (parents.includes(value)) return `parent ${parents.indexOf(value)}`;
-  const path = [...parents, value];
-  const parts = listParts(value).map((part) => serializeExactly(part, path));
-  return `${Object.getPrototypeOf(value)?.constructor?.name}(${parts.join()})`;
+function serializeExactly(root: unknown): string {
+  // An object that lies on a cycle keeps its number. Otherwise a graph would take exponential time.
+  const numbers = new Map<object, number>();
+  let references = 0;
+  function serialize(value: unknown): string {
+    if (typeof value === 'string') return `${value.length}"${value}`;
+    if (typeof value === 'function') return `function ${identify(value)}`;
+    if (typeof value !== 'object' || value === null) return `${typeof value} ${String(value)}`;
+    if (numbers.has(value)) {
+      references += 1;
+      return `reference ${numbers.get(value)}`;
+    }
+    const referencesBefore = references;
+    numbers.set(value, numbers.size);
+    const parts = listParts(value).map(serialize);
+    if (references === referencesBefore) numbers.delete(value);
+    return `${Object.getPrototypeOf(value)?.constructor?.name}(${parts.join()})`;
+  }
+  return serialize(root);
 }
 
 function listParts(value: object): readonly unknown[] {
   if (Array.isArray(value) || value instanceof Set || value instanceof Map) return [...value];
   if (value instanceof URLSearchParams) return [...value];
   // The fields of an actor lead to its whole system.
-  if ('sessionId' in value && 'getSnapshot' in value) return [nameOf(value as AnyActorRef)];
+  if (Object.hasOwn(value, 'sessionId') && 'getSnapshot' in value) return [nameOf(value as AnyActorRef)];
   if ('toJSON' in value && typeof value.toJSON === 'function') return [value.toJSON()];
-  const fields = Object.entries(value).flat();
+  const fields = [...Object.keys(value), ...Object.values(value)];
   if (value instanceof Error || value instanceof RegExp) return [String(value), ...fields];
   return hasHiddenState(value) ? [identify(value)] : fields;
 }

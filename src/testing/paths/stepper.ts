@@ -1,6 +1,7 @@
 import {
   type AnyActor,
   type AnyActorScope,
+  type AnyEventObject,
   type AnyMachineSnapshot,
   type AnyStateMachine,
   createActor,
@@ -10,22 +11,30 @@ import {
   type InspectionEvent,
   type SnapshotFrom,
 } from 'xstate';
+import { createSeededReadings, withReadings } from '../../host/virtual-globals.ts';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import { type ChartStep, createStepper, type Stepper } from '../../runtime/step.ts';
 import { statesOf, typeName } from './names.ts';
+import { type ResolvedAction, trackPending } from './pending.ts';
 
 export type PureStepper<M extends AnyStateMachine> = Pick<Stepper<M>, 'start' | 'step'>;
 type OnMicrostep = (microstep: InspectedMicrostepEvent) => void;
 
-/**
- * Steps a chart of this project through its stepper, as in a node, and any other with `createXStateStepper`.
- * @param onMicrostep only XState reports microsteps
- */
-export function stepperOf<M extends AnyStateMachine>(machine: M, onMicrostep?: OnMicrostep): PureStepper<M> {
+/** 2030-01-01T00:00Z. Machines often test whether a timestamp is set, so it is not 0. */
+const FIXED_TIME_MS = 1_893_456_000_000;
+
+/** Calls a function while time stands still. Each call gets the same sequence of random numbers. */
+export function withFixedReadings<T>(run: () => T): T {
+  return withReadings(
+    createSeededReadings(FIXED_TIME_MS, () => 1),
+    run,
+  );
+}
+
+/** Steps a chart of this project through its stepper, as in a node, and any other with `createXStateStepper`. */
+export function stepperOf<M extends AnyStateMachine>(machine: M): PureStepper<M> {
   checkXStateVersion(machine, machine.id);
-  return isOwnChart(machine)
-    ? throwingAtStart(createStepper(machine))
-    : createXStateStepper(machine, onMicrostep);
+  return isOwnChart(machine) ? throwingAtStart(createStepper(machine)) : createXStateStepper(machine);
 }
 
 /** Whether a machine waits for nothing, and all its actions are pure functions made by `machines/chart.ts`. */
@@ -52,7 +61,8 @@ const IDLE = fromTransition(() => null, null);
 /**
  * Steps a machine as XState's `transition()` does: no actor is started, no time passes, and no action with side effects
  * is executed. Unlike that function, it reports microsteps, does not run the context factory again for each step, and
- * leaves a finished machine unchanged, as an actor does.
+ * leaves a finished machine unchanged, as an actor does. Time and random numbers are fixed, and `pendingOf` gives the
+ * timers of each snapshot.
  */
 export function createXStateStepper<M extends AnyStateMachine>(
   machine: M,
@@ -66,14 +76,18 @@ export function createXStateStepper<M extends AnyStateMachine>(
   const createSelf = () => createActor(IDLE, { id: machine.id, parent: createActor(IDLE, { inspect }) });
   let self = createSelf();
 
-  function run(before: unknown, compute: (scope: AnyActorScope) => unknown): ChartStep<M> {
+  function run(
+    before: AnyMachineSnapshot | undefined,
+    event: AnyEventObject,
+    compute: (scope: AnyActorScope) => AnyMachineSnapshot,
+  ): ChartStep<M> {
     // A system refuses a `systemId` that another path has registered.
     if (Object.keys(self.system.getAll()).length > 0) self = createSelf();
     const { system } = self;
     const getAll = () => ({ ...listRegistered(before), ...system.getAll() });
     self.getSnapshot = () => before as never;
-    const effects: EmittedFrom<M>[] = [];
-    const snapshot = compute({
+    const actions: ResolvedAction[] = [];
+    const scope: AnyActorScope = {
       self,
       id: self.id,
       sessionId: self.sessionId,
@@ -82,18 +96,22 @@ export function createXStateStepper<M extends AnyStateMachine>(
       defer() {},
       emit() {},
       stopChild() {},
-      actionExecutor({ type, params }) {
-        if (type === 'xstate.emit') effects.push(Object(params).event);
-      },
-    });
-    return { snapshot: snapshot as SnapshotFrom<M>, effects };
+      actionExecutor: (action) => void actions.push(action),
+    };
+    const after = withFixedReadings(() => compute(scope));
+    const emits = actions.filter(({ type }) => type === 'xstate.emit');
+    return {
+      snapshot: trackPending(before, event, actions, after) as SnapshotFrom<M>,
+      effects: emits.map(({ params }): EmittedFrom<M> => Object(params).event),
+    };
   }
 
   return throwingAtStart({
-    start: (input) => run(undefined, (scope) => machine.getInitialSnapshot(scope, input)),
+    start: (input) =>
+      run(undefined, { type: 'xstate.init' }, (scope) => machine.getInitialSnapshot(scope, input)),
     step: (snapshot, event) =>
       (snapshot as AnyMachineSnapshot).status === 'active'
-        ? run(snapshot, (scope) => machine.transition(snapshot, event, scope))
+        ? run(snapshot, event, (scope) => machine.transition(snapshot, event, scope))
         : { snapshot, effects: [] },
   });
 }

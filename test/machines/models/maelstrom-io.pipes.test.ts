@@ -180,7 +180,7 @@ describe('a node behind real pipes', () => {
   it(
     'replies on the paths of input lines as its chart does',
     async () => {
-      const all = longest(pathsOf(model).paths);
+      const all = longest(pathsOf({ ...model, all: true }).paths);
       // Runs four at a time, because a process spends most of its time on its start.
       const some = all.filter((_, at) => SOAK || at % 9 === 0);
       for (let i = 0; i < some.length; i += 4) await Promise.all(some.slice(i, i + 4).map(drive));

@@ -18,7 +18,7 @@ const events = [...registerModel.events({} as never)].filter(
 
 describe('the registers of a real node', () => {
   it('reply on every path as the chart does, with a separate key for each path', async () => {
-    const { paths } = pathsOf({ ...registerModel, events: () => events });
+    const { paths } = pathsOf({ ...registerModel, events: () => events, all: true });
     const node = new NodeProcess();
     try {
       node.init();

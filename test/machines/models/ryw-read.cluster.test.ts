@@ -206,7 +206,7 @@ function expectReply(read: OneRead): void {
 }
 
 describe('a waiting read in a cluster', () => {
-  const { paths } = pathsOf(model);
+  const { paths } = pathsOf({ ...model, all: true });
   const visited = new Set<string>();
 
   it.each(paths.map((path) => ({ path, title: title(path) })))(

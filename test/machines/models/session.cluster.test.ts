@@ -6,7 +6,7 @@ import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
 import { sessionModel } from './session.model.ts';
 
-const { paths } = pathsOf(sessionModel);
+const { paths } = pathsOf({ ...sessionModel, all: true });
 const indices = paths.map(({ events }) => events.map(({ index }) => index));
 /** Only these paths are possible at a real node, because its applied index never decreases. */
 /** A node shows no index before it has applied the first entry of a leader. */

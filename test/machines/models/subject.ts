@@ -82,13 +82,7 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
   const { machine, worlds, walks, reference, alarms = [], uncoverable = {} } = subject;
   const { equivalent = {}, harmless = {}, unmodelled = {}, kindOf } = subject;
   const chart = machine.id;
-  const explored = once(() =>
-    worlds.map(({ model }) => {
-      const found = pathsOf(model);
-      if (found.cutOff !== null) throw new Error(found.cutOff);
-      return found;
-    }),
-  );
+  const explored = once(() => worlds.map(({ model }) => pathsOf({ ...model, all: true })));
   const paths = once(() => explored().flatMap((world) => world.paths));
   // Random walks detect most mutants soonest, so they run first.
   const all = once(() => [...sampleWalks(subject), ...paths()]);

@@ -47,6 +47,7 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/runtime/accelerate/': 'the stepper uses it to step charts',
       'src/maelstrom/protocol/': 'it runs the protocols of users as real actors',
       'src/server/actors/model/xstate-internals.ts': 'it runs the machines of users as real actors',
+      'src/runtime/introspection/invocation-kind.ts': 'it steps promises and callbacks, which are no charts',
       'src/testing/paths/stepper.ts':
         'it also steps machines that wait for actors and delays, which the stepper would start',
     },

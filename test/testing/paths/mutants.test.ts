@@ -4,7 +4,7 @@ import { createActor, createMachine } from 'xstate';
 import { mutantsOf, objectionTo, pathsOf, type Reference } from '../../../src/testing/paths/index.ts';
 import { lamp, lampModel } from './toys.ts';
 
-const { paths } = pathsOf(lampModel);
+const { paths } = pathsOf({ ...lampModel, all: true });
 
 /** The reference for the lamp: its light, and whether it is broken. */
 const reference: Reference<typeof lamp> = () => {

@@ -28,7 +28,7 @@ describe('paths', () => {
   });
 
   it('reach every state, and take every event from there', () => {
-    const { states, paths } = pathsOf(lampModel);
+    const { states, paths } = pathsOf({ ...lampModel, all: true });
     // Off, on with the light 10 or 6, and broken with each light. A lamp that is dimmed to 0 is off.
     const ends = new Set(
       paths.map(({ events }) => {
@@ -101,10 +101,11 @@ describe('the paths of a machine with actors and delays', () => {
       on: { ADD: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
     });
     const { states, paths, cutOff, unreached } = pathsOf(machine);
-    expect([states, paths.length]).toEqual([20_000, 20_000]);
+    expect([states, paths.length]).toEqual([20_000, 1]);
     expect(cutOff).toContain('cut off after 20,000 states: the context field "count" has the most values');
     expect(unreached).toEqual([cutOff]);
-    expect(paths.at(-1)!.name).toMatch(/^(ADD, ){20}… 19,960 more …(, ADD){20}$/);
+    const bounded = pathsOf({ machine, maxValues: { count: 100 } });
+    expect(bounded.paths.at(-1)!.name).toMatch(/^(ADD, ){20}… 60 more …(, ADD){20}$/);
   });
 
   it('are complete if the machine has exactly `maxStates` states, and end early if a list grows', () => {
@@ -120,7 +121,7 @@ describe('the paths of a machine with actors and delays', () => {
       unreached: [],
     });
     expect(pathsOf({ machine, events, maxStates: 4 }).cutOff).toContain('"items"');
-    expect(pathsOf({ machine, maxStates: 1000 }).states).toBeLessThan(200);
+    expect(pathsOf(machine).states).toBeLessThan(1000);
   });
 
   it('tell apart states that differ only in their children, or in private fields', () => {
@@ -156,7 +157,10 @@ describe('the paths of a machine with actors and delays', () => {
       invoke: { id: 'log', src: createMachine({}), systemId: 'logger' },
       on: { look: { actions: assign({ logger: ({ system }) => system.get('logger').id }) } },
     });
-    expect(pathsOf(machine).paths.map(({ state }) => state.context.logger)).toEqual(['log', 'log']);
+    expect(pathsOf({ machine, all: true }).paths.map(({ state }) => state.context.logger)).toEqual([
+      'log',
+      'log',
+    ]);
   });
 
   it('take routes, as do the coverage, the mutants and the export', () => {
@@ -224,10 +228,8 @@ describe('the paths of a machine with actors and delays', () => {
         b: {},
       },
     });
-    expect(() => pathsOf(machine)).toThrow(
-      /undefined.*\nafter: done\nIf this actor returns something, give it in `outputs`/,
-    );
-    const { paths } = pathsOf({ machine, outputs: { load: ['ab', 'abc'] } });
+    expect(() => pathsOf(machine)).toThrow(/undefined.*\nafter: done\n.*outputs: { load: \[\[1]] }/s);
+    const { paths } = pathsOf({ machine, outputs: { load: ['ab', 'abc'] }, errors: { load: [] } });
     expect(paths.map(({ state }) => state.context.size)).toEqual([2, 3]);
   });
 
@@ -241,7 +243,7 @@ describe('the paths of a machine with actors and delays', () => {
         b: {},
       },
     });
-    expect(() => pathsOf(machine)).toThrow('If this event has data, give it in `events`');
+    expect(() => pathsOf(machine)).toThrow("events: [{ type: 'name', text: ");
     const texts = ['', 'ab'].map((text) => ({ type: 'name', text }) as const);
     const { paths } = pathsOf({ machine, events: texts });
     expect(paths.map(({ name, state }) => `${name}: ${state.value}`)).toEqual([
@@ -292,10 +294,8 @@ describe('the paths of a machine with actors and delays', () => {
       initial: 'loading',
       states: { loading: { invoke: { src: 'load', onDone: 'loaded' } }, loaded: {} },
     });
-    expect(() => pathsOf(machine)).toThrow(
-      /undefined.*\nat the start\nIf this machine has input, give it in `inputs`/,
-    );
-    expect(pathsOf({ machine, inputs: [{ items: [] }] }).paths).toHaveLength(1);
+    expect(() => pathsOf(machine)).toThrow(/undefined.*\nafter: the start\n.*inputs: \[{ items: \[1] }]/s);
+    expect(pathsOf({ machine, inputs: [{ items: [] }] }).paths).toHaveLength(2);
   });
 
   it('cover every feature that XState has', () => {

@@ -2,7 +2,15 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type AnyMachineSnapshot, type AnyStateMachine, assign, createMachine } from 'xstate';
 import { getShortestPaths } from 'xstate/graph';
-import { Coverage, driverOf, mutantsOf, pathsOf, takeWalk } from '../../../src/testing/paths/index.ts';
+import {
+  Coverage,
+  coverageFaults,
+  driverOf,
+  mutantsOf,
+  pathsOf,
+  takePath,
+  takeWalk,
+} from '../../../src/testing/paths/index.ts';
 import { statesOf } from '../../../src/testing/paths/names.ts';
 import { randomMachine } from '../../runtime/accelerate/random-machine.ts';
 import { Tape } from '../../runtime/accelerate/tape.ts';
@@ -44,7 +52,7 @@ it('pathsOf finds the states that XState finds, by paths of the same lengths', (
   const property = fc.property(tapes, (bytes) => {
     const machine = counterMachine(new Tape(bytes));
     const theirs = getShortestPaths(machine, { serializeState: keyOf });
-    const { states, paths, cutOff } = pathsOf(machine);
+    const { states, paths, cutOff } = pathsOf({ machine, all: true });
     const lengths = new Map([[keyOf(theirs[0]!.state), 0]]);
     for (const { state, events } of paths)
       if (!lengths.has(keyOf(state))) lengths.set(keyOf(state), events.length);
@@ -54,6 +62,20 @@ it('pathsOf finds the states that XState finds, by paths of the same lengths', (
   });
   fc.assert(property, { numRuns: 20 * MORE });
   expect(mostStates).toBeGreaterThan(90);
+});
+
+it('the default paths cover as much of a chart as all paths do', () => {
+  const property = fc.property(tapes, (bytes) => {
+    const machine = counterMachine(new Tape(bytes));
+    const [suite, every] = [false, true].map((all) => {
+      const coverage = new Coverage(machine);
+      for (const path of pathsOf({ machine, all }).paths) takePath(path, coverage, () => () => {});
+      return coverage.report();
+    });
+    expect(coverageFaults(suite!)).toEqual(coverageFaults(every!));
+    expect(suite!.runs).toBeLessThanOrEqual(suite!.transitions + suite!.guards + 1);
+  });
+  fc.assert(property, { numRuns: 10 * MORE });
 });
 
 it('Coverage and the mutants accept every machine, and fail only where the machine does', () => {

@@ -1,11 +1,11 @@
 import type { AnyEventObject } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
+import type { InvocationKind } from '../../../runtime/introspection/invocation-kind.ts';
 import type { TextDelta } from '../../wire/actor-changes.ts';
 
 /** The records in the `details` of an actor's row. `details.ts` encodes them, and `record.ts` builds and reads rows. */
 
-/** The kinds of child actors that run asynchronously, outside their parent's steps. */
-export type InvocationKind = 'promise' | 'observable' | 'callback' | 'custom';
+export type { InvocationKind };
 
 /** The fields that are stored for every machine (root or child), in addition to its state value and context. */
 export type MachineRecord = {

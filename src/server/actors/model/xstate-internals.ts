@@ -9,7 +9,10 @@ import {
   Actor as XStateActor,
 } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
+import { detectInvocationKind, RESOLVED } from '../../../runtime/introspection/invocation-kind.ts';
 import type { InvocationKind, MachineRecord } from './record.ts';
+
+export { detectInvocationKind, RESOLVED };
 
 /**
  * This file contains all access to XState internals by durable actors. XState runs the machines, while these functions
@@ -516,8 +519,7 @@ export function restoreOrder(snapshot: Snapshot, order: MachineRecord['order']):
   return { _nodes: activeNodes(snapshot).toSorted((a, b) => rankOf(a) - rankOf(b)) };
 }
 
-/** The types of XState's internal events for resolving and rejecting a promise actor. */
-export const RESOLVED = 'xstate.promise.resolve';
+/** The type of XState's internal event for a promise that has rejected. */
 export const REJECTED = 'xstate.promise.reject';
 /** The types of the events whose `data` is the error of an invocation. */
 export const FAILURE_EVENT_TYPES: readonly unknown[] = [REJECTED, 'xstate.observable.error'];
@@ -528,26 +530,6 @@ export const END_EVENT_TYPES: readonly unknown[] = [
   ...FAILURE_EVENT_TYPES,
 ];
 const STOP_EVENT = { type: 'xstate.stop' };
-
-/**
- * Classifies an actor logic as a promise, callback, observable or custom logic. Returns null for machines and reducers,
- * which do no asynchronous work.
- */
-export function detectInvocationKind(logic: AnyActorLogic): InvocationKind | null {
-  if (machineOf(logic) !== null || logic.start === undefined) return null;
-  if (typeof logic.config !== 'function') return 'custom';
-  // XState does not tag a logic with its kind, so infer the kind from the initial snapshot and one test transition.
-  // Neither runs user code.
-  const initialSnapshot = logic.getInitialSnapshot({} as never, undefined);
-  if ('_subscription' in initialSnapshot) return 'observable';
-  try {
-    return logic.transition(initialSnapshot, { type: RESOLVED }, {} as never).status === 'done'
-      ? 'promise'
-      : 'custom';
-  } catch {
-    return 'callback';
-  }
-}
 
 /**
  * Wraps an actor logic so that it tracks its snapshot as usual but never starts its asynchronous work. The real work is

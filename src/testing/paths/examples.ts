@@ -1,0 +1,244 @@
+import { type AnyEventObject, type AnyMachineSnapshot, type AnyStateMachine, pathToStateValue } from 'xstate';
+import { withoutConsole } from '../../host/virtual-globals.ts';
+import { eventsIn, findExamples, listChildren } from './events.ts';
+import type { PartialModel } from './model.ts';
+import { type NamedTransition, statesOf, transitionsOf, typeName } from './names.ts';
+import { endedChildOf, pendingOf, withPending } from './pending.ts';
+import { Placeholder } from './placeholder.ts';
+import { createRecorder } from './recorder.ts';
+import { FieldValues } from './serialize.ts';
+
+type AnyModel = PartialModel<AnyStateMachine>;
+
+/** Examples of the data that a machine reads, in the form of the options of `pathsOf`. */
+export type Examples = {
+  readonly inputs: readonly unknown[];
+  readonly events: readonly AnyEventObject[];
+  readonly outputs: { readonly [actor: string]: readonly unknown[] };
+  readonly errors: { readonly [actor: string]: readonly unknown[] };
+};
+
+/** The placeholders of events: by type, or for the end of a child by its name. */
+type Placeholders = { readonly [Option in 'events' | 'outputs' | 'errors']: Map<string, Placeholder> };
+
+/** The probe goes on from each state value with this many contexts, until it reaches one of the other limits. */
+const MAX_CONTEXTS = 20;
+const MAX_MICROSTEPS = 5000;
+const MAX_CHARACTERS = 2_000_000;
+const MAX_STRINGS = 4;
+
+/**
+ * Infers the examples that a model lacks. Types do not exist at run time, so this steps the machine with placeholders,
+ * and notes what it reads from them, also in later steps through its context.
+ *
+ * @param children machines that may get the same events, and whose invocations need examples, too
+ * @param count the number of examples for each event. There are more if the machine compares a field with more strings
+ */
+export function inferExamples(
+  model: AnyModel,
+  children: readonly AnyStateMachine[] = [],
+  count = 1,
+): Examples {
+  const input = new Placeholder();
+  const placeholders: Placeholders = { events: new Map(), outputs: new Map(), errors: new Map() };
+  withoutConsole(() => {
+    probe(model, input, placeholders);
+    for (const machine of children) probe({ machine }, new Placeholder(), placeholders);
+  });
+  const source = sourceOf([model.machine, ...children]);
+
+  function examplesOf(placeholder: Placeholder): unknown[] {
+    const examples: unknown[] = [];
+    for (let index = 0, needed = count; index < needed; index += 1) {
+      const choose = (field: string) => {
+        const strings = listComparedStrings(source, field, model.machine.events);
+        needed = Math.max(needed, strings.length + 1);
+        return strings.length === 0 ? (index % count) + 1 : (strings[index] ?? 'other');
+      };
+      examples.push(placeholder.toExample(choose));
+    }
+    return examples;
+  }
+
+  function byActor(
+    events: Map<string, Placeholder>,
+    field: string,
+    isNeeded: (data: Placeholder) => boolean,
+  ) {
+    const entries = [...events].flatMap(([actor, { fields }]) => {
+      const data = fields.get(field);
+      return data !== undefined && isNeeded(data) ? [[actor, examplesOf(data)] as const] : [];
+    });
+    return Object.fromEntries(entries);
+  }
+
+  return {
+    inputs: input.isUsed ? examplesOf(input) : [],
+    events: [...placeholders.events].flatMap(([type, event]) =>
+      event.isUsed ? examplesOf(event).map((data) => ({ type, ...Object(data) })) : [],
+    ),
+    outputs: byActor(placeholders.outputs, 'output', () => true),
+    errors: byActor(placeholders.errors, 'error', ({ fields }) =>
+      [...fields.keys()].some((field) => !(field in new Error())),
+    ),
+  };
+}
+
+/** Visits as much of a chart as it can. A placeholder does not satisfy every guard, so each is also forced both ways. */
+function probe(model: AnyModel, input: Placeholder, placeholders: Placeholders): void {
+  const tried = new Set<string>();
+  let forced = new Map<NamedTransition, boolean>();
+  let evaluated: (readonly [NamedTransition, boolean])[] = [];
+  let microsteps = 0;
+  const recorder = createRecorder(prepareForProbe(model.machine), {
+    onMicrostep(taken) {
+      microsteps += 1;
+      for (const { name } of taken) tried.add(name);
+    },
+    onGuard(transition, actual) {
+      const result = forced.get(transition) ?? actual;
+      forced.delete(transition);
+      tried.add(`${transition.name} ${result}`);
+      evaluated.push([transition, result]);
+      return result;
+    },
+  });
+  const queue: { readonly state: AnyMachineSnapshot; readonly isNovel: boolean }[] = [];
+  const values = new FieldValues();
+  const contexts = new Map<string, Set<string>>();
+
+  function take(step: () => { snapshot: AnyMachineSnapshot }, decisions: typeof evaluated = []): void {
+    [forced, evaluated] = [new Map(decisions), []];
+    const before = tried.size;
+    try {
+      const { snapshot } = step();
+      const pending = pendingOf(snapshot);
+      const place = JSON.stringify([snapshot.value, pending.timers.running.map(({ id }) => id)]);
+      const known = contexts.get(place) ?? new Set();
+      const { size } = known;
+      if (size < MAX_CONTEXTS && values.characters < MAX_CHARACTERS)
+        contexts.set(place, known.add(JSON.stringify(values.numbersOf(snapshot.context))));
+      const isNovel = tried.size > before || decisions.length > 0 || queue.length === 0;
+      const state = withPending(snapshot, { ...pending, timers: pending.timers.widen() });
+      if (isNovel || known.size > size) queue.push({ state, isNovel });
+    } catch {
+      // The machine may reject a placeholder, or a forced guard may have protected this step.
+    }
+    for (const [transition, result] of evaluated) {
+      const opposite = `${transition.name} ${!result}`;
+      if (tried.has(opposite)) continue;
+      tried.add(opposite);
+      take(step, [...decisions, [transition, !result]]);
+    }
+  }
+
+  const visited = new Set<unknown>();
+  let context: AnyMachineSnapshot['context'];
+  function explore(start: () => { snapshot: AnyMachineSnapshot }): void {
+    take(start);
+    for (const { state, isNovel } of queue) {
+      if (microsteps > MAX_MICROSTEPS && !isNovel) continue;
+      context = state.context;
+      for (const node of state._nodes) visited.add(node);
+      for (const event of listEventsSafely(model, state))
+        take(() => recorder.step(state, withPlaceholders(model, state, event, placeholders)));
+    }
+    queue.length = 0;
+  }
+
+  for (const one of model.inputs ?? [input.value]) explore(() => recorder.start(one));
+  // A step that throws may hide the states behind it.
+  for (const node of statesOf(recorder.machine.root)) {
+    if (visited.has(node) || node.type !== 'atomic') continue;
+    const value = pathToStateValue(node.path);
+    explore(() => ({ snapshot: recorder.machine.resolveState({ value, context: context ?? {} }) }));
+  }
+}
+
+/** Adds the missing implementations, and makes each computed delay a number. XState would not wait for a placeholder. */
+function prepareForProbe(machine: AnyStateMachine): AnyStateMachine {
+  const delays = Object.entries(machine.implementations.delays).map(([name, delay]) => [
+    name,
+    typeof delay === 'function'
+      ? (...args: unknown[]) => Number(Reflect.apply(delay, undefined, args))
+      : delay,
+  ]);
+  return machine.provide(stubsFor(machine)).provide({ delays: Object.fromEntries(delays) });
+}
+
+/** A function in `events` need not expect a state that only a forced guard reaches. */
+function listEventsSafely(model: AnyModel, state: AnyMachineSnapshot): readonly AnyEventObject[] {
+  try {
+    return eventsIn(model, state);
+  } catch {
+    return [];
+  }
+}
+
+/** The event with placeholders for its data, unless the model has given it. */
+function withPlaceholders(
+  model: AnyModel,
+  state: AnyMachineSnapshot,
+  event: AnyEventObject,
+  placeholders: Placeholders,
+): AnyEventObject {
+  const { type } = event;
+  const extend = (option: keyof Placeholders, name: string, known: AnyEventObject) => {
+    if (!placeholders[option].has(name)) placeholders[option].set(name, new Placeholder());
+    return placeholders[option].get(name)!.extend(known);
+  };
+  const { events = [] } = model;
+  if (typeof events !== 'function' && events.includes(event)) return event;
+  const id = endedChildOf(type);
+  if (id === undefined)
+    return typeof events === 'function' || type.startsWith('xstate.') ? event : extend('events', type, event);
+  const child = listChildren(state).find((one) => one.id === id) ?? { id, name: id };
+  const option = type.startsWith('xstate.done.') ? 'outputs' : 'errors';
+  return findExamples(model[option], child) ? event : extend(option, child.name, { type, actorId: id });
+}
+
+/** Implementations for the guards and delays that a machine names, but lacks. Applications often `provide` them later. */
+export function stubsFor({ root, implementations }: AnyStateMachine) {
+  const namesIn = (guard: unknown): (string | null)[] => [
+    typeName(guard),
+    ...(Object(guard).guards ?? []).flatMap(namesIn),
+  ];
+  const guards = transitionsOf(root).flatMap(({ transition }) => namesIn(transition.guard));
+  const delays = statesOf(root).flatMap(({ after }) => after.map(({ delay }) => delay));
+  const stub = <T>(names: readonly unknown[], existing: object, value: T): { [name: string]: T } =>
+    Object.fromEntries(
+      names.filter((name) => typeof name === 'string' && !(name in existing)).map((name) => [name, value]),
+    );
+  return {
+    guards: stub(guards, implementations.guards, () => true),
+    delays: stub(delays, implementations.delays, 1000),
+  };
+}
+
+/** The source text of the functions in machines. */
+function sourceOf(machines: readonly AnyStateMachine[]): string {
+  const parts = new Set<unknown>(
+    machines.flatMap(({ config, implementations: { actions, guards } }) => [config, actions, guards]),
+  );
+  // XState's actions and guards are functions that have the user's functions as fields.
+  for (const part of parts) {
+    if (Object(part) !== part) continue;
+    for (const [name, inner] of Object.entries(part as object))
+      if (!['resolve', 'retryResolve', 'execute', 'check', 'src', 'meta', 'context'].includes(name))
+        parts.add(inner);
+  }
+  return [...parts].filter((part) => typeof part === 'function').join('\n');
+}
+
+/** The first few strings with which source code compares a field, as in `event.method === 'card'`. */
+function listComparedStrings(
+  source: string,
+  field: string,
+  eventTypes: readonly string[],
+): readonly string[] {
+  const comparisons = source.matchAll(/(?<!typeof [\w.?]*)\b(\w+) ?[=!]==? ?["']([^"'\\\n]+)["']/g);
+  const strings = [...comparisons].flatMap(([, name, text]) =>
+    name === field && !eventTypes.includes(text!) ? text! : [],
+  );
+  return [...new Set(strings)].slice(0, MAX_STRINGS);
+}

@@ -1,0 +1,87 @@
+import { type AnyMachineSnapshot, type AnyStateMachine, and, or } from 'xstate';
+import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
+import { buildBounded, configOf, setTransitions, transitionList } from './config.ts';
+import { initialStatesOf, type NamedTransition, transitionsOf } from './names.ts';
+import { createXStateStepper, type PureStepper } from './stepper.ts';
+
+/** Follows the inner workings of steps. Transitions are the items of `Recorder.transitions`. */
+export type StepListener = {
+  onMicrostep(taken: readonly NamedTransition[], activeStates: AnyMachineSnapshot['_nodes']): void;
+  /** Returns the result with which the step goes on. */
+  onGuard(transition: NamedTransition, result: boolean): boolean;
+};
+
+export type Recorder<M extends AnyStateMachine> = PureStepper<M> & {
+  /** The copy that takes the steps. The states of snapshots belong to it. */
+  readonly machine: M;
+  readonly transitions: readonly NamedTransition[];
+};
+
+/** Steps a copy of a machine, and reports the transitions that it takes and the guards that it evaluates. */
+export function createRecorder<M extends AnyStateMachine>(original: M, listener: StepListener): Recorder<M> {
+  checkXStateVersion(original, original.id);
+  const transitions = transitionsOf(original.root);
+  // The caller may use `snapshot.can()`, which evaluates guards, too.
+  let isStepping = false;
+  const machine = withObservedGuards(original, transitions, (transition, result) =>
+    isStepping ? listener.onGuard(transition, result) : result,
+  );
+  const keyOf = ({ node, event, index }: NamedTransition) => JSON.stringify([node.path, event, index]);
+  const byKey = new Map(transitions.map((one) => [keyOf(one), one]));
+  const originals = new Map(
+    transitionsOf(machine.root).map((one) => [one.transition, byKey.get(keyOf(one))!]),
+  );
+  const stepper = createXStateStepper(machine, ({ _transitions: taken, snapshot }) =>
+    listener.onMicrostep(
+      taken.map((one) => originals.get(one)!),
+      (snapshot as AnyMachineSnapshot)._nodes,
+    ),
+  );
+
+  function record<T>(step: () => T): T {
+    isStepping = true;
+    try {
+      return step();
+    } finally {
+      isStepping = false;
+    }
+  }
+
+  return {
+    machine,
+    transitions,
+    start(input) {
+      const first = record(() => stepper.start(input));
+      const { _nodes: nodes } = first.snapshot as AnyMachineSnapshot;
+      listener.onMicrostep([], [...initialStatesOf(machine.root), ...nodes]);
+      return first;
+    },
+    step: (snapshot, event) => record(() => stepper.step(snapshot, event)),
+  };
+}
+
+/** XState itself evaluates each guard, inside `and` and `or`, so it may be of any kind. */
+function withObservedGuards<M extends AnyStateMachine>(
+  machine: M,
+  transitions: readonly NamedTransition[],
+  onGuard: StepListener['onGuard'],
+): M {
+  const config = configOf(machine);
+  const guards: { [name: string]: unknown } = {};
+  for (const [position, named] of transitions.entries()) {
+    const { name, node, event, index, transition } = named;
+    if (transition.guard === undefined) continue;
+    let result = false;
+    const remember = (value: boolean) => () => {
+      result = value;
+      return true;
+    };
+    const evaluate = or([and([transition.guard as () => boolean, remember(true)]), remember(false)]);
+    // XState shows this name if the guard throws. The position keeps it from replacing any other guard.
+    const guard = `${name} (transition ${position + 1})`;
+    guards[guard] = and([evaluate, () => onGuard(named, result)]);
+    const list = transitionList(config, node, event);
+    setTransitions(config, node, event, list.with(index, { ...list[index], guard }));
+  }
+  return buildBounded(config, machine).provide({ guards } as never) as M;
+}
