@@ -1,6 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
 import type { Model, Sent } from '../../../testing/model-check/model.ts';
+import { waitsForOlder } from '../../../testing/paths/timers.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';
@@ -143,10 +144,10 @@ function pendingIn(
       event: equal.length === 0 ? event : { ...event, number: equal.length + 1 },
     });
   };
-  for (const [name, { row }] of Object.entries(actors)) {
+  for (const [name, { row, timers: running = [] }] of Object.entries(actors)) {
     const { timers = [], suspended } = parseDetails(row);
     for (const { key, id = key } of suspended === undefined ? timers : [])
-      add(name, { type: TIMER, id }, { type: 'timer', key });
+      if (!waitsForOlder(running, key)) add(name, { type: TIMER, id }, { type: 'timer', key });
     for (const child of listInvocations(row)) {
       for (const result of scenario.listResults(child, typeOf(scenario, name).machine)) {
         const type = `xstate.${'output' in result ? 'done' : 'error'}.actor.${child.id}`;
@@ -175,7 +176,9 @@ function linkOf({ from, to }: OutboxMessage): string {
 /** The world after a step; null if nothing changes. @throws Error when the step fails, and that is a finding */
 function after(scenario: Scenario, world: ScenarioWorld, { name, cause }: Happening): ScenarioWorld | null {
   const before = world.actors[name];
-  const result = step(scenario.types, name, before?.row ?? null, cause, STILL);
+  const started = (before?.timers ?? []).map(({ id }) => id);
+  const onTimer = (key: string) => void started.push(key);
+  const result = step(scenario.types, name, before?.row ?? null, cause, { ...STILL, onTimer });
   const { row, emitted = '[]', sent = [] } = writesOf(result);
   const { failure, event } = result;
   if (isFinding(scenario, failure?.text)) throw new Error(failureText(failure.text, event as object));
@@ -190,5 +193,9 @@ function after(scenario: Scenario, world: ScenarioWorld, { name, cause }: Happen
     scenario.guess === null
       ? observe(scenario, name, before, row, emitted)
       : { row, visited: [], emitted: {} };
-  return { actors: { ...world.actors, [name]: observed }, outbox };
+  // Time stands at 0, so a timer is due at its delay. Sums of delays decide nothing, because an outage makes timers late.
+  const timers = (parseDetails(row).timers ?? [])
+    .map(({ key, dueMs }) => ({ id: key, delayMs: dueMs }))
+    .sort((a, b) => started.lastIndexOf(a.id) - started.lastIndexOf(b.id));
+  return { actors: { ...world.actors, [name]: { ...observed, timers } }, outbox };
 }

@@ -2,10 +2,13 @@ import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic, Snap
 import type { Claim } from '../../../maelstrom/protocol/properties.ts';
 import { type Exported, isNamed } from '../../../runtime/introspection/machines.ts';
 import { LAST_BUILD } from '../../../testing/faults/deploy.ts';
-import { inWords, UsageError } from '../../../util/usage.ts';
+import { createFailure, findExamples } from '../../../testing/paths/events.ts';
+import type { Examples } from '../../../testing/paths/examples.ts';
+import { inWords, refuseUnknownOptions, UsageError } from '../../../util/usage.ts';
 import { ActorTypes, listMachines, listStates } from '../../actors/model/actor-types.ts';
 import type { Environment, InvocationResult } from '../../actors/model/environment.ts';
 import { type ChildRecord, nameOf } from '../../actors/model/record.ts';
+import { INLINE_INVOKE } from '../../actors/model/xstate-internals.ts';
 import { createSimulatedEnvironment } from './environment.ts';
 
 /**
@@ -52,8 +55,8 @@ export type ScenarioOptions<A extends Roles = Roles> = {
   readonly events?: Events<A> | ((ids: { readonly [Name in keyof A]: string }) => Events<A>);
   /**
    * The possible results of invocations, keyed by the `id` or `src` of their `invoke`. The real logic never runs. By
-   * default, a promise resolves with `null`, and may also reject if it has an `onError`; callbacks and observables
-   * never finish.
+   * default, a promise resolves with `null` or rejects, even without an `onError`; callbacks and observables never
+   * finish.
    */
   readonly results?: {
     readonly [invoked: string]: readonly ({ readonly output: unknown } | { readonly error: unknown })[];
@@ -65,8 +68,10 @@ export type ScenarioOptions<A extends Roles = Roles> = {
   readonly runsActions?: boolean;
 };
 
+const OPTIONS = ['actors', 'events', 'results', 'maxEvents', 'properties', 'runsActions'];
+
 /** What is known about the machines of a module without a scenario. */
-export type Guess = {
+export type Guess = Pick<Examples, 'outputs' | 'errors'> & {
   /** The errors of the events that have thrown with every guess. */
   readonly failures: readonly string[];
   /** No step but the creation succeeds. */
@@ -104,6 +109,7 @@ export class Scenario {
 
   /** @throws UsageError when the options contradict the machines */
   constructor(options: ScenarioOptions, guess: Guess | null = null) {
+    refuseUnknownOptions('scenario', options, OPTIONS);
     this.#options = options;
     this.guess = guess;
     this.properties = options.properties ?? [];
@@ -118,6 +124,7 @@ export class Scenario {
     }
     const roles = Object.entries(options.actors ?? {}).map(([role, given]) => {
       const one: Exclude<Role, AnyStateMachine> = given && 'machine' in given ? given : { machine: given };
+      refuseUnknownOptions(`the actor "${role}"`, one, ['machine', 'id', 'input']);
       return { ...one, role, type: this.#addType(role, one.machine) };
     });
     if (roles.length === 0)
@@ -138,7 +145,7 @@ export class Scenario {
         ...listStates(root).flatMap(({ invoke }) => invoke.flatMap(({ id, src }) => [id, String(src)])),
         ...Object.keys(implementations.actors),
       ]);
-    if (guess === null) requireKnown('results', options.results, [...new Set(invoked)], 'promise');
+    requireKnown('results', options.results, [...new Set(invoked)], 'promise');
     for (const [key, some] of Object.entries(options.results ?? {}))
       for (const one of some) checkResult(key, one);
     this.copy(null);
@@ -146,13 +153,20 @@ export class Scenario {
 
   /** The results with which an invocation can end. Without any, it stays open. */
   listResults({ id, src, invocation }: ChildRecord, root: AnyStateMachine): readonly InvocationResult[] {
-    const { results = {} } = this.#options;
-    const given = (key: string) => (Object.hasOwn(results, key) ? results[key] : undefined);
-    return (
-      given(id) ??
-      given(src) ??
-      (invocation?.kind === 'promise' ? [{ output: null }, ...errorsOf(root, id)] : [])
-    );
+    const child = { id, name: src.startsWith(INLINE_INVOKE) ? id : src };
+    const given = findExamples(this.#options.results, { id, name: src });
+    if (given !== undefined || invocation?.kind !== 'promise') return given ?? [];
+    const outputs = findExamples(this.guess?.outputs, child) ?? [null];
+    const errors = isRetriedForever(root, child.name)
+      ? []
+      : (findExamples(this.guess?.errors, child) ?? [{}]);
+    return [
+      ...outputs.map((output) => ({ output })),
+      ...errors.map((fields) => {
+        const { message: _message, stack: _stack, ...others } = Object(fields);
+        return { error: Object.assign(createFailure(child.name), others) };
+      }),
+    ];
   }
 
   /** The machines as a node has them after `build` deploys. @param onAttempt called when an invocation would start */
@@ -237,10 +251,11 @@ export class Scenario {
   }
 }
 
-/** An error for a promise, if the machine or one of its children expects one. */
-export function errorsOf(root: AnyStateMachine, child: string): readonly InvocationResult[] {
-  if (!listMachines(root).some(({ events }) => events.includes(`xstate.error.actor.${child}`))) return [];
-  return [{ error: Object.defineProperty(new Error(`${child} has failed`), 'stack', { value: '' }) }];
+/** Whether the errors of a promise never reach its machine. */
+function isRetriedForever(root: AnyStateMachine, name: string): boolean {
+  return listMachines(root).some(
+    ({ config }) => config.meta?.sources?.[name]?.retries === Number.POSITIVE_INFINITY,
+  );
 }
 
 /** @throws UsageError unless each field of the option has a known name and a list with at least one item */

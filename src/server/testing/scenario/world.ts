@@ -1,5 +1,7 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
+import { SIMULATED_FAILURE } from '../../../testing/paths/events.ts';
+import type { Timer } from '../../../testing/paths/timers.ts';
 import { inWords, UsageError } from '../../../util/usage.ts';
 import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
 import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
@@ -19,6 +21,8 @@ export type Observed = {
   /** The paths of its states so far, sorted. */
   readonly visited: readonly string[];
   readonly emitted: { readonly [type: string]: number };
+  /** Its running timers by their keys, ordered by start. Only the search has them. */
+  readonly timers?: readonly Timer[];
 };
 
 export type ScenarioWorld = {
@@ -43,14 +47,21 @@ export function nodesIn(scenario: Scenario, name: string, row: ActorRow): readon
   return resolveNodes(typeOf(scenario, name).machine, parseValue(row)) ?? [];
 }
 
-/** Whether a failure is a finding. Guessed events may be nonsense, but a class instance cannot be stored with any data. */
+/** Whether a step would fail with any data: a value cannot be stored, or the machine does not handle a rejection. */
+export function failsWithAnyData(failure: string): boolean {
+  return failure.includes(' cannot be stored: ') || failure.includes(SIMULATED_FAILURE);
+}
+
+/** Whether a failure is a finding. Guessed events may be nonsense. */
 export function isFinding({ guess }: Scenario, failure: string | undefined): failure is string {
   if (failure === undefined || failure.endsWith('deploy the later code')) return false;
-  return guess === null || guess.alwaysThrows || failure.includes(' cannot be stored: ');
+  return guess === null || guess.alwaysThrows || failsWithAnyData(failure);
 }
 
 /** The failure of a step, with a hint if a default of the scenario may have caused it. */
 export function failureText(failure: string, event: { readonly data?: unknown } | undefined): string {
+  if (failure.includes(SIMULATED_FAILURE))
+    return `${failure}. Add an onError, or list only outputs in "results" of the scenario if it cannot fail`;
   return event?.data === null
     ? `${failure}. The output was null: list real ones in "results" of the scenario`
     : failure;

@@ -41,7 +41,7 @@ it('"eventually" assumes that every message is delivered', () => {
 });
 
 it('"eventually" finds a run that stops', () => {
-  const bob = createMachine({ initial: 'a', states: { a: { after: { 1: 'b', 2: 'c' } }, b: {}, c: {} } });
+  const bob = createMachine({ initial: 'a', states: { a: { after: { 2: 'c', 3: 'b' } }, b: {}, c: {} } });
   const model = claiming(eventually, { bob });
   expect(formatTrace(...splitComposedActor(model, check(model)))).toMatch(
     /bob +after 2 ms +c\n.*and nothing more can happen$/s,

@@ -112,7 +112,7 @@ it('no tool runs a promise or an action of the machine', () => {
   const src = fromPromise(async () => calls.push('promise'));
   const states = {
     a: { on: { PAY: 'b' } },
-    b: { entry: () => calls.push('action'), invoke: { src, onDone: 'a' } },
+    b: { entry: () => calls.push('action'), invoke: { src, onDone: 'a', onError: 'a' } },
   };
   const model = paying(createMachine({ id: 'order', initial: 'a', states }));
   expect(check(model).verdict).toBe('holds');
@@ -235,4 +235,40 @@ it.each([
   [{ maxEvents: 0 }, '"maxEvents" of the scenario is 0'],
 ])('names the mistake in a scenario (%#)', (wrong, text) => {
   expect(() => scenario({ actors: { order }, events: PAY, ...wrong } as never)).toThrow(text);
+});
+
+it('a promise fails even without an onError, unless it has only outputs or is retried forever', () => {
+  const create = (retries: number) =>
+    createMachine(
+      { meta: { sources: { lookUp: { retries } } }, invoke: { src: 'lookUp' } },
+      { actors: { lookUp: fromPromise(async () => 1) } },
+    );
+  const box = create(1);
+  for (const model of [
+    scenario({ actors: { box } }),
+    modelOf(guessScenario([{ name: 'box', machine: box }])),
+  ])
+    expect(check(model).property).toContain('simulated failure of lookUp. Add an onError');
+  expect(check(scenario({ actors: { box }, results: { lookUp: [{ output: 1 }] } })).verdict).toBe('holds');
+  expect(check(scenario({ actors: { box: create(Number.POSITIVE_INFINITY) } })).verdict).toBe('holds');
+});
+
+it.each([
+  ['inner', 'holds'],
+  ['outer', 'violated'],
+])('a deadline fires only if no poll starts it again (%s state)', (place, verdict) => {
+  const deadlineIn = (state: string) => (state === place ? { 30000: '#job.late' } : {});
+  const polling = { after: { 1000: { target: 'polling', reenter: true }, ...deadlineIn('inner') } };
+  const running = { after: deadlineIn('outer'), initial: 'polling', states: { polling } };
+  const job = createMachine({ id: 'job', initial: 'running', states: { running, late: {} } });
+  const model = scenario({
+    actors: { job },
+    properties: [always('in time', (now) => !now.job.matches('late'))],
+  });
+  expect(check(model).verdict).toBe(verdict);
+});
+
+it('refuses an unknown option', () => {
+  expect(() => scenario({ actors: { order }, input: 1 } as never)).toThrow('scenario has no option "input"');
+  expect(() => scenario({ actors: { order: { machine: order, inputs: [] } } })).toThrow('no option "inputs"');
 });

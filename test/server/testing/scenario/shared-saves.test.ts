@@ -63,6 +63,7 @@ const wide = setup({
 const fanOut = scenario({
   actors: { wide, tally },
   events: (ids) => ({ wide: [{ type: 'START', tally: ids.tally }] }),
+  results: { call: [{ output: null }] },
   properties: [
     always(
       'no result counts twice',
