@@ -1,10 +1,11 @@
-import { cpSync, linkSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { linkSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openJournal, viewJournal } from '../../src/storage/files/journal-file.ts';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { StorageError } from '../../src/storage/storage-error.ts';
+import { copyAsAfterCrash } from '../support/crash-copy.ts';
 
 /**
  * The database records the number of the last journal batch that it contains. At the start, earlier batches
@@ -38,7 +39,7 @@ it('flipped bits in the number of the last applied batch never lose an acknowled
   for (let batch = 4; batch <= 7; batch += 1) await commit(engine, batch);
   // A copy as after a crash: batches 4 to 7 are only in the journal.
   const stopped = join(root, 'stopped');
-  cpSync(whole, stopped, { recursive: true });
+  copyAsAfterCrash(whole, stopped);
   await engine.close();
 
   const bytes = readFileSync(join(stopped, 'data.mdb'));

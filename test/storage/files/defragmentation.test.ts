@@ -4,10 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Engine, Put } from '../../../src/storage/engine.ts';
-import { openDirectory } from '../../../src/storage/files/durable-directory.ts';
+import { type DurableDirectory, openDirectory } from '../../../src/storage/files/durable-directory.ts';
 import { COPY_FOLDER, LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { LmdbFile } from '../../../src/storage/files/lmdb-file.ts';
 import { HEADER_BYTES } from '../../../src/storage/files/lmdb-page.ts';
+import { copyAsAfterCrash } from '../../support/crash-copy.ts';
 
 /** Crashes, I/O errors and corruption while the database file is replaced. The simulator does not run this code. */
 
@@ -15,6 +16,8 @@ const createRecords = (version: number) =>
   Array.from({ length: 40 }, (_, i) => [`k${10 + i}`, Buffer.alloc(300, version)] as const);
 const RECORDS = createRecords(2);
 const LATER = ['k99', Buffer.from('later')] as const;
+const FALLIBLE_STEPS = ['create the folder', 'sync the copy', 'commit', 'rename', 'remove the folder'];
+const STEPS = [...FALLIBLE_STEPS, 'sync the directory'];
 
 let root: string;
 let directory: string;
@@ -40,6 +43,7 @@ function expectRecords(engine: Engine<Uint8Array>, records: typeof RECORDS, mess
   expect([...engine.range('k', 'l')].map(format), message).toEqual(records.map(format));
 }
 
+/** The node still clears its flushed journal in the background, and then syncs the directory. */
 async function openFilled() {
   const node = await openDirectory(directory);
   await commit(node.engine, RECORDS);
@@ -47,7 +51,10 @@ async function openFilled() {
   return node;
 }
 
-/** Calls `onStep` before each call that changes the disk. If it throws, that call fails. */
+/**
+ * Calls `onStep` before each call that changes the disk. If it throws, that call fails. A sync of the directory is
+ * reported at its end instead, so that a caller that does not wait for it overtakes it.
+ */
 async function intercept(onStep: (name: string) => void): Promise<void> {
   const handle = await fs.promises.open(root);
   await handle.close();
@@ -59,12 +66,14 @@ async function intercept(onStep: (name: string) => void): Promise<void> {
     ['remove the folder', fs.promises, 'rm'],
   ] as const;
   const { fsync } = fs;
-  // A caller that does not wait for this sync overtakes it.
   vi.spyOn(fs, 'fsync').mockImplementation((fd, done) => {
-    setTimeout(() => {
-      onStep('sync the directory');
-      fsync(fd, done);
-    }, 50);
+    fsync(fd, (error) => {
+      try {
+        onStep('sync the directory');
+      } finally {
+        done(error);
+      }
+    });
   });
   for (const [name, owner, method] of steps) {
     const original = owner[method];
@@ -110,16 +119,13 @@ it('after a crash at any step, a node has all records and can defragment again',
   await intercept((step) => {
     const copy = join(root, `${crashes.length} ${step}`);
     crashes.push(copy);
-    fs.cpSync(directory, copy, {
-      recursive: true,
-      filter: (path) => !/holder|lock.mdb/.test(path),
-    });
+    copyAsAfterCrash(directory, copy);
     if (step === 'sync the copy') fs.truncateSync(join(copy, COPY_FOLDER, 'data.mdb'), 5000);
   });
   await node.shrink();
   stopIntercepting();
   await node.close();
-  expect(crashes.length).toBeGreaterThanOrEqual(6);
+  for (const step of STEPS) expect(crashes).toContainEqual(expect.stringContaining(step));
   for (const copy of crashes) {
     const restarted = await openDirectory(copy);
     await restarted.shrink();
@@ -128,14 +134,26 @@ it('after a crash at any step, a node has all records and can defragment again',
   }
 });
 
-/** Expects that a defragmentation fails, and that the node loses neither earlier nor later commits. */
-async function expectHarmlessFailure(
-  onStep: (name: string) => void,
-  message: string | RegExp,
-): Promise<void> {
-  const node = await openFilled();
-  await intercept(onStep);
-  await expect(node.shrink()).rejects.toThrow(message);
+it.each(STEPS)(
+  'a node defragments and closes if the clearing of its journal stalls until "%s"',
+  async (last) => {
+    const node = await openFilled();
+    const { fdatasync } = fs;
+    const resume = await new Promise<() => void>((resolve) => {
+      vi.spyOn(fs, 'fdatasync').mockImplementationOnce((fd, done) => resolve(() => fdatasync(fd, done)));
+      syncBuiltinESMExports();
+    });
+    const stalled = [resume];
+    await intercept((step) => {
+      if (step === last) stalled.pop()?.();
+    });
+    await node.shrink();
+    expect(stalled).toEqual([]);
+    await expectLaterCommitToSurvive(node);
+  },
+);
+
+async function expectLaterCommitToSurvive(node: DurableDirectory): Promise<void> {
   stopIntercepting();
   await commit(node.engine, [LATER]);
   await node.flush();
@@ -145,12 +163,21 @@ async function expectHarmlessFailure(
   await database.close();
 }
 
-it.each(['create the folder', 'sync the copy', 'commit', 'rename', 'remove the folder'])(
-  'loses nothing if it cannot %s',
-  (failing) =>
-    expectHarmlessFailure((step) => {
-      if (step === failing) throw new Error('EIO');
-    }, 'EIO'),
+/** Expects that a defragmentation fails, and that the node loses neither earlier nor later commits. */
+async function expectHarmlessFailure(
+  onStep: (name: string) => void,
+  message: string | RegExp,
+): Promise<void> {
+  const node = await openFilled();
+  await intercept(onStep);
+  await expect(node.shrink()).rejects.toThrow(message);
+  await expectLaterCommitToSurvive(node);
+}
+
+it.each(FALLIBLE_STEPS)('loses nothing if it cannot %s', (failing) =>
+  expectHarmlessFailure((step) => {
+    if (step === failing) throw new Error('EIO');
+  }, 'EIO'),
 );
 
 it('a defragmentation keeps the old file if the copy is truncated', () =>

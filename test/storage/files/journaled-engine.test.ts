@@ -1,4 +1,4 @@
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -8,6 +8,7 @@ import { openJournal, viewJournal } from '../../../src/storage/files/journal-fil
 import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { StorageError } from '../../../src/storage/storage-error.ts';
 import { Prng } from '../../../src/util/prng.ts';
+import { copyAsAfterCrash } from '../../support/crash-copy.ts';
 
 type Bytes = Uint8Array;
 let root: string;
@@ -35,7 +36,7 @@ function recordsOf(engine: Engine<Bytes>): [string, string][] {
 /** Copies the files in their current state, as after a crash. */
 function copied(directory: string): string {
   const copy = mkdtempSync(join(root, 'copy-'));
-  cpSync(directory, copy, { recursive: true });
+  copyAsAfterCrash(directory, copy);
   return copy;
 }
 
