@@ -20,7 +20,7 @@ afterAll(() => rmSync(root, { recursive: true, force: true }));
 /** Runs `actorum test` on the test node, with the fault if one is named. */
 function tested(fault: string | null, args: readonly string[], interruptAfterMs?: number): Promise<Ran> {
   const forNode = fault === null ? [] : ['--', '--fault', fault];
-  return ran(['--bin', NODE, '--rate', '300', ...args, ...forNode], interruptAfterMs);
+  return ran(['--bin', NODE, '--rate', '300', ...args, ...forNode], { interruptAfterMs });
 }
 
 describe.concurrent('a correct cluster', () => {

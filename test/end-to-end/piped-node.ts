@@ -45,6 +45,12 @@ export abstract class PipedNode {
   /** Ends the node, and drops its later output. */
   abstract kill(): void;
 
+  /** Kills the node and waits for its end, so that none of its timers fires during a later test. */
+  async destroy(): Promise<void> {
+    this.kill();
+    await this.exit();
+  }
+
   /** Calls back for every later line of stdout. */
   onLine(listener: (line: string) => void): void {
     this.listeners.push(listener);

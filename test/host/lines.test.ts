@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createLineSplitter, type Line } from '../../src/host/lines.ts';
+import { readCpuSeconds } from '../support/cpu-time.ts';
 
 function splitter(limitBytes = 1024) {
   const warnings: string[] = [];
@@ -89,12 +90,12 @@ describe('splitting bytes into lines', () => {
   it('needs linear time for a huge line in small chunks', () => {
     const { push } = splitter(16 * 1024 * 1024);
     const chunk = Buffer.alloc(256, 0x61);
-    const started = process.hrtime.bigint();
+    const startSeconds = readCpuSeconds();
     // 16 MiB in 65,536 chunks. A quadratic splitter would copy 500 GB.
     for (let i = 0; i < 65_536; i++) push(chunk);
     const [line] = push(Buffer.from('\n'));
     expect(line?.bytes).toBe(16 * 1024 * 1024);
-    expect(Number(process.hrtime.bigint() - started) / 1e9).toBeLessThan(5);
+    expect(readCpuSeconds() - startSeconds).toBeLessThan(5);
   });
 
   it('keeps no bytes of a discarded line', () => {

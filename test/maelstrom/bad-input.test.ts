@@ -14,7 +14,7 @@ beforeEach(() => {
   node = startPipedNode();
 });
 
-afterEach(() => node.kill());
+afterEach(() => node.destroy());
 
 /** Replaces the node by a real process, for a test of its pipes, signals or exit. */
 function useProcess(): NodeProcess {

@@ -12,9 +12,7 @@ function start(...args: readonly string[]): PipedNode {
   return node;
 }
 
-afterEach(() => {
-  for (const node of nodes.splice(0)) node.kill();
-});
+afterEach(() => Promise.all(nodes.splice(0).map((node) => node.destroy())));
 
 const INIT = '{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}';
 const INIT_OK = { src: 'n1', dest: 'c0', body: { type: 'init_ok', in_reply_to: 1, msg_id: 0 } };

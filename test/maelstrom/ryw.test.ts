@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { startPipedNode } from '../end-to-end/inner-node.ts';
 import type { PipedNode } from '../end-to-end/piped-node.ts';
 import { soakOnly } from '../support/more.ts';
@@ -21,9 +21,7 @@ function alone(workload = 'ryw-kv'): PipedNode {
   return node;
 }
 
-afterEach(() => {
-  for (const node of nodes.splice(0)) node.kill();
-});
+afterEach(() => Promise.all(nodes.splice(0).map((node) => node.destroy())));
 
 describe('a read by token in a cluster whose other nodes do not run', () => {
   it.each([5, ...soakOnly(999)])(
@@ -83,6 +81,10 @@ describe('ryw-kv as its specification describes it', () => {
 
   it('serves a read with the token of its write, with the token 0, and with the token that the node remembers', async () => {
     const node = alone();
+    // Two stalls of a busy machine would look like a wait. A read that waits for a timer now gets no reply.
+    const nowMs = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(nowMs);
+    onTestFinished(() => clock.mockRestore());
     const reads = [
       { last_write_index: 2 },
       { last_write_index: 3, prefer_follower: true },

@@ -28,8 +28,7 @@ async function talk(args: readonly string[], ...exchanges: readonly Exchange[]):
       expect((await node.reply(i + 2, 60_000)).body).toMatchObject(reply);
     }
   } finally {
-    node.kill();
-    await node.exit();
+    await node.destroy();
   }
   return node;
 }

@@ -28,8 +28,13 @@ export const ONE_NODE = inGate('--nodes', 'n1');
 export const TWO_NODES = inGate('--nodes', 'n1,n2');
 export const LOW_RATE = inGate('--rate', '100');
 
+type Timing = { readonly interruptAfterMs?: number | undefined; readonly initTimeoutMs?: number };
+
 /** Runs `actorum test` in this process on n1, n2 and n3, with a store that is gone afterwards. */
-export async function ran(args: readonly string[], interruptAfterMs?: number): Promise<Ran> {
+export async function ran(
+  args: readonly string[],
+  { interruptAfterMs, initTimeoutMs }: Timing = {},
+): Promise<Ran> {
   const store = mkdtempSync(join(tmpdir(), 'actorum-test-'));
   let text = '';
   let onSignal = (): void => {};
@@ -40,6 +45,7 @@ export async function ran(args: readonly string[], interruptAfterMs?: number): P
       },
     },
     variables: {},
+    initTimeoutMs,
     signals: {
       once: (_, listener) => {
         onSignal = listener;
