@@ -30,7 +30,7 @@ export function explainTransferRefusal(context: RaftContext, to: string): ErrorO
   const { membership } = context;
   if (isVoter(membership, to)) {
     if (recoveringMembers(context).includes(to))
-      return refuseTemporarily(`${to} has lost log entries; it can lead when it has all of them again`);
+      return refuseTemporarily(`${to} is recovering; it can lead when it has the whole log`);
     const reason = checkLeaderIsReady(context);
     invariant(reason !== null, 'a leader that serves transfers its leadership to any voter', () => to);
     return reason;

@@ -129,7 +129,7 @@ function describeState(
   line('term', `${term}, ${votedFor === null ? 'no vote' : `voted for ${votedFor}`}`);
   line('log', last === base.index ? `empty, after ${base.index}` : `${base.index + 1} to ${last}`);
   if (base.index > 0) line('log base', `${base.index} in term ${base.term}`);
-  if (recovering) line('  recovering', 'the node lost entries and has not recovered all of them yet');
+  if (recovering) line('  recovering', 'the node does not vote until it has the whole log');
   for (const { term: of, from } of terms) line(`  term ${of}`, `from ${from}`);
   if (checkpoint !== null) {
     const { voters, outgoing, learners } = checkpoint.membership;

@@ -5,40 +5,40 @@ import { isVoter } from '../../machines/raft/membership.ts';
 import { isRecovering, recoveringMembers } from '../../machines/raft/recovery.ts';
 import type { Notice } from '../wire/notice.ts';
 
-/** Builds the notice that `node` has lost acknowledged log entries, or that it has recovered them. */
-export function recoveryNotice(node: string, hasRecovered: boolean): Notice {
-  if (hasRecovered)
-    return { kind: 'log restored', text: `${node} has recovered its log and is voting again` };
+/**
+ * Builds the notice that `node` has begun or completed its recovery.
+ * @param isLossCertain whether the node has found that it lacks acknowledged entries. An empty log does not prove that
+ */
+export function recoveryNotice(node: string, hasRecovered: boolean, isLossCertain = false): Notice {
+  if (hasRecovered) return { kind: 'log restored', text: `${node} has recovered its log and is voting` };
+  const cause = isLossCertain
+    ? 'has lost log entries: its data directory is an old copy'
+    : 'is recovering: it has missed the first election, or its data directory was emptied or replaced';
   return {
-    kind: 'log lost',
+    kind: 'recovering',
     text:
-      `${node} has lost log entries: its data directory is empty or an old copy. ${node} does not vote and does not ` +
-      'count towards a majority until it has recovered them, which is automatic while a majority of the other members is running',
+      `${node} ${cause}. ${node} does not vote and does not count towards a majority until it has the whole log, ` +
+      'which is automatic while a majority of the other members is running',
   };
 }
 
-/**
- * Returns a warning if this node started with an empty disk and finds that the cluster already has a leader, which
- * means that the node has probably lost log entries. Otherwise returns an empty list.
- */
+/** Returns a warning if this node is recovering and finds that the cluster already has a leader, or an empty list. */
 export function logLossNotices(context: RaftContext): readonly Notice[] {
   const { leader, term, membership, settings } = context;
   // In term 1, an empty log more likely means that this node started later than the others.
-  const hasLostEntries =
+  const mayHaveLostEntries =
     isRecovering(context) && leader !== null && term > 1 && isVoter(membership, settings.id);
-  return hasLostEntries ? [recoveryNotice(settings.id, false)] : [];
+  return mayHaveLostEntries ? [recoveryNotice(settings.id, false)] : [];
 }
 
 /**
- * Returns a suffix for timeout errors that lists the nodes that have lost log entries. Returns '' if there are no such
- * nodes, or if this node's log is empty, because the cluster may then simply be new.
+ * Returns a suffix for timeout errors that lists the recovering nodes. Returns '' if there are no such nodes, or if
+ * this node's log is empty, because the cluster may then simply be new.
  */
 export function recoveryHint(context: RaftContext): string {
   if (lastIndex(context.log) === 0) return '';
   const nodes = recoveringMembers(context).join(', ');
-  return nodes === ''
-    ? ''
-    : ` (${nodes} lost log entries and cannot vote until the others have restored them)`;
+  return nodes === '' ? '' : ` (recovering, and not voting yet: ${nodes})`;
 }
 
 /** Builds the warning that a message was ignored because it came from another cluster. */

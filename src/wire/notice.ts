@@ -1,7 +1,7 @@
 /** A message for the operator, which becomes a log line. */
 export type Notice = {
   readonly kind:
-    | 'log lost'
+    | 'recovering'
     | 'log restored'
     | 'catching up'
     | 'readiness'

@@ -28,7 +28,7 @@ it.runIf(SOAK)(
         await new Promise((resolve) => setTimeout(resolve, 20));
       }
       const logs = cluster.names.map((other) => cluster.log(other)).join('');
-      expect(logs).toContain(`${name} has lost log entries`);
+      expect(logs).toContain(`${name} is recovering`);
     }
     for (const [value, name] of cluster.names.entries()) {
       expect((await cluster.until({ type: 'read', key: name })).value).toBe(value);
@@ -86,7 +86,7 @@ it.runIf(SOAK)(
     const ask = (request: Body) => cluster.ask(name, request);
     await expect
       .poll(async () => (await ask({ type: 'write', key: 'a', value: 2 }))?.text, { timeout: 60_000 })
-      .toContain(`${name} lost log entries`);
+      .toContain(`recovering, and not voting yet: ${name}`);
     expect((await ask({ type: 'members', local: true }))?.recovering).toEqual([name]);
   },
   120_000,

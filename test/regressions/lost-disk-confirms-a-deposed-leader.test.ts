@@ -163,7 +163,7 @@ describe('a recovering node does not take over the leadership', () => {
     const effects = network.step('a', { type: 'transfer.requested', to: 'c', by });
     expect(network.node('a').state).toBe('leader.serving');
     expect(effectsOf(effects, 'request.settled')).toMatchObject([
-      { outcome: { code: 11, text: expect.stringContaining('c has lost log entries') } },
+      { outcome: { code: 11, text: expect.stringContaining('c is recovering') } },
     ]);
   });
 

@@ -532,7 +532,10 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
       case 'request.settled':
         return this.reportResults([effect]);
       case 'recovery':
-        return emit(this.#streams.notices, recoveryNotice(effect.node, effect.isOver));
+        return emit(
+          this.#streams.notices,
+          recoveryNotice(effect.node, effect.isOver, effect.node === this.#nodeId),
+        );
       case 'leader.changed':
         if (effect.leader === this.#nodeId) this.readGate.followLeader({ term: effect.term, commitIndex: 0 });
         else this.#appliedState.endAllTransfers();

@@ -123,7 +123,7 @@ function comparison(survivors: readonly Survivor[], best: Survivor): string {
   const width = Math.max(...survivors.map(({ directory }) => directory.length));
   const rows = survivors.map((one) => {
     const note = one === best ? '  (the longest)' : '';
-    const gaps = one.superblock.recovering ? '  (was recovering lost entries)' : '';
+    const gaps = one.superblock.recovering ? '  (was recovering)' : '';
     return `${one.directory.padEnd(width)}  ${one.name}: log up to ${one.last} in term ${one.lastTerm}${note}${gaps}`;
   });
   const voters = votersOf(best.members);
