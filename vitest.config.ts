@@ -13,13 +13,18 @@ const FILES = ['test', 'examples']
   .filter((file) => SOAK || !file.endsWith('.soak.test.ts'));
 
 /** The project of a test file, by its path. `npm test` runs `core` and `isolated`, and `npm run test:all` all four. */
-function projectOf(file: string): 'core' | 'isolated' | 'server' | 'e2e' {
+function projectOf(file: string): 'core' | 'isolated' | 'extended' | 'e2e' {
   // These tests replace modules, so each needs a process of its own.
   if (/\/(two-processes-lock-one-directory|catalogue\.soak)\.test\.ts$/.test(file)) return 'isolated';
+  // Only `e2e` installs the packages of this example.
+  if (file.startsWith('examples/agent/')) return 'e2e';
   // The parts of the server that mostly compute.
   if (/^(test\/server\/(actors|testing|wire|stores\/raft\/(keys|state))|examples)\//.test(file))
-    return 'server';
+    return 'extended';
   if (/^test\/(server|client|end-to-end)\/|\.e2e\.test\.ts$/.test(file)) return 'e2e';
+  // The tools around the core, and the rules of this repository. Model-based testing (`paths`) belongs to the core.
+  if (/^test\/(testing(?!\/paths\/)|maelstrom\/protocol|ui\/play|cli|project)\//.test(file))
+    return 'extended';
   return 'core';
 }
 
@@ -28,10 +33,10 @@ const FIRST = [
   ...soakOnly(
     /\/(full-disk|backlog-limits|large-deletion-[\w-]+|small-objects-[\w-]+|lagging-[\w-]+)\.test\.ts$/,
   ),
-  /\/guarantees\/(server|maelstrom)\.test\.ts$|\.pipes\.test\.ts$/,
-  /\/(conformance|store|trouble|repairs|models|actor-run|disk-space\.model)\.test\.ts$/,
+  /\/guarantees\/(killed-leader|maelstrom)\.test\.ts$|\.pipes\.test\.ts$/,
+  /\/(conformance|store|trouble|repairs|models|reductions|actor-run|disk-space\.model)\.test\.ts$/,
   // These keep the cores busy while the others wait.
-  /\/(installed-package|client-package|nodes|actors|durable|large-actors|sandbox|charts|test|page|imports)(\.e2e)?\.test\.ts$/,
+  /\/(installed-package|client-package|nodes|actors|durable|large-actors|sandbox|charts|test|page)(\.e2e)?\.test\.ts$/,
   /\/(readme|first-node-starts-a-second-cluster|conflict-store|hostile-actors|ready-before-catching-up)(\.e2e)?\.test\.ts$/,
   /\/(commands|indexes|full-disk|backup|mistakes|tcp|faults|deploys?|pages|draw|large)(\.e2e)?\.test\.ts$/,
 ];
@@ -86,7 +91,7 @@ const WITH_AGENT = { globalSetup: ['scripts/install-agent.mjs'] };
 const PROJECTS = {
   core: { ...SHARED, ...CPU_BOUND },
   isolated: { ...COMMON, ...CPU_BOUND },
-  server: { ...SHARED, ...WITH_AGENT, maxWorkers: availableParallelism(), sequence: { groupOrder: 2 } },
+  extended: { ...SHARED, maxWorkers: availableParallelism(), sequence: { groupOrder: 2 } },
   // Files that wait need more processes than cores. Those of the soak start more processes of their own.
   e2e: { ...SHARED, ...WITH_AGENT, maxWorkers: SOAK ? 5 : 7, sequence: { groupOrder: 3 } },
 };

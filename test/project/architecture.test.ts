@@ -8,7 +8,7 @@ import { codeViolations, mirrorViolations } from './architecture/code-rules.ts';
 import { lineAt, readSources, type Source, sourceOf } from './architecture/sources.ts';
 import { report, type Violation } from './architecture/violation.ts';
 
-/** Checks the rules of docs/architecture.md that a program can check. imports.test.ts checks imports. */
+/** Checks the rules of docs/architecture.md that a program can check. `npm run lint` checks imports. */
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const sources = readSources(ROOT, ['machines', 'src']);

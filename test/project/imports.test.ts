@@ -1,40 +1,12 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { cruise, type ICruiseResult } from 'dependency-cruiser';
+import type { ICruiseResult } from 'dependency-cruiser';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { checkImports } from './architecture/check-imports.ts';
 import { IMPORT_RULES } from './architecture/import-rules.ts';
 
-const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-
-async function cruiseIn(baseDir: string): Promise<ICruiseResult['summary']> {
-  const { output } = await cruise(
-    ['machines', 'src'],
-    {
-      baseDir,
-      validate: true,
-      ruleSet: { forbidden: [...IMPORT_RULES] },
-      tsPreCompilationDeps: true,
-      doNotFollow: { path: 'node_modules|^examples/' },
-      skipAnalysisNotInRules: true,
-    },
-    { exportsFields: ['exports'], conditionNames: ['import', 'node', 'default'] },
-  );
-  return (output as ICruiseResult).summary;
-}
-
-it('machines/ and src/ follow the import rules', async () => {
-  const { violations, totalCruised } = await cruiseIn(ROOT);
-  const lines = violations.map(({ rule, from, to, cycle }) => {
-    const path = [from, ...(cycle?.map(({ name }) => name) ?? [to])].join(' -> ');
-    return `${path}: ${rule.name}: ${IMPORT_RULES.find(({ name }) => name === rule.name)?.comment}`;
-  });
-  expect(lines).toEqual([]);
-  // Without a version of TypeScript that it supports, dependency-cruiser skips all .ts files.
-  expect(totalCruised).toBeGreaterThan(300);
-});
-
+// `npm run lint` applies the rules to the sources.
 describe('the import rules', () => {
   /** A file, its text, and the rule that it breaks. */
   const PLANTED: readonly (readonly [string, string, string | null])[] = [
@@ -121,7 +93,7 @@ describe('the import rules', () => {
       mkdirSync(dirname(join(folder, file)), { recursive: true });
       writeFileSync(join(folder, file), text);
     }
-    found = (await cruiseIn(folder)).violations;
+    found = (await checkImports(folder)).violations;
     return () => rmSync(folder, { recursive: true });
   });
 

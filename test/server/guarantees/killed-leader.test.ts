@@ -1,8 +1,8 @@
 /** The README's guarantees of `actorum serve`, each once, on three real processes whose leader is killed. */
 import { expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/index.ts';
-import { leaderOf, ServedCluster } from '../server/served-cluster.ts';
-import type { counter } from '../support/counter.ts';
+import { connect } from '../../../src/client/index.ts';
+import type { counter } from '../../support/counter.ts';
+import { leaderOf, ServedCluster } from '../served-cluster.ts';
 
 const LEASE_MS = 4000;
 
