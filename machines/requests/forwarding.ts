@@ -1,3 +1,4 @@
+import type { EventOf } from '../chart.ts';
 import type { Opaque } from '../operations.ts';
 import { isAtMostOnce } from '../raft/admin.ts';
 import type {
@@ -73,7 +74,10 @@ export function requestMessages(
 }
 
 /** Converts an operator's request to an event of the leader's chart. */
-export function toAdminEvent({ from, term, incarnation, number, floor, op }: AdminRequest): RaftEvent {
+export function toAdminEvent(
+  request: AdminRequest,
+): EventOf<RaftEvent, 'change.requested' | 'transfer.requested'> {
+  const { from, term, incarnation, number, floor, op } = request;
   const by = { node: from, term, incarnation, number };
   return op.type === 'change_members'
     ? { type: 'change.requested', by, floor, change: op }

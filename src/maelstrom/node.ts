@@ -14,7 +14,8 @@ import {
   type OpenedDisk,
   type Replica,
 } from '../replica/replica.ts';
-import { type ActorStep, ChartActor, emit, listen } from '../runtime/chart-actor.ts';
+import { connectIo, connectResponses } from '../replica/wiring.ts';
+import { type ActorStep, ChartActor, createInbox, emit, listen } from '../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../runtime/ports.ts';
 import { createStepper } from '../runtime/step.ts';
 import type { Notice } from '../wire/notice.ts';
@@ -58,7 +59,13 @@ export class Node {
     this.#ports = ports;
     this.#options = options;
     this.#ioActor = new ChartActor('io', ioStepper, this.#streams.steps);
-    listen(this.#ioActor.outlet, (effect) => this.#executeEffect(effect));
+    connectIo(this.#ioActor, {
+      replica: createInbox((effect) =>
+        effect.type === 'submit' ? this.#core?.submit(effect.requests) : this.#core?.deliver(effect.messages),
+      ),
+      stdout: createInbox(({ src, dest, body }) => ports.wire.send(src, dest, body)),
+      lifecycle: createInbox((effect) => this.#changeLifecycle(effect)),
+    });
     this.#ioActor.start({ workload: options.workload });
   }
 
@@ -94,7 +101,7 @@ export class Node {
   receive(event: MaelstromEvent): void {
     if (this.#deferredEvents !== null) this.#deferredEvents.push(event);
     else if (event.type === 'init.received' && this.replica === null) this.#openStorage(event);
-    else this.#ioActor.inbox.next(event);
+    else emit(this.#ioActor.inbox, event);
   }
 
   /** Opens the storage of the node. Until it is open, the node sends nothing and defers all events. */
@@ -108,10 +115,10 @@ export class Node {
       this.#deferredEvents = null;
       if ('disk' in result) {
         this.#storage = result;
-        this.#ioActor.inbox.next(event);
+        emit(this.#ioActor.inbox, event);
       } else if ('refusal' in result) {
         // The data directory belongs to another node. This one waits for an `init` with the right name.
-        this.#ioActor.inbox.next({
+        emit(this.#ioActor.inbox, {
           type: 'init.malformed',
           dest: nodeId,
           client,
@@ -130,16 +137,10 @@ export class Node {
     this.#core?.endTurn();
   }
 
-  #executeEffect(effect: MaelstromEffect): void {
+  #changeLifecycle(effect: Extract<MaelstromEffect, { type: 'start' | 'drain' | 'exit' }>): void {
     switch (effect.type) {
-      case 'reply':
-        return this.#ports.wire.send(effect.src, effect.dest, effect.body);
       case 'start':
         return this.#startCore(effect.nodeId, effect.nodeIds);
-      case 'submit':
-        return this.#core?.submit(effect.requests);
-      case 'deliver':
-        return this.#core?.deliver(effect.messages);
       case 'drain':
         return this.#drain();
       case 'exit':
@@ -159,9 +160,7 @@ export class Node {
       this.#streams,
     );
     this.#core = core;
-    listen(core.responses, (responses) => this.#ioActor.inbox.next({ type: 'responses.ready', responses }));
-    if (core.replies)
-      listen(core.replies, (reply) => this.#ioActor.inbox.next({ type: 'reply.ready', ...reply }));
+    connectResponses(core, this.#ioActor);
     listen(core.replica.failures, (failure) => this.#fail(failure));
     core.start();
   }
@@ -169,11 +168,11 @@ export class Node {
   #fail(failure: DiskFailure): void {
     // Notify observers first, because the next line makes the node exit if it has not yet replied to `init`.
     emit(this.#streams.failures, failure);
-    this.#ioActor.inbox.next({ type: 'node.failed', text: failure.text });
+    emit(this.#ioActor.inbox, { type: 'node.failed', text: failure.text });
   }
 
   #drain(): void {
-    const onDrained = () => this.#ioActor.inbox.next({ type: 'drain.completed' });
+    const onDrained = () => emit(this.#ioActor.inbox, { type: 'drain.completed' });
     if (this.replica === null) onDrained();
     else this.replica.drain(onDrained);
   }

@@ -1,4 +1,4 @@
-import { type Observable, type Observer, Subject } from 'rxjs';
+import { type Observable, Subject } from 'rxjs';
 import type { AnyStateMachine, EmittedFrom, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
 import type { Stepper } from './step.ts';
 
@@ -18,8 +18,11 @@ let emitDepth = 0;
 /** The error that a listener has thrown, until the innermost `emit` rethrows it. */
 let pendingFailure: { readonly error: unknown } | null = null;
 
+/** A subject, as its senders see it. Send with `emit`: a direct call of `next` does not throw the receiver's error. */
+export type Inbox<T> = { readonly next: (value: T) => void };
+
 /** @throws what a listener throws */
-export function emit<T>(subject: Subject<T>, value: T): void {
+export function emit<T>(subject: Inbox<T>, value: NoInfer<T>): void {
   emitDepth += 1;
   subject.next(value);
   emitDepth -= 1;
@@ -41,6 +44,31 @@ export function listen<T>(source: Observable<T>, handle: (value: T) => void): vo
       if (emitDepth === 0) throw error;
       pendingFailure ??= { error };
     }
+  });
+}
+
+/** Creates a subject that passes each event to `handle` at once, even while `handle` is running. See `Mailbox`. */
+export function createInbox<T>(handle: (event: T) => void): Subject<T> {
+  const inbox = new Subject<T>();
+  listen(inbox, handle);
+  return inbox;
+}
+
+/** For each type of effect, the inbox that gets it, or several in order. */
+type Routes<Effect extends { readonly type: string }> = {
+  readonly [E in Effect as E['type']]: Inbox<E> | readonly Inbox<E>[];
+};
+
+/** Feeds inboxes from an outlet. The compiler checks that each effect has a route, and that its inboxes accept it. */
+export function connect<Effect extends { readonly type: string }>(
+  outlet: Subject<Effect>,
+  routes: NoInfer<Routes<Effect>>,
+): void {
+  const inboxesByType = new Map(
+    Object.entries(routes).map(([type, inboxes]) => [type, [inboxes].flat() as Inbox<Effect>[]]),
+  );
+  listen(outlet, (effect) => {
+    for (const inbox of inboxesByType.get(effect.type)!) emit(inbox, effect);
   });
 }
 
@@ -97,8 +125,8 @@ export type ActorStep = {
 /** An actor: it has an inbox, the current snapshot of a chart, and an outlet. The chart makes all decisions. */
 export class ChartActor<M extends AnyStateMachine> {
   readonly name: string;
-  /** Takes events. The actor completes the step for one event before it takes the next. */
-  readonly inbox: Pick<Observer<EventFromLogic<M>>, 'next'>;
+  /** Takes events from `emit`. The actor completes the step for one event before it takes the next. */
+  readonly inbox = new Subject<EventFromLogic<M>>();
   /** Emits the effects of each step, in the order of the chart. */
   readonly outlet = new Subject<EmittedFrom<M>>();
   readonly #stepper: Stepper<M>;
@@ -113,7 +141,7 @@ export class ChartActor<M extends AnyStateMachine> {
     this.#stepper = stepper;
     this.#steps = steps;
     const mailbox = new Mailbox<EventFromLogic<M>>((event) => this.#handleEvent(event));
-    this.inbox = { next: (event) => mailbox.post(event) };
+    listen(this.inbox, (event) => mailbox.post(event));
   }
 
   get snapshot(): SnapshotFrom<M> {

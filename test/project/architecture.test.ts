@@ -77,6 +77,7 @@ describe('the rules', () => {
     ['src/testing/simulator/run.ts', 'const timer = setTimeout(run, 5);', '1 Clocks only in src/host'],
     ['src/testing/processes/nemesis.ts', 'const draw = Math.random();', '1 Randomness only in src/host'],
     ['src/cli/node.ts', 'const seed = randomBytes(4);', '1 Randomness only in src/host'],
+    ['src/maelstrom/node.ts', 'io.inbox.next(event);', '1 Send with emit'],
     ['src/maelstrom/node.ts', "process.stdout.write('hello');", '1 Stdout only for the protocol'],
     ['src/testing/simulator/run.ts', "console.log('hello');", '1 Stdout only for the protocol'],
     ['src/wire/codec.ts', 'const message = JSON.parse(text);', '1 One JSON parser'],

@@ -4,6 +4,7 @@ import { expect, it, vi } from 'vitest';
 import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
 import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
 import { NodeStreams, type ReplicaOptions } from '../../src/replica/replica.ts';
+import { emit } from '../../src/runtime/chart-actor.ts';
 import type { Ports } from '../../src/runtime/ports.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 
@@ -23,7 +24,7 @@ it('a leader responds to a forwarded request only once its term is durable', () 
   const result = { origin, number: 1, index: 1, outcome: { type: 'write_ok' } } as const;
   replica.start();
   // Requests learn of each term but the first before it is durable.
-  replica.requests.changeLeader('n1', 1, 0);
+  emit(replica.requests.inbox, { type: 'leader.changed', leader: 'n1', term: 1 });
 
   replica.reportResults([result]);
   expect(send).not.toHaveBeenCalled();

@@ -1,7 +1,7 @@
 import { config, filter, of, Subject } from 'rxjs';
 import { describe, expect, it } from 'vitest';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
-import { ChartActor, emit, listen } from '../../src/runtime/chart-actor.ts';
+import { ChartActor, connect, createInbox, emit, listen } from '../../src/runtime/chart-actor.ts';
 import { createStepper } from '../../src/runtime/step.ts';
 
 describe('Listening to an actor', () => {
@@ -54,10 +54,10 @@ describe('Listening to an actor', () => {
     actor.start({ id: 'a', voters: ['a', 'b', 'c'], seed: 1 });
     heard.length = 0;
     isBroken = true;
-    expect(() => actor.inbox.next({ type: 'election.timeout' })).toThrow('the disk is gone');
+    expect(() => emit(actor.inbox, { type: 'election.timeout' })).toThrow('the disk is gone');
     expect(heard).toHaveLength(1);
     isBroken = false;
-    actor.inbox.next({ type: 'election.timeout' });
+    emit(actor.inbox, { type: 'election.timeout' });
     expect(heard).toHaveLength(1);
   });
 
@@ -65,6 +65,39 @@ describe('Listening to an actor', () => {
     const actor = new ChartActor('raft', createStepper(raftMachine));
     actor.start({ id: 'a', voters: ['a', 'b', 'c'], seed: 1 });
     const event = { type: 'election.tiemout' } as unknown as { type: 'election.timeout' };
-    expect(() => actor.inbox.next(event)).toThrow('declares no event "election.tiemout"');
+    expect(() => emit(actor.inbox, event)).toThrow('declares no event "election.tiemout"');
+  });
+});
+
+describe('Connecting an outlet to inboxes', () => {
+  type Effect = { readonly type: 'ask' } | { readonly type: 'answer' };
+
+  it('delivers in the order of a route, and completes a nested delivery first', () => {
+    const outlet = new Subject<Effect>();
+    const heard: string[] = [];
+    const named = (name: string) => createInbox<Effect>(({ type }) => heard.push(`${name} ${type}`));
+    const answering = createInbox(() => emit(outlet, { type: 'answer' }));
+    connect(outlet, { ask: [named('a'), answering, named('b')], answer: named('c') });
+    emit(outlet, { type: 'ask' });
+    expect(heard).toEqual(['a ask', 'c answer', 'b ask']);
+  });
+
+  it("throws a receiver's error at the sender, and skips the later inboxes", () => {
+    const outlet = new Subject<Effect>();
+    const heard: Effect[] = [];
+    const broken = createInbox(() => {
+      throw new Error('broken invariant');
+    });
+    connect(outlet, { ask: [broken, createInbox<Effect>((effect) => heard.push(effect))], answer: [] });
+    expect(() => emit(outlet, { type: 'ask' })).toThrow('broken invariant');
+    expect(heard).toEqual([]);
+  });
+
+  it('does not compile without a route for each effect, or with an inbox for other events', () => {
+    const questions = new Subject<{ readonly type: 'ask' }>();
+    // @ts-expect-error `answer` has no route
+    connect(new Subject<Effect>(), { ask: questions });
+    // @ts-expect-error the inbox does not take `answer`
+    connect(new Subject<Effect>(), { ask: questions, answer: questions });
   });
 });

@@ -3,7 +3,8 @@ import type { NodeOutcome } from '../../machines/operations.ts';
 import type { Incarnation, MessageBody, PeerMessage } from '../../machines/raft/events.ts';
 import type { Result, SettledRead, Submission } from '../../machines/requests/events.ts';
 import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
-import { Requests, type RequestsSettings } from '../../src/replica/raft/requests.ts';
+import { Requests, type RequestsEvent, type RequestsSettings } from '../../src/replica/raft/requests.ts';
+import { emit, listen } from '../../src/runtime/chart-actor.ts';
 import { write } from './messages.ts';
 
 const registers = new RegisterStore();
@@ -31,13 +32,16 @@ export class RequestsDriver {
         setTimer: (ms) => {
           this.timeoutMs = this.#nowMs + ms;
         },
-        respond: (responses) => this.responses.push(...responses),
+        nowMs: () => this.#nowMs,
         sizeOf: (outcome) => registers.sizeOf(outcome as NodeOutcome),
-        settleRead: (read) => this.reads.push(read),
-        send: (to, message) => this.#sent.push({ ...message, to }),
       },
       { id: 'a', incarnation: 7, ...settings },
     );
+    listen(this.#requests.outlet, (effect) => {
+      if (effect.type === 'respond') this.responses.push(...effect.responses);
+      else if (effect.type === 'read.settled') this.reads.push(effect.read);
+      else this.#sent.push({ ...effect.message, to: effect.to });
+    });
   }
 
   /** The number of open requests. */
@@ -48,29 +52,27 @@ export class RequestsDriver {
   // Each of these methods returns the messages that the node sends.
 
   arrive(nowMs: number, ...requests: readonly Submission[]): readonly Sent[] {
-    return this.#sending(nowMs, () => this.#requests.submit(requests, nowMs));
+    return this.#send({ type: 'submit', submissions: requests }, nowMs);
   }
 
   lead(leader: string | null, term: number, nowMs: number): readonly Sent[] {
-    return this.#sending(nowMs, () => this.#requests.changeLeader(leader, term, nowMs));
+    return this.#send({ type: 'leader.changed', leader, term }, nowMs);
   }
 
   /** Reports the results of operations that this node has applied or served. */
   apply(...results: readonly Result[]): readonly Sent[] {
-    return this.#sending(this.#nowMs, () => this.#requests.handleResults(results, this.#nowMs));
+    return this.#send({ type: 'results.ready', results });
   }
 
   /** Reports the latest incarnation of the node whose requests the log has applied, as of `index`. */
   follow(incarnation: number | null, index: number): readonly Sent[] {
-    return this.#sending(this.#nowMs, () =>
-      this.#requests.followIncarnation(incarnation, index, this.#nowMs),
-    );
+    return this.#send({ type: 'incarnation.applied', incarnation, index });
   }
 
   /** Delivers a response of the leader `b`. */
   respond(outcomes: readonly Result[], incarnation = 7): readonly Sent[] {
     const message = { type: 'forward.response', from: 'b', term: 1, incarnation, outcomes } as const;
-    return this.#sending(this.#nowMs, () => this.#requests.handleResponse(message, this.#nowMs));
+    return this.#send(message);
   }
 
   fail(text: string): void {
@@ -86,6 +88,10 @@ export class RequestsDriver {
       sent.push(...this.#sending(atMs, () => this.#requests.checkDeadlines(atMs)));
     }
     return sent;
+  }
+
+  #send(event: RequestsEvent, nowMs = this.#nowMs): readonly Sent[] {
+    return this.#sending(nowMs, () => emit(this.#requests.inbox, event));
   }
 
   #sending(nowMs: number, act: () => void): readonly Sent[] {

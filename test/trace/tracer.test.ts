@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { Subject } from 'rxjs';
 import { describe, expect, it, vi } from 'vitest';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
-import { type ActorStep, ChartActor } from '../../src/runtime/chart-actor.ts';
+import { type ActorStep, ChartActor, emit } from '../../src/runtime/chart-actor.ts';
 import { createStepper } from '../../src/runtime/step.ts';
 import { boundedFields } from '../../src/trace/bound.ts';
 import type { StepRecord, TraceRecord } from '../../src/trace/format.ts';
@@ -41,8 +41,8 @@ function watched(takes: (count: number) => boolean = () => true) {
 describe('a tracer', () => {
   it('writes the whole context once, and then only changes', () => {
     const { actor, records } = watched();
-    actor.inbox.next({ type: 'election.timeout' });
-    actor.inbox.next({ type: 'turn.ended' });
+    emit(actor.inbox, { type: 'election.timeout' });
+    emit(actor.inbox, { type: 'turn.ended' });
     const [first, second, third] = records as StepRecord[];
     expect(Object.keys(first?.context ?? {})).toContain('settings');
     expect(first).toMatchObject({ event: { type: 'started' }, state: { follower: 'waiting' } });
@@ -63,7 +63,7 @@ describe('a tracer', () => {
           let read = 0;
           for (const event of events) {
             const before = records.length;
-            actor.inbox.next(event);
+            emit(actor.inbox, event);
             while (read < records.length) {
               apply(world, records[read]!);
               read += 1;
@@ -83,11 +83,11 @@ describe('a tracer', () => {
     const tell = vi.spyOn(steps, 'next');
     const actor = new ChartActor('raft', stepper, steps);
     actor.start({ id: 'n1', voters: ['n1', 'n2', 'n3'], seed: 1 });
-    actor.inbox.next({ type: 'election.timeout' });
+    emit(actor.inbox, { type: 'election.timeout' });
     expect(tell).not.toHaveBeenCalled();
     const seen: ActorStep[] = [];
     steps.subscribe((step) => seen.push(step));
-    actor.inbox.next({ type: 'turn.ended' });
+    emit(actor.inbox, { type: 'turn.ended' });
     expect(seen).toMatchObject([
       { actor: 'raft', chart: 'raft', event: { type: 'turn.ended' }, before: null },
     ]);

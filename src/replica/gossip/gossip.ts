@@ -264,7 +264,7 @@ export class Gossip {
   #startUrgentRound(peer: Peer): void {
     const isIdle = () => peer.actor.snapshot.matches({ acquainted: 'idle' });
     if (peer.needsUrgentSync && this.#replicatesTo(peer) && isIdle())
-      peer.actor.inbox.next({ type: 'round.requested' });
+      emit(peer.actor.inbox, { type: 'round.requested' });
   }
 
   /** Stores a changed item. */
@@ -303,7 +303,7 @@ export class Gossip {
     if (chunks.length > 1) this.#issuedSpan = null;
     for (const peer of this.#peers.values()) {
       if (!this.#replicatesTo(peer)) continue;
-      for (const items of chunks) peer.actor.inbox.next({ type: 'items.changed', items });
+      for (const items of chunks) emit(peer.actor.inbox, { type: 'items.changed', items });
     }
     this.#issuedSpan = null;
   }
@@ -337,7 +337,7 @@ export class Gossip {
     }
     if (isNewIncarnation) {
       peer.sync = null;
-      peer.actor.inbox.next({ type: 'peer.met' });
+      emit(peer.actor.inbox, { type: 'peer.met' });
     }
     if (isAccepted || isNewIncarnation) peer.lastHeardMs = this.#host.nowMs();
     if (needsHello) this.#sendHello(peer);
@@ -404,7 +404,7 @@ export class Gossip {
       case 'gossip.compare': {
         const { round, step } = message;
         const { found } = this.#compare(message);
-        return peer.actor.inbox.next({ type: 'step.asked', round, step, response: found });
+        return emit(peer.actor.inbox, { type: 'step.asked', round, step, response: found });
       }
       case 'gossip.differ':
         return this.#handleResponse(peer, message);
@@ -436,7 +436,7 @@ export class Gossip {
     if (peer.timedOut !== null && (round > peer.timedOut.round || step > peer.timedOut.step))
       peer.timedOut = null;
     const { found, received } = this.#compare(message);
-    peer.actor.inbox.next({ type: 'step.replied', round, step, response: found, received, cut });
+    emit(peer.actor.inbox, { type: 'step.replied', round, step, response: found, received, cut });
   }
 
   /** Merges the items of one step of a round, and computes the next step. */
@@ -547,7 +547,7 @@ export class Gossip {
       if (this.#isStopped) return;
       const { round, step } = peer.actor.snapshot.context;
       if (timer === 'reply') peer.timedOut ??= { round, step };
-      peer.actor.inbox.next({ type: `${timer}.timeout` });
+      emit(peer.actor.inbox, { type: `${timer}.timeout` });
       this.#host.endTurn();
     });
   }

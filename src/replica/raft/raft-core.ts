@@ -1,4 +1,4 @@
-import type { Subject } from 'rxjs';
+import { Subject } from 'rxjs';
 import type { EventOf } from '../../../machines/chart.ts';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type {
@@ -10,23 +10,24 @@ import type {
 } from '../../../machines/raft/events.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { triage } from '../../../machines/raft/terms.ts';
-import { type ActorStep, ChartActor, listen } from '../../runtime/chart-actor.ts';
+import { type ActorStep, ChartActor, createInbox, emit, listen } from '../../runtime/chart-actor.ts';
 import { PersistFirst, type PersistFirstHost } from '../../runtime/persist-first.ts';
-import type { Disk, DiskFailure } from '../../runtime/ports.ts';
+import type { Disk, DiskFailure, Ports, Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 
 /** The transition function of the Raft statechart. */
 export const raftStepper = createStepper(raftMachine);
 
-/** An effect of the Raft statechart that the replica must execute. `RaftCore` handles disk writes itself. */
-export type RaftTask = Exclude<ReleasedEffect, { type: 'log.durable' }>;
+/** An event of the Raft statechart, or a peer's message whose term has not been checked yet. */
+export type RaftCoreEvent = RaftEvent | { readonly type: 'message.received'; readonly message: RaftMessage };
+
+/** An effect of the Raft statechart that the replica must execute. `RaftCore` handles disk writes and timers itself. */
+type RaftTask = Exclude<ReleasedEffect, { type: 'log.durable' | 'timer.set' | 'timer.clear' }>;
 
 /** The callbacks that `RaftCore` needs from its replica. */
 type RaftCoreHost = {
-  /** Executes an effect. Called only after the disk writes that the effect depends on are durable. */
-  release(effect: RaftTask): void;
-  /** Called after each disk sync, so that the replica can send any output of the effects that waited for the sync. */
-  onSync(): void;
+  /** Called after each disk sync and each timeout, so that the replica can send the output. */
+  endTurn(): void;
   /** Called once if the disk fails permanently. */
   onFailure(failure: DiskFailure): void;
 };
@@ -36,20 +37,33 @@ type RaftCoreHost = {
  * in batches called turns: replication, commit and the disk sync each happen once per turn.
  */
 export class RaftCore {
+  readonly inbox = createInbox<RaftCoreEvent>((event) =>
+    event.type === 'message.received' ? this.#receive(event.message) : this.#send(event),
+  );
+  /** Emits an effect only after the disk writes that it depends on are durable. */
+  readonly outlet = new Subject<RaftTask>();
   readonly actor: ChartActor<typeof raftMachine>;
   readonly #nodeId: string;
   readonly #effectRouter: EffectRouter;
+  readonly #timers: Timers;
   readonly #host: RaftCoreHost;
   /** True if the statechart has received an event since the last call to `endTurn`. */
   #isTurnOpen = false;
 
-  constructor(id: string, disk: Disk, host: RaftCoreHost, steps?: Subject<ActorStep>, stepper = raftStepper) {
+  constructor(
+    id: string,
+    { disk, timers }: Ports,
+    host: RaftCoreHost,
+    steps?: Subject<ActorStep>,
+    stepper = raftStepper,
+  ) {
     this.#nodeId = id;
+    this.#timers = timers;
     this.#host = host;
     this.actor = new ChartActor('raft', stepper, steps);
     this.#effectRouter = new EffectRouter(disk, {
       release: (effect) => this.#release(effect),
-      onSync: () => host.onSync(),
+      onSync: () => host.endTurn(),
       onFailure: (failure) => host.onFailure(failure),
     });
     listen(this.actor.outlet, (effect) => this.#effectRouter.route(effect));
@@ -69,20 +83,20 @@ export class RaftCore {
   }
 
   /** Sends an event to the Raft statechart. Does nothing if the disk has failed. */
-  send(event: RaftEvent): void {
+  #send(event: RaftEvent): void {
     if (this.#effectRouter.hasFailed) return;
     this.#isTurnOpen = true;
-    this.actor.inbox.next(event);
+    emit(this.actor.inbox, event);
   }
 
   /** Handles a peer's message. If it carries a newer term, the node adopts that term first (see `terms.ts`). */
-  receive(message: RaftMessage): void {
+  #receive(message: RaftMessage): void {
     let event = triage(this.actor.snapshot.context.term, message, false);
     if (event?.type === 'term.seen') {
-      this.send(event);
+      this.#send(event);
       event = triage(this.actor.snapshot.context.term, message, true);
     }
-    if (event !== null) this.send(event);
+    if (event !== null) this.#send(event);
   }
 
   /** Forces the next call to `endTurn` to do its work even if no event has arrived. */
@@ -97,7 +111,7 @@ export class RaftCore {
   endTurn(): boolean {
     if (!this.#isTurnOpen || this.#effectRouter.hasFailed) return false;
     this.#isTurnOpen = false;
-    this.actor.inbox.next({ type: 'turn.ended' });
+    emit(this.actor.inbox, { type: 'turn.ended' });
     this.#effectRouter.endTurn();
     return true;
   }
@@ -108,9 +122,21 @@ export class RaftCore {
   }
 
   #release(effect: ReleasedEffect): void {
-    if (effect.type !== 'log.durable') return this.#host.release(effect);
+    if (effect.type === 'timer.set') return this.#setTimer(effect.timer, effect.ms);
+    if (effect.type === 'timer.clear') return this.#timers.clear(effect.timer);
+    if (effect.type !== 'log.durable') return emit(this.outlet, effect);
     // Only the leader needs `log.durable`, to count its own log towards the commit quorum.
-    if (this.actor.snapshot.context.leader === this.#nodeId) this.send(effect);
+    if (this.actor.snapshot.context.leader === this.#nodeId) this.#send(effect);
+  }
+
+  #setTimer(timer: Extract<RaftEffect, { type: 'timer.set' }>['timer'], ms: number): void {
+    const event: RaftEvent = { type: `${timer}.timeout` };
+    // Fire a zero timeout immediately, without setting a timer.
+    if (ms === 0) return this.#send(event);
+    this.#timers.set(timer, ms, () => {
+      this.#send(event);
+      this.#host.endTurn();
+    });
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Subject } from 'rxjs';
+import { Subject } from 'rxjs';
 import { ERROR } from '../../../machines/error-codes.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { ClientRequest, ClientResponse } from '../../../machines/maelstrom/events.ts';
@@ -6,7 +6,7 @@ import type { ErrorOutcome, ReadOutcome } from '../../../machines/operations.ts'
 import type { SettledRead, Submission } from '../../../machines/requests/events.ts';
 import type { RywOutcome, RywReadOperation } from '../../../machines/session/operations.ts';
 import { type RywReadEffect, rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
-import { type ActorStep, ChartActor, listen } from '../../runtime/chart-actor.ts';
+import { type ActorStep, ChartActor, createInbox, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { READ_REFUSALS, type ReadObstacle } from './read-gate.ts';
@@ -54,19 +54,35 @@ type ReadersHost = {
    * already sent the client an error.
    */
   serve(key: Json): ReadOutcome | null;
-  /** Called when a read begins to wait for entries. */
-  onWait(): void;
-  /** Forwards a read to the leader. The result comes back through `Readers.settle`. */
-  redirect(submission: Submission): void;
   /** Flushes pending responses and messages. Called after a timer has fired. */
   endTurn(): void;
-  respond(response: ClientResponse): void;
 };
+
+export type ReadersEvent =
+  | {
+      readonly type: 'read.requested';
+      readonly request: ReadRequest;
+      readonly token: number;
+      readonly isTokenComplete: boolean;
+    }
+  /** The node has applied entries, or its `ReadGate` may have opened. */
+  | { readonly type: 'state.advanced' }
+  | { readonly type: 'leader.changed'; readonly leader: string | null }
+  | { readonly type: 'read.settled'; readonly read: SettledRead };
+
+export type ReadersEffect =
+  /** A read begins to wait for entries. */
+  | { readonly type: 'commit.awaited' }
+  /** A read goes to the leader. The result comes back as `read.settled`. */
+  | { readonly type: 'read.redirected'; readonly submission: Submission }
+  | { readonly type: 'read.finished'; readonly response: ClientResponse };
 
 type Reader = { readonly actor: ChartActor<typeof rywReadMachine>; readonly request: ReadRequest };
 
 /** Manages the read-your-writes reads waiting on this node. Each read runs its own statechart until it finishes. */
 export class Readers {
+  readonly inbox = createInbox<ReadersEvent>((event) => this.#handleEvent(event));
+  readonly outlet = new Subject<ReadersEffect>();
   readonly #host: ReadersHost;
   readonly #steps: Subject<ActorStep>;
   readonly #waitingReaders = new Map<number, Reader>();
@@ -82,12 +98,25 @@ export class Readers {
     return this.#waitingReaders.size;
   }
 
+  #handleEvent(event: ReadersEvent): void {
+    switch (event.type) {
+      case 'read.requested':
+        return this.#begin(event.request, event.token, event.isTokenComplete);
+      case 'state.advanced':
+        return this.#advance(this.#host.appliedIndex());
+      case 'leader.changed':
+        return this.#changeLeader(event.leader === this.#host.id);
+      case 'read.settled':
+        return this.#settle(event.read);
+    }
+  }
+
   /**
    * Starts a read.
    * @param token the minimum log index that the result must reflect
    * @param isTokenComplete true if `token` is known to cover everything that the client has seen from this node
    */
-  begin(request: ReadRequest, token: number, isTokenComplete: boolean): void {
+  #begin(request: ReadRequest, token: number, isTokenComplete: boolean): void {
     const { id, waitMs, maxReaders } = this.#host;
     const obstacle = this.#host.obstacle();
     if (obstacle === 'notMember') return this.#refuse(request, `${id} ${READ_REFUSALS.notMember}`);
@@ -124,7 +153,7 @@ export class Readers {
    * Called when the log has been applied up to `index`. Wakes the reads that were waiting for that index or a lower
    * one.
    */
-  advance(index: number): void {
+  #advance(index: number): void {
     if (this.#waitingReaders.size === 0 || this.#host.obstacle() !== null) return;
     for (const [readerNumber, { actor }] of this.#waitingReaders) {
       if (actor.snapshot.context.token > index) continue;
@@ -132,13 +161,13 @@ export class Readers {
     }
   }
 
-  changeLeader(isLeader: boolean): void {
+  #changeLeader(isLeader: boolean): void {
     for (const readerNumber of [...this.#waitingReaders.keys()])
       this.#sendEvent(readerNumber, { type: 'leader.changed', leads: isLeader });
   }
 
   /** Completes a read that was forwarded to the leader, using the leader's result. */
-  settle({ reader, outcome, index, servedBy }: SettledRead): void {
+  #settle({ reader, outcome, index, servedBy }: SettledRead): void {
     this.#sendEvent(reader, {
       type: 'leader.responded',
       outcome: outcome as ReadOutcome | ErrorOutcome,
@@ -166,7 +195,7 @@ export class Readers {
   ): void {
     const reader = this.#waitingReaders.get(readerNumber);
     if (reader === undefined) return;
-    reader.actor.inbox.next(event);
+    emit(reader.actor.inbox, event);
     this.#removeIfDone(readerNumber);
   }
 
@@ -180,7 +209,7 @@ export class Readers {
     const timerName = `ryw-read ${readerNumber}`;
     switch (effect.type) {
       case 'timer.set':
-        this.#host.onWait();
+        emit(this.outlet, { type: 'commit.awaited' });
         return timers.set(timerName, effect.ms, () => {
           this.#sendEvent(readerNumber, { type: 'wait.timeout' });
           this.#host.endTurn();
@@ -199,15 +228,8 @@ export class Readers {
         const { key, minIndex, sinceMs } = effect;
         const { client, msgId, bytes } = request;
         const query = { op: { type: 'read', key }, kind: 'query' } as const;
-        return this.#host.redirect({
-          client,
-          msgId,
-          bytes,
-          ...query,
-          reader: readerNumber,
-          sinceMs,
-          minIndex,
-        });
+        const submission = { client, msgId, bytes, ...query, reader: readerNumber, sinceMs, minIndex };
+        return emit(this.outlet, { type: 'read.redirected', submission });
       }
       case 'respond':
         return this.#respond(request, effect.outcome);
@@ -220,6 +242,6 @@ export class Readers {
 
   #respond({ client, msgId }: ReadRequest, outcome: RywOutcome | ErrorOutcome): void {
     const index = outcome.type === 'ryw_read_ok' ? outcome.index : null;
-    this.#host.respond({ client, msgId, outcome, index });
+    emit(this.outlet, { type: 'read.finished', response: { client, msgId, outcome, index } });
   }
 }

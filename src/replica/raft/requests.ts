@@ -1,5 +1,6 @@
-import type { Subject } from 'rxjs';
+import { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
+import type { EventOf } from '../../../machines/chart.ts';
 import { ERROR } from '../../../machines/error-codes.ts';
 import type { ClientResponse } from '../../../machines/maelstrom/events.ts';
 import type { Opaque } from '../../../machines/operations.ts';
@@ -10,6 +11,8 @@ import type {
   ForwardRequest,
   ForwardResponse,
   MessageBody,
+  PeerMessage,
+  RaftEffect,
 } from '../../../machines/raft/events.ts';
 import {
   createRequestContext,
@@ -21,7 +24,7 @@ import type { RequestEvent, Result, SettledRead, Submission } from '../../../mac
 import { outcomeMessages, requestMessages } from '../../../machines/requests/forwarding.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
 import { sortOutcomes, transfersTo } from '../../../machines/requests/responses.ts';
-import { type ActorStep, emit } from '../../runtime/chart-actor.ts';
+import { type ActorStep, createInbox, emit } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { Incarnation } from './incarnation.ts';
 import { LeaderLink, type LeaderLinkSettings, largeRequestBytes } from './leader-link.ts';
@@ -74,17 +77,33 @@ const DEFAULT_LIMITS = {
 } as const;
 
 /** The callbacks that `Requests` needs from its replica. */
-export type RequestsHost = {
+type RequestsHost = {
+  nowMs(): number;
   /** Schedules a call to `checkDeadlines` in `ms` milliseconds, replacing any call scheduled earlier. */
   setTimer(ms: number): void;
-  respond(responses: readonly ClientResponse[]): void;
   /** See `StateMachine.sizeOf`. */
   readonly sizeOf: (outcome: Opaque) => number;
-  /** Delivers the leader's result for a read-your-writes read that was redirected to the leader. */
-  settleRead(read: SettledRead): void;
-  /** Sends a message to a node, which may be this one. */
-  send(to: string, message: MessageBody<ForwardRequest | AdminRequest | ForwardResponse>): void;
 };
+
+export type RequestsEvent =
+  | { readonly type: 'submit'; readonly submissions: readonly Submission[] }
+  | { readonly type: 'results.ready'; readonly results: readonly Result[] }
+  | { readonly type: 'incarnation.applied'; readonly incarnation: number | null; readonly index: number }
+  | EventOf<PeerMessage, 'forward.response' | 'forward.refusal'>
+  | EventOf<RaftEffect, 'request.settled' | 'leader.changed'>;
+
+export type Respond = { readonly type: 'respond'; readonly responses: readonly ClientResponse[] };
+
+export type RequestsEffect =
+  | Respond
+  /** Requests for the leader, which may be this node, or results for a follower. */
+  | {
+      readonly type: 'forward';
+      readonly to: string;
+      readonly message: MessageBody<ForwardRequest | AdminRequest | ForwardResponse>;
+    }
+  /** The leader's result for a read-your-writes read that was redirected to it. */
+  | { readonly type: 'read.settled'; readonly read: SettledRead };
 
 /**
  * Tracks this node's pending client requests and forwards them to the leader. It forwards them again if the leader
@@ -95,6 +114,8 @@ export type RequestsHost = {
  * shares one `request` statechart.
  */
 export class Requests {
+  readonly inbox = createInbox<RequestsEvent>((event) => this.#handleEvent(event, this.#host.nowMs()));
+  readonly outlet = new Subject<RequestsEffect>();
   readonly #host: RequestsHost;
   readonly #settings: RequestsSettings;
   readonly #steps: Subject<ActorStep> | undefined;
@@ -140,8 +161,26 @@ export class Requests {
     return this.#pendingBatches.reduce((sum, { context }) => sum + context.open, 0);
   }
 
+  #handleEvent(event: RequestsEvent, nowMs: number): void {
+    switch (event.type) {
+      case 'submit':
+        return this.#submit(event.submissions, nowMs);
+      case 'results.ready':
+        return this.#handleResults(event.results, nowMs);
+      case 'request.settled':
+        return this.#handleResults([event], nowMs);
+      case 'forward.response':
+        return this.#handleResponse(event, nowMs);
+      case 'forward.refusal':
+      case 'incarnation.applied':
+        return this.#followIncarnation(event.incarnation, event.index, nowMs);
+      case 'leader.changed':
+        return this.#changeLeader(event.leader, event.term, nowMs);
+    }
+  }
+
   /** Accepts a batch of client requests, and forwards them if a leader is known. */
-  submit(requests: readonly Submission[], nowMs: number): void {
+  #submit(requests: readonly Submission[], nowMs: number): void {
     const { maxOpen, maxOpenBytes } = this.#settings;
     const refused = findRequestsOverLimit(
       requests,
@@ -173,7 +212,7 @@ export class Requests {
   }
 
   /** Records a leader change, and forwards all pending requests to the new leader if there is one. */
-  changeLeader(leader: string | null, term: number, nowMs: number): void {
+  #changeLeader(leader: string | null, term: number, nowMs: number): void {
     this.#leader = leader;
     this.#term = term;
     if (leader === null) return;
@@ -193,7 +232,7 @@ export class Requests {
    * index `index`. If this process does not know that incarnation, it starts a new one and forwards all pending writes
    * again.
    */
-  followIncarnation(appliedIncarnation: number | null, index: number, nowMs: number): void {
+  #followIncarnation(appliedIncarnation: number | null, index: number, nowMs: number): void {
     const isNewIncarnation = this.#incarnation.observeApplied(appliedIncarnation, index);
     if (!isNewIncarnation || this.#leader === null || this.#pendingBatches.length === 0) return;
     this.#leaderLink.resetForNewLeader(nowMs);
@@ -210,7 +249,7 @@ export class Requests {
    * Handles the results of operations executed on this node. Results of the node's own requests go to its clients. If
    * this node is the leader, it sends the other results to the nodes that forwarded the requests.
    */
-  handleResults(results: readonly Result[], nowMs: number): void {
+  #handleResults(results: readonly Result[], nowMs: number): void {
     const { id, maxMessageBytes } = this.#settings;
     const isOwn = ({ origin }: Result) =>
       origin.node === id && this.#incarnation.includes(origin.incarnation);
@@ -219,11 +258,11 @@ export class Requests {
     if (this.#leader !== id || ownResults.length === results.length) return;
     const forwardedResults = results.filter(({ origin }) => origin.node !== id);
     const messages = outcomeMessages(forwardedResults, this.#term, maxMessageBytes, this.#host.sizeOf);
-    for (const { to, message } of messages) this.#host.send(to, message);
+    for (const { to, message } of messages) emit(this.outlet, { type: 'forward', to, message });
   }
 
   /** Handles the leader's response to forwarded requests. Ignores responses meant for an earlier run of this node. */
-  handleResponse({ from, term, incarnation, outcomes }: ForwardResponse, nowMs: number): void {
+  #handleResponse({ from, term, incarnation, outcomes }: ForwardResponse, nowMs: number): void {
     if (!this.#incarnation.includes(incarnation)) return;
     // Ignore "temporarily unavailable" errors from an old leader. They are not in the log, so a newer leader may still
     // apply the request.
@@ -340,16 +379,21 @@ export class Requests {
     return snapshot;
   }
 
-  /** Executes the buffered effects of all request statecharts. The host callbacks may re-enter this class. */
+  /** Executes the buffered effects of all request statecharts. Their receivers may re-enter this class. */
   #executeEffects(): void {
     const leader = this.#leader;
     const [responses, reads, messages] = [this.#bufferedResponses, this.#settledReads, this.#takeMessages()];
     if (responses.length > 0) this.#bufferedResponses = [];
     if (reads.length > 0) this.#settledReads = [];
-    for (const read of reads) this.#host.settleRead(read);
+    for (const read of reads) emit(this.outlet, { type: 'read.settled', read });
     const [first, ...otherResponses] = responses;
-    if (first !== undefined) this.#host.respond(otherResponses.length === 0 ? first : responses.flat());
-    if (leader !== null) for (const message of messages) this.#host.send(leader, message);
+    if (first !== undefined)
+      emit(this.outlet, {
+        type: 'respond',
+        responses: otherResponses.length === 0 ? first : responses.flat(),
+      });
+    if (leader !== null)
+      for (const message of messages) emit(this.outlet, { type: 'forward', to: leader, message });
   }
 
   /** Builds the messages that carry the buffered requests to the leader, and clears the buffer. */

@@ -1,8 +1,9 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
 import { type SessionEvent, sessionMachine } from '../../../machines/session/session.machine.ts';
-import { type ActorStep, emit, listen, VirtualActors } from '../../runtime/chart-actor.ts';
+import { type ActorStep, createInbox, emit, listen, VirtualActors } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
+import type { Respond } from './requests.ts';
 
 const sessionStepper = createStepper(sessionMachine);
 const freshSnapshot = sessionStepper.start(undefined).snapshot;
@@ -25,6 +26,10 @@ const MAX_NAME_LENGTH = 256;
  * any evicted session. At worst, its reads wait longer than necessary.
  */
 export class Sessions {
+  /** Takes the responses that are about to be sent to clients. */
+  readonly inbox = createInbox<Respond>(({ responses }) => {
+    for (const { client, index } of responses) if (index !== null) this.recordShownIndex(client, index);
+  });
   readonly actors: VirtualActors<
     typeof sessionMachine,
     { readonly client: string; readonly event: SessionEvent }

@@ -98,6 +98,13 @@ export const CODE_RULES: readonly CodeRule[] = [
     },
   },
   {
+    rule: 'Send with emit',
+    holdsIn: inSource,
+    forbidden: /\b(?:inbox|outlet)\s*\.\s*next\b/g,
+    instead:
+      "call `emit` of src/runtime/chart-actor.ts, because RxJS would report the receiver's error too late",
+  },
+  {
     rule: 'One JSON parser',
     holdsIn: everywhere,
     forbidden: /\bJSON\s*\.\s*parse\b/g,

@@ -3,8 +3,9 @@ import { Subject } from 'rxjs';
 import { describe, expect, it } from 'vitest';
 import type { ClientResponse } from '../../../machines/maelstrom/events.ts';
 import type { Submission } from '../../../machines/requests/events.ts';
-import { Readers } from '../../../src/replica/raft/readers.ts';
+import { Readers, type ReadRequest } from '../../../src/replica/raft/readers.ts';
 import { Sessions } from '../../../src/replica/raft/sessions.ts';
+import { emit, listen } from '../../../src/runtime/chart-actor.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 8 });
@@ -30,17 +31,21 @@ function node(maxReaders: number) {
       isLeader: () => state.leads,
       obstacle: () => null,
       serve: () => ({ type: 'read_ok', value: state.applied }),
-      onWait: () => {},
-      redirect: (submission) => void redirects.push(submission),
       endTurn: () => {},
-      respond: (response) => {
-        responses.push(response);
-        if (response.index !== null) sessions.recordShownIndex(response.client, response.index);
-      },
     },
     new Subject(),
   );
+  listen(readers.outlet, (effect) => {
+    if (effect.type === 'read.redirected') redirects.push(effect.submission);
+    if (effect.type !== 'read.finished') return;
+    responses.push(effect.response);
+    emit(sessions.inbox, { type: 'respond', responses: [effect.response] });
+  });
   return { readers, sessions, state, timers, responses, redirects };
+}
+
+function begin(readers: Readers, request: ReadRequest, token: number): void {
+  emit(readers.inbox, { type: 'read.requested', request, token, isTokenComplete: true });
 }
 
 const happenings = fc.array(
@@ -74,7 +79,7 @@ describe('waiting reads', () => {
           const settled = fails
             ? { outcome: { type: 'error', code: 11, text: 'no' } as const, index: null, servedBy: null }
             : { outcome: { type: 'read_ok', value: 1 } as const, index: minIndex, servedBy: 'n2' };
-          readers.settle({ reader, ...settled });
+          emit(readers.inbox, { type: 'read.settled', read: { reader, ...settled } });
         };
         for (const one of list) {
           state.nowMs += 1;
@@ -86,13 +91,13 @@ describe('waiting reads', () => {
               lastWriteIndex: one.token,
               preferFollower: one.prefer,
             } as const;
-            readers.begin({ client: 'c1', msgId: tokens.length - 1, op, bytes: 50 }, one.token, true);
+            begin(readers, { client: 'c1', msgId: tokens.length - 1, op, bytes: 50 }, one.token);
           } else if (one.what === 'apply') {
             state.applied += 1;
-            readers.advance(state.applied);
+            emit(readers.inbox, { type: 'state.advanced' });
           } else if (one.what === 'lead') {
             state.leads = one.leads;
-            readers.changeLeader(one.leads);
+            emit(readers.inbox, { type: 'leader.changed', leader: one.leads ? 'n1' : 'n2' });
           } else if (one.what === 'timeout') fire();
           else answerOne(one.fails);
         }
@@ -117,7 +122,7 @@ describe('waiting reads', () => {
   it('are dropped at the end of input', () => {
     const { readers, timers, responses } = node(8);
     const op = { type: 'ryw_read', key: 'x', lastWriteIndex: 9, preferFollower: true } as const;
-    readers.begin({ client: 'c1', msgId: 1, op, bytes: 50 }, 9, true);
+    begin(readers, { client: 'c1', msgId: 1, op, bytes: 50 }, 9);
     expect([readers.size, timers.size]).toEqual([1, 1]);
     readers.endAll();
     expect([readers.size, timers.size, responses.length]).toEqual([0, 0, 0]);
@@ -126,7 +131,7 @@ describe('waiting reads', () => {
   it('are refused when there are too many, with a definite error and without an index', () => {
     const { readers, responses } = node(1);
     const op = { type: 'ryw_read', key: 'x', lastWriteIndex: 9, preferFollower: true } as const;
-    for (const msgId of [1, 2]) readers.begin({ client: 'c1', msgId, op, bytes: 50 }, 9, true);
+    for (const msgId of [1, 2]) begin(readers, { client: 'c1', msgId, op, bytes: 50 }, 9);
     expect(responses).toMatchObject([{ msgId: 2, index: null, outcome: { type: 'error', code: 11 } }]);
   });
 });

@@ -195,7 +195,7 @@ export class Executor {
   #sendToChart(event: ExecutorEvent): void {
     // Ignore events that the statechart no longer expects, such as a heartbeat that was already in flight.
     if (this.#chart.snapshot.status !== 'active' || !this.#expects(event)) return;
-    this.#chart.inbox.next(event);
+    emit(this.#chart.inbox, event);
     if (this.#chart.snapshot.status === 'active') return;
     this.#timers.clear('executor');
     this.#failCalls('the node has stopped');

@@ -11,7 +11,7 @@ import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '.
 import { randomId } from '../../../host/entropy.ts';
 import type { Logger } from '../../../host/log.ts';
 import { packageVersion } from '../../../host/package.ts';
-import { ChartActor, listen } from '../../../runtime/chart-actor.ts';
+import { ChartActor, emit, listen } from '../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import { counted } from '../../../util/format.ts';
 import { Owner } from '../../actors/owner/owner.ts';
@@ -327,7 +327,7 @@ export class Worker {
   }
 
   #tell(event: OwnershipEvent): void {
-    if (this.#chart.snapshot.status === 'active') this.#chart.inbox.next(event);
+    if (this.#chart.snapshot.status === 'active') emit(this.#chart.inbox, event);
     if (this.#chart.snapshot.status === 'active') return;
     this.#timers.clearAll();
     this.#stopped.next();

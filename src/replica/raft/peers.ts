@@ -1,0 +1,163 @@
+import { Subject } from 'rxjs';
+import type { EventOf } from '../../../machines/chart.ts';
+import type { RaftContext } from '../../../machines/raft/context.ts';
+import type {
+  Entry,
+  ForwardRequest,
+  LeaderCall,
+  PeerMessage,
+  RaftEffect,
+} from '../../../machines/raft/events.ts';
+import { isEvicted } from '../../../machines/raft/log.ts';
+import { findProtocolViolation } from '../../../machines/raft/message-validation.ts';
+import { markForwarded } from '../../../machines/raft/reads.ts';
+import { toAdminEvent } from '../../../machines/requests/forwarding.ts';
+import { createInbox, emit } from '../../runtime/chart-actor.ts';
+import type { Ports } from '../../runtime/ports.ts';
+import { impossibleMessageNotice } from '../notices.ts';
+import type { NodeStreams } from '../replica.ts';
+import type { AppliedState } from './applied-state.ts';
+import { checkIncarnation } from './incarnation.ts';
+import type { RaftCoreEvent } from './raft-core.ts';
+import type { ReadGate } from './read-gate.ts';
+import type { ReadersEffect, ReadersEvent } from './readers.ts';
+import type { ReplicatedState } from './replicated-state.ts';
+import type { RequestsEffect, RequestsEvent } from './requests.ts';
+import { unlessCorrupt } from './state-items.ts';
+
+type PeersHost = {
+  readonly id: string;
+  readonly ports: Ports;
+  readonly streams: NodeStreams;
+  readonly state: ReplicatedState;
+  readonly appliedState: AppliedState;
+  readonly readGate: ReadGate;
+  raftContext(): RaftContext;
+  isTermDurable(): boolean;
+  isStopped(): boolean;
+};
+
+type PeersEvent =
+  | EventOf<RaftEffect, 'send' | 'snapshot.send' | 'snapshot.end' | 'leader.changed'>
+  | EventOf<RequestsEffect, 'forward'>
+  | EventOf<ReadersEffect, 'commit.awaited'>;
+
+type PeersEffect =
+  | EventOf<RaftCoreEvent, 'message.received' | 'requests.proposed' | 'snapshot.unavailable'>
+  | EventOf<RaftCoreEvent, 'change.requested' | 'transfer.requested'>
+  | EventOf<RequestsEvent, 'forward.response' | 'forward.refusal'>
+  | EventOf<ReadersEvent, 'state.advanced'>;
+
+/** Sends messages to the other nodes, and turns their messages into events. */
+export class Peers {
+  readonly inbox = createInbox<PeersEvent>((event) => this.#handleEvent(event));
+  readonly outlet = new Subject<PeersEffect>();
+  /** See `RaftReplica.calls`. */
+  readonly calls = new Subject<{ readonly term: number; readonly requests: readonly LeaderCall[] }>();
+  readonly #host: PeersHost;
+  /** When this node last asked a leader for commit indexes. */
+  #commitRequest = { term: 0, sentMs: 0 };
+
+  constructor(host: PeersHost) {
+    this.#host = host;
+  }
+
+  #handleEvent(event: PeersEvent): void {
+    switch (event.type) {
+      case 'send':
+        return this.#sendMessage(event);
+      case 'forward':
+        return this.#forward(event);
+      case 'commit.awaited':
+        return this.#requestCommitIndex();
+      case 'snapshot.send':
+        return this.#sendSnapshotChunk(event);
+      case 'snapshot.end':
+        return this.#host.appliedState.endTransfer(event.to);
+      case 'leader.changed':
+        if (event.leader !== this.#host.id) return this.#host.appliedState.endAllTransfers();
+        return this.#host.readGate.followLeader({ term: event.term, commitIndex: 0 });
+    }
+  }
+
+  receive(message: PeerMessage): void {
+    if (message.type === 'forward.request') return this.#handleForwarded(message);
+    if (message.type === 'forward.refusal') return emit(this.outlet, message);
+    if (message.type === 'admin.request') return emit(this.outlet, toAdminEvent(message));
+    if (message.type === 'forward.response') return emit(this.outlet, message);
+    const reason = findProtocolViolation(this.#host.raftContext(), message);
+    if (reason !== null) return emit(this.#host.streams.notices, impossibleMessageNotice(message, reason));
+    emit(this.outlet, { type: 'message.received', message });
+    if (message.type !== 'append.request') return;
+    const wasGateClosed = this.#host.readGate.obstacle !== null;
+    this.#host.readGate.followLeader(message);
+    if (wasGateClosed) emit(this.outlet, { type: 'state.advanced' });
+  }
+
+  /** Proposes the requests that a node has forwarded to this one as its leader. The node may be this one. */
+  #handleForwarded(message: ForwardRequest): void {
+    const { state } = this.#host;
+    const { from, term, entries, reads, awaitsCommit, actors: calls } = message;
+    const refusal = checkIncarnation(message, state.incarnationOf(from), state.appliedIndex);
+    if (refusal !== null && from !== this.#host.id) this.#send(from, refusal);
+    if (calls !== undefined) {
+      emit(this.calls, { term, requests: calls });
+      if (entries.length + reads.length === 0) return;
+    }
+    emit(this.outlet, {
+      type: 'requests.proposed',
+      from,
+      term,
+      entries: unlessCorrupt(() => entries.map((entry) => this.#stamp(entry))) ?? [],
+      reads,
+      ...(awaitsCommit && { awaitsCommit }),
+    });
+  }
+
+  #stamp(entry: Entry): Entry {
+    const { op } = entry;
+    if (op === null || op.type === 'members') return entry;
+    const stamped = this.#host.state.stateMachine.stamp?.(op, this.#host.raftContext().term) ?? op;
+    return stamped === op ? entry : { ...entry, op: stamped };
+  }
+
+  #sendMessage({ to, message }: Extract<RaftEffect, { type: 'send' }>): void {
+    if (message.type !== 'append.request' || !message.entries.some(isEvicted)) return this.#send(to, message);
+    const entries = this.#host.appliedState.loadEntries(message.prevIndex + 1, message.entries);
+    if (entries !== null) this.#send(to, { ...message, entries });
+  }
+
+  #sendSnapshotChunk(effect: Extract<RaftEffect, { type: 'snapshot.send' }>): void {
+    const { to, term, round, checkpoint, after } = effect;
+    const { maxMessageBytes } = this.#host.raftContext().settings;
+    const chunk = this.#host.appliedState.readNextChunk(to, checkpoint, after, maxMessageBytes);
+    if (chunk === null) return emit(this.outlet, { type: 'snapshot.unavailable', to });
+    this.#send(to, { type: 'snapshot.request', term, round, checkpoint, ...chunk });
+  }
+
+  /** Sends requests to the leader, or results back to a follower. A message to this node itself is handled directly. */
+  #forward({ to, message }: EventOf<RequestsEffect, 'forward'>): void {
+    if (to === this.#host.id) return this.receive({ ...message, from: to });
+    // A sole voter leads before its term is durable, and may finish queued work then. The response counts as lost.
+    if (message.type === 'forward.response' && !this.#host.isTermDurable()) return;
+    if (message.type !== 'forward.request') return this.#send(to, message);
+    const reads = markForwarded(this.#host.raftContext(), message.term, message.reads);
+    this.#send(to, reads === message.reads ? message : { ...message, reads });
+  }
+
+  /** See `RaftReplica.requestCommitIndex`. */
+  #requestCommitIndex(): void {
+    if (this.#host.isStopped()) return;
+    const { leader, term, settings } = this.#host.raftContext();
+    if (leader === null || leader === this.#host.id) return;
+    const nowMs = this.#host.ports.nowMs();
+    const latest = this.#commitRequest;
+    if (latest.term === term && nowMs < latest.sentMs + settings.electionTimeoutMs / 2) return;
+    this.#commitRequest = { term, sentMs: nowMs };
+    this.#send(leader, { type: 'forward.request', term, entries: [], reads: [], awaitsCommit: true });
+  }
+
+  #send(to: string, body: Parameters<Ports['wire']['send']>[2]): void {
+    this.#host.ports.wire.send(this.#host.id, to, body);
+  }
+}
