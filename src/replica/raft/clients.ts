@@ -6,7 +6,6 @@ import { isAdminOperation } from '../../../machines/raft/admin.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import { membersReply } from '../../../machines/raft/members-reply.ts';
 import type { Submission } from '../../../machines/requests/events.ts';
-import type { RywReadOperation } from '../../../machines/session/operations.ts';
 import { createInbox, emit } from '../../runtime/chart-actor.ts';
 import type { ReadersEffect, ReadersEvent, ReadRequest } from './readers.ts';
 import type { ReplicatedState } from './replicated-state.ts';
@@ -50,7 +49,7 @@ export class Clients {
     for (const request of requests) {
       const { client, msgId, op, bytes } = request;
       if (op.type === 'ryw_read') {
-        this.#beginRead({ ...request, op: op as RywReadOperation });
+        this.#beginRead(request as ReadRequest);
       } else if (isAdminOperation(op) && op.type === 'members' && op.local) {
         const outcome = membersReply(this.#host.raftContext(), op, this.#host.state.appliedIndex);
         this.#readResponses.push({ client, msgId, outcome, index: null });
