@@ -13,12 +13,6 @@ import { removeSettled, reportsAll, respondToAll, respondToSome } from './respon
  */
 const { update, effects, guard } = chartActions<RequestContext, RequestEvent, RequestEffect>();
 
-/** The transitions for arriving outcomes. Each settled request is removed, and the chart ends with the last one. */
-const OUTCOME_TRANSITIONS = [
-  { guard: 'reportsAll', target: 'responded', actions: 'respondToSome' },
-  { actions: ['respondToSome', 'removeSettled'] },
-] as const;
-
 export const requestMachine = setup({
   types: {
     context: {} as RequestContext,
@@ -59,7 +53,10 @@ export const requestMachine = setup({
           { guard: 'isRead', actions: ['recordForward', 'forward'] },
           { target: 'perhapsInLog', actions: ['recordForward', 'forward'] },
         ],
-        'outcomes.received': OUTCOME_TRANSITIONS,
+        'outcomes.received': [
+          { guard: 'reportsAll', target: 'responded', actions: 'respondToSome' },
+          { actions: ['respondToSome', 'removeSettled'] },
+        ],
         'deadline.passed': { target: 'refused', actions: 'refuse' },
         'queue.full': { target: 'refused', actions: 'refuse' },
         'node.failed': { target: 'refused', actions: 'refuse' },
@@ -69,7 +66,10 @@ export const requestMachine = setup({
       description: 'A leader may have received the request, and may still apply it.',
       on: {
         'forward.due': { guard: 'isRepeatable', actions: ['recordForward', 'forward'] },
-        'outcomes.received': OUTCOME_TRANSITIONS,
+        'outcomes.received': [
+          { guard: 'reportsAll', target: 'responded', actions: 'respondToSome' },
+          { actions: ['respondToSome', 'removeSettled'] },
+        ],
         'deadline.passed': { target: 'unknown', actions: 'reportUnknown' },
         'node.failed': { target: 'unknown', actions: 'reportUnknown' },
       },

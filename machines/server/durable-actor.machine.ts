@@ -141,8 +141,7 @@ export const durableActorMachine = setup({
     discard: { actions: 'discard' },
     migrate: { actions: 'refuse' },
     remove: { target: '.absent', actions: 'erase' },
-    // An import reaches this chart as `create`.
-  } as const satisfies Record<Exclude<RequestType, 'import'>, unknown>,
+  },
   states: {
     absent: {
       description: 'The actor does not exist. If its first step fails, nothing is created.',

@@ -75,8 +75,6 @@ const MAX_BACKOFF_TICKS = 20;
 
 const { update, effects, guard } = chartActions<ExecutorContext, ExecutorEvent, ExecutorEffect>();
 
-const AWAIT_EXIT = [{ guard: 'isSlowToExit', actions: 'kill' }, { actions: ['countTick', 'wait'] }] as const;
-
 export const executorMachine = setup({
   types: {
     context: {} as ExecutorContext,
@@ -158,12 +156,19 @@ export const executorMachine = setup({
       description:
         'Another node may now own these actors. Restarting the process stops any work that ignores its abort signal.',
       entry: ['clearTicks', 'wait', 'finish'],
-      on: { tick: AWAIT_EXIT, ended: { target: 'starting', actions: 'clearTicks' }, stop: 'stopping' },
+      on: {
+        tick: [{ guard: 'isSlowToExit', actions: 'kill' }, { actions: ['countTick', 'wait'] }],
+        ended: { target: 'starting', actions: 'clearTicks' },
+        stop: 'stopping',
+      },
     },
     stopping: {
       description: 'The node is shutting down. The process has one second to exit.',
       entry: ['clearTicks', 'wait', 'finish'],
-      on: { tick: AWAIT_EXIT, ended: 'stopped' },
+      on: {
+        tick: [{ guard: 'isSlowToExit', actions: 'kill' }, { actions: ['countTick', 'wait'] }],
+        ended: 'stopped',
+      },
     },
     stopped: { description: 'The process has exited and will not be restarted.', type: 'final' },
   },

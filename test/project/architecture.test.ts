@@ -31,6 +31,17 @@ describe('the source code', () => {
     ).toBe('');
   });
 
+  it.each(catalogue)(
+    "writes the config of $name as one literal, for Stately's parser",
+    async ({ machine }) => {
+      const { text } = await homeOf(machine);
+      const literal = /\.createMachine\((\{\n.*?\n\})\);/s.exec(text)![1]!;
+      const withoutContext = literal.replace(/^ {2}context: .*?\n(?= {2}\w)/ms, '');
+      // This throws if the config refers to a variable, or has a type annotation.
+      expect(machine.config).toMatchObject(new Function(`return ${withoutContext}`)());
+    },
+  );
+
   it('lists every chart in the catalogue', async () => {
     const listed = new Set<unknown>(catalogue.map(({ machine }) => machine));
     const missing: string[] = [];
