@@ -6,6 +6,7 @@ import { guardText } from '../../../src/runtime/introspection/labels.ts';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
 import { activeIds } from '../../../src/trace/world.ts';
 import { xstateSourceOf } from '../../../src/ui/charts/formats/xstate.ts';
+import { overviewOf } from '../../../src/ui/charts/overview.ts';
 import { randomMachine } from '../../runtime/accelerate/random-machine.ts';
 import { Tape } from '../../runtime/accelerate/tape.ts';
 import { Calls } from '../../runtime/accelerate/user-functions.ts';
@@ -160,5 +161,43 @@ describe('a source', () => {
     });
     const loaded = load(xstateSourceOf(modelOf({ name: 'odd', title: 'Odd', purpose: 'A test.', machine })));
     expect(structureOf(loaded.root)).toEqual(structureOf(machine.root));
+  });
+});
+
+describe('the source of an overview', () => {
+  const loadOverview = (machine: AnyStateMachine) => load(xstateSourceOf(overviewOf(modelOf({ machine }))));
+  const arrowsOf = (machine: AnyStateMachine) => {
+    const { root, states } = modelOf({ machine });
+    return new Set(
+      [root, ...states].flatMap(({ path, transitions }) =>
+        transitions.flatMap(({ targets }) => targets.map((target) => `${path} -> ${target}`)),
+      ),
+    );
+  };
+
+  it.each(catalogue)('reaches every state of $name, without actions', (entry) => {
+    const loaded = loadOverview(entry.machine);
+    const resting = findRestingStates(loaded);
+    expect(modelOf(entry).states.filter(({ id }) => !resting.has(id))).toEqual([]);
+    expect(arrowsOf(loaded)).toEqual(arrowsOf(entry.machine));
+    expect(loaded.implementations.actions).toEqual({});
+  });
+
+  it('connects the same states as a random machine', () => {
+    const property = fc.property(fc.uint8Array({ maxLength: 400, size: 'max' }), (bytes) => {
+      const machine = randomMachine(new Tape(bytes), new Calls(), true);
+      expect(arrowsOf(loadOverview(machine))).toEqual(arrowsOf(machine));
+    });
+    fc.assert(property, { numRuns: 100 * MORE });
+  });
+
+  it('keeps a guard only if it chooses the target, and an ignored event only if it prevents a change', () => {
+    const on = {
+      ping: { actions: 'pong' },
+      quit: { actions: 'warn' },
+      save: [{ guard: 'isNew', target: 'b' }, { target: 'b' }],
+    };
+    const machine = createMachine({ initial: 'a', on: { quit: '.b' }, states: { a: { on }, b: {} } });
+    expect(loadOverview(machine).config.states?.a?.on).toEqual({ quit: {}, save: { target: 'b' } });
   });
 });

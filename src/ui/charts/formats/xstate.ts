@@ -13,15 +13,18 @@ export const xstate = fileForEach(
   'source code that can be pasted into the Stately editor or opened with the XState extension',
   '.xstate.js',
   xstateSourceOf,
-  { showsOverviews: false },
+  { showsOverviews: true },
 );
 
 /** Stands in for a delay that the chart computes. */
 const PLACEHOLDER_DELAY_MS = 1000;
 
 export function xstateSourceOf(chart: ChartModel): string {
-  const { title, purpose, definition, delaysMs } = chart;
-  const config = withChoicesAsEvents(definition as StateConfig, mayCompleteInLoop(chart));
+  const { title, purpose, delaysMs } = chart;
+  const definition = chart.definition as StateConfig;
+  const config = chart.isOverview
+    ? withChoicesAsEvents(withStateChangesOnly(definition), true)
+    : withChoicesAsEvents(definition, mayCompleteInLoop(chart));
   const { guards, actions, actors, delays } = listNames(config);
   const sections = [
     section('guards', guards, () => '() => true'),
@@ -160,6 +163,75 @@ function withChoicesAsEvents(
     result.states = Object.fromEntries(inner);
   }
   return result;
+}
+
+/** The fields of states and transitions that an overview leaves out. */
+const DETAILS = ['actions', 'context', 'description', 'entry', 'exit', 'meta', 'tags'];
+
+function withoutDetails<T>(config: T): T {
+  if (!isFields(config)) return config;
+  return Object.fromEntries(Object.entries(config).filter(([field]) => !DETAILS.includes(field))) as T;
+}
+
+/**
+ * Reduces a config to the transitions that have a target. Unlike a drawn overview, it keeps all states and the exact
+ * targets, because the reader can simulate it.
+ * @param inherited the event descriptors with which the state's ancestors change the state
+ */
+function withStateChangesOnly(config: StateConfig, inherited: readonly string[] = []): StateConfig {
+  const { on = {}, after, always, onDone, invoke, states, ...rest } = withoutDetails(config);
+  const reduce = (handlers: Handlers, outer: readonly string[] = []) =>
+    Object.fromEntries(
+      Object.entries(handlers)
+        .map(
+          ([event, all]) =>
+            [
+              event,
+              stateChangesOf(
+                all,
+                outer.some((other) => mayOverlap(event, other)),
+              ),
+            ] as const,
+        )
+        .filter(([, changes]) => changes.length > 0),
+    );
+  const handlers = reduce(on, [
+    ...inherited,
+    ...Object.keys(reduce(on)).filter((event) => event.endsWith('*')),
+  ]);
+  const events = [...inherited, ...Object.keys(handlers)];
+  const inner = Object.entries(states ?? {}).map(([key, state]) => [
+    key,
+    withStateChangesOnly(state, events),
+  ]);
+  return {
+    ...rest,
+    ...reduce({ always, onDone }),
+    on: handlers,
+    ...(after && { after: reduce(after) }),
+    ...(invoke && {
+      invoke: [invoke].flat().map(({ onDone, onError, onSnapshot, ...one }) => ({
+        ...one,
+        ...reduce({ onDone, onError, onSnapshot }),
+      })),
+    }),
+    ...(states && { states: Object.fromEntries(inner) }),
+  };
+}
+
+/** @param overridesOthers whether a transition without a target would keep another handler from changing the state */
+function stateChangesOf(transitions: unknown, overridesOthers: boolean): unknown[] {
+  const targetOf = (one: unknown) => JSON.stringify(isFields(one) ? one.target : one);
+  const all = listOf(transitions).map(withoutDetails);
+  const last = all.at(-1);
+  const needsGuards = isGuarded(last) || all.some((one) => targetOf(one) !== targetOf(last));
+  return (needsGuards ? all : all.slice(-1)).filter(
+    (one) => targetOf(one) !== undefined || (overridesOthers && !isGuarded(one)),
+  );
+}
+
+function mayOverlap(descriptor: string, other: string): boolean {
+  return descriptor === other || descriptor.endsWith('*') || other.endsWith('*');
 }
 
 function isGuarded(transition: unknown): boolean {
