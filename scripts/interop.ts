@@ -8,12 +8,14 @@ import { isInstalled } from '../test/support/programs.ts';
 import { move } from './interop/etcd-move.ts';
 import { etcdctl } from './interop/etcdctl.ts';
 import { kubernetes } from './interop/kubernetes.ts';
+import { mermaid } from './interop/mermaid.ts';
 import { opentelemetry, sentry } from './interop/monitoring.ts';
 import { next } from './interop/next.ts';
 import { openapi } from './interop/openapi.ts';
 import { orms } from './interop/orms.ts';
 import { patroni } from './interop/patroni.ts';
 import { nginx, servers, vite } from './interop/servers.ts';
+import { stately } from './interop/stately.ts';
 import { systemd } from './interop/systemd.ts';
 import { deploy, jest, pnpm } from './interop/tooling.ts';
 import { type Recipe, Workspace } from './interop/workspace.ts';
@@ -36,6 +38,8 @@ const RECIPES: Record<string, Recipe> = {
   pnpm,
   deploy,
   systemd,
+  mermaid,
+  stately,
 };
 
 const {

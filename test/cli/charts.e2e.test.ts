@@ -39,7 +39,7 @@ async function run(...args: string[]): Promise<string> {
 
 describe('actorum charts', () => {
   it("draws every chart of Actorum's own, or only the named ones, in this order", async () => {
-    const titles = (text: string) => [...text.matchAll(/^title: (.*)$/gm)].map((match) => match[1]);
+    const titles = (text: string) => [...text.matchAll(/^title: "(.*)"$/gm)].map((match) => match[1]);
     expect(titles(await run())).toEqual(catalogue.map(({ title }) => title));
     expect(titles(await run('linear-register', 'raft'))).toEqual(['Linearizable register', 'Raft']);
   });
@@ -122,7 +122,7 @@ describe('actorum charts', () => {
     [
       ['--overview', '--format', 'json'],
       '--overview does not work with --format json',
-      'it takes --format mermaid, svg, png, html',
+      'it takes --format mermaid, svg, png, xstate, html',
     ],
     [['./none.ts'], 'there is no file "./none.ts"', `looked for ${resolve('none.ts')}`],
     [

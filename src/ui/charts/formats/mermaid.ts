@@ -1,4 +1,9 @@
-import type { ChartModel, StateModel, TransitionModel } from '../../../runtime/introspection/model.ts';
+import {
+  type ChartModel,
+  type StateModel,
+  type TransitionModel,
+  withInner,
+} from '../../../runtime/introspection/model.ts';
 import { fileForEach } from './format.ts';
 
 /**
@@ -17,18 +22,37 @@ export const mermaid = fileForEach(
 /** The longest line in a box, in characters, because Mermaid does not wrap lines there. */
 const BOX_WIDTH = 46;
 
-/** Names that Mermaid would interpret as commands. */
-const RESERVED = /^(?:state|note|class|classdef|style|scale|default|click|href|direction|hide|end)$/i;
+/** Names that Mermaid would interpret as commands, or that it or this file gives to additional boxes. */
+const RESERVED =
+  /^(?:state|note|class|classdef|style|scale|default|click|href|direction|hide|end|start|root|any)$/i;
 
-export function diagramOf({ title, root }: ChartModel): string {
-  // Mermaid separates regions only inside a state.
-  const isInside = root.type === 'parallel';
+export function diagramOf({ title, root, states }: ChartModel): string {
+  // Mermaid separates regions only inside a state, and an arrow to the whole machine needs one to end at.
+  const isInside = root.type === 'parallel' || arrowsWithin(root).some(({ to }) => to === '');
   const inner = isInside
-    ? [`  state "${label(title)}" as machine_ {`, ...block(root, '    '), '  }']
+    ? [`  state "${label(title)}" as ${idOf('')} {`, ...block(root, '    '), '  }']
     : block(root, '  ');
   // Arrows across borders come last, because Mermaid moves a state to the place where an arrow first names it.
-  const across = arrowsWithin(root).filter(({ from, to }) => parentOf(from) !== parentOf(to));
-  const lines = ['---', `title: ${title}`, '---', 'stateDiagram-v2', ...inner];
+  const local = new Set(
+    withInner(root)
+      .flatMap(arrowsInside)
+      .map(({ text }) => text),
+  );
+  const across = arrowsWithin(root).filter(({ text }) => !local.has(text));
+  // Mermaid 11 can fail at an arrow to a deeply nested compound state, unless the innermost ones are named first.
+  // That order helps only if no arrow crosses a border, and no two of them are siblings.
+  const nested = states.filter(({ path, children }) => path.includes('.') && children.length > 0);
+  const hasSiblings = new Set(nested.map(({ path }) => parentOf(path))).size < nested.length;
+  const declarations =
+    across.length > 0 || hasSiblings ? [] : nested.reverse().map(({ path }) => `  ${idOf(path)}`);
+  const lines = [
+    '---',
+    `title: ${JSON.stringify(title)}`,
+    '---',
+    'stateDiagram-v2',
+    ...declarations,
+    ...inner,
+  ];
   return `${[...lines, ...across.map((arrow) => `  ${arrow.text}`)].join('\n')}\n`;
 }
 
@@ -43,10 +67,7 @@ function block(state: StateModel, indent: string): string[] {
     if (state.type === 'parallel' && index > 0) lines.push(`${indent}--`);
     lines.push(...stateLines(child, indent));
   });
-  const near = [state, ...state.children].flatMap(arrowsFrom).filter(({ from, to }) => {
-    return parentOf(from) === state.path && parentOf(to) === state.path;
-  });
-  return [...lines, ...near.map(({ text }) => `${indent}${text}`)];
+  return [...lines, ...arrowsInside(state).map(({ text }) => `${indent}${text}`)];
 }
 
 function stateLines(state: StateModel, indent: string): string[] {
@@ -107,15 +128,26 @@ function arrowsWithin(state: StateModel): Arrow[] {
   return [...arrowsFrom(state), ...state.children.flatMap(arrowsWithin)];
 }
 
+/** The arrows between the children of a state. Those of a parallel state may cross the borders of its regions. */
+function arrowsInside(state: StateModel): Arrow[] {
+  if (state.type === 'parallel') return [];
+  return [state, ...state.children]
+    .flatMap(arrowsFrom)
+    .filter(({ from, to }) => parentOf(from) === state.path && parentOf(to) === state.path);
+}
+
 function arrowsFrom(state: StateModel): Arrow[] {
-  return state.transitions.filter(leaves).flatMap((transition) => {
-    const isInward = leadsInward(state, transition);
-    const from = isInward ? `${state.path}.` : state.path;
-    const id = isInward ? anywhereIn(state) : idOf(state.path);
-    return transition.targets.map((to) => {
-      const words = label(caption(transition));
-      return { from, to, text: `${id} --> ${idOf(to)}${words === '' ? '' : ` : ${words}`}` };
-    });
+  const arrows = state.transitions.flatMap((transition) => {
+    const from = leadsInward(state, transition) ? `${state.path}.` : state.path;
+    return transition.targets.map((to) => ({ from, to, words: label(caption(transition)) }));
+  });
+  // Of several arrows from a state to itself, Mermaid 11 draws only the last. So they share one, with a line each.
+  const loops = arrows.filter(({ from, to }) => from === to);
+  const combined = arrows.filter(({ from, to }) => from !== to);
+  if (loops.length > 0) combined.push({ ...loops[0]!, words: loops.map(({ words }) => words).join('<br>') });
+  return combined.map(({ from, to, words }) => {
+    const id = from === state.path ? idOf(from) : anywhereIn(state);
+    return { from, to, text: `${id} --> ${idOf(to)}${words === '' ? '' : ` : ${words}`}` };
   });
 }
 
@@ -125,7 +157,8 @@ function leadsInward({ path, children }: StateModel, { targets }: TransitionMode
   return children.length > 0 && targets.some(isIn);
 }
 
-function parentOf(path: string): string {
+function parentOf(path: string): string | null {
+  if (path === '') return null;
   return path.slice(0, Math.max(0, path.lastIndexOf('.')));
 }
 
@@ -139,14 +172,18 @@ function anywhereTitle({ path, key }: StateModel): string {
 
 /** A name that Mermaid accepts. Characters that it does not are replaced by their codes, so that names stay unique. */
 function idOf(path: string): string {
-  const id = path
-    .replace(/[^\w.]/g, (mark) => `_${mark.codePointAt(0)?.toString(16)}_`)
-    .replaceAll('.', '_')
-    .replace(/^(?=[\d_])/, 's');
-  return RESERVED.test(id) || id === 'any' ? `${id}_` : id;
+  if (path === '') return 'machine_';
+  const parts = path.split('.').map((key) => {
+    const part = key
+      .replace(/[\W_]/g, (mark) => `_${mark.charCodeAt(0).toString(16)}_`)
+      .replace(/^(?=s*[\d_])/, 's');
+    return RESERVED.test(part) ? `${part}_` : part;
+  });
+  return parts.join('_');
 }
 
-/** Escapes the characters that Mermaid would interpret. */
+/** Escapes the characters that Mermaid would interpret as its own syntax, HTML, Markdown or a formula. */
 function label(text: string): string {
-  return text.replace(/[:;#"<>{}\\]/g, (mark) => `#${mark.charCodeAt(0)};`);
+  const special = /[:;#"<>{}\\&%$`*]|\b_+|\[(?=\[)|(?<=direction)\s/gi;
+  return text.replace(special, (marks) => [...marks].map((mark) => `#${mark.charCodeAt(0)};`).join(''));
 }
