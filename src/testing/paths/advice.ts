@@ -14,6 +14,10 @@ import { serializeControlState } from './serialize.ts';
 /** What a search has not covered. */
 export type Gaps = {
   readonly states: readonly string[];
+  /** The transitions that no path takes, although the machine waits in their states. */
+  readonly untaken: readonly string[];
+  /** The same, if they are the only sign of missing examples. */
+  readonly lackingExamples: readonly string[];
   /** One sentence for each child whose failure ends the machine. */
   readonly unhandled: readonly string[];
   /** The context fields that a step changes in place. */
@@ -23,20 +27,26 @@ export type Gaps = {
 
 const MAX_LISTED = 12;
 /** The proposal for `maxValues` leaves at most this share of the states that the search has found. */
-const MAX_SHARE_OF_STATES = 0.03;
+const MAX_SHARE_OF_STATES = 0.1;
 const PROPOSED_VALUES = 3;
+const PROPOSED_CHECKED_VALUES = 25;
 
 export function findGaps(search: Search): Gaps {
-  const { recorder, rested, entered } = search;
+  const { model, recorder, rested, entered, taken } = search;
+  const states = statesOf(recorder.machine.root)
+    .filter((node) => !rested.has(stateName(node)) && canRest(node) && !(entered.has(node) && isChoice(node)))
+    .map(stateName);
+  const untaken = (search.isRecording ? recorder.transitions : [])
+    .filter((one) => !taken.has(one) && !isIdle(one.transition) && rested.has(stateName(one.node)))
+    .map(({ name }) => name);
+  const isOnlySign = untaken.length > 0 && states.length === 0 && search.failures.size === 0;
   return {
-    states: statesOf(recorder.machine.root)
-      .filter(
-        (node) => !rested.has(stateName(node)) && canRest(node) && !(entered.has(node) && isChoice(node)),
-      )
-      .map(stateName),
+    states,
+    untaken,
+    lackingExamples: isOnlySign && withoutEmpty(inferExamples(model)).length > 0 ? untaken : [],
     unhandled: [...search.unhandled].map(
       ([name, visit]) =>
-        `a failure of "${name}" stops the machine (${search.nameOf(visit)}). Add an onError in the state ${stateText(visit.state.value) || '(root)'}, or \`errors: ${toSource({ [name]: [] })}\` if it cannot fail`,
+        `a failure of "${name}" stops the machine (${search.nameOf(visit)}). Add an unguarded onError in the state ${stateText(visit.state.value) || '(root)'}, or \`errors: ${toSource({ [name]: [] })}\` if it cannot fail`,
     ),
     cutOff: search.isCutOff ? explainCutOff(search) : null,
     mutated: search.findMutatedFields(),
@@ -63,28 +73,37 @@ function isChoice({ always = [], transitions, parent, type }: AnyStateNode): boo
 /** Names the context field with the most values, and proposes bounds that leave far fewer states. */
 function explainCutOff({ visits, states, model, values: numbering }: Search): Gaps['cutOff'] {
   const names = new Set(visits.flatMap(({ state }) => Object.keys(state.context ?? {})));
+  const { depth } = visits[Math.floor(0.9 * visits.length)]!;
+  const invariantWords = Object.values(model.invariants ?? {})
+    .join()
+    .split(/\W+/);
   const fields = [...names]
     .map((name) => {
       const ranks = visits.map(({ state }) => numbering.numberOf(name, state.context[name]));
       const values = greatest(ranks)! + 1;
-      return { name, ranks, values, bound: model.maxValues?.[name] ?? values };
+      const isGrowing = visits[ranks.indexOf(values - 1)]!.depth >= 0.7 * depth;
+      // A bound on such a field could hide the value that breaks the invariant.
+      const isChecked = invariantWords.includes(name);
+      return { name, ranks, values, isGrowing, isChecked, bound: model.maxValues?.[name] ?? values };
     })
     .filter(({ values }) => values > 1);
-  const findWidest = () => greatest(fields, ({ bound, values }) => Math.min(bound, values - 1));
-  const widest = findWidest();
+  const widthOf = ({ bound, values }: (typeof fields)[number]) => Math.min(bound, values - 1);
+  const findWidest = () =>
+    greatest(
+      fields.filter(({ isChecked }) => !isChecked),
+      widthOf,
+    );
+  const widest = greatest(fields, widthOf);
   const places = visits.map(({ state }) => serializeControlState(state));
   const countStates = () =>
     new Set(
       places.map((place, i) => `${place} ${fields.map(({ ranks, bound }) => Math.min(ranks[i]!, bound))}`),
     ).size;
-  for (const field of fields)
-    if (field.values > PROPOSED_VALUES + 1) field.bound = Math.min(field.bound, PROPOSED_VALUES);
-  for (
-    let next = findWidest();
-    next?.bound && countStates() > Math.max(100, states * MAX_SHARE_OF_STATES);
-    next = findWidest()
-  )
-    next.bound = Math.min(next.bound, next.values - 1) > 1 ? 1 : 0;
+  for (const field of fields.filter(({ isGrowing, values }) => isGrowing && values > PROPOSED_VALUES + 1))
+    field.bound = Math.min(field.bound, field.isChecked ? PROPOSED_CHECKED_VALUES : PROPOSED_VALUES);
+  const mostStates = Math.max(100, states * MAX_SHARE_OF_STATES);
+  for (let next = findWidest(); next?.bound && countStates() > mostStates; next = findWidest())
+    next.bound = widthOf(next) > 1 ? 1 : 0;
   const growth = widest
     ? `: the context field "${widest.name}" has the most values, ${formatNumber(widest.values)}`
     : '';
@@ -98,7 +117,7 @@ function explainCutOff({ visits, states, model, values: numbering }: Search): Ga
 }
 
 /** All failures and gaps of a search, followed by the options to add. Empty if there is nothing to report. */
-export function formatReport(search: Search, { states, unhandled, cutOff, mutated }: Gaps): string {
+export function formatReport(search: Search, { states, untaken, unhandled, cutOff, mutated }: Gaps): string {
   if (mutated.length > 0) {
     const fields = inWords(
       mutated.map((field) => `context.${field}`),
@@ -108,10 +127,7 @@ export function formatReport(search: Search, { states, unhandled, cutOff, mutate
     const text = `A step changes ${fields} in place, and so also on all other paths. Let \`assign\` return a copy, such as \`[...list, item]\`. If the change decides nothing, as in a cache, add \`maxValues: ${ignored}\`.`;
     return [text, ...formatOptions(search, {})].join('\n\n');
   }
-  const { failures, recorder, taken, rested } = search;
-  const untaken = recorder.transitions
-    .filter((one) => !taken.has(one) && !isIdle(one.transition) && rested.has(stateName(one.node)))
-    .map(({ name }) => name);
+  const { failures } = search;
   const list = (heading: string, items: readonly string[]) =>
     // After a failure, most gaps are its consequences.
     items.length === 0 || failures.size > 0 ? [] : [`${heading} ${inWords(shorten(items), 'and')}.`];
@@ -121,7 +137,10 @@ export function formatReport(search: Search, { states, unhandled, cutOff, mutate
   return [
     ...shorten(invariantsFirst.map((failure) => formatFailure(search, failure))),
     ...list('No path reaches', states),
-    ...list('No path takes', search.isRecording ? untaken.map((name) => `"${name}"`) : []),
+    ...list(
+      'No path takes',
+      untaken.map((name) => `"${name}"`),
+    ),
     ...[...unhandled, ...(cutOff ? [cutOff.text] : [])].map(
       (text) => `${text[0]!.toUpperCase()}${text.slice(1)}.`,
     ),
@@ -150,21 +169,31 @@ function formatFailure(search: Search, { text, step, cause }: Failure): string {
   return `${message}\nafter: ${search.nameOf(step)}${end}${place ? `\nthrown ${place}` : ''}`;
 }
 
+function withoutEmpty(options: object) {
+  return Object.entries(options).filter(([, value]) => Object.keys(value).length > 0);
+}
+
 function formatOptions({ model }: Search, maxValues: object): string[] {
-  const withoutEmpty = (options: object) =>
-    Object.entries(options).filter(([, value]) => Object.keys(value).length > 0);
   const stubs = withoutEmpty(stubsFor(model.machine));
   const examples = inferExamples(model);
   const lines = [
     ...(stubs.length > 0 ? [`machine: machine.provide(${toSource(Object.fromEntries(stubs), '  ')})`] : []),
-    ...withoutEmpty({ ...examples, maxValues }).map(([name, value]) => `${name}: ${toSource(value, '  ')}`),
+    ...withoutEmpty({ ...examples, maxValues }).map(
+      ([name, value]) =>
+        `${name in model ? `// Merge this with your ${name}.\n  ` : ''}${name}: ${toSource(value, '  ')}`,
+    ),
   ];
   if (lines.length === 0) return [];
   const heading =
     stubs.length + withoutEmpty(examples).length > 0
-      ? 'The machine needs examples. Add these options to pathsOf({ machine }), and fill in realistic values:'
-      : 'Add this option to pathsOf({ machine }):';
-  return [heading, `{\n${lines.map((line) => `  ${line},\n`).join('')}}`];
+      ? 'The machine needs examples. Add these options to pathsOf({ machine }), and fill in realistic values.'
+      : 'Add this option to pathsOf({ machine }).';
+  const warning =
+    ' Each number in maxValues must exceed the limits that guards and invariants have for its field.';
+  return [
+    heading + (Object.keys(maxValues).length > 0 ? warning : ''),
+    `{\n${lines.map((line) => `  ${line},\n`).join('')}}`,
+  ];
 }
 
 const MAX_INLINE_LENGTH = 80;

@@ -36,7 +36,7 @@ export function eventsIn<M extends AnyStateMachine>(
     to: `#${target?.[0]?.id}`,
   }));
   const { timers } = pendingOf(snapshot);
-  const delays = timers.running.filter(({ id }) => timers.fire(id) !== null).map(({ id }) => ({ type: id }));
+  const delays = timers.running.filter(({ id }) => timers.canFire(id)).map(({ id }) => ({ type: id }));
   const ends = [...listResults(model, snapshot, descriptors), ...delays, ...routes].filter(
     ({ type }) => !known.has(type),
   );
@@ -59,6 +59,7 @@ function listSentEvents(
     sampleTypes.includes(type) || !(type.startsWith('xstate.') || type.endsWith('*'));
   const types = descriptors.flatMap((descriptor) => {
     if (descriptor !== '*' && !descriptor.endsWith('.*')) return [descriptor];
+    // A spawned actor without an implementation leaves only its id.
     const named = [...machine.events, ...sampleTypes].filter((type) => matches(descriptor, type));
     // A machine with samples for this wildcard may need their data.
     const hasOwnSample = named.some((type) => !machine.events.includes(type));
@@ -104,7 +105,7 @@ export function createFailure(actor: string): Error {
 }
 
 /**
- * The ends of the running children, and of the actors that a transition names. A promise can always fail. Another actor
+ * The ends of the running children. A promise can always fail. Another actor
  * fails only if the machine handles that, or if `errors` has an example.
  */
 function listResults(
@@ -114,7 +115,7 @@ function listResults(
 ): Event[] {
   const children = listChildren(snapshot);
   const named = [...new Set(descriptors.flatMap((type) => endedChildOf(type) ?? []))]
-    .filter((id) => !children.some((child) => child.id === id))
+    .filter((id) => id in snapshot.children && !children.some((child) => child.id === id))
     .map((id): Child => ({ id, name: id }));
   const isHandled = (type: string) => descriptors.some((one) => matches(one, type));
   const { ended } = pendingOf(snapshot);
@@ -123,8 +124,7 @@ function listResults(
     if (ended.includes(actorId)) return [];
     const [done, failed] = [`xstate.done.actor.${actorId}`, `xstate.error.actor.${actorId}`];
     // An actor without an implementation counts as a promise if the machine waits for its result.
-    const isPromise = () =>
-      logic ? detectInvocationKind(logic) === 'promise' : isHandled(done) && !named.includes(child);
+    const isPromise = () => (logic ? detectInvocationKind(logic) === 'promise' : isHandled(done));
     const results = isHandled(done) ? (findExamples(outputs, child) ?? [undefined]) : [];
     const reasons =
       findExamples(errors, child) ?? (isHandled(failed) || isPromise() ? [createFailure(name)] : []);

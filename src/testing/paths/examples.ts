@@ -119,8 +119,7 @@ function probe(model: AnyModel, input: Placeholder, placeholders: Placeholders):
       if (size < MAX_CONTEXTS && values.characters < MAX_CHARACTERS)
         contexts.set(place, known.add(JSON.stringify(values.numbersOf(snapshot.context))));
       const isNovel = tried.size > before || decisions.length > 0 || queue.length === 0;
-      const state = withPending(snapshot, { ...pending, timers: pending.timers.widen() });
-      if (isNovel || known.size > size) queue.push({ state, isNovel });
+      if (isNovel || known.size > size) queue.push({ state: snapshot, isNovel });
     } catch {
       // The machine may reject a placeholder, or a forced guard may have protected this step.
     }
@@ -146,13 +145,23 @@ function probe(model: AnyModel, input: Placeholder, placeholders: Placeholders):
     queue.length = 0;
   }
 
-  for (const one of model.inputs ?? [input.value]) explore(() => recorder.start(one));
+  for (const one of model.inputs ?? [input.value])
+    explore(() => ({ snapshot: withSpreadInput(recorder.start(one).snapshot, input, model.machine) }));
   // A step that throws may hide the states behind it.
   for (const node of statesOf(recorder.machine.root)) {
     if (visited.has(node) || node.type !== 'atomic') continue;
     const value = pathToStateValue(node.path);
     explore(() => ({ snapshot: recorder.machine.resolveState({ value, context: context ?? {} }) }));
   }
+}
+
+/** If a machine copies its whole input, takes the context fields that its source names, but lacks, from that input. */
+function withSpreadInput(first: AnyMachineSnapshot, input: Placeholder, machine: AnyStateMachine) {
+  if (!input.isSpread) return first;
+  const context = { ...first.context };
+  for (const [, field = ''] of sourceOf([machine]).matchAll(/\bcontext\d*\.(\w+)/g))
+    if (!(field in context)) context[field] = Object(input.value)[field];
+  return withPending({ ...first, context }, pendingOf(first));
 }
 
 /** Adds the missing implementations, and makes each computed delay a number. XState would not wait for a placeholder. */

@@ -38,8 +38,9 @@ export type Paths<M extends AnyStateMachine> = {
   readonly cutOff: string | null;
   /**
    * The states of the chart in which no path ends, such as `cart.paying`. Often a guard needs an event with data. States
-   * in which the machine cannot wait are not listed. They are followed by a sentence for each request whose failure stops
-   * the machine, and by `cutOff`. So an empty list always means that the search was complete.
+   * in which the machine cannot wait are not listed. If all are reached, but examples are missing, it lists the
+   * transitions that no path takes. They are followed by a sentence for each request whose failure stops the machine,
+   * and by `cutOff`. So an empty list always means that the search was complete.
    */
   readonly unreached: readonly string[];
   /**
@@ -81,7 +82,7 @@ export function pathsOf<M extends AnyStateMachine>(
   checkModel(model);
   const search = withFixedReadings(() => withoutConsole(() => new Search(model)));
   checkNames(search);
-  const gaps = findGaps(search);
+  const gaps = withFixedReadings(() => findGaps(search));
   let report: string | undefined;
   const getReport = () => (report ??= withFixedReadings(() => formatReport(search, gaps)));
   const [failure] = search.failures.values();
@@ -95,7 +96,12 @@ export function pathsOf<M extends AnyStateMachine>(
     states: search.states,
     paths: selectPaths(search).map((visit) => toPath<M>(search, visit)),
     cutOff: gaps.cutOff?.text ?? null,
-    unreached: [...gaps.states, ...gaps.unhandled, ...(gaps.cutOff ? [gaps.cutOff.text] : [])],
+    unreached: [
+      ...gaps.states,
+      ...gaps.lackingExamples,
+      ...gaps.unhandled,
+      ...(gaps.cutOff ? [gaps.cutOff.text] : []),
+    ],
     get report() {
       return getReport();
     },
@@ -103,12 +109,12 @@ export function pathsOf<M extends AnyStateMachine>(
 }
 
 /** The paths of a search, ordered by input. Each input has at least one. */
-function selectPaths({ paths, visits, isCutOff }: Search): Visit[] {
+function selectPaths({ paths, visits, isCutOff, farthest: ends }: Search): Visit[] {
   return visits
     .filter(({ via }) => via === null)
     .flatMap((start) => {
       const own = paths.filter(({ input }) => input === start.input);
-      const farthest = isCutOff ? start : visits.findLast(({ input }) => input === start.input)!;
+      const farthest = isCutOff ? start : ends[start.input]!;
       const isIncluded = own.some(({ via }) => via === farthest.via || farthest === start);
       return isIncluded ? own : [...own, farthest];
     });

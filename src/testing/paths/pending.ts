@@ -1,4 +1,5 @@
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import type { SeededValues } from './seeds.ts';
 import { Timers } from './timers.ts';
 
 /** What an actor knows beyond its snapshot. */
@@ -7,12 +8,13 @@ export type Pending = {
   readonly timers: Timers;
   /** The ids of the children that have ended, and that the machine has not stopped yet. */
   readonly ended: readonly string[];
+  readonly seeded: SeededValues;
 };
 
 /** An action as XState passes it to the executor. */
 export type ResolvedAction = { readonly type: string; readonly params: unknown };
 
-const NOTHING: Pending = { timers: Timers.NONE, ended: [] };
+const NOTHING: Pending = { timers: Timers.NONE, ended: [], seeded: [] };
 const bySnapshot = new WeakMap<object, Pending>();
 
 export function pendingOf(snapshot: unknown): Pending {
@@ -37,9 +39,10 @@ export function trackPending(
   event: AnyEventObject,
   actions: readonly ResolvedAction[],
   after: AnyMachineSnapshot,
+  seeded: SeededValues,
 ): AnyMachineSnapshot {
   const pending = pendingOf(before);
-  let timers = pending.timers.fire(event.type) ?? pending.timers.cancel(event.type);
+  let timers = pending.timers.fire(event.type);
   let ended = pending.ended.concat(endedChildOf(event.type) ?? []);
   for (const { type, params } of actions) {
     if (type === 'xstate.cancel') timers = timers.cancel(Object(params).sendId);
@@ -55,6 +58,6 @@ export function trackPending(
       ? after._nodes.some(({ invoke }) => invoke.some((one) => one.id === id))
       : after.children[id] === before?.children[id];
   ended = [...new Set(ended.filter(remains))].sort();
-  if (pending === NOTHING && timers.running.length === 0 && ended.length === 0) return after;
-  return withPending(after, { timers: timers === pending.timers ? timers : timers.wait(), ended });
+  if (pending === NOTHING && timers.running.length + ended.length + seeded.length === 0) return after;
+  return withPending(after, { timers: timers === pending.timers ? timers : timers.wait(), ended, seeded });
 }

@@ -43,6 +43,11 @@ export class Placeholder {
     return this.#kind !== 'unknown' || this.fields.size > 0;
   }
 
+  /** Whether the machine has copied all fields, which does not show their names. */
+  get isSpread(): boolean {
+    return this.#kind === 'object';
+  }
+
   /** An object with the known fields, and with a placeholder for any other that is read. */
   extend<T extends object>(known: T): T {
     const isUnknown = (field: string | symbol): field is string =>
@@ -58,8 +63,10 @@ export class Placeholder {
     const inner = (field: string) => this.fields.get(field)?.toExample(choose);
     const chosen = choose(this.#name);
     if (this.#kind === 'function') return () => inner(RESULT);
-    if (this.#kind === 'list' || this.#kind === 'sequence') return [inner(ITEM) ?? chosen];
-    if (this.#kind === 'string') return typeof chosen === 'string' ? chosen : `text${chosen}`;
+    const seemsList = this.fields.get(ITEM)?.isUsed || /[^s]s$|^output$/.test(this.#name);
+    if (this.#kind === 'list' || (this.#kind === 'sequence' && seemsList)) return [inner(ITEM) ?? chosen];
+    if (this.#kind === 'string' || this.#kind === 'sequence')
+      return typeof chosen === 'string' ? chosen : `text${chosen}`;
     if (this.#kind === 'number' || !this.isUsed) return chosen;
     return Object.fromEntries([...this.fields.keys()].map((field) => [field, inner(field)]));
   }
@@ -100,7 +107,11 @@ export class Placeholder {
     }
     owner.fields.delete(name);
     if (has({})) return Object(1)[name](...args);
-    if (has([])) return Object(owner.#asList(has('') ? 'sequence' : 'list'))[name](...args);
+    if (has([])) {
+      const list = owner.#asList(has('') ? 'sequence' : 'list');
+      // The later uses of a part show whether the whole is a string.
+      return name === 'slice' ? owner.value : Object(list)[name](...args);
+    }
     owner.#infer(has('') ? 'string' : 'number');
     return Object(has('') ? 'text' : 1)[name](...args);
   }

@@ -34,10 +34,12 @@ export const DEFAULT_MAX_STATES = 20_000;
  * The work for each of `maxStates`, in characters of serialized states. It ends the search of a machine with many events
  * or a growing list. A limit on time would give other tests on another computer.
  */
-const WORK_PER_STATE = 1500;
+const WORK_PER_STATE = 1200;
 const WORK_PER_MICROSTEP = 400;
-/** After so many returns to a known state with other times, the search keeps only the order of its timers. */
-const MAX_EXACT_ZONES = 1000;
+const WORK_PER_CHILD = 100;
+const WORK_PER_ZONE = 5;
+/** After so many returns to a known state with other times, the search merges the zones of each state. */
+const MAX_EXACT_ZONES = 500;
 const MAX_NAMED_EVENTS = 40;
 
 /** A breadth-first search of a model. The constructor runs it. */
@@ -48,6 +50,8 @@ export class Search {
   readonly visits: Visit[] = [];
   /** The paths that end with something new: a transition, a guard's result, a state or an example. With `all`, every path. */
   readonly paths: Visit[] = [];
+  /** The last new state for each input. */
+  readonly farthest: Visit[] = [];
   readonly taken = new Set<NamedTransition>();
   /** The names of the states in which the machine has waited. */
   readonly rested = new Set<string>();
@@ -63,7 +67,8 @@ export class Search {
   readonly #stepper: PureStepper<AnyStateMachine>;
   readonly #inputs: readonly unknown[];
   readonly #maxStates: number;
-  readonly #known = new Map<string, { readonly ended: string; readonly timers: Timers }[]>();
+  /** The zones of each state, by its running timers and ended children. */
+  readonly #known = new Map<string, Map<string, readonly Timers[]>>();
   /** The visits whose last step did something new. */
   readonly #novel = new Set<Visit>();
   /** The context of each visit, as it was when the search found it. Empty with `serialize`. */
@@ -135,7 +140,8 @@ export class Search {
     for (const from of this.visits) {
       // Beyond its limit, the search goes on only where it has found something new, to cover the rest of the chart.
       this.isCutOff ||=
-        this.#work + this.values.characters > Math.max(this.#maxStates, DEFAULT_MAX_STATES) * WORK_PER_STATE;
+        this.#work + 2 * this.values.characters >
+        Math.max(this.#maxStates, DEFAULT_MAX_STATES) * WORK_PER_STATE;
       if (this.isCutOff && !this.#novel.has(from)) continue;
       for (const { id, name } of listChildren(from.state)) this.actorNames.add(id).add(name);
       const possible = eventsIn(this.model, from.state);
@@ -159,6 +165,7 @@ export class Search {
   #compute(step: Step): AnyMachineSnapshot | null {
     const { via } = step;
     this.#goals = [];
+    this.#work += WORK_PER_CHILD * Object.keys(via?.from.state.children ?? {}).length;
     try {
       if (via === null) return this.#stepper.start(this.inputOf(step)).snapshot;
       return this.#stepper.step(via.from.state, via.event).snapshot;
@@ -220,17 +227,22 @@ export class Search {
     const { serialize, maxValues } = this.model;
     const numbers = serialize ? null : this.values.numbersOf(state.context, maxValues);
     const key = `${input} ${serialize ? serialize(state) : serializeControlState(state) + JSON.stringify(numbers)}`;
-    const known = this.#known.get(key) ?? [];
-    if (this.isRecording || known.length === 0) this.#work += key.length;
+    const known = this.#known.get(key) ?? new Map<string, readonly Timers[]>();
     const pending = pendingOf(state);
-    const ended = pending.ended.join();
-    if (known.some((one) => one.ended === ended && one.timers.includes(pending.timers))) return null;
-    this.isCutOff ||= known.length === 0 && this.states >= this.#maxStates;
+    const variant = `${pending.timers.running.map(({ id }) => id)} ${pending.ended}`;
+    const zones = known.get(variant) ?? [];
+    if (this.isRecording || known.size === 0) this.#work += key.length + WORK_PER_ZONE * zones.length;
+    if (zones.some((zone) => zone.includes(pending.timers))) return null;
+    this.isCutOff ||= known.size === 0 && this.states >= this.#maxStates;
     if (this.isCutOff && !isNovel) return null;
-    const isExact = known.length === 0 || this.visits.length - this.states < MAX_EXACT_ZONES;
-    const timers = isExact ? pending.timers : pending.timers.widen();
-    const added = isExact ? visit : { ...visit, state: withPending(state, { ...pending, timers }) };
-    this.#known.set(key, [...known, { ended, timers }]);
+    const all = [...zones, pending.timers];
+    const isExact = zones.length === 0 || this.visits.length - this.states < MAX_EXACT_ZONES;
+    const merged = isExact ? null : all.reduce((wide, zone) => wide.widen(zone));
+    const added = merged
+      ? { ...visit, state: withPending(state, { ...pending, timers: merged.wait() }) }
+      : visit;
+    this.#known.set(key, known.set(variant, merged ? [merged] : all));
+    if (known.size === 1 && zones.length === 0) this.farthest[input] = added;
     if (numbers !== null && !this.#contexts.has(state.context)) this.#contexts.set(state.context, numbers);
     this.visits.push(added);
     return added;

@@ -89,11 +89,15 @@ function serializeExactly(root: unknown): string {
   return serialize(root);
 }
 
+export function isActor(value: object): value is AnyActorRef {
+  return Object.hasOwn(value, 'sessionId') && 'getSnapshot' in value;
+}
+
 function listParts(value: object): readonly unknown[] {
   if (Array.isArray(value) || value instanceof Set || value instanceof Map) return [...value];
   if (value instanceof URLSearchParams) return [...value];
   // The fields of an actor lead to its whole system.
-  if (Object.hasOwn(value, 'sessionId') && 'getSnapshot' in value) return [nameOf(value as AnyActorRef)];
+  if (isActor(value)) return [nameOf(value)];
   if ('toJSON' in value && typeof value.toJSON === 'function') return [value.toJSON()];
   const fields = [...Object.keys(value), ...Object.values(value)];
   if (value instanceof Error || value instanceof RegExp) return [String(value), ...fields];

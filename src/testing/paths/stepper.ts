@@ -15,7 +15,8 @@ import { createSeededReadings, withReadings } from '../../host/virtual-globals.t
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import { type ChartStep, createStepper, type Stepper } from '../../runtime/step.ts';
 import { statesOf, typeName } from './names.ts';
-import { type ResolvedAction, trackPending } from './pending.ts';
+import { pendingOf, type ResolvedAction, trackPending } from './pending.ts';
+import { findFreeSeed, recordSeed } from './seeds.ts';
 
 export type PureStepper<M extends AnyStateMachine> = Pick<Stepper<M>, 'start' | 'step'>;
 type OnMicrostep = (microstep: InspectedMicrostepEvent) => void;
@@ -23,12 +24,9 @@ type OnMicrostep = (microstep: InspectedMicrostepEvent) => void;
 /** 2030-01-01T00:00Z. Machines often test whether a timestamp is set, so it is not 0. */
 const FIXED_TIME_MS = 1_893_456_000_000;
 
-/** Calls a function while time stands still. Each call gets the same sequence of random numbers. */
-export function withFixedReadings<T>(run: () => T): T {
-  return withReadings(
-    createSeededReadings(FIXED_TIME_MS, () => 1),
-    run,
-  );
+/** Calls a function while time stands still. Its random numbers come from the seed. */
+export function withFixedReadings<T>(run: () => T, seed = () => 0): T {
+  return withReadings(createSeededReadings(FIXED_TIME_MS, seed), run);
 }
 
 /** Steps a chart of this project through its stepper, as in a node, and any other with `createXStateStepper`. */
@@ -98,10 +96,16 @@ export function createXStateStepper<M extends AnyStateMachine>(
       stopChild() {},
       actionExecutor: (action) => void actions.push(action),
     };
-    const after = withFixedReadings(() => compute(scope));
+    let { seeded } = pendingOf(before);
+    let seed: number | undefined;
+    const after = withFixedReadings(
+      () => compute(scope),
+      () => (seed ??= findFreeSeed(seeded, before)),
+    );
+    if (seed !== undefined) seeded = recordSeed(seeded, seed, before, after);
     const emits = actions.filter(({ type }) => type === 'xstate.emit');
     return {
-      snapshot: trackPending(before, event, actions, after) as SnapshotFrom<M>,
+      snapshot: trackPending(before, event, actions, after, seeded) as SnapshotFrom<M>,
       effects: emits.map(({ params }): EmittedFrom<M> => Object(params).event),
     };
   }

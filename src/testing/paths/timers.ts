@@ -6,11 +6,8 @@
 
 export type Timer = { readonly id: string; readonly delayMs: number };
 
-/** Whether a timer fires only after an older one with no longer a delay. `running` is ordered by start. */
-export function waitsForOlder(running: readonly Timer[], id: string): boolean {
-  const index = running.findIndex((timer) => timer.id === id);
-  return running.some(({ delayMs }, other) => other < index && delayMs <= running[index]!.delayMs);
-}
+/** `older` has the ids of the running timers that have certainly started before this one. They win a tie. */
+type RunningTimer = Timer & { readonly older: readonly string[] };
 
 /** `[i][j]` is the maximum of time `i` minus time `j`, in ms. Time 0 is now, and time `i + 1` is when timer `i` is due. */
 type Bounds = readonly (readonly number[])[];
@@ -18,11 +15,11 @@ type Bounds = readonly (readonly number[])[];
 /** The running timers of an actor, and what is known about their due times. Immutable. */
 export class Timers {
   static readonly NONE = new Timers([], [[0]]);
-  /** Ordered by start. */
-  readonly running: readonly Timer[];
+  /** Ordered by id. */
+  readonly running: readonly RunningTimer[];
   readonly #bounds: Bounds;
 
-  private constructor(running: readonly Timer[], bounds: Bounds) {
+  private constructor(running: readonly RunningTimer[], bounds: Bounds) {
     this.running = running;
     this.#bounds = bounds;
   }
@@ -31,24 +28,39 @@ export class Timers {
   start({ id, delayMs: givenMs }: Timer): Timers {
     if (givenMs === Number.POSITIVE_INFINITY) return this;
     const delayMs = Math.max(0, Math.trunc(givenMs)) || 0;
-    const rows = this.#bounds.map((row) => [...row, row[0]! - delayMs]);
-    return new Timers([...this.running, { id, delayMs }], [...rows, rows[0]!.map((ms) => ms + delayMs)]);
+    const older = this.running.map((timer) => timer.id);
+    const index = older.filter((other) => other < id).length;
+    const rows = this.#bounds.map((row) => row.toSpliced(index + 1, 0, row[0]! - delayMs));
+    const own = rows[0]!.map((ms) => ms + delayMs);
+    return new Timers(
+      this.running.toSpliced(index, 0, { id, delayMs, older }),
+      rows.toSpliced(index + 1, 0, own),
+    );
   }
 
   cancel(id: string): Timers {
-    const index = this.running.findIndex((timer) => timer.id === id);
-    if (index < 0) return this;
-    const bounds = this.#bounds.toSpliced(index + 1, 1).map((row) => row.toSpliced(index + 1, 1));
-    return new Timers(this.running.toSpliced(index, 1), bounds);
+    const due = this.#timeOf(id);
+    if (due === 0) return this;
+    const others = this.running
+      .toSpliced(due - 1, 1)
+      .map((timer) => ({ ...timer, older: timer.older.filter((other) => other !== id) }));
+    return new Timers(
+      others,
+      this.#bounds.toSpliced(due, 1).map((row) => row.toSpliced(due, 1)),
+    );
   }
 
-  /** The other timers at the moment when this one fires; null if it cannot be the next. The older timer wins a tie. */
-  fire(id: string): Timers | null {
-    const due = this.running.findIndex((timer) => timer.id === id) + 1;
-    if (due === 0 || waitsForOlder(this.running, id)) return null;
-    const row = this.#bounds[due]!.map((ms, other) => Math.min(ms, other > 0 && other < due ? -1 : 0));
-    const bounds = tighten(this.#bounds.with(due, row));
-    return bounds[due]![due]! < 0 ? null : new Timers(this.running, bounds).cancel(id);
+  /** Whether a timer can be the next to fire. */
+  canFire(id: string): boolean {
+    const due = this.#timeOf(id);
+    return due > 0 && this.#boundsOfNext(due).every((ms, other) => ms + this.#bounds[other]![due]! >= 0);
+  }
+
+  /** The other timers at the moment when this one fires. */
+  fire(id: string): Timers {
+    if (!this.canFire(id)) return this.cancel(id);
+    const due = this.#timeOf(id);
+    return new Timers(this.running, tighten(this.#bounds.with(due, this.#boundsOfNext(due)))).cancel(id);
   }
 
   /** Lets any amount of time pass, until the first timer is due. */
@@ -57,22 +69,48 @@ export class Timers {
     return new Timers(this.running, tighten(this.#bounds.with(0, Array(this.#bounds.length).fill(0))));
   }
 
-  /** Forgets all but the order in which the timers have started. The result includes this zone. */
-  widen(): Timers {
-    return this.running.reduce((timers, timer) => timers.start(timer).wait(), Timers.NONE);
+  /**
+   * A zone that includes this one and another with the same timers. It keeps only the bounds that hold in both, so that
+   * repeated widening ends soon (Cousot and Cousot, "Abstract Interpretation", 1977, section 9).
+   */
+  widen(other: Timers): Timers {
+    const running = this.running.map(({ id, delayMs, older }, index) => ({
+      id,
+      delayMs: Math.max(delayMs, other.running[index]!.delayMs),
+      older: older.filter((one) => other.running[index]!.older.includes(one)),
+    }));
+    const bounds = this.#bounds.map((row, i) =>
+      row.map((ms, j) => {
+        const otherMs = other.#bounds[i]![j]!;
+        if (otherMs <= ms) return ms;
+        return otherMs <= 0 ? Math.sign(otherMs) : running[i - 1]!.delayMs;
+      }),
+    );
+    return new Timers(running, bounds);
   }
 
-  /** Whether the same timers run in both zones, and all times of the other one are possible in this one. */
+  /** Whether all times of another zone with the same timers are possible in this one. */
   includes(other: Timers): boolean {
     return (
-      this.running.length === other.running.length &&
-      this.running.every(({ id }, index) => id === other.running[index]!.id) &&
-      this.#bounds.every((row, i) => row.every((ms, j) => ms >= other.#bounds[i]![j]!))
+      this.#bounds.every((row, i) => row.every((ms, j) => ms >= other.#bounds[i]![j]!)) &&
+      this.running.every(({ older }, index) => older.every((id) => other.running[index]!.older.includes(id)))
     );
+  }
+
+  /** The index of a timer's due time in the bounds; 0 if it is not running. */
+  #timeOf(id: string): number {
+    return this.running.findIndex((timer) => timer.id === id) + 1;
+  }
+
+  /** The row of a timer that is due now, and strictly before all older ones. */
+  #boundsOfNext(due: number): number[] {
+    const { older } = this.running[due - 1]!;
+    const limits = [0, ...this.running.map(({ id }) => (older.includes(id) ? -1 : 0))];
+    return this.#bounds[due]!.map((ms, other) => Math.min(ms, limits[other]!));
   }
 }
 
-/** Derives all implied bounds, by the Floyd-Warshall algorithm. A contradiction leaves a negative number on the diagonal. */
+/** Derives all implied bounds, by the Floyd-Warshall algorithm. */
 function tighten(given: Bounds): Bounds {
   const bounds = given.map((row) => [...row]);
   for (const [k, via] of bounds.entries())

@@ -75,8 +75,8 @@ it('the suite is small, and has the most distant state', () => {
 });
 
 it('time and randomness are fixed, also when a path is taken again', () => {
-  const stamp = () => [Date.now(), new Date(), performance.now(), Math.random(), crypto.randomUUID()];
-  const machine = createMachine({ context: { stamp: {} }, on: { edit: { actions: assign({ stamp }) } } });
+  const stamp = () => [Date.now(), new Date(), performance.now(), Math.random(), crypto.randomUUID()].join();
+  const machine = createMachine({ context: { stamp: '' }, on: { edit: { actions: assign({ stamp }) } } });
   const globals = [Date, Math.random, console];
   const { states, paths } = pathsOf(machine);
   expect([states, Date, Math.random, console]).toEqual([2, ...globals]);
@@ -87,6 +87,51 @@ it('time and randomness are fixed, also when a path is taken again', () => {
       ({ after }) =>
         expect(after.context).toEqual(paths[0]!.state.context),
   );
+});
+
+it('the items of a list get different random ids, out of finitely many', () => {
+  const machine = createMachine({
+    context: { ids: [] as string[] },
+    on: {
+      add: {
+        guard: ({ context }) => context.ids.length < 3,
+        actions: assign({ ids: ({ context }) => [...context.ids, crypto.randomUUID()] }),
+      },
+      remove: { actions: assign({ ids: ({ context }) => context.ids.slice(1) }) },
+    },
+  });
+  const { report } = pathsOf({
+    machine,
+    invariants: { unique: ({ context: { ids } }) => new Set(ids).size === ids.length },
+  });
+  expect(report).toBe('');
+});
+
+it('the proposed bounds do not hide a broken invariant', () => {
+  const machine = createVending(Number.POSITIVE_INFINITY);
+  const model = paste({ machine, maxStates: 500, invariants: { few: ({ context }) => context.ones <= 5 } });
+  expect(() => pathsOf(model)).toThrow('"few" does not hold');
+});
+
+it('a transition that lacks an example is unreached, and gets one of the right type', () => {
+  const machine = createMachine({
+    context: ({ input }) => ({ ...Object(input) }),
+    on: {
+      rename: {
+        guard: ({ context, event }) => event.name?.slice(0, 9).trim().length > context.least,
+        actions() {},
+      },
+    },
+  });
+  expect(pathsOf(machine).unreached).toEqual(['(root) rename']);
+  expect(pathsOf(paste({ machine })).unreached).toEqual([]);
+});
+
+it('a child does not end before it is spawned', () => {
+  expect(
+    pathsOf(createMachine({ initial: 'a', states: { a: { on: { 'xstate.done.actor.job': 'b' } }, b: {} } }))
+      .unreached,
+  ).toEqual(['b']);
 });
 
 it('objects of the config keep their identity', () => {

@@ -184,7 +184,7 @@ describe('the paths of a machine with actors and delays', () => {
       states: {
         a: { on: { 'mouse.*': 'b' } },
         b: { on: { '*': { guard: ({ event }) => event.key === 'x', target: 'c' } } },
-        c: { on: { 'xstate.done.actor.child': 'd' } },
+        c: { entry: spawnChild(createMachine({}), { id: 'child' }), on: { 'xstate.done.actor.child': 'd' } },
         d: {},
       },
     });

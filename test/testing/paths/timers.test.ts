@@ -34,6 +34,32 @@ it('a timer whose guard was false does not fire again', () => {
   expect(pathsOf({ machine, all: true }).paths.map(({ name }) => name)).toEqual(['after 5 ms']);
 });
 
+it('merged zones keep the order of timers that start together', () => {
+  const every = (ms: number) => ({
+    initial: 'a',
+    states: { a: { after: { [ms]: { target: 'a', reenter: true } } } },
+  });
+  const asking = { after: { 5000: 'late' }, initial: 'a', states: { a: { after: { 700: '#idle' } } } };
+  const job = {
+    initial: 'idle',
+    states: { idle: { id: 'idle', after: { 300: 'asking' } }, asking, late: {} },
+  };
+  const machine = createMachine({
+    type: 'parallel',
+    states: { tick: every(1000), refresh: every(600_000), job },
+  });
+  expect(pathsOf(machine).unreached).toEqual(['job.late']);
+});
+
+it('the orders of many independent timers do not cut the search off', () => {
+  const toasts = [...'abcdefg'].map((name) => [
+    name,
+    { initial: 'off', states: { off: { on: { [name]: 'on' } }, on: { after: { 3000: 'off' } } } },
+  ]);
+  const machine = createMachine({ type: 'parallel', states: Object.fromEntries(toasts) });
+  expect(pathsOf(machine)).toMatchObject({ states: 128, unreached: [] });
+});
+
 /** The state values of a real actor, which may get `poke` at each millisecond, also between two timers. */
 function exploreRealActor(machine: AnyStateMachine): Set<string> {
   const values = new Set<string>();

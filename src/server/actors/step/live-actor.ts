@@ -56,8 +56,8 @@ export type StepContext = {
   readonly findOverrun?:
     | (() => { readonly reason: string; readonly stack?: string | undefined } | null)
     | undefined;
-  /** Receives the key of each timer that the step starts. The model checker needs their order. */
-  readonly onTimer?: (key: string) => void;
+  /** Receives each timer that the step starts. The model checker needs their order. */
+  readonly onTimer?: (key: string, delayMs: number) => void;
   /** Receives the output of XState's `log` action. */
   log(name: string, text: string): void;
   /**
@@ -491,7 +491,7 @@ export class LiveActor implements xstate.SystemHost, Refs {
     else delete this.findDelayedEvents(source)?.[timer.key];
     this.#shadowTimers(timer);
     this.#newTimers.push(timer);
-    this.#context.onTimer?.(timer.key);
+    this.#context.onTimer?.(timer.key, ms);
     this.timers.splice(this.timers.findLastIndex(({ dueMs }) => dueMs <= timer.dueMs) + 1, 0, timer);
   }
 

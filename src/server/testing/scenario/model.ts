@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
 import type { Model, Sent } from '../../../testing/model-check/model.ts';
-import { waitsForOlder } from '../../../testing/paths/timers.ts';
+import { Timers } from '../../../testing/paths/timers.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';
@@ -146,8 +146,10 @@ function pendingIn(
   };
   for (const [name, { row, timers: running = [] }] of Object.entries(actors)) {
     const { timers = [], suspended } = parseDetails(row);
+    // Only the order of the starts is known. Sums of delays decide nothing, because an outage makes timers late.
+    const zone = running.reduce((earlier, timer) => earlier.start(timer).wait(), Timers.NONE);
     for (const { key, id = key } of suspended === undefined ? timers : [])
-      if (!waitsForOlder(running, key)) add(name, { type: TIMER, id }, { type: 'timer', key });
+      if (zone.canFire(key)) add(name, { type: TIMER, id }, { type: 'timer', key });
     for (const child of listInvocations(row)) {
       for (const result of scenario.listResults(child, typeOf(scenario, name).machine)) {
         const type = `xstate.${'output' in result ? 'done' : 'error'}.actor.${child.id}`;
@@ -176,8 +178,8 @@ function linkOf({ from, to }: OutboxMessage): string {
 /** The world after a step; null if nothing changes. @throws Error when the step fails, and that is a finding */
 function after(scenario: Scenario, world: ScenarioWorld, { name, cause }: Happening): ScenarioWorld | null {
   const before = world.actors[name];
-  const started = (before?.timers ?? []).map(({ id }) => id);
-  const onTimer = (key: string) => void started.push(key);
+  const started = new Map<string, number>();
+  const onTimer = (key: string, delayMs: number) => void started.set(key, delayMs);
   const result = step(scenario.types, name, before?.row ?? null, cause, { ...STILL, onTimer });
   const { row, emitted = '[]', sent = [] } = writesOf(result);
   const { failure, event } = result;
@@ -193,9 +195,11 @@ function after(scenario: Scenario, world: ScenarioWorld, { name, cause }: Happen
     scenario.guess === null
       ? observe(scenario, name, before, row, emitted)
       : { row, visited: [], emitted: {} };
-  // Time stands at 0, so a timer is due at its delay. Sums of delays decide nothing, because an outage makes timers late.
-  const timers = (parseDetails(row).timers ?? [])
-    .map(({ key, dueMs }) => ({ id: key, delayMs: dueMs }))
-    .sort((a, b) => started.lastIndexOf(a.id) - started.lastIndexOf(b.id));
+  // The row lists its timers by due time, which is the order of those that have started together.
+  const keys = (parseDetails(row).timers ?? []).map(({ key }) => key);
+  const timers = [
+    ...(before?.timers ?? []).filter(({ id }) => keys.includes(id) && !started.has(id)),
+    ...keys.filter((id) => started.has(id)).map((id) => ({ id, delayMs: started.get(id)! })),
+  ];
   return { actors: { ...world.actors, [name]: { ...observed, timers } }, outbox };
 }

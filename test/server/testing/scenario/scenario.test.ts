@@ -268,6 +268,16 @@ it.each([
   expect(check(model).verdict).toBe(verdict);
 });
 
+it('of two timers that start in one step, the shorter fires first', () => {
+  const asking = { after: { 5000: 'late' }, initial: 'a', states: { a: { after: { 1000: '#job.done' } } } };
+  const job = createMachine({ id: 'job', initial: 'asking', states: { asking, late: {}, done: {} } });
+  const model = scenario({
+    actors: { job },
+    properties: [always('in time', (now) => !now.job.matches('late'))],
+  });
+  expect(check(model).verdict).toBe('holds');
+});
+
 it('refuses an unknown option', () => {
   expect(() => scenario({ actors: { order }, input: 1 } as never)).toThrow('scenario has no option "input"');
   expect(() => scenario({ actors: { order: { machine: order, inputs: [] } } })).toThrow('no option "inputs"');
