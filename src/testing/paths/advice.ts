@@ -3,7 +3,7 @@ import type { AnyStateNode } from 'xstate';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, formatNumber, innerFrames, truncated } from '../../util/format.ts';
 import { inWords } from '../../util/usage.ts';
-import { dataText } from './events.ts';
+import { dataText, listUnusedExamples } from './events.ts';
 import { inferExamples, stubsFor } from './examples.ts';
 import { type ChartTransition, isIdle, stateName, statesOf } from './names.ts';
 import { DEFAULT_MAX_STATES, type Failure, type Search } from './search.ts';
@@ -29,7 +29,6 @@ const MAX_LISTED = 12;
 /** The proposal for `maxValues` leaves at most this share of the states that the search has found. */
 const MAX_SHARE_OF_STATES = 0.1;
 const PROPOSED_VALUES = 3;
-const PROPOSED_CHECKED_VALUES = 25;
 
 export function findGaps(search: Search): Gaps {
   const { model, recorder, rested, entered, taken } = search;
@@ -43,7 +42,10 @@ export function findGaps(search: Search): Gaps {
   return {
     states,
     untaken,
-    lackingExamples: isOnlySign && withoutEmpty(inferExamples(model)).length > 0 ? untaken : [],
+    lackingExamples:
+      isOnlySign && listUnusedExamples(model).length + withoutEmpty(inferExamples(model)).length > 0
+        ? untaken
+        : [],
     unhandled: [...search.unhandled].map(
       ([name, visit]) =>
         `a failure of "${name}" stops the machine (${search.nameOf(visit)}). Add an unguarded onError in the state ${stateText(visit.state.value) || '(root)'}, or \`errors: ${toSource({ [name]: [] })}\` if it cannot fail`,
@@ -74,33 +76,24 @@ function isChoice({ always = [], transitions, parent, type }: AnyStateNode): boo
 function explainCutOff({ visits, states, model, values: numbering }: Search): Gaps['cutOff'] {
   const names = new Set(visits.flatMap(({ state }) => Object.keys(state.context ?? {})));
   const { depth } = visits[Math.floor(0.9 * visits.length)]!;
-  const invariantWords = Object.values(model.invariants ?? {})
-    .join()
-    .split(/\W+/);
   const fields = [...names]
     .map((name) => {
       const ranks = visits.map(({ state }) => numbering.numberOf(name, state.context[name]));
       const values = greatest(ranks)! + 1;
       const isGrowing = visits[ranks.indexOf(values - 1)]!.depth >= 0.7 * depth;
-      // A bound on such a field could hide the value that breaks the invariant.
-      const isChecked = invariantWords.includes(name);
-      return { name, ranks, values, isGrowing, isChecked, bound: model.maxValues?.[name] ?? values };
+      return { name, ranks, values, isGrowing, bound: model.maxValues?.[name] ?? values };
     })
     .filter(({ values }) => values > 1);
   const widthOf = ({ bound, values }: (typeof fields)[number]) => Math.min(bound, values - 1);
-  const findWidest = () =>
-    greatest(
-      fields.filter(({ isChecked }) => !isChecked),
-      widthOf,
-    );
-  const widest = greatest(fields, widthOf);
+  const findWidest = () => greatest(fields, widthOf);
+  const widest = findWidest();
   const places = visits.map(({ state }) => serializeControlState(state));
   const countStates = () =>
     new Set(
       places.map((place, i) => `${place} ${fields.map(({ ranks, bound }) => Math.min(ranks[i]!, bound))}`),
     ).size;
   for (const field of fields.filter(({ isGrowing, values }) => isGrowing && values > PROPOSED_VALUES + 1))
-    field.bound = Math.min(field.bound, field.isChecked ? PROPOSED_CHECKED_VALUES : PROPOSED_VALUES);
+    field.bound = Math.min(field.bound, PROPOSED_VALUES);
   const mostStates = Math.max(100, states * MAX_SHARE_OF_STATES);
   for (let next = findWidest(); next?.bound && countStates() > mostStates; next = findWidest())
     next.bound = widthOf(next) > 1 ? 1 : 0;
@@ -109,7 +102,7 @@ function explainCutOff({ visits, states, model, values: numbering }: Search): Ga
     : '';
   const limit = formatNumber(model.maxStates ?? DEFAULT_MAX_STATES);
   return {
-    text: `the search was cut off after ${counted(states, 'state')}${growth}. Merge states with \`maxValues\` or \`serialize\`, or raise \`maxStates\` from ${limit}`,
+    text: `the search was cut off after ${counted(states, 'state')}${growth}. Merge states with \`maxValues\` or \`serialize\`, or raise \`maxStates\` from ${limit} (large states count more)`,
     maxValues: Object.fromEntries(
       fields.filter(({ bound, values }) => bound < values).map(({ name, bound }) => [name, bound]),
     ),
@@ -141,6 +134,7 @@ export function formatReport(search: Search, { states, untaken, unhandled, cutOf
       'No path takes',
       untaken.map((name) => `"${name}"`),
     ),
+    ...listUnusedExamples(search.model).map((type) => `No state handles the example event "${type}".`),
     ...[...unhandled, ...(cutOff ? [cutOff.text] : [])].map(
       (text) => `${text[0]!.toUpperCase()}${text.slice(1)}.`,
     ),
@@ -188,8 +182,7 @@ function formatOptions({ model }: Search, maxValues: object): string[] {
     stubs.length + withoutEmpty(examples).length > 0
       ? 'The machine needs examples. Add these options to pathsOf({ machine }), and fill in realistic values.'
       : 'Add this option to pathsOf({ machine }).';
-  const warning =
-    ' Each number in maxValues must exceed the limits that guards and invariants have for its field.';
+  const warning = ' Larger numbers in maxValues check more states.';
   return [
     heading + (Object.keys(maxValues).length > 0 ? warning : ''),
     `{\n${lines.map((line) => `  ${line},\n`).join('')}}`,

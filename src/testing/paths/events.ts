@@ -48,6 +48,12 @@ function matches(descriptor: string, type: string): boolean {
   return descriptor.endsWith('.*') && `${type}.`.startsWith(descriptor.slice(0, -1));
 }
 
+/** The types of the examples that no state of the machine handles, such as misspelt ones. */
+export function listUnusedExamples({ machine, events = [] }: PartialModel<AnyStateMachine>): string[] {
+  const types = new Set<string>(typeof events === 'function' ? [] : events.map(({ type }) => type));
+  return [...types].filter((type) => !machine.events.some((descriptor) => matches(descriptor, type)));
+}
+
 /** The events that a caller can send: the samples of each type that a descriptor takes, or the type alone. */
 function listSentEvents(
   machine: AnyStateMachine,

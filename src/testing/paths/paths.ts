@@ -80,7 +80,7 @@ export function pathsOf<M extends AnyStateMachine>(
       'pathsOf takes one argument; pass the options with the machine: { machine, events, … }',
     );
   checkModel(model);
-  const search = withFixedReadings(() => withoutConsole(() => new Search(model)));
+  const search = withFixedReadings(() => withoutConsole(() => searchModel(model)));
   checkNames(search);
   const gaps = withFixedReadings(() => findGaps(search));
   let report: string | undefined;
@@ -106,6 +106,15 @@ export function pathsOf<M extends AnyStateMachine>(
       return getReport();
     },
   };
+}
+
+/** Merged states must not hide a broken invariant that an exact search would find before it is cut off. */
+function searchModel(model: PartialModel<AnyStateMachine>): Search {
+  const merged = new Search(model);
+  if (!model.invariants || !model.maxValues || merged.failures.size > 0) return merged;
+  const exact = new Search({ ...model, maxValues: {} });
+  for (const [key, failure] of exact.failures) merged.failures.set(key, failure);
+  return merged;
 }
 
 /** The paths of a search, ordered by input. Each input has at least one. */

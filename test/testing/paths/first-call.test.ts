@@ -125,6 +125,11 @@ it('a transition that lacks an example is unreached, and gets one of the right t
   });
   expect(pathsOf(machine).unreached).toEqual(['(root) rename']);
   expect(pathsOf(paste({ machine })).unreached).toEqual([]);
+  const misspelt = [{ type: 'rename' }, { type: 'renam', name: 'Ada' }];
+  expect(pathsOf({ ...paste({ machine }), events: misspelt })).toMatchObject({
+    unreached: ['(root) rename'],
+    report: expect.stringContaining('No state handles the example event "renam"'),
+  });
 });
 
 it('a child does not end before it is spawned', () => {

@@ -8,7 +8,7 @@ import { listInvocations, nameOf, parseDetails, parseValue } from '../../actors/
 import { type Cause, step } from '../../actors/step/step.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { Scenario } from './scenario.ts';
-import { failsWithAnyData, STILL } from './world.ts';
+import { failsWithAnyData, listUnseenStates, nodesIn, pathsOf, STILL } from './world.ts';
 
 /** The walk through a machine goes on from each state value with this many contexts, and from this many states in all. */
 const CONTEXTS = 20;
@@ -19,6 +19,7 @@ const EXAMPLES_PER_EVENT = 2;
 type Walk = {
   /** The number of state values that it has reached. */
   readonly reached: number;
+  readonly unreached: readonly string[];
   /** The first error of each event that has thrown in every try. */
   readonly failures: readonly string[];
   readonly hasMoved: boolean;
@@ -44,6 +45,7 @@ export function guessScenario(machines: readonly Exported[]): Scenario {
         outputs: Object.assign({}, ...guesses.map(({ outputs }) => outputs)),
         errors: Object.assign({}, ...guesses.map(({ errors }) => errors)),
         failures,
+        unreached: walks.flatMap((one) => one.unreached),
         alwaysThrows: failures.length > 0 && !walks.some(({ hasMoved }) => hasMoved),
       },
     );
@@ -124,8 +126,10 @@ function walk(scenario: Scenario, type: string, events: readonly AnyEventObject[
       }
     }
   }
+  const seen = new Set(rows.flatMap((row) => pathsOf(nodesIn(scenario, name, row))));
   return {
     reached: visits.size,
+    unreached: listUnseenStates(types.get(type)!, seen),
     failures: [...failures.values()].filter((text) => text !== null),
     hasMoved: rows.length > 1,
   };

@@ -33,6 +33,7 @@ export function scenarioIn(exported: Exports, file: string): Scenario {
 export function guessNote(file: string, { guess }: Scenario): string {
   const note = `${file} exports no scenario, so its events are guessed and it has no properties: see docs/test-your-actors.md`;
   const lines = [note, ...(guess?.failures ?? []).map((text) => `  every guess throws: ${text}`)];
+  if (guess?.unreached.length) lines.push(`  no guess leads to: ${guess.unreached.join('; ')}`);
   if (guess?.alwaysThrows) {
     lines.push(
       "  An event creates an actor with the input { id }. If the machine needs another, give it meta: { creation: 'explicit' }.",

@@ -3,7 +3,7 @@ import type { JsonEvent } from '../../../../machines/operations.ts';
 import { eventText } from '../../../runtime/introspection/labels.ts';
 import { stateText } from '../../../runtime/plain-data.ts';
 import { isUsageError } from '../../../util/usage.ts';
-import { knowsEvent, listStates } from '../../actors/model/actor-types.ts';
+import { knowsEvent } from '../../actors/model/actor-types.ts';
 import {
   explainEvent,
   listInvocations,
@@ -22,10 +22,10 @@ import {
   argumentsIn,
   failureText,
   isFinding,
+  listUnseenStates,
   nodesIn,
   type Observed,
   observe,
-  pathsOf,
   typeOf,
 } from './world.ts';
 
@@ -107,15 +107,11 @@ export class Replay {
   get unseen(): readonly string[] {
     const { types, properties } = this.#scenario;
     const actors = Object.entries(this.#actors);
-    const states = types.all.flatMap(({ name, machine }) => {
+    const states = types.all.flatMap((type) => {
       const seen = new Set(
-        actors.flatMap(([actor, { visited }]) => (splitName(actor)[0] === name ? visited : [])),
+        actors.flatMap(([actor, { visited }]) => (splitName(actor)[0] === type.name ? visited : [])),
       );
-      // An actor does not stay in the others.
-      const lasting = listStates(machine.root).filter(
-        ({ type, always, parent }) => type !== 'history' && !always && (type !== 'final' || !parent?.parent),
-      );
-      return pathsOf(lasting).flatMap((path) => (seen.has(path) ? [] : [`${name} in state ${path}`]));
+      return listUnseenStates(type, seen);
     });
     const copies = [...this.#copies.values()];
     const never = properties.filter(

@@ -74,6 +74,8 @@ const OPTIONS = ['actors', 'events', 'results', 'maxEvents', 'properties', 'runs
 export type Guess = Pick<Examples, 'outputs' | 'errors'> & {
   /** The errors of the events that have thrown with every guess. */
   readonly failures: readonly string[];
+  /** The states to which no guess has led, such as `order in state paid`. */
+  readonly unreached: readonly string[];
   /** No step but the creation succeeds. */
   readonly alwaysThrows: boolean;
 };

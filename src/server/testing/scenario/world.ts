@@ -176,3 +176,11 @@ export function argumentsIn(
 export function pathsOf(nodes: readonly AnyStateNode[]): readonly string[] {
   return nodes.map(({ path }) => path.join('.')).filter((path) => path !== '');
 }
+
+/** The states in which an actor of this type could stay, other than the `seen` ones, as `order in state paid`. */
+export function listUnseenStates({ name, machine }: ActorType, seen: ReadonlySet<string>): string[] {
+  const lasting = listStates(machine.root).filter(
+    ({ type, always, parent }) => type !== 'history' && !always && (type !== 'final' || !parent?.parent),
+  );
+  return pathsOf(lasting).flatMap((path) => (seen.has(path) ? [] : [`${name} in state ${path}`]));
+}

@@ -282,3 +282,14 @@ it('refuses an unknown option', () => {
   expect(() => scenario({ actors: { order }, input: 1 } as never)).toThrow('scenario has no option "input"');
   expect(() => scenario({ actors: { order: { machine: order, inputs: [] } } })).toThrow('no option "inputs"');
 });
+
+it('names the states to which no guess leads', () => {
+  const machine = createMachine({
+    initial: 'editing',
+    states: {
+      editing: { on: { SEND: { guard: ({ event }) => event.to.includes('@'), target: 'sent' } } },
+      sent: {},
+    },
+  });
+  expect(guessScenario([{ name: 'mail', machine }]).guess?.unreached).toEqual(['mail in state sent']);
+});

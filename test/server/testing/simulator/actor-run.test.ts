@@ -182,7 +182,13 @@ it('no invocation outlives a child machine that fails', () => {
     },
   });
   const options = { actors: { boss }, events: { boss: [{ type: 'FAIL' }] } };
-  const scenario = new Scenario(options, { outputs: {}, errors: {}, failures: [], alwaysThrows: false });
+  const scenario = new Scenario(options, {
+    outputs: {},
+    errors: {},
+    failures: [],
+    unreached: [],
+    alwaysThrows: false,
+  });
   const { failure, verdict } = simulateActors(scenario, 1, { ...CALM, nemesis: 'kill:leader@0.5' });
   expect([failure, verdict.details.unseen]).toEqual([null, []]);
 });
@@ -195,7 +201,13 @@ it('random machines with children pass under every fault', () => {
       actors: { m0: randomSystem(xstate, tape, new World(), [], undefined, 1) },
       events: { m0: EVENTS.map((type) => ({ type })) },
     };
-    const scenario = new Scenario(options, { outputs: {}, errors: {}, failures: [], alwaysThrows: false });
+    const scenario = new Scenario(options, {
+      outputs: {},
+      errors: {},
+      failures: [],
+      unreached: [],
+      alwaysThrows: false,
+    });
     expect(
       simulateActors(scenario, seed, { 'time-limit': '2', rate: '10' }).failure,
       `seed ${seed}`,
