@@ -15,7 +15,22 @@ export type Lineage = { readonly [incarnation: string]: VectorEntry };
 
 export const NO_LINEAGE: Lineage = {};
 
-const ACTOR_NAME_PATTERN = /^((.+)@[0-9A-Za-z]+)(\/(?:[2-9]|[1-9][0-9]{1,8}))?$/s;
+const ACTOR_NAME_PATTERN = /^((.+)@[0-9A-Za-z]+)(\/(?:\*|[2-9]|[1-9][0-9]{1,8}))?$/s;
+
+/**
+ * The suffix of a wildcard, an entry that stands for the first `WILDCARD_ACTORS` actors of an incarnation, all with its
+ * count. The further actors remain for the writes that follow a forged wildcard.
+ */
+export const WILDCARD = '/*';
+export const WILDCARD_ACTORS = 999;
+
+export function isWildcard(actor: string): boolean {
+  return actor.endsWith(WILDCARD) && actor.includes('@');
+}
+
+function includesSuffix(later: string, earlier: string): boolean {
+  return later === earlier || (later === WILDCARD && Number(earlier.slice(1)) <= WILDCARD_ACTORS);
+}
 
 /** The parts of an actor's name. For `n1@a/2` they are `n1`, `n1@a` and `/2`. */
 type ActorName = { readonly node: string; readonly incarnation: string; readonly suffix: string };
@@ -33,14 +48,14 @@ export function parseActor(actor: string): ActorName | null {
 export function includes(later: VectorEntry, [actor, count]: VectorEntry, lineage: Lineage): boolean {
   if (later[1] < count) return false;
   if (later[0] === actor) return true;
-  if (lineage === NO_LINEAGE) return false;
+  if (lineage === NO_LINEAGE && !isWildcard(later[0])) return false;
   const laterName = parseActor(later[0]);
   const earlierName = parseActor(actor);
   if (
     laterName === null ||
     earlierName === null ||
     laterName.node !== earlierName.node ||
-    laterName.suffix !== earlierName.suffix
+    !includesSuffix(laterName.suffix, earlierName.suffix)
   )
     return false;
   let position: VectorEntry = [laterName.incarnation, later[1]];
@@ -65,8 +80,15 @@ export function addParents(vector: VersionVector, lineage: Lineage): VersionVect
   }, vector);
 }
 
-/** Removes the entries of a vector that an entry of a later incarnation includes. */
+/** Removes the entries of a vector that a wildcard or an entry of a later incarnation includes. */
 export function prune(vector: VersionVector, lineage: Lineage): VersionVector {
+  const wildcards = vector.filter(([actor]) => isWildcard(actor));
+  const isNeeded = (entry: VectorEntry) =>
+    !wildcards.some((wildcard) => wildcard !== entry && includes(wildcard, entry, lineage));
+  return pruneIncarnations(wildcards.length === 0 ? vector : vector.filter(isNeeded), lineage);
+}
+
+function pruneIncarnations(vector: VersionVector, lineage: Lineage): VersionVector {
   if (vector.length < 2 || lineage === NO_LINEAGE) return vector;
   // A key can have hundreds of actors. Only those of one node with the same suffix need a comparison.
   const groups = new Map<string, VectorEntry[]>();

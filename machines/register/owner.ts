@@ -1,6 +1,6 @@
-import { type VersionVector, vectorOf } from '../clocks/version-vector.ts';
+import { type VectorEntry, type VersionVector, vectorOf } from '../clocks/version-vector.ts';
 import { fraction, nextRandom, type RandomState } from '../random.ts';
-import { type Lineage, parseActor } from './lineage.ts';
+import { isWildcard, type Lineage, parseActor } from './lineage.ts';
 
 /**
  * The actors of version vectors. Two writes must never have the same event, so each actor has one owner, which never
@@ -60,6 +60,7 @@ export function isOwn(owner: Owner, actor: string): boolean {
  *
  * - In a cluster, an actor belongs to one of its nodes. The owner knows all events of its own actors, so a context
  *   with a later one is wrong, and says nothing about what the client has seen.
+ * - Only the contexts of `actorum serve` have wildcards.
  * - On a single node, any name may be a client's. New names are accepted only while the key has fewer than MAX_NAMES,
  *   so that no context can fill the store.
  *
@@ -70,10 +71,10 @@ export function plausible(
   known: ReadonlyMap<string, number>,
   owner: Owner,
 ): VersionVector {
-  const sorted = vectorOf(context);
+  const sorted = vectorOf(context).filter(([actor]) => owner.cluster === null || !isWildcard(actor));
   if (!isAlone(owner)) {
-    return sorted.filter(([actor, count]) =>
-      isOwn(owner, actor) ? count <= (known.get(actor) ?? 0) : canExist(actor, owner),
+    return sorted.filter((entry) =>
+      isOwn(owner, entry[0]) ? hasIssued(owner, entry, known) : canExist(entry[0], owner),
     );
   }
   let namesLeft = MAX_NAMES - known.size;
@@ -82,6 +83,17 @@ export function plausible(
     namesLeft -= 1;
     return namesLeft >= 0;
   });
+}
+
+/** Whether the owner's events of a key have reached this entry of one of its own actors. */
+export function hasIssued(
+  owner: Owner,
+  [actor, count]: VectorEntry,
+  known: ReadonlyMap<string, number>,
+): boolean {
+  if (count <= (known.get(actor) ?? 0)) return true;
+  if (!isWildcard(actor) || count > owner.floor) return false;
+  return [...known].some(([other, latest]) => count <= latest && isOwn(owner, other));
 }
 
 /** Whether a node of the owner's cluster can have this actor. */

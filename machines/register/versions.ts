@@ -1,8 +1,17 @@
 import { InvariantViolation } from '../assert.ts';
-import { join, type VectorEntry, type VersionVector } from '../clocks/version-vector.ts';
+import { join, type VectorEntry, type VersionVector, vectorOf } from '../clocks/version-vector.ts';
 import type { Json } from '../json.ts';
-import { includes, type Lineage, NO_LINEAGE, parseActor, prune } from './lineage.ts';
-import { isAlone, isOwn, MAX_COUNT, MAX_NAMES, type Owner, ownActor, plausible } from './owner.ts';
+import {
+  includes,
+  isWildcard,
+  type Lineage,
+  NO_LINEAGE,
+  parseActor,
+  prune,
+  WILDCARD,
+  WILDCARD_ACTORS,
+} from './lineage.ts';
+import { hasIssued, isAlone, isOwn, MAX_COUNT, MAX_NAMES, type Owner, ownActor, plausible } from './owner.ts';
 
 /**
  * The versions of one key in mode vv: each write that no other write has replaced.
@@ -46,6 +55,35 @@ export const NO_VERSIONS: Versions = [];
 /** The current versions, in the order of their actors (in code units). */
 export function read(versions: Versions): readonly Version[] {
   return versions.flatMap(({ version }) => (version === null ? [] : [version]));
+}
+
+/**
+ * The context of a client that has read all versions. It also covers the replaced ones, which other nodes may still hold.
+ *
+ * One wildcard takes the place of an incarnation's actors, up to the number below which this node lacks no event of the
+ * key. A write with this context then drops their slots. This is the vector of a dotted version vector set (Almeida,
+ * Baquero, Gonçalves, Preguiça, Fonte, "Scalable and Accurate Causality Tracking for Eventually Consistent Stores", 2014).
+ *
+ * @param hasMerged whether this node is known to have merged all events of an incarnation up to this one
+ */
+export function contextOf(
+  versions: Versions,
+  lineage: Lineage,
+  hasMerged: (event: VectorEntry) => boolean,
+): VersionVector {
+  const events = versions.map(eventOf);
+  if (events.length < 2) return events;
+  // A value arrives with all earlier events of its owner. A slot without one may come from a context, which has gaps.
+  const complete = versions.filter((slot) => slot.version !== null || hasMerged(eventOf(slot)));
+  const wildcards = vectorOf(
+    complete.flatMap(({ actor, count }) => {
+      const name = parseActor(actor);
+      return name === null ? [] : [[name.incarnation + WILDCARD, count] as const];
+    }),
+  );
+  const savesEntries = (wildcard: VectorEntry) =>
+    events.filter((event) => includes(wildcard, event, lineage)).length > 1;
+  return prune(join(events, wildcards.filter(savesEntries)), lineage);
 }
 
 /**
@@ -99,7 +137,9 @@ export function mergeAtOwner(versions: Versions, other: Versions, owner: Owner):
   const merged = merge(versions, other, owner.lineage);
   if (merged === versions || isAlone(owner)) return { versions: merged, vc: null };
   const counts = countsOf(versions);
-  const falseEvents = merged.filter(({ actor, count }) => isOwn(owner, actor) && counts.get(actor) !== count);
+  const falseEvents = merged.filter(
+    (slot) => isOwn(owner, slot.actor) && !hasIssued(owner, eventOf(slot), counts),
+  );
   const hiddenVersions = read(
     versions.filter((slot) =>
       falseEvents.some((later) => includes(eventOf(later), eventOf(slot), owner.lineage)),
@@ -152,9 +192,12 @@ function nextEvent(
   owner: Owner,
 ): VectorEntry {
   const seenActors = new Set(seen.map(([actor]) => actor));
+  const isWildcardAhead = (slots.get(ownActor(owner, 1) + WILDCARD)?.count ?? 0) > owner.floor;
+  const first = isWildcardAhead ? WILDCARD_ACTORS + 1 : 1;
   // There is one more candidate than the key has slots, so at least one of them is unused.
-  const ownActors = Array.from({ length: slots.size + 1 }, (_, i) => ownActor(owner, i + 1));
-  const mayUseClientName = isAlone(owner) && (slots.has(client) || slots.size < MAX_NAMES);
+  const ownActors = Array.from({ length: slots.size + 1 }, (_, i) => ownActor(owner, first + i));
+  const mayUseClientName =
+    isAlone(owner) && !isWildcard(client) && (slots.has(client) || slots.size < MAX_NAMES);
   // An actor also continues those of earlier incarnations, which may still have their versions.
   const occupied = new Set([...slots.values()].map((slot) => findSuccessorActor(slot, owner)));
   for (const actor of [
@@ -193,7 +236,7 @@ export function eventOf({ actor, count }: Slot): VectorEntry {
   return [actor, count];
 }
 
-/** Orders slots by their actors, and drops those whose place a later incarnation has taken. */
+/** Orders slots by their actors, and drops those whose place a wildcard or a later incarnation has taken. */
 function keepLatest(slots: ReadonlyMap<string, Slot>, lineage: Lineage): Versions {
   const ordered = [...slots.values()].sort((a, b) => (a.actor < b.actor ? -1 : 1));
   return prune(ordered.map(eventOf), lineage).map(([actor]) => slots.get(actor)!);

@@ -1,8 +1,10 @@
-import { compare, join, type VersionVector } from '../../machines/clocks/version-vector.ts';
+import { compare, join, type VectorEntry, type VersionVector } from '../../machines/clocks/version-vector.ts';
 import { canonical, type Json } from '../../machines/json.ts';
 import type { RandomState } from '../../machines/random.ts';
-import { isAlone, type Owner, raisedFloor } from '../../machines/register/owner.ts';
+import { parseActor } from '../../machines/register/lineage.ts';
+import { isAlone, type Owner, ownActor, raisedFloor } from '../../machines/register/owner.ts';
 import {
+  contextOf,
   mergeAtOwner,
   NO_VERSIONS,
   read,
@@ -44,6 +46,8 @@ export type World = {
   readonly replicas: readonly Replica[];
   /** For each event, all events that it had seen, including itself. */
   readonly pasts: readonly ReadonlySet<EventId>[];
+  /** For each event, its incarnation and its number. */
+  readonly positions: readonly VectorEntry[];
   readonly deletions: ReadonlySet<EventId>;
   /** Everything that a client could have seen so far. The first one has seen nothing. */
   readonly observations: readonly Observation[];
@@ -55,15 +59,22 @@ const FIRST_INCARNATION = 'a';
 
 export const BLIND: Observation = { context: [], past: new Set() };
 
-export function newWorld(nodes: number): World {
+/** @param isServed whether a read of all siblings returns a context with wildcards, as in `actorum serve` */
+export function newWorld(nodes: number, isServed = false): World {
   const cluster = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
   const replicas = cluster.map((node, i) => ({
-    owner: { node, cluster, lineage: {}, incarnationId: FIRST_INCARNATION, floor: 0 },
+    owner: {
+      node,
+      cluster: isServed ? null : cluster,
+      lineage: {},
+      incarnationId: FIRST_INCARNATION,
+      floor: 0,
+    },
     random: i,
     versions: NO_VERSIONS,
     known: new Set<EventId>(),
   }));
-  return { replicas, pasts: [], deletions: new Set(), observations: [BLIND], messages: [] };
+  return { replicas, pasts: [], positions: [], deletions: new Set(), observations: [BLIND], messages: [] };
 }
 
 /** A client that has seen `observation` writes or deletes the key at node `at`. */
@@ -91,6 +102,7 @@ export function act(
       {
         ...world,
         pasts: [...world.pasts, past],
+        positions: [...world.positions, [ownActor(replica.owner, 1), replica.owner.floor + 1]],
         deletions: f === 'delete' ? new Set([...world.deletions, id]) : world.deletions,
       },
       at,
@@ -238,7 +250,7 @@ function seen(world: World, at: number, more: readonly Observation[]): World {
   const { versions, known } = replicaAt(world, at);
   const siblings = read(versions).map((version) => sightOf(world, [version]));
   const observations = new Map(world.observations.map((observation) => [nameOf(observation), observation]));
-  for (const observation of [...more, sightOf(world, read(versions)), ...siblings]) {
+  for (const observation of [...more, observationAt(world, at), ...siblings]) {
     if (!observations.has(nameOf(observation))) observations.set(nameOf(observation), observation);
   }
   const message = { versions, known };
@@ -253,7 +265,19 @@ function seen(world: World, at: number, more: readonly Observation[]): World {
 
 /** What a client has seen after it has read at node `at`: all siblings. */
 export function observationAt(world: World, at: number): Observation {
-  return sightOf(world, read(replicaAt(world, at).versions));
+  const { owner, versions, known } = replicaAt(world, at);
+  if (owner.cluster !== null) return sightOf(world, read(versions));
+  // The most that a node clock can include: an event, if the replica has it and all earlier ones of its incarnation.
+  const hasMerged = ([actor, count]: VectorEntry) => {
+    const earlier = [...world.positions.entries()].filter(
+      ([, [incarnation, number]]) => incarnation === parseActor(actor)?.incarnation && number <= count,
+    );
+    return earlier.at(-1)?.[1][1] === count && earlier.every(([id]) => known.has(id));
+  };
+  return {
+    context: contextOf(versions, owner.lineage, hasMerged),
+    past: new Set([...known].flatMap((id) => [...world.pasts[id]!])),
+  };
 }
 
 /** What a client has seen after it has read these versions. */

@@ -35,6 +35,8 @@ export type ClusterOptions = {
   readonly syncMs?: number | null;
   /** If true, only n1 runs at first, as a cluster of its own to which the others can be added. */
   readonly grows?: boolean;
+  /** Whether the nodes behave like those of `actorum serve`. They do in a cluster that grows. */
+  readonly isServed?: boolean;
 };
 
 /** A sent message, with its body as text. */
@@ -76,7 +78,14 @@ export class ReplicaCluster {
   #outcome: NodeOutcome | null = null;
 
   constructor(options: ClusterOptions) {
-    this.#options = { intervalMs: 100, graceMs: 3_600_000, syncMs: null, grows: false, ...options };
+    this.#options = {
+      intervalMs: 100,
+      graceMs: 3_600_000,
+      syncMs: null,
+      grows: false,
+      isServed: false,
+      ...options,
+    };
     this.#prng = new Prng(options.seed);
     this.names = Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
     for (const name of options.grows ? ['n1'] : this.names) this.start(name);
@@ -130,7 +139,7 @@ export class ReplicaCluster {
         workload: 'lww-kv',
         store: {
           mode: 'lww',
-          isServed: this.#options.grows,
+          isServed: this.#options.isServed || this.#options.grows,
           incarnationId: `life${this.#incarnation(name)}`,
           gossipIntervalMs: this.#options.intervalMs,
           tombstoneGraceMs: this.#options.graceMs,

@@ -8,7 +8,7 @@ import { canonical, type Json } from '../../../machines/json.ts';
 import type { ClientRequest, ClientResponse, NodeMessage } from '../../../machines/maelstrom/events.ts';
 import type { NodeOperation, NodeOutcome } from '../../../machines/operations.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
-import { eventOf, type Versions } from '../../../machines/register/versions.ts';
+import { contextOf, eventOf, type Versions } from '../../../machines/register/versions.ts';
 import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
@@ -349,6 +349,11 @@ export class ConflictStoreReplica implements Replica {
     return this.#gossip.items.versions(name);
   }
 
+  /** The shortest context that covers the versions of a key, as `versions` has just returned them. */
+  contextOf(versions: Versions): VersionVector {
+    return contextOf(versions, this.metadata.value.lineage, (event) => this.hasSeen(event));
+  }
+
   /** The number of stored keys, summed over the `lww` and `vv` modes, including tombstones. */
   get size(): number {
     return this.#gossip.items.size;
@@ -443,7 +448,8 @@ export class ConflictStoreReplica implements Replica {
     bytes: number,
   ): NodeOutcome {
     const name = canonical(key);
-    const refusal = checkWriteLimits(this.versions(name), bytes, context, this.#nodeCount);
+    const { lineage } = this.metadata.value;
+    const refusal = checkWriteLimits(this.versions(name), bytes, context, this.#nodeCount, lineage);
     if (refusal !== null) return refusal;
     this.#beginWriting();
     return { type: 'versioned', reply, vc: this.#registers.write(name, value, context, client) };

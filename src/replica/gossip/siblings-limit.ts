@@ -1,6 +1,7 @@
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import { ERROR } from '../../../machines/error-codes.ts';
 import type { ErrorOutcome } from '../../../machines/operations.ts';
+import { includes, isWildcard, NO_LINEAGE } from '../../../machines/register/lineage.ts';
 import { read, type Versions } from '../../../machines/register/versions.ts';
 
 /**
@@ -72,11 +73,15 @@ export function checkWriteLimits(
   bytes: number,
   context: VersionVector,
   nodeCount: number,
+  lineage = NO_LINEAGE,
 ): ErrorOutcome | null {
   const refusal = checkContextLimit(versions, context, nodeCount);
   if (refusal !== null) return refusal;
   const contextCounts = new Map(context);
-  const isKept = ({ actor, count }: Versions[number]): boolean => count > (contextCounts.get(actor) ?? 0);
+  const wildcards = context.filter(([actor]) => isWildcard(actor));
+  const isKept = ({ actor, count }: Versions[number]): boolean =>
+    count > (contextCounts.get(actor) ?? 0) &&
+    !wildcards.some((wildcard) => includes(wildcard, [actor, count], lineage));
   const liveCount = versions.length < MAX_SIBLINGS ? 0 : read(versions).length;
   // Allow a write that replaces a version, so that clients can shrink a key that a partition has pushed over the limit.
   if (liveCount >= MAX_SIBLINGS && versions.every((slot) => slot.version === null || isKept(slot))) {

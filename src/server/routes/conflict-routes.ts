@@ -150,8 +150,7 @@ function listKeys(node: ConflictNode, prefix: string, request: FastifyRequest) {
 function readSiblings(node: ConflictNode, key: string) {
   const versions = node.versions(key);
   const values = read(versions).map(({ value }) => value);
-  const seen = versions.map(({ actor, count }) => [actor, count] as const);
-  return { values, conflict: values.length > 1, context: node.encodeContext(key, seen) };
+  return { values, conflict: values.length > 1, context: node.contextOf(key, versions) };
 }
 
 function describeRegister(node: ConflictNode, key: string): Register {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import {
   act,
+  BLIND,
   deliver,
   newWorld,
   problems,
@@ -49,9 +50,9 @@ function nameOf({ replicas, pasts, deletions, observations, messages }: World): 
 }
 
 /** Checks all states up to a depth. @returns the number of different states at each depth */
-function explore(nodes: number, depth: number): number[] {
+function explore(start: World, depth: number): number[] {
   const seen = new Set<string>();
-  let layer: readonly Branch[] = [{ world: newWorld(nodes), story: [] }];
+  let layer: readonly Branch[] = [{ world: start, story: [] }];
   return Array.from({ length: depth }, () => {
     const found: Branch[] = [];
     for (const { world, story } of layer) {
@@ -73,10 +74,26 @@ function explore(nodes: number, depth: number): number[] {
 describe('the versions of a key, in every schedule of a few events', () => {
   if (SOAK)
     it('are exactly the ones that no write has replaced: two nodes, four events', () => {
-      expect(explore(2, 4)).toEqual([4, 40, 540, 9656]);
+      expect(explore(newWorld(2), 4)).toEqual([4, 40, 540, 9656]);
     });
 
   it('are exactly the ones that no write has replaced: three nodes, three events', () => {
-    expect(explore(3, 3)).toEqual([6, 90, 1806]);
+    expect(explore(newWorld(3), 3)).toEqual([6, 90, 1806]);
+  });
+});
+
+describe('contexts with wildcards, in every schedule of a few events', () => {
+  const writeSiblings = (count: number) =>
+    Array.from({ length: count }).reduce<World>((world) => act(world, 'write', 0, BLIND), newWorld(2, true));
+
+  if (SOAK)
+    it('cover exactly what their client has seen: two siblings, and three more events', () => {
+      expect(explore(writeSiblings(2), 3)).toEqual([20, 447, 13544]);
+    });
+
+  it('cover exactly what their client has seen, also at a node that knows a sibling only from a context', () => {
+    const world = writeSiblings(3);
+    const last = world.observations.find(({ past }) => past.size === 1 && past.has(2))!;
+    expect(explore(act(world, 'write', 1, last), 2)).toEqual([35, 1319]);
   });
 });

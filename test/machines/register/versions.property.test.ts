@@ -47,8 +47,8 @@ function take(world: World, { f, at, which }: Step): World {
   );
 }
 
-function worldsOf(steps: readonly Step[]): readonly World[] {
-  const worlds = [newWorld(3)];
+function worldsOf(steps: readonly Step[], isServed = false): readonly World[] {
+  const worlds = [newWorld(3, isServed)];
   for (const step of steps) worlds.push(take(worlds.at(-1)!, step));
   return worlds;
 }
@@ -56,25 +56,30 @@ function worldsOf(steps: readonly Step[]): readonly World[] {
 describe('the versions of a key on three nodes, in random schedules', () => {
   it('are exactly the writes that no other write has replaced, compared with the true history', () => {
     fc.assert(
-      fc.property(ANYTHING, (steps) => {
-        for (const world of worldsOf(steps)) expect(problems(world)).toEqual([]);
+      fc.property(ANYTHING, fc.boolean(), (steps, isServed) => {
+        for (const world of worldsOf(steps, isServed)) expect(problems(world)).toEqual([]);
       }),
-      { seed: 4, numRuns: 60 },
+      { seed: 4, numRuns: 120 },
     );
   });
 
   it('merge commutatively, associatively and idempotently, and a merge without a change returns the same object', () => {
     fc.assert(
-      fc.property(ANYTHING, fc.tuple(fc.nat(), fc.nat(), fc.nat()), (steps, places) => {
-        const messages = worldsOf(steps).at(-1)?.messages ?? [];
-        const [a, b, c] = places.map(
-          (position) => messages[position % messages.length]?.versions ?? NO_VERSIONS,
-        ) as [Versions, Versions, Versions];
-        expect(merge(a, b)).toEqual(merge(b, a));
-        expect(merge(merge(a, b), c)).toEqual(merge(a, merge(b, c)));
-        expect(merge(a, a)).toBe(a);
-        expect(merge(a, b) === a).toBe(serialize(merge(a, b)) === serialize(a));
-      }),
+      fc.property(
+        ANYTHING,
+        fc.tuple(fc.nat(), fc.nat(), fc.nat()),
+        fc.boolean(),
+        (steps, places, isServed) => {
+          const messages = worldsOf(steps, isServed).at(-1)?.messages ?? [];
+          const [a, b, c] = places.map(
+            (position) => messages[position % messages.length]?.versions ?? NO_VERSIONS,
+          ) as [Versions, Versions, Versions];
+          expect(merge(a, b)).toEqual(merge(b, a));
+          expect(merge(merge(a, b), c)).toEqual(merge(a, merge(b, c)));
+          expect(merge(a, a)).toBe(a);
+          expect(merge(a, b) === a).toBe(serialize(merge(a, b)) === serialize(a));
+        },
+      ),
       { seed: 4 },
     );
   });

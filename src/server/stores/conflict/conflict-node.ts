@@ -329,6 +329,11 @@ export class ConflictNode {
     return this.#replica.versions(canonical(key));
   }
 
+  /** The context for a client that reads these versions of a key. Call it in the same turn as `versions`. */
+  contextOf(key: string, versions: Versions): string {
+    return this.encodeContext(key, this.#replica.contextOf(versions));
+  }
+
   /**
    * Yields the keys that have a value, in UTF-8 order. End the iteration before the next write.
    * @param after the last key of the previous page, or null for the first page
