@@ -111,5 +111,6 @@ export function withSyncDelay(
     checkpoint: (...checkpoint) => disk.checkpoint(...checkpoint),
     openSnapshot: () => disk.openSnapshot(),
     readEntry: disk.readEntry?.bind(disk),
+    readItem: disk.readItem?.bind(disk),
   };
 }

@@ -108,6 +108,12 @@ export type Disk = {
    * @throws StorageError when its record is corrupt or missing
    */
   readonly readEntry?: ((index: number, term: number) => Entry) | undefined;
+  /**
+   * Reads the latest text of an item of the conflict store, durable or not; null if there is none. A disk that does not
+   * store items leaves this out.
+   * @throws StorageError when its record is corrupt
+   */
+  readonly readItem?: ((id: string) => string | null) | undefined;
   /** The size of the replaced records that only open readers need; infinite after a snapshot has replaced all. */
   readonly pinnedBytes?: number;
 };

@@ -2,6 +2,7 @@ import { invariant } from '../../machines/assert.ts';
 import type { DiskFailure } from '../runtime/ports.ts';
 import type { Key, Put } from './engine.ts';
 import type { Garbage } from './garbage.ts';
+import { itemKey, type KeyRange } from './keys.ts';
 import type { ObsoleteRecords } from './pinned-records.ts';
 import type { ItemChange } from './table.ts';
 
@@ -50,6 +51,13 @@ export class Draft<V> {
 
   put([key, value]: Put<V>): void {
     this.#itemRecords.set(key, value);
+  }
+
+  /** The record that this batch has for an item; null if it has none. */
+  findItem(versions: KeyRange): readonly [key: Key, value: V] | null {
+    const key = itemKey(versions, this.batch);
+    const value = this.#itemRecords.get(key);
+    return value == null ? null : [key, value];
   }
 
   addChange({ put, replacedVersions }: ItemChange<V>, isRemoval: boolean): void {

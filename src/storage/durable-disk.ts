@@ -15,7 +15,7 @@ import { DiskContents } from './contents.ts';
 import { CallbackQueue, type DiskCallback, Draft } from './draft.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { GarbageQueue } from './garbage.ts';
-import { rangeAfter, STORE_TABLE } from './keys.ts';
+import { rangeAfter, STORE_TABLE, versionRange } from './keys.ts';
 import { PinnedRecords } from './pinned-records.ts';
 import type { Codec } from './records.ts';
 import { findLogRecord, type LogRecord, type RecoveredState } from './recovery.ts';
@@ -160,6 +160,16 @@ export class DurableDisk<V> implements Disk {
     if (this.#cachedLogRecord.entries[index - this.#cachedLogRecord.first]?.term !== term)
       this.#cachedLogRecord = findLogRecord(this.#engine, this.#codec, index, term);
     return this.#cachedLogRecord.entries[index - this.#cachedLogRecord.first]!;
+  }
+
+  readItem(id: string): string | null {
+    const versions = versionRange(STORE_TABLE, id);
+    const record =
+      this.#draft?.findItem(versions) ??
+      this.#committingDraft?.findItem(versions) ??
+      this.#engine.last(versions.from, versions.to);
+    const item = record && readItemRecord(this.#codec, record);
+    return item && (item[1] as string);
   }
 
   /**

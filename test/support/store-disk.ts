@@ -7,6 +7,8 @@ type Store = { readonly items: Map<string, string>; counters: { [name: string]: 
 export class StoreDisk implements Disk {
   readonly #later: (run: () => void) => void;
   #durable: Store = { items: new Map(), counters: {} };
+  /** The items that this incarnation has written, synced or not. */
+  readonly #latest = new Map<string, string | null>();
   #isUsed = false;
   #written: DiskWrite[] = [];
   #incarnation = 0;
@@ -21,6 +23,11 @@ export class StoreDisk implements Disk {
 
   write(write: DiskWrite): void {
     this.#written.push(write);
+    if (write.type === 'store') for (const [id, text] of write.changes) this.#latest.set(id, text);
+  }
+
+  readItem(id: string): string | null {
+    return (this.#latest.has(id) ? this.#latest : this.#durable.items).get(id) ?? null;
   }
 
   sync(done: (failure: DiskFailure | null) => void): void {
@@ -46,6 +53,7 @@ export class StoreDisk implements Disk {
   /** Discards all unsynced writes. */
   crash(): void {
     this.#incarnation += 1;
+    this.#latest.clear();
     this.#written = [];
   }
 

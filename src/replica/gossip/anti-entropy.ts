@@ -7,7 +7,7 @@ import {
   type RangeList,
   type Summary,
 } from '../../../machines/gossip/messages.ts';
-import { formatLanes, hashItem } from './digest-trie.ts';
+import { formatLanes } from './digest-trie.ts';
 import { type Items, readItem } from './items.ts';
 
 /**
@@ -95,6 +95,8 @@ class MessageDraft {
   readonly #ranges: RangeDigests[] = [];
   readonly #lists: RangeList[] = [];
   #bytes = 0;
+  /** The size of the items that were read, and did not fit. */
+  #omittedBytes = 0;
   #isTruncated = false;
 
   constructor(items: Items) {
@@ -116,9 +118,16 @@ class MessageDraft {
 
   /** Adds an item to the message. Returns false if the message is full. */
   addItem(id: string): boolean {
-    const text = this.#items.shared.get(id);
-    if (text === null || this.#addedItems.has(id)) return true;
-    if (!this.#tryReserve(itemBytes(id, text))) return false;
+    if (this.#addedItems.has(id) || this.#items.isSyncStopped(id)) return true;
+    // A request can name thousands of items, and each costs a read of the disk.
+    if (this.#omittedBytes > MESSAGE_BYTES) return false;
+    const text = this.#items.text(id);
+    if (text === null) return true;
+    const bytes = itemBytes(id, text);
+    if (!this.#tryReserve(bytes)) {
+      this.#omittedBytes += bytes;
+      return false;
+    }
     this.#addedItems.set(id, text);
     return true;
   }
@@ -156,7 +165,7 @@ class MessageDraft {
         60 + textBytes(from + (until ?? '')),
       );
       if (!this.#tryReserve(bytes)) return;
-      const entries = part.map(([id, text]) => [id, formatLanes(hashItem(id, text))] as const);
+      const entries = part.map(([id, hash]) => [id, formatLanes(hash)] as const);
       this.#lists.push({ range, from, until, entries });
     }
   }
@@ -194,10 +203,10 @@ function compareRange(
 
 function compareList(items: Items, { range, from, until, entries }: RangeList, draft: MessageDraft): void {
   const peerHashes = new Map(entries);
-  for (const [id, text] of items.shared.entries(range)) {
+  for (const [id, hash] of items.shared.entries(range)) {
     if (id < from || (until !== null && id >= until)) continue;
     if (!peerHashes.has(id)) draft.addItem(id);
-    else if (peerHashes.get(id) !== formatLanes(hashItem(id, text))) draft.addItemAndRequest(id);
+    else if (peerHashes.get(id) !== formatLanes(hash)) draft.addItemAndRequest(id);
   }
   for (const [id, hash] of entries) if (items.hash(id) !== hash) draft.requestItem(id);
 }

@@ -66,6 +66,7 @@ export class ConflictStoreReplica implements Replica {
   readonly #outputQueue: PersistFirst<Output>;
   /** Buffers changes for the disk. Null if the node has no disk, in which case outputs are sent without waiting. */
   readonly #journal: ItemJournal | null;
+  #failure: DiskFailure | null = null;
   #onDrained: (() => void) | null = null;
   /** The number of client responses that are waiting for a disk sync. */
   #waitingResponseCount = 0;
@@ -102,7 +103,7 @@ export class ConflictStoreReplica implements Replica {
     });
     const counters = restoreCounters(restored ?? null, incarnationId, options.incarnation);
     this.#initialCounters = counters;
-    this.#journal = restored === undefined ? null : new ItemJournal(this.#outputQueue);
+    this.#journal = restored === undefined ? null : new ItemJournal(this.#outputQueue, ports.disk);
     this.#mode = options.store.mode;
     this.#nodeId = id;
     this.#incarnationId = incarnationId;
@@ -131,7 +132,7 @@ export class ConflictStoreReplica implements Replica {
   ): Gossip {
     const id = this.#nodeId;
     const { gossipIntervalMs, tombstoneGraceMs, restored, isServed } = options.store;
-    const { items, lineage } = readRecords(restored ?? null);
+    const { items, lineage } = readRecords(restored ?? null, this.#journal);
     const metadata = { ...(this.#initialCounters.cluster ?? createMetadata(cluster)), lineage };
     return new Gossip(
       {
@@ -152,8 +153,7 @@ export class ConflictStoreReplica implements Replica {
         onSync: ({ removedTs }) => this.#raiseRemovedTs(removedTs),
         mayDrop: (item) => this.#mayDrop(item),
         merge: (item, from) => this.#merge(item, from),
-        onChange: (itemId, text, item) => {
-          this.#journal?.recordItem(itemId, text);
+        onChange: (item) => {
           if (this.changes.observed) emit(this.changes, item);
         },
         onDrop: (item) => this.#onTombstoneRemoved(item),
@@ -219,6 +219,8 @@ export class ConflictStoreReplica implements Replica {
       outcome: isFull ? OVERLOADED_ERROR : this.#executeRequest(request),
       index: null,
     }));
+    // One of these requests may have read a damaged record.
+    if (this.#failure !== null) return this.#failResponses(responses, this.#failure);
     this.#waitingResponseCount += responses.length;
     this.#send({ responses });
   }
@@ -241,13 +243,18 @@ export class ConflictStoreReplica implements Replica {
    */
   #fail(failure: DiskFailure, waiting: readonly Output[]): void {
     this.#gossip.stop();
-    const outcome = { type: 'error', code: ERROR.crash, text: failure.text } as const;
+    this.#failure = failure;
     const responses = waiting.flatMap((output) => ('responses' in output ? output.responses : []));
+    this.#failResponses(responses, failure);
+    emit(this.failures, failure);
+  }
+
+  #failResponses(responses: readonly ClientResponse[], { text }: DiskFailure): void {
+    const outcome = { type: 'error', code: ERROR.crash, text } as const;
     emit(
       this.responses,
       responses.map((response) => ({ ...response, outcome })),
     );
-    emit(this.failures, failure);
   }
 
   /**
@@ -380,7 +387,6 @@ export class ConflictStoreReplica implements Replica {
   }
 
   #onTombstoneRemoved(item: Item): void {
-    this.#journal?.recordItem(buildItemId(item), null);
     this.#registers.onTombstoneRemoved(item);
     if (item.kind === 'lww') this.#raiseRemovedTs(item.entry.ts);
   }

@@ -8,7 +8,7 @@ import { fmix32, hash } from '../../util/hash.ts';
  */
 
 /** A 64-bit hash as two 32-bit lanes. A digest is the lane-wise sum of such hashes. */
-type Lanes = readonly [high: number, low: number];
+export type Lanes = readonly [high: number, low: number];
 
 /** Separates the id from the text in the hash input. It is not a valid UTF-16 code unit, so no string contains it. */
 const SEPARATOR = 0x10000;
@@ -57,16 +57,17 @@ function formatLane(lane: number): string {
  * hashes below it, which is the digest of that range. Sums depend neither on insertion order nor on the trie's shape,
  * so replicas with the same items have the same digests.
  *
- * To save memory, a leaf keeps up to `MAX_LEAF_ITEMS` items in one flat array: position, id, text, position, id, text.
+ * To save memory, a leaf keeps up to `MAX_LEAF_ITEMS` items in one flat array.
  */
 
 /** A leaf with more items than this splits into 16 children. A branch that shrinks to half as many becomes a leaf. */
 const MAX_LEAF_ITEMS = 32;
 const MAX_ITEMS_TO_JOIN = MAX_LEAF_ITEMS / 2;
-/** Each item takes three slots of a leaf's array: its position, its id and its text. */
-const SLOTS_PER_ITEM = 3;
+/** Each item takes four slots of a leaf's array: its position, its id and the two lanes of its hash. */
+const SLOTS_PER_ITEM = 4;
 const ID_SLOT = 1;
-const TEXT_SLOT = 2;
+const HIGH_SLOT = 2;
+const LOW_SLOT = 3;
 /** A position has eight hexadecimal digits, one for each level of the trie. */
 const MAX_DEPTH = 8;
 
@@ -74,7 +75,7 @@ type Leaf = {
   readonly isLeaf: true;
   high: number;
   low: number;
-  /** The position, the id and the text of each item. */
+  /** The position, the id and the hash of each item. */
   readonly slots: (number | string)[];
 };
 
@@ -92,7 +93,7 @@ type TrieNode = Leaf | Branch;
 type DigestDelta = { high: number; low: number; count: number };
 
 /** One item with its position in the trie. */
-type TrieEntry = readonly [position: number, id: string, text: string];
+type TrieEntry = readonly [position: number, id: string, hash: Lanes];
 
 export class DigestTrie {
   #root: TrieNode | null = null;
@@ -101,8 +102,8 @@ export class DigestTrie {
     return countItems(this.#root);
   }
 
-  /** Returns the serialized text of the item, or null if the trie does not contain it. */
-  get(id: string): string | null {
+  /** Returns the hash of the item, or null if the trie does not contain it. */
+  get(id: string): Lanes | null {
     const position = hashPosition(id);
     let node = this.#root;
     for (let depth = 0; node !== null && !node.isLeaf; depth += 1) {
@@ -110,13 +111,13 @@ export class DigestTrie {
     }
     if (node === null) return null;
     const index = findSlot(node, position, id);
-    return index < 0 ? null : textAt(node, index);
+    return index < 0 ? null : hashAt(node, index);
   }
 
-  set(id: string, text: string): void {
+  set(id: string, itemHash: Lanes): void {
     const delta = { high: 0, low: 0, count: 0 };
-    addHash(delta, hashItem(id, text), 1);
-    this.#root = put(this.#root, 0, [hashPosition(id), id, text], delta);
+    addHash(delta, itemHash, 1);
+    this.#root = put(this.#root, 0, [hashPosition(id), id, itemHash], delta);
   }
 
   delete(id: string): void {
@@ -151,8 +152,8 @@ export class DigestTrie {
   }
 
   /** Yields the items whose position starts with the hex prefix `range`, in no particular order. */
-  *entries(range = ''): Iterable<readonly [id: string, text: string]> {
-    for (const [, id, text] of this.#entriesInRange(range)) yield [id, text];
+  *entries(range = ''): Iterable<readonly [id: string, hash: Lanes]> {
+    for (const [, id, itemHash] of this.#entriesInRange(range)) yield [id, itemHash];
   }
 
   /** Finds the trie node of a range, or the leaf whose wider range contains it; null if there is neither. */
@@ -206,8 +207,8 @@ function findSlot({ slots }: Leaf, position: number, id: string): number {
   return -1;
 }
 
-function textAt({ slots }: Leaf, index: number): string {
-  return slots[index + TEXT_SLOT] as string;
+function hashAt({ slots }: Leaf, index: number): Lanes {
+  return [slots[index + HIGH_SLOT] as number, slots[index + LOW_SLOT] as number];
 }
 
 /** Inserts or replaces an item. `delta` starts as the new item's hash; the hash of a replaced item is subtracted. */
@@ -223,13 +224,14 @@ function put(node: TrieNode | null, depth: number, entry: TrieEntry, delta: Dige
   return node;
 }
 
-function putIntoLeaf(leaf: Leaf, [position, id, text]: TrieEntry, delta: DigestDelta): void {
+function putIntoLeaf(leaf: Leaf, [position, id, [high, low]]: TrieEntry, delta: DigestDelta): void {
   const index = findSlot(leaf, position, id);
   if (index < 0) {
-    leaf.slots.push(position, id, text);
+    leaf.slots.push(position, id, high, low);
   } else {
-    addHash(delta, hashItem(id, textAt(leaf, index)), -1);
-    leaf.slots[index + TEXT_SLOT] = text;
+    addHash(delta, hashAt(leaf, index), -1);
+    leaf.slots[index + HIGH_SLOT] = high;
+    leaf.slots[index + LOW_SLOT] = low;
   }
   applyDelta(leaf, delta);
 }
@@ -246,7 +248,7 @@ function remove(
   if (node.isLeaf) {
     const index = findSlot(node, position, id);
     if (index < 0) return node;
-    addHash(delta, hashItem(id, textAt(node, index)), -1);
+    addHash(delta, hashAt(node, index), -1);
     node.slots.splice(index, SLOTS_PER_ITEM);
     applyDelta(node, delta);
     return node.slots.length === 0 ? null : node;
@@ -271,7 +273,7 @@ function applyDelta(node: TrieNode, { high, low, count }: DigestDelta): void {
 
 function createLeaf(entries: readonly TrieEntry[]): Leaf {
   const [high, low] = sumHashes(entries);
-  return { isLeaf: true, high, low, slots: entries.flat() };
+  return { isLeaf: true, high, low, slots: entries.flat(2) };
 }
 
 function splitLeaf(leaf: Leaf, depth: number): Branch {
@@ -294,7 +296,7 @@ function* walkEntries(node: TrieNode | null): Iterable<TrieEntry> {
   if (node.isLeaf) {
     const { slots } = node;
     for (let index = 0; index < slots.length; index += SLOTS_PER_ITEM) {
-      yield [slots[index] as number, slots[index + ID_SLOT] as string, slots[index + TEXT_SLOT] as string];
+      yield [slots[index] as number, slots[index + ID_SLOT] as string, hashAt(node, index)];
     }
   } else {
     for (const child of node.children) yield* walkEntries(child);
@@ -304,8 +306,7 @@ function* walkEntries(node: TrieNode | null): Iterable<TrieEntry> {
 function sumHashes(entries: Iterable<TrieEntry>): Lanes {
   let high = 0;
   let low = 0;
-  for (const [, id, text] of entries) {
-    const [itemHigh, itemLow] = hashItem(id, text);
+  for (const [, , [itemHigh, itemLow]] of entries) {
     high = (high + itemHigh) | 0;
     low = (low + itemLow) | 0;
   }

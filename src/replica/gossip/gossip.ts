@@ -18,7 +18,7 @@ import { createStepper } from '../../runtime/step.ts';
 import { computeReply, itemBytes, MESSAGE_BYTES, PeerSync, startComparison } from './anti-entropy.ts';
 import { ClusterMetadata } from './cluster-metadata.ts';
 import { hashPosition } from './digest-trie.ts';
-import { buildItemId, type Items, isTombstone, isTombstoneText, readItem, serializeItem } from './items.ts';
+import { buildItemId, type Items, isTombstone, readItem, serializeItem } from './items.ts';
 import { chooseEpochAfter, PeerLink } from './link.ts';
 import { NodeClock } from './node-clock.ts';
 import type { PeerProgress } from './readiness.ts';
@@ -62,8 +62,7 @@ export type GossipHost = {
    * Merges an item received from a peer into the local state. Must call `Gossip.storeItem` if that changes the item.
    */
   merge(item: Item, from: string): void;
-  /** Called when an item changes, with its new serialized text. */
-  onChange(id: string, text: string, item: Item): void;
+  onChange(item: Item): void;
   /** Called when a tombstone is garbage-collected. The host must never reuse the tombstone's version counters. */
   onDrop(item: Item): void;
   /** Called when this node increases its epoch (restart number). The host must persist the new value. */
@@ -153,9 +152,7 @@ export class Gossip {
       },
     });
     // Each tombstone's grace period starts over.
-    for (const [id, text] of this.items.shared.entries()) {
-      if (isTombstoneText(id, text)) this.#tombstones.track(id, true);
-    }
+    for (const id of this.items.tombstoneIds) this.#tombstones.track(id, true);
   }
 
   /** Stops all periodic gossip and tombstone collection. */
@@ -270,9 +267,8 @@ export class Gossip {
   /** Stores a changed item. */
   storeItem(item: Item): void {
     const id = buildItemId(item);
-    const text = serializeItem(item);
-    this.items.set(id, text);
-    this.#host.onChange(id, text, item);
+    this.items.set(id, serializeItem(item));
+    this.#host.onChange(item);
     this.#tombstones.track(id, isTombstone(item));
     this.#scheduleSweep();
     // If a merge changes an item that is already queued for pushing, push the merged version.

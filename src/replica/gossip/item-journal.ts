@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { VectorEntry, VersionVector } from '../../../machines/clocks/version-vector.ts';
 import { nextTimestamp } from '../../../machines/clocks/wall.ts';
 import type { Metadata } from '../../../machines/gossip/messages.ts';
@@ -5,8 +6,10 @@ import { fromJson, type Json } from '../../../machines/json.ts';
 import { type Lineage, NO_LINEAGE } from '../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import type { PersistFirst } from '../../runtime/persist-first.ts';
-import type { DiskWrite, Restored } from '../../runtime/ports.ts';
-import { Items } from './items.ts';
+import type { Disk, DiskWrite, Restored } from '../../runtime/ports.ts';
+import { createCorruptionError, isStorageError } from '../../storage/storage-error.ts';
+import { hashItem, type Lanes } from './digest-trie.ts';
+import { Items, type ItemTexts } from './items.ts';
 import { chooseEpochAfter } from './link.ts';
 
 /** The conflict store's metadata that must survive a restart. It is stored alongside the items. */
@@ -34,16 +37,28 @@ const LINEAGE_ID_PREFIX = 'i';
 
 type StoreWrite = Extract<DiskWrite, { type: 'store' }>;
 
-/** Buffers changes to items and counters, and writes them to disk as one batch when `endTurn` is called. */
-export class ItemJournal {
+/** The limits of the cache of texts. A longer text counts as this long, because one request reads it several times. */
+const CACHE = { items: 4096, characters: 2 * 1024 * 1024 } as const;
+
+/**
+ * The items and counters on a node's disk. It buffers changes, and writes them as one batch when `endTurn` is called.
+ */
+export class ItemJournal implements ItemTexts {
   readonly #outputQueue: PersistFirst<unknown>;
+  readonly #disk: Disk;
+  readonly #cache = new LRUCache<string, string>({
+    max: CACHE.items,
+    maxSize: CACHE.characters,
+    sizeCalculation: ({ length }) => Math.min(length, CACHE.characters),
+  });
   readonly #changes = new Map<string, string | null>();
   #counters: { [name: string]: Json } = {};
   #hasBufferedChanges = false;
   #latestSync = 0;
 
-  constructor(queue: PersistFirst<unknown>) {
+  constructor(queue: PersistFirst<unknown>, disk: Disk) {
     this.#outputQueue = queue;
+    this.#disk = disk;
   }
 
   /**
@@ -55,12 +70,35 @@ export class ItemJournal {
   }
 
   /**
-   * Records a changed item.
-   * @param text null for a deleted item
+   * Returns the latest text of an item. A damaged record fails the output queue, so the node stores and sends nothing
+   * that it computes without the item.
    */
-  recordItem(id: string, text: string | null): void {
+  get(id: string, [high, low]: Lanes): string | undefined {
+    const known = this.#changes.get(id) ?? this.#cache.get(id);
+    if (known !== undefined) return known;
+    try {
+      const text = this.#disk.readItem!(id);
+      const hash = hashItem(id, text ?? '');
+      if (text === null || hash[0] !== high || hash[1] !== low)
+        throw createCorruptionError(`the latest record of store item ${JSON.stringify(id)} is missing`);
+      this.#cache.set(id, text);
+      return text;
+    } catch (error) {
+      if (!isStorageError(error)) throw error;
+      this.#outputQueue.fail({ kind: 'corrupt', text: error.message });
+    }
+  }
+
+  set(id: string, text: string): void {
     this.#markBuffered();
     this.#changes.set(id, text);
+    this.#cache.set(id, text);
+  }
+
+  delete(id: string): void {
+    this.#markBuffered();
+    this.#changes.set(id, null);
+    this.#cache.delete(id);
   }
 
   recordCounter<N extends keyof StoreCounters>(name: N, value: StoreCounters[N]): void {
@@ -72,8 +110,7 @@ export class ItemJournal {
   recordMetadata({ id, memberships, lineage }: Metadata, before: Metadata): void {
     if (id !== null) this.recordCounter('cluster', { id, memberships });
     for (const [name, parent] of Object.entries(lineage)) {
-      if (!Object.hasOwn(before.lineage, name))
-        this.recordItem(LINEAGE_ID_PREFIX + name, JSON.stringify(parent));
+      if (!Object.hasOwn(before.lineage, name)) this.set(LINEAGE_ID_PREFIX + name, JSON.stringify(parent));
     }
   }
 
@@ -94,12 +131,15 @@ export class ItemJournal {
 }
 
 /** Reads the items and the lineage from the records of a disk. */
-export function readRecords(restored: Restored['store']): { items: Items; lineage: Lineage } {
-  const items = new Items();
+export function readRecords(
+  restored: Restored['store'],
+  journal: ItemJournal | null,
+): { items: Items; lineage: Lineage } {
+  const items = new Items(journal ?? new Map());
   const parents: [string, VectorEntry][] = [];
   for (const [id, text] of restored?.items ?? []) {
     if (id.startsWith(LINEAGE_ID_PREFIX)) parents.push([id.slice(1), fromJson(text) as VectorEntry]);
-    else items.set(id, text);
+    else items.index(id, text);
   }
   return { items, lineage: parents.length === 0 ? NO_LINEAGE : Object.fromEntries(parents) };
 }

@@ -4,7 +4,7 @@ import { itemId } from '../../../machines/gossip/messages.ts';
 import { canonical, fromJson, type Json } from '../../../machines/json.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { NO_VERSIONS, read, type Slot, type Versions } from '../../../machines/register/versions.ts';
-import { DigestTrie, formatLanes, hashItem } from './digest-trie.ts';
+import { DigestTrie, formatLanes, hashItem, type Lanes } from './digest-trie.ts';
 
 /**
  * Serializes an item as canonical JSON without field names. Items are stored as text, because objects would take
@@ -65,6 +65,19 @@ export function readVersions(text: string): Versions {
   });
 }
 
+/** Where `Items` keeps the texts of its items: a `Map`, or the disk. */
+export type ItemTexts = {
+  /** @param hash the hash that the text must have. @returns undefined only after a failure of the disk */
+  get(id: string, hash: Lanes): string | undefined;
+  set(id: string, text: string): void;
+  delete(id: string): void;
+};
+
+/** An upper estimate of the heap that a key takes in the trie and in the sorted index of a served node. */
+function estimateKeyBytes(id: string): number {
+  return 200 + 4 * id.length;
+}
+
 /**
  * All items stored on a node. Most are in `shared`, the Merkle trie used for anti-entropy. A tombstone that is about to
  * be garbage-collected is no longer replicated, but it still rejects late copies of the deleted
@@ -73,10 +86,26 @@ export function readVersions(text: string): Versions {
 export class Items {
   /** The items that take part in anti-entropy with other nodes. */
   readonly shared = new DigestTrie();
-  readonly #unsyncedItems = new Map<string, string>();
+  readonly #unsyncedItems = new Map<string, Lanes>();
+  readonly #texts: ItemTexts;
+  readonly #tombstoneIds = new Set<string>();
+  #keyBytes = 0;
+
+  constructor(texts: ItemTexts = new Map()) {
+    this.#texts = texts;
+  }
 
   get size(): number {
     return this.shared.size + this.#unsyncedItems.size;
+  }
+
+  /** The estimated heap that all keys take, including those of tombstones. */
+  get keyBytes(): number {
+    return this.#keyBytes;
+  }
+
+  get tombstoneIds(): ReadonlySet<string> {
+    return this.#tombstoneIds;
   }
 
   entry(name: string): LwwEntry | null {
@@ -91,18 +120,37 @@ export class Items {
 
   /** Returns an item's serialized text, or null if this node does not have the item. */
   text(id: string): string | null {
-    return this.shared.get(id) ?? this.#unsyncedItems.get(id) ?? null;
+    const hash = this.#findHash(id);
+    return hash === null ? null : (this.#texts.get(id, hash) ?? null);
   }
 
   /** Returns an item's hash as 16 hexadecimal digits, or null if this node does not have the item. */
   hash(id: string): string | null {
-    const text = this.text(id);
-    return text === null ? null : formatLanes(hashItem(id, text));
+    const hash = this.#findHash(id);
+    return hash === null ? null : formatLanes(hash);
+  }
+
+  has(id: string): boolean {
+    return this.#findHash(id) !== null;
+  }
+
+  #findHash(id: string): Lanes | null {
+    return this.shared.get(id) ?? this.#unsyncedItems.get(id) ?? null;
   }
 
   set(id: string, text: string): void {
+    this.#texts.set(id, text);
+    this.index(id, text);
+  }
+
+  /** Adds or replaces an item whose text is stored already. */
+  index(id: string, text: string): void {
+    const previousSize = this.size;
     this.#unsyncedItems.delete(id);
-    this.shared.set(id, text);
+    this.shared.set(id, hashItem(id, text));
+    if (this.size > previousSize) this.#keyBytes += estimateKeyBytes(id);
+    if (isTombstoneText(id, text)) this.#tombstoneIds.add(id);
+    else this.#tombstoneIds.delete(id);
   }
 
   isSyncStopped(id: string): boolean {
@@ -110,40 +158,49 @@ export class Items {
   }
 
   stopSync(id: string): void {
-    const text = this.shared.get(id);
-    if (text === null) return;
+    const hash = this.shared.get(id);
+    if (hash === null) return;
     this.shared.delete(id);
-    this.#unsyncedItems.set(id, text);
+    this.#unsyncedItems.set(id, hash);
   }
 
   resumeSync(id: string): void {
-    const text = this.#unsyncedItems.get(id);
-    if (text !== undefined) this.set(id, text);
+    const hash = this.#unsyncedItems.get(id);
+    if (hash === undefined) return;
+    this.#unsyncedItems.delete(id);
+    this.shared.set(id, hash);
   }
 
+  /** Removes a tombstone. */
   delete(id: string): void {
+    if (!this.has(id)) return;
+    this.#keyBytes -= estimateKeyBytes(id);
     this.#unsyncedItems.delete(id);
     this.shared.delete(id);
+    this.#tombstoneIds.delete(id);
+    this.#texts.delete(id);
   }
 
   /** Yields the names of all items of one kind that are not tombstones, in no particular order. */
   *names(kind: Item['kind']): Generator<string, void> {
-    for (const [id, text] of this.shared.entries()) {
-      if (parseKind(id) === kind && !isTombstoneText(id, text)) yield parseName(id);
+    for (const [id] of this.shared.entries()) {
+      if (parseKind(id) === kind && !this.#tombstoneIds.has(id)) yield parseName(id);
     }
   }
 
   /** Yields all items in no particular order, including tombstones that are about to be removed. */
   *[Symbol.iterator](): Iterator<Item> {
-    for (const [id, text] of this.shared.entries()) yield readItem(id, text);
-    for (const [id, text] of this.#unsyncedItems) yield readItem(id, text);
+    for (const [id, hash] of [...this.shared.entries(), ...this.#unsyncedItems]) {
+      const text = this.#texts.get(id, hash);
+      if (text !== undefined) yield readItem(id, text);
+    }
   }
 }
 
 /**
  * Like `isTombstone`, but for a serialized item. It avoids parsing where possible, because start-up checks every item.
  */
-export function isTombstoneText(id: string, text: string): boolean {
+function isTombstoneText(id: string, text: string): boolean {
   // A last-writer-wins tombstone is serialized as `[ts]`, so it has no comma.
   if (parseKind(id) === 'lww') return !text.includes(',');
   // Versions that end with a vector have a value.

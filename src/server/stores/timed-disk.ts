@@ -8,6 +8,7 @@ export function timed(disk: Disk, took: (ms: number) => void): Disk {
     checkpoint: (checkpoint, changes, done) => disk.checkpoint(checkpoint, changes, done),
     openSnapshot: () => disk.openSnapshot(),
     readEntry: disk.readEntry?.bind(disk),
+    readItem: disk.readItem?.bind(disk),
     sync(done) {
       const beganMs = monotonicMs();
       disk.sync((failure) => {

@@ -89,6 +89,7 @@ export class DiskChecker {
       },
       openSnapshot: (): SnapshotReader | null => disk.openSnapshot(),
       readEntry: disk.readEntry?.bind(disk),
+      readItem: disk.readItem?.bind(disk),
     };
   }
 

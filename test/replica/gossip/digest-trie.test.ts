@@ -19,22 +19,25 @@ function naiveDigest(items: ReadonlyMap<string, string>, range: string): string 
   return count === 0 ? '' : formatLanes([high, low]);
 }
 
+const hashAll = (items: readonly [string, string][]) =>
+  new Map(items.map(([id, text]) => [id, hashItem(id, text)]));
+
 const DIGITS = [...'0123456789abcdef'];
 
 /** Checks that the trie has the same items and digests as the map. */
 function expectSame(trie: DigestTrie, items: ReadonlyMap<string, string>, ranges: readonly string[]): void {
   expect(trie.size).toBe(items.size);
-  expect(new Map(trie.entries())).toEqual(items);
+  expect(new Map(trie.entries())).toEqual(hashAll([...items]));
   for (const range of ranges) {
     expect(trie.digest(range), range).toBe(naiveDigest(items, range));
     const within = [...items].filter(([id]) => naiveDigest(new Map([[id, '']]), range) !== '');
     expect(trie.count(range), range).toBe(within.length);
-    expect(new Map(trie.entries(range)), range).toEqual(new Map(within));
+    expect(new Map(trie.entries(range)), range).toEqual(hashAll(within));
     if (range.length < 8) {
       expect(trie.digests(range)).toEqual(DIGITS.map((digit) => naiveDigest(items, range + digit)));
     }
   }
-  for (const [id, text] of items) expect(trie.get(id)).toBe(text);
+  for (const [id, text] of items) expect(trie.get(id)).toEqual(hashItem(id, text));
   expect(trie.get('nobody')).toBeNull();
 }
 
@@ -64,7 +67,7 @@ describe('the trie of digests', () => {
               trie.delete(id);
               items.delete(id);
             } else {
-              trie.set(id, text);
+              trie.set(id, hashItem(id, text));
               items.set(id, text);
             }
           }
@@ -84,7 +87,7 @@ describe('the trie of digests', () => {
     const items = new Map<string, string>();
     const ids = Array.from({ length: 3000 }, (_, i) => `v${JSON.stringify(`key ${i}`)}`);
     for (const id of ids) {
-      trie.set(id, `[${id.length}]`);
+      trie.set(id, hashItem(id, `[${id.length}]`));
       items.set(id, `[${id.length}]`);
     }
     expectSame(trie, items, ['', '0', '7f', 'abc', '12345678']);
@@ -101,9 +104,9 @@ describe('the trie of digests', () => {
     const ids = Array.from({ length: 500 }, (_, i) => `l${i}`);
     const build = (order: readonly string[], detour: boolean) => {
       const trie = new DigestTrie();
-      if (detour) for (const id of order) trie.set(`x${id}`, 'gone');
-      for (const id of order) trie.set(id, detour ? 'before' : id);
-      for (const id of order) trie.set(id, id);
+      if (detour) for (const id of order) trie.set(`x${id}`, hashItem(`x${id}`, 'gone'));
+      for (const id of order) trie.set(id, hashItem(id, detour ? 'before' : id));
+      for (const id of order) trie.set(id, hashItem(id, id));
       if (detour) for (const id of order) trie.delete(`x${id}`);
       return trie;
     };
@@ -119,7 +122,7 @@ describe('the trie of digests', () => {
     const trie = new DigestTrie();
     const items = new Map<string, string>();
     for (const id of [...ids, 'l"1"', 'l"2"']) {
-      trie.set(id, 'x');
+      trie.set(id, hashItem(id, 'x'));
       items.set(id, 'x');
     }
     expect([ids.length, trie.count(range)]).toEqual([64, 64]);

@@ -1,6 +1,6 @@
 import { createMachine } from 'xstate';
 import { toJson } from '../../../machines/json.ts';
-import { DigestTrie } from '../../../src/replica/gossip/digest-trie.ts';
+import { DigestTrie, hashItem } from '../../../src/replica/gossip/digest-trie.ts';
 import { hashState } from '../../../src/replica/raft/state-hash.ts';
 import { StateItems } from '../../../src/replica/raft/state-items.ts';
 import { describeState } from '../../../src/server/actors/model/declarations.ts';
@@ -21,7 +21,7 @@ const ODD_TEXT = 'ä\0\x01/😀\ud800';
  */
 export function listComputedValues(): string[] {
   const trie = new DigestTrie();
-  for (const id of ['a', 'b', ODD_TEXT]) trie.set(id, `value of ${id}`);
+  for (const id of ['a', 'b', ODD_TEXT]) trie.set(id, hashItem(id, `value of ${id}`));
   const { root } = createMachine({
     id: 'm',
     after: { 5: { actions: 'note' } },
