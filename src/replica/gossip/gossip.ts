@@ -117,6 +117,8 @@ export class Gossip {
   readonly #peers = new Map<string, Peer>();
   /** The nodes of other clusters that have contacted this one. */
   readonly #foreignNodes = new Map<string, { readonly epoch: number; heardMs: number }>();
+  /** The peer from which this node, having started empty, is copying the items. */
+  #refillSource: Peer | null = null;
   #startedMs = 0;
   readonly #tombstones: Tombstones;
   /** The items changed locally since the last `endTurn`, keyed by id. `endTurn` pushes them to the peers. */
@@ -399,6 +401,7 @@ export class Gossip {
         return;
       case 'gossip.compare': {
         const { round, step } = message;
+        if (this.#isRefilling) return this.#postponeRound(peer);
         const { found } = this.#compare(message);
         return emit(peer.actor.inbox, { type: 'step.asked', round, step, response: found });
       }
@@ -447,17 +450,34 @@ export class Gossip {
     };
   }
 
-  #handleSummary(peer: Peer, { round, summary }: MessageOf<'gossip.differ'>): void {
+  #handleSummary(peer: Peer, { round, summary, cut }: MessageOf<'gossip.differ'>): void {
     const { sync } = peer;
     peer.size = summary.size;
     if (sync === null || round !== peer.actor.snapshot.context.round) return;
     sync.peerSummary ??= summary;
+    if (cut && summary.isFilled && !this.#isRefilling && this.#lacksData) this.#refillSource = peer;
     // A peer whose clock has gone back has lost data, so the ranges that are finished prove nothing.
     if (!this.clock.covers(summary.clock, sync.peerSummary.clock)) peer.sync = null;
   }
 
+  get #lacksData(): boolean {
+    return !this.#host.summarize().isFilled && !this.progress.some(({ synced }) => synced === 'filled');
+  }
+
+  /** During a refill, only this node's rounds with the source run. Any other would transfer the same items again. */
+  get #isRefilling(): boolean {
+    const source = this.#refillSource;
+    return source !== null && source.sync !== null && source.timedOut === null && this.#lacksData;
+  }
+
+  /** Lets a round time out, as if a message were lost. A hello shows the peer that this node is still reachable. */
+  #postponeRound(peer: Peer): void {
+    this.#sendHello(peer);
+  }
+
   #openRound(peer: Peer, round: number): void {
     if (!this.#replicatesTo(peer)) return;
+    if (this.#isRefilling && peer !== this.#refillSource) return this.#postponeRound(peer);
     peer.sync ??= new PeerSync(this.clock.vector);
     this.#send(peer, {
       type: 'gossip.compare',

@@ -85,6 +85,54 @@ describe('an empty node', () => {
     }
   });
 
+  it('receives each value about once, and stays in contact with all peers meanwhile', () => {
+    const cluster = new Operated('vv');
+    cluster.fill(300);
+    cluster.bandwidth = 900;
+    let bytes = 0;
+    cluster.onSend = ({ text }) => {
+      bytes += text.length;
+    };
+    cluster.restore('n3', null);
+    cluster.awaitReady('n3', () => {
+      cluster.run(50);
+      const contacts = cluster.names.flatMap((node) =>
+        cluster.replica(node).peers.map(({ contact }) => contact),
+      );
+      expect(contacts).not.toContain('unreachable');
+    });
+    expect(cluster.replica('n3').size).toBe(300);
+    expect(bytes).toBeLessThan(1.2 * 300 * 20_000);
+  });
+
+  it.each(['loses a message', 'is cut off', 'restarts', 'loses its disk'])(
+    'gets all keys if a peer %s, at whichever step of the copy',
+    (fault) => {
+      const cluster = new Operated('vv');
+      cluster.fill(28);
+      const deliver = cluster.deliver.bind(cluster);
+      for (let step = 1, steps = 1; step <= steps; step += 1) {
+        cluster.restore('n3', null);
+        cluster.change('n3', `own ${step}`, step);
+        steps = 0;
+        cluster.deliver = (sent) => {
+          const isStep = sent.dest === 'n3' && sent.text.includes('gossip.differ');
+          if (isStep) steps += 1;
+          if (!isStep || steps !== step) deliver(sent);
+          else if (fault === 'is cut off') cluster.cutOff(sent.src);
+          else if (fault === 'restarts') cluster.restart(sent.src);
+          else if (fault === 'loses its disk') cluster.restore(sent.src, null);
+        };
+        cluster.awaitReady('n3');
+        expect([...cluster.replica('n3').names('vv')], `step ${step}`).toHaveLength(28 + step);
+        cluster.deliver = deliver;
+        cluster.cut.clear();
+        cluster.run(2000);
+        expect(cluster.values(`own ${step}`)).toEqual(everywhere(step));
+      }
+    },
+  );
+
   it('does not become ready by syncing with another empty node', () => {
     const cluster = new Operated('vv');
     cluster.change('n3', 'k', 'a');
