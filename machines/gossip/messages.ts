@@ -42,6 +42,8 @@ export type Summary = {
   readonly isFilled: boolean;
   /** The latest timestamp of a removed tombstone that it knows of, in seconds; null for none. */
   readonly removedTs: number | null;
+  /** Whether it lacks the space for new items of its peers. */
+  readonly isFull: boolean;
   /** The number of its items. */
   readonly size: number;
 };

@@ -16,6 +16,9 @@ import type { Notice } from '../wire/notice.ts';
 import type { raftStepper } from './raft/raft-core.ts';
 import type { RequestsSettings } from './raft/requests.ts';
 
+/** What a change needs: heap for a key that the node does not have, and disk space for a value. */
+export type Growth = { readonly addsKey: boolean; readonly hasValue: boolean };
+
 /** Options for leaderless replicas, such as the conflict store (the `lww-kv` workload). */
 export type StoreOptions = {
   /** How `kv_` requests resolve conflicts at first: by timestamp or by version vector. `set_mode` changes it. */
@@ -26,6 +29,8 @@ export type StoreOptions = {
   readonly isServed?: boolean;
   /** The state loaded from disk at start-up: null if the disk was empty, omitted if the node has no disk. */
   readonly restored?: Restored['store'];
+  /** Whether the node can store an item of a peer. By default it can. */
+  readonly hasRoomFor?: (growth: Growth) => boolean;
   /** The interval between anti-entropy rounds with each peer. */
   readonly gossipIntervalMs: number;
   /** The minimum time that a tombstone is kept before it may be garbage-collected. */

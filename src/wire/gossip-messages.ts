@@ -108,6 +108,7 @@ function isSummary(value: unknown): boolean {
     isFields(value) &&
     isListOf(value.clock, isEvent) &&
     typeof value.isFilled === 'boolean' &&
+    typeof value.isFull === 'boolean' &&
     (value.removedTs === null || typeof value.removedTs === 'number') &&
     isCount(value.size)
   );

@@ -11,6 +11,7 @@ export type Notice = {
     | 'overdue lease'
     | 'disk full'
     | 'disk free'
+    | 'key limit'
     | 'impossible message'
     | 'foreign message'
     | 'unreadable message'

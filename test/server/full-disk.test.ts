@@ -503,21 +503,24 @@ describe.runIf(SOAK)('a member that has no disk space for a snapshot beside its 
   });
 });
 
-it('a node starts on a full disk without its ballast, too', async ({ skip }) => {
-  const cluster = await EmbeddedCluster.plan(['n1']);
-  const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
-  const url = cluster.url('n1');
-  const options = ['--listen', '127.0.0.1:0'];
-  await cluster.run('n1', ...options);
-  await ask(url, 'PUT', '/kv/a', VALUE);
-  await cluster.stop('n1');
-  rmSync(join(root, 'n1', 'ballast'));
-  expect(() => writeFileSync(join(root, 'other'), Buffer.alloc(28 * MIB))).toThrow('ENOSPC');
-  await cluster.run('n1', ...options);
-  expect((await ask(url, 'GET', '/kv/a')).text).toBe(VALUE);
-  expect((await ask(url, 'PUT', '/kv/b', '1')).text).toContain('almost full');
-  expect((await ask(url, 'DELETE', '/kv/a')).status).toBe(200);
-});
+it.for(['Raft', 'conflict'])(
+  'a node of the %s store starts on a full disk without its ballast, too',
+  async (store, { skip }) => {
+    const cluster = await EmbeddedCluster.plan(['n1']);
+    const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+    const url = cluster.url('n1');
+    const options = ['--listen', '127.0.0.1:0', ...(store === 'Raft' ? [] : ['--workload', 'lww-kv'])];
+    await cluster.run('n1', ...options);
+    await ask(url, 'PUT', '/kv/a', VALUE);
+    await cluster.stop('n1');
+    rmSync(join(root, 'n1', 'ballast'));
+    expect(() => writeFileSync(join(root, 'other'), Buffer.alloc(28 * MIB))).toThrow('ENOSPC');
+    await cluster.run('n1', ...options);
+    expect((await ask(url, 'GET', '/kv/a')).text).toBe(VALUE);
+    expect((await ask(url, 'PUT', '/kv/b', '1')).text).toContain('almost full');
+    expect((await ask(url, 'DELETE', '/kv/a')).status).toBe(200);
+  },
+);
 
 const crawler = setup({ actors: { download: fromPromise(() => setTimeout(1, VALUE)) } }).createMachine({
   // The default history is limited to 4 MB. Four actors could then run forever in the space that checkpoints free.
@@ -613,9 +616,39 @@ it('a node of the conflict store refuses writes before its disk is full', async 
   await cluster.run('n1', '--workload', 'lww-kv');
   const url = cluster.url('n1');
   const { written, refusal } = await fill(url);
-  expect(refusal?.text).toContain('the disk of n1 is almost full');
+  expect(refusal).toEqual({ status: 503, text: expect.stringContaining('the disk of n1 is almost full') });
   await Promise.all(written.map((path) => ask(url, 'DELETE', path)));
   await expect.poll(async () => (await ask(url, 'PUT', '/kv/more', '1')).status, PATIENCE).toBe(200);
+});
+
+it('a full node of the conflict store lets its clients go, outlasts their writes, and catches up', async ({
+  skip,
+}) => {
+  const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
+  if (mountSmallDisk(cluster, 'n1') === null) skip('this user may not mount a file system');
+  const ids = ['n1', 'n2'];
+  const ports = await freePorts(2);
+  const members = ids.map((id, i) => `${id}=127.0.0.1:${ports[i]}`).join();
+  await Promise.all(
+    ids.map((id, i) =>
+      cluster.run(id, '--workload', 'lww-kv', '--cluster', members, '--listen', `127.0.0.1:${ports[i]}`),
+    ),
+  );
+  const [small, large] = [cluster.url('n1'), cluster.url('n2')];
+  for (const url of [small, large])
+    await expect.poll(() => ask(url, 'GET', '/ready'), PATIENCE).toMatchObject({ status: 200 });
+  const client = connect([small, large], { deadlineMs: PATIENCE.timeout });
+  onTestFinished(() => client.close());
+  // Together they are larger than the small disk.
+  const keys = Array.from({ length: 160 }, (_, i) => `k${i}`);
+  for (const key of keys) await client.put(key, VALUE);
+  await expect
+    .poll(async () => (await ask(small, 'GET', '/metrics')).text, PATIENCE)
+    .toContain('actorum_disk_full 1\n');
+  await client.put('last', 1);
+  for (const key of keys) await ask(large, 'DELETE', `/kv/${key}`);
+  await expect.poll(() => ask(small, 'GET', '/kv/last'), PATIENCE).toEqual({ status: 200, text: '1' });
+  await expect.poll(() => ask(small, 'PUT', '/kv/more', '1'), PATIENCE).toMatchObject({ status: 200 });
 });
 
 // With its default options, lmdb also rejects a promise that no caller can catch. Vitest fails the run on that.

@@ -60,6 +60,8 @@ export class ReplicaCluster {
   readonly #idleAtMs = new Map<string, number>();
   /** Links that drop all messages, by sender and receiver: `n1 n2`. */
   readonly cut = new Set<string>();
+  /** The nodes that have no space for the values of their peers. */
+  readonly full = new Set<string>();
   /** Called with every message when it is sent. */
   onSend: (sent: Sent) => void = () => {};
   /** Called with every step of every actor before its effects are executed. */
@@ -141,6 +143,7 @@ export class ReplicaCluster {
           mode: 'lww',
           isServed: this.#options.isServed || this.#options.grows,
           incarnationId: `life${this.#incarnation(name)}`,
+          hasRoomFor: ({ hasValue }) => !(hasValue && this.full.has(name)),
           gossipIntervalMs: this.#options.intervalMs,
           tombstoneGraceMs: this.#options.graceMs,
           ...(hasDisk ? { restored: this.disk(name).restored } : {}),

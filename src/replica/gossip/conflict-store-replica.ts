@@ -3,7 +3,7 @@ import { countOf, type VectorEntry, type VersionVector } from '../../../machines
 import type { Item } from '../../../machines/conflict-store/items.ts';
 import type { Mode, StoreOutcome, VectorPairs } from '../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { isGossip, type Metadata } from '../../../machines/gossip/messages.ts';
+import { isGossip, itemId, type Metadata } from '../../../machines/gossip/messages.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { ClientRequest, ClientResponse, NodeMessage } from '../../../machines/maelstrom/events.ts';
 import type { NodeOperation, NodeOutcome } from '../../../machines/operations.ts';
@@ -150,6 +150,7 @@ export class ConflictStoreReplica implements Replica {
         send: (to, body) => this.#send({ to, body }),
         nowMs: this.#ports.nowMs,
         summarize: () => ({ isFilled: this.#isFilled, removedTs: this.#timestamps.removedTs }),
+        hasRoomFor: options.store.hasRoomFor ?? (() => true),
         onSync: ({ removedTs }) => this.#raiseRemovedTs(removedTs),
         mayDrop: (item) => this.#mayDrop(item),
         merge: (item, from) => this.#merge(item, from),
@@ -364,6 +365,16 @@ export class ConflictStoreReplica implements Replica {
   /** The number of stored keys, summed over the `lww` and `vv` modes, including tombstones. */
   get size(): number {
     return this.#gossip.items.size;
+  }
+
+  /** The estimated heap that the keys take. */
+  get keyBytes(): number {
+    return this.#gossip.items.keyBytes;
+  }
+
+  /** Whether a key has a value or a tombstone. */
+  has(mode: Mode, name: string): boolean {
+    return this.#gossip.items.has(itemId(mode, name));
   }
 
   /** Yields the keys that have a value in the given mode, as canonical JSON, in no particular order. */

@@ -15,6 +15,7 @@ import { type Json, sameJson } from '../../../machines/json.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
+import type { Growth } from '../replica.ts';
 import { computeReply, itemBytes, MESSAGE_BYTES, PeerSync, startComparison } from './anti-entropy.ts';
 import { ClusterMetadata } from './cluster-metadata.ts';
 import { hashPosition } from './digest-trie.ts';
@@ -53,7 +54,8 @@ export type GossipHost = {
   /** Monotonic time in milliseconds. */
   nowMs(): number;
   /** The parts of this node's summary that its replica keeps. */
-  summarize(): Omit<Summary, 'clock' | 'size'>;
+  summarize(): Pick<Summary, 'isFilled' | 'removedTs'>;
+  hasRoomFor(growth: Growth): boolean;
   /** Called when this node has merged every item that a peer had at the time of this summary. */
   onSync(summary: Summary): void;
   /** Whether this node agrees to the removal of a tombstone that is old enough. */
@@ -97,6 +99,9 @@ type Peer = {
   needsUrgentSync: boolean;
   synced: PeerProgress['synced'];
   size: number;
+  space: PeerProgress['space'];
+  /** Whether this node has declined an item in its latest round with the peer. */
+  wasDeclined: boolean;
   /** The multiple of the reply timeout that this peer gets. It doubles after a late response, until a sync is complete. */
   patience: number;
   /** The first request that has timed out with the present patience, if there is one. */
@@ -181,8 +186,8 @@ export class Gossip {
   /** The state of the exchange with each other member. */
   get progress(): PeerProgress[] {
     return this.#otherMembers.map((name) => {
-      const { lastHeardMs, synced, size } = this.#peers.get(name)!;
-      return { name, contact: this.#assessContact(lastHeardMs), synced, size };
+      const { lastHeardMs, synced, size, space } = this.#peers.get(name)!;
+      return { name, contact: this.#assessContact(lastHeardMs), synced, size, space };
     });
   }
 
@@ -233,6 +238,8 @@ export class Gossip {
       needsUrgentSync: false,
       synced: null,
       size: 0,
+      space: 'free',
+      wasDeclined: false,
       patience: 1,
       timedOut: null,
     };
@@ -340,8 +347,31 @@ export class Gossip {
     if (isAccepted || isNewIncarnation) peer.lastHeardMs = this.#host.nowMs();
     if (needsHello) this.#sendHello(peer);
     if (!isAccepted) return;
-    this.#handleMessage(peer, message);
+    if ('items' in message && !this.#hasRoomFor(message.items)) this.#decline(peer, message);
+    else this.#handleMessage(peer, message);
     this.#startUrgentRound(peer);
+  }
+
+  get #isFull(): boolean {
+    return !this.#host.hasRoomFor({ addsKey: true, hasValue: true });
+  }
+
+  #hasRoomFor(items: readonly Item[]): boolean {
+    const fits = (item: Item) =>
+      this.#host.hasRoomFor({ addsKey: !this.items.has(buildItemId(item)), hasValue: !isTombstone(item) });
+    return !this.#isFull || items.every(fits);
+  }
+
+  /** Merges only the items that fit. Neither node may conclude that this one has the others (decision 0126). */
+  #decline(peer: Peer, message: Extract<GossipMessage, { items: unknown }>): void {
+    const rest = { ...message, items: message.items.filter((item) => this.#hasRoomFor([item])) };
+    if (rest.type === 'gossip.differ') {
+      peer.sync = null;
+      peer.wasDeclined = true;
+      return this.#handleResponse(peer, rest);
+    }
+    this.#merge(rest);
+    if (rest.type === 'gossip.compare') this.#postponeRound(peer);
   }
 
   /** Returns the sender of a message, or null unless it is known to belong to this cluster. */
@@ -453,6 +483,8 @@ export class Gossip {
   #handleSummary(peer: Peer, { round, summary, cut }: MessageOf<'gossip.differ'>): void {
     const { sync } = peer;
     peer.size = summary.size;
+    if (!summary.isFull) peer.space = 'free';
+    else if (peer.space === 'free') peer.space = 'full';
     if (sync === null || round !== peer.actor.snapshot.context.round) return;
     sync.peerSummary ??= summary;
     if (cut && summary.isFilled && !this.#isRefilling && this.#lacksData) this.#refillSource = peer;
@@ -477,7 +509,9 @@ export class Gossip {
 
   #openRound(peer: Peer, round: number): void {
     if (!this.#replicatesTo(peer)) return;
-    if (this.#isRefilling && peer !== this.#refillSource) return this.#postponeRound(peer);
+    const mustWait = peer.wasDeclined || (this.#isRefilling && peer !== this.#refillSource);
+    peer.wasDeclined = false;
+    if (mustWait) return this.#postponeRound(peer);
     peer.sync ??= new PeerSync(this.clock.vector);
     this.#send(peer, {
       type: 'gossip.compare',
@@ -539,7 +573,12 @@ export class Gossip {
       }
       case 'respond': {
         const { round, step, findings } = effect;
-        const summary = { clock: this.clock.vector, ...this.#host.summarize(), size: this.items.size };
+        const summary = {
+          clock: this.clock.vector,
+          ...this.#host.summarize(),
+          size: this.items.size,
+          isFull: this.#isFull,
+        };
         return this.#send(peer, {
           type: 'gossip.differ',
           round,
@@ -563,6 +602,7 @@ export class Gossip {
       if (this.#isStopped) return;
       const { round, step } = peer.actor.snapshot.context;
       if (timer === 'reply') peer.timedOut ??= { round, step };
+      if (timer === 'reply' && peer.space === 'full') peer.space = 'declining';
       emit(peer.actor.inbox, { type: `${timer}.timeout` });
       this.#host.endTurn();
     });

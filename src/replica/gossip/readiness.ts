@@ -7,6 +7,8 @@ export type PeerProgress = {
   readonly synced: 'filled' | 'unfilled' | null;
   /** The number of its items, as it last reported. */
   readonly size: number;
+  /** Whether it has reported a lack of space. `declining` if it has also left a round unfinished since. */
+  readonly space: 'free' | 'full' | 'declining';
 };
 
 /** Whether a node has the data of its cluster, so that another node may be stopped or replaced. */
@@ -34,13 +36,15 @@ export type Readiness =
  */
 export function assessCatchUp(isFilled: boolean, peers: readonly PeerProgress[]): Readiness {
   const unsyncedPeers = peers.filter(({ synced }) => synced === null);
-  const pendingPeers = unsyncedPeers.filter(({ contact }) => contact !== 'unreachable');
+  const hasEvidence =
+    isFilled || unsyncedPeers.length === 0 || peers.some(({ synced }) => synced === 'filled');
+  const pendingPeers = unsyncedPeers.filter(
+    ({ contact, space }) => contact !== 'unreachable' && !(hasEvidence && space === 'declining'),
+  );
   if (pendingPeers.length > 0) {
     const total = Math.max(...pendingPeers.map(({ size }) => size));
     return { state: 'syncing', peers: pendingPeers.map(({ name }) => name), total };
   }
-  const hasEvidence =
-    isFilled || unsyncedPeers.length === 0 || peers.some(({ synced }) => synced === 'filled');
   return hasEvidence
     ? { state: 'ready' }
     : { state: 'waiting', peers: unsyncedPeers.map(({ name }) => name) };

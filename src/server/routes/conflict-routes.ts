@@ -178,6 +178,8 @@ export async function whenDurable<T>(node: ConflictNode, key: string, state: T):
 }
 
 async function change(node: ConflictNode, op: StoreOperation & { readonly key: string }, bytes: number) {
+  const shortage = node.findShortage(op.key, 'value' in op);
+  if (shortage !== null) throw unavailable(shortage);
   const outcome = await node.request(op, bytes);
   if (outcome.type === 'stamped') return { ts: outcome.ts };
   if (outcome.type === 'versioned') return { context: node.encodeContext(op.key, outcome.vc) };

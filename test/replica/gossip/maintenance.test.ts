@@ -374,3 +374,44 @@ it('a single node keeps its keys if a push reaches its first peer before the syn
   cluster.run(3000);
   expect(cluster.values('old')).toEqual([['a'], ['a']]);
 });
+
+describe.each(MODES)('a full node in mode %s', (mode) => {
+  it('takes deletions, hands over its own writes, and gets the declined ones later', () => {
+    const cluster = new Operated(mode);
+    cluster.change('n1', 'deleted', 'a');
+    cluster.run(100);
+    cluster.cutOff('n3');
+    cluster.change('n3', 'own', 'b');
+    cluster.change('n1', 'deleted');
+    cluster.run(20);
+    cluster.full.add('n3');
+    cluster.change('n1', 'missed', 'c');
+    cluster.run(20);
+    cluster.cut.clear();
+    cluster.change('n2', 'pushed', 'd');
+    cluster.run(10_000);
+    expect(cluster.values('deleted')).toEqual(everywhere());
+    expect(cluster.values('own')).toEqual(everywhere('b'));
+    expect(cluster.values('pushed')).toEqual([['d'], ['d'], []]);
+    cluster.full.clear();
+    cluster.run(3000);
+    expect(cluster.values('missed')).toEqual(everywhere('c'));
+    expect(cluster.values('pushed')).toEqual(everywhere('d'));
+  });
+
+  it('lets its peers restart, and does not ask for the declined values in a loop', () => {
+    const cluster = new Operated(mode);
+    cluster.full.add('n3');
+    cluster.change('n1', 'k', 'declined');
+    cluster.restart('n1');
+    cluster.awaitReady('n1');
+    cluster.restart('n3');
+    let transfers = 0;
+    cluster.onSend = ({ text }) => {
+      if (text.includes('declined')) transfers += 1;
+    };
+    cluster.run(4000);
+    expect(cluster.state('n3')).toBe('syncing');
+    expect(transfers).toBeLessThan(50);
+  });
+});

@@ -8,15 +8,16 @@ import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import type { Versions } from '../../../../machines/register/versions.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, sleep, wallMs } from '../../../host/clock.ts';
 import { freshSeed, randomId } from '../../../host/entropy.ts';
+import { HEAP_LIMIT_BYTES } from '../../../host/heap.ts';
 import type { Line } from '../../../host/lines.ts';
 import { ConflictStoreReplica } from '../../../replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../../replica/gossip/items.ts';
 import type { Readiness } from '../../../replica/gossip/readiness.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';
-import { NodeStreams, type OpenedDisk, type StoreOptions } from '../../../replica/replica.ts';
+import { type Growth, NodeStreams, type OpenedDisk, type StoreOptions } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
-import { formatNumber } from '../../../util/format.ts';
+import { formatBytes, formatNumber } from '../../../util/format.ts';
 import { sortedMap } from '../../../util/sorted-map.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { keyValueProtocol } from '../../../wire/messages.ts';
@@ -53,6 +54,8 @@ export type ConflictNodeOptions = ConflictSettings & {
 /** The client id of the requests that this process submits to its own replica. */
 const CLIENT = 'application';
 const DISK_CHECK_MS = 1000;
+/** The heap that keys may take before the node refuses new ones from clients, and from peers (decision 0126). */
+const MAX_KEY_BYTES = { clients: HEAP_LIMIT_BYTES / 4, peers: (3 * HEAP_LIMIT_BYTES) / 8 } as const;
 const POLL_MS = 20;
 /** A context with more actors names no earlier incarnations, so that it stays within the limits of a request. */
 const MAX_EXPANDED_ACTORS = 32;
@@ -86,8 +89,9 @@ export class ConflictNode {
   readonly #open = new TransientMap<number, (outcome: ClientOutcome) => void>();
   #lastId = 0;
   #isTurnDue = false;
-  /** Whether a client has deleted a key since the last disk check. */
+  /** Whether a key was deleted since the last disk check. */
   #hasDeleted = false;
+  #isKeyLimitLogged = false;
 
   constructor(options: ConflictNodeOptions) {
     const { id, nodes, clusterName, storage, space = null, transport, clockOffsetMs, ...settings } = options;
@@ -103,7 +107,8 @@ export class ConflictNode {
       disk: timed(storage.disk, (ms) => this.syncs.next(ms)),
     };
     const { incarnation, store: restored } = storage.restored;
-    const store = { ...settings, isServed: true, incarnationId: randomId(), restored };
+    const hasRoomFor = (growth: Growth) => this.#findShortage(growth, MAX_KEY_BYTES.peers) === null;
+    const store = { ...settings, isServed: true, incarnationId: randomId(), restored, hasRoomFor };
     const replica = new ConflictStoreReplica(
       id,
       nodes,
@@ -115,7 +120,9 @@ export class ConflictNode {
     this.#clusterName = clusterName;
     for (const name of replica.names(this.mode)) this.#index(name, true);
     listen(replica.changes, (item) => {
-      if (item.kind === this.mode) this.#index(item.name, !isTombstone(item));
+      const isDeleted = isTombstone(item);
+      this.#hasDeleted ||= isDeleted;
+      if (item.kind === this.mode) this.#index(item.name, !isDeleted);
     });
     if (restored?.counters.mode === undefined || replica.size === 0)
       this.#writeLabel(storage, { mode: this.mode, clusterName });
@@ -276,6 +283,27 @@ export class ConflictNode {
       // Free the space of deleted keys now. Normally later writes trigger that, but a full disk rejects writes.
       if (this.#hasDeleted && this.disk?.use.isFull) void space.dropGarbage();
       this.#hasDeleted = false;
+      const text = this.#findShortage({ addsKey: true, hasValue: false });
+      if (text !== null && !this.#isKeyLimitLogged) emit(this.#streams.notices, { kind: 'key limit', text });
+      this.#isKeyLimitLogged = text !== null;
+    });
+  }
+
+  #findShortage({ addsKey, hasValue }: Growth, maxKeyBytes = MAX_KEY_BYTES.clients): string | null {
+    if (hasValue && this.disk?.use.isFull) return describeFullDisk(this.id, this.disk.use);
+    if (!addsKey || this.#replica.keyBytes < maxKeyBytes) return null;
+    return (
+      `${this.id} has ${formatNumber(this.size)} keys, the most for its heap of ${formatBytes(HEAP_LIMIT_BYTES)}, so it refuses new ones. ` +
+      'Restart it with a higher --max-old-space-size, or delete keys and wait until their tombstones are removed'
+    );
+  }
+
+  /** Why the node has no space for a client's write or deletion; null if it has. Check this before `request`. */
+  findShortage(key: string, hasValue: boolean): string | null {
+    const isAtLimit = this.#replica.keyBytes >= MAX_KEY_BYTES.clients;
+    return this.#findShortage({
+      addsKey: isAtLimit && !this.#replica.has(this.mode, canonical(key)),
+      hasValue,
     });
   }
 
@@ -296,10 +324,6 @@ export class ConflictNode {
   request(op: StoreOperation, bytes: number): Promise<ClientOutcome> {
     if (this.failure !== null) {
       const text = `${this.id} accepts no more requests: ${this.failure}`;
-      return Promise.resolve({ type: 'error', code: ERROR.temporarilyUnavailable, text });
-    }
-    if ('value' in op && this.disk?.use.isFull) {
-      const text = describeFullDisk(this.id, this.disk.use);
       return Promise.resolve({ type: 'error', code: ERROR.temporarilyUnavailable, text });
     }
     this.#hasDeleted ||= op.type.endsWith('delete');
@@ -372,6 +396,7 @@ export class ConflictNode {
   /** Delivers a batch of messages from another node to the replica. */
   receive(lines: readonly Line[], from: string): void {
     if (this.failure !== null) return;
+    for (const { bytes } of lines) this.disk?.countWritten(bytes);
     this.#replica.deliver(this.#wire.decode(lines, from));
     this.#endTurnSoon();
   }
