@@ -93,7 +93,14 @@ export type GossipMessage = LinkFields &
   (
     | { readonly type: 'gossip.hello'; readonly metadata: Metadata }
     /** What has changed at the sender in its last turn. With `span`, the items include all events in it. */
-    | { readonly type: 'gossip.push'; readonly items: readonly Item[]; readonly span?: Span }
+    | {
+        readonly type: 'gossip.push';
+        readonly items: readonly Item[];
+        readonly span?: Span;
+        readonly receipt?: number;
+      }
+    /** The sender has the items of the push with this `receipt` on its disk. */
+    | { readonly type: 'gossip.stored'; readonly receipt: number }
     /** A request of the node that has started the round. The first one has step 0. */
     | ({ readonly type: 'gossip.compare'; readonly round: number; readonly step: number } & Findings)
     /** The response to the step before. `view` has the incarnations of all nodes that the sender knows, by name. */

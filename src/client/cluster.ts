@@ -30,6 +30,11 @@ export type WriteOptions = ChangeOptions & {
    * that it covers, and other values remain as siblings. Without a context, `put` adds a sibling and `delete` fails.
    */
   readonly context?: string | undefined;
+  /**
+   * Conflict store only: the number of nodes that must have the write on disk before it succeeds; 1 by default. If they
+   * do not confirm it before the deadline, the call fails with `applied: 'unknown'`.
+   */
+  readonly copies?: number | undefined;
 };
 
 export type PutOptions = WriteOptions & {
@@ -93,9 +98,7 @@ export class Cluster<A extends Machines = Machines> {
     const body = JSON.stringify(value);
     const condition = options.ifAbsent ? { value: undefined, index: 0 } : options.ifUnchanged;
     const headers = buildHeaders(condition, options.context);
-    const { lease } = options;
-    const isAlone = lease !== undefined;
-    const path = isAlone ? keyPathOf(key) + textOf({ lease }) : keyPathOf(key);
+    const { path, isAlone } = buildTarget(key, options);
     const request = { type: 'put', key, method: 'PUT', path, headers, body, isAlone } as const;
     return { key, value, ...readStamp(await perform(this.#connection, request, options)) };
   }
@@ -107,7 +110,7 @@ export class Cluster<A extends Machines = Machines> {
   async delete(key: string, options: WriteOptions = {}): Promise<Entry<undefined>> {
     checkArguments('delete', { key, options });
     const headers = buildHeaders(options.ifUnchanged, options.context);
-    const request = { type: 'delete', key, method: 'DELETE', path: keyPathOf(key), headers } as const;
+    const request = { type: 'delete', key, method: 'DELETE', ...buildTarget(key, options), headers } as const;
     const reply = await perform(this.#connection, request, options);
     if (reply.mode === 'vv' && options.context === undefined) {
       throw new RequestFailed(
@@ -208,10 +211,10 @@ export class Cluster<A extends Machines = Machines> {
   async merge<T>(
     key: string,
     combine: (values: readonly T[]) => T | typeof DELETE | Promise<T | typeof DELETE>,
-    options: CallOptions = {},
+    options: CallOptions & Pick<WriteOptions, 'copies'> = {},
   ): Promise<Entry<T | undefined>> {
     checkArguments('merge', { key, combine, options });
-    const { values, context } = await this.siblings<T>(key, options);
+    const { values, context } = await readSiblings<T>(this.#connection, key, options);
     const value = await combine(values);
     if (value === DELETE) return this.delete(key, { ...options, context });
     checkResult('merge', { 'combine()': value });
@@ -361,6 +364,12 @@ export class Cluster<A extends Machines = Machines> {
   close(): void {
     this.#connection.close();
   }
+}
+
+/** The path of a change. A batch takes no path with a query. */
+function buildTarget(key: string, { lease, copies }: PutOptions) {
+  const isAlone = lease !== undefined || copies !== undefined;
+  return { path: keyPathOf(key) + (isAlone ? textOf({ lease, copies: copies?.toString() }) : ''), isAlone };
 }
 
 /** The condition and the context of a change, as headers. */

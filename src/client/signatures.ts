@@ -126,7 +126,15 @@ const ENTRY = rule(
   (entry: Fields | null) =>
     isCount(entry?.index) && ('value' in entry! || ('key' in entry! && entry.index === 0)),
 );
-const WRITE = { ...conditions({ ifUnchanged: ENTRY }), ...settings({ context: STRING }), ...CHANGE };
+const COPIES = settings({
+  copies: rule('a whole number, 1 or more', (value) => isCount(value) && value !== 0),
+});
+const WRITE = {
+  ...conditions({ ifUnchanged: ENTRY }),
+  ...settings({ context: STRING }),
+  ...COPIES,
+  ...CHANGE,
+};
 const PUT = v.pipe(
   fields({ ...conditions({ ifAbsent: BOOLEAN, lease: LEASE_ID }), ...WRITE }),
   rule('an object with only one condition', (options: Fields) => !(options.ifAbsent && options.ifUnchanged)),
@@ -279,7 +287,7 @@ export const checkArguments = createChecker({
     { ...READ, ...CHANGE },
   ),
   update: takes({ key: PATH_SEGMENT, change: FUNCTION }, CALL),
-  merge: takes({ key: PATH_SEGMENT, combine: FUNCTION }, CALL),
+  merge: takes({ key: PATH_SEGMENT, combine: FUNCTION }, { ...COPIES, ...CALL }),
   siblings: takes({ key: PATH_SEGMENT }, CALL),
   list: LIST,
   listSiblings: LIST,

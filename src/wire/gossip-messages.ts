@@ -67,7 +67,11 @@ const RANGE = /^[0-9a-f]{0,8}$/;
 /** Checks the fields of each type, except for those of `LinkFields`. */
 const SHAPES: { readonly [T in GossipType]: (body: Fields) => boolean } = {
   'gossip.hello': (body) => isMetadata(body.metadata),
-  'gossip.push': (body) => isListOf(body.items, isItem) && (body.span === undefined || isSpan(body.span)),
+  'gossip.push': (body) =>
+    isListOf(body.items, isItem) &&
+    (body.span === undefined || isSpan(body.span)) &&
+    (body.receipt === undefined || isCount(body.receipt)),
+  'gossip.stored': (body) => isCount(body.receipt),
   'gossip.compare': isStep,
   'gossip.differ': (body) => isStep(body) && isListOf(body.view, isCount) && isSummary(body.summary),
   'gossip.synced': (body) => isListOf(body.clock, isEvent),

@@ -77,7 +77,7 @@ const CALLS: readonly Call[] = [
     { key: 'k', value: 1, options: { ifAbsent: true, lease: '1', context: 'c', ...CHANGE } },
   ],
   ['cluster', 'put', { key: 'k', value: 1, options: { ifUnchanged: ENTRY } }],
-  ['cluster', 'delete', { key: 'k', options: { ifUnchanged: ENTRY, context: 'c', ...CHANGE } }],
+  ['cluster', 'delete', { key: 'k', options: { ifUnchanged: ENTRY, context: 'c', copies: 2, ...CHANGE } }],
   ['cluster', 'deletePrefix', { prefix: 'p/', options: CHANGE }],
   [
     'cluster',
@@ -99,7 +99,7 @@ const CALLS: readonly Call[] = [
     },
   ],
   ['cluster', 'update', { key: 'missing', change: () => DELETE, options: CALL }],
-  ['cluster', 'merge', { key: 'k', combine: () => 1, options: CALL }],
+  ['cluster', 'merge', { key: 'k', combine: () => 1, options: { copies: 2, ...CALL } }],
   ['cluster', 'siblings', { key: 'k', options: CALL }],
   ['cluster', 'list', { options: { prefix: 'p/', ...PAGE } }],
   ['cluster', 'listSiblings', { options: { prefix: 'p/', ...PAGE } }],

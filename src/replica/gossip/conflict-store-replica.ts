@@ -20,6 +20,7 @@ import { Gossip } from './gossip.ts';
 import { ItemJournal, readRecords, restoreCounters, type StoreCounters, Timestamps } from './item-journal.ts';
 import { buildItemId } from './items.ts';
 import { assessCatchUp, type PeerProgress, type Readiness } from './readiness.ts';
+import type { CopyRequest } from './receipts.ts';
 import { checkContextLimit, checkWriteLimits } from './siblings-limit.ts';
 
 type VersionWrite = { readonly key: Json; readonly value: Json; readonly context: VectorPairs };
@@ -224,6 +225,14 @@ export class ConflictStoreReplica implements Replica {
     if (this.#failure !== null) return this.#failResponses(responses, this.#failure);
     this.#waitingResponseCount += responses.length;
     this.#send({ responses });
+  }
+
+  /**
+   * Waits until at least two nodes have the present state of a key on disk. Call it between a write and `endTurn`.
+   * @param done called with the number of nodes that are known to have it, which is too low after a timeout
+   */
+  awaitCopies(mode: Mode, name: string, request: CopyRequest, done: (copies: number) => void): void {
+    this.#gossip.receipts.wait(itemId(mode, name), request, done);
   }
 
   /** Sends an output once all changes made so far are durable, because the output may depend on any of them. */

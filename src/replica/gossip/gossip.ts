@@ -23,6 +23,7 @@ import { buildItemId, type Items, isTombstone, readItem, serializeItem } from '.
 import { chooseEpochAfter, PeerLink } from './link.ts';
 import { NodeClock } from './node-clock.ts';
 import type { PeerProgress } from './readiness.ts';
+import { Receipts } from './receipts.ts';
 import { Tombstones } from './tombstones.ts';
 
 const stepper = createStepper(gossipMachine);
@@ -33,6 +34,9 @@ const UNREACHABLE_AFTER_MS = 5000;
 const MAX_PATIENCE = 32;
 /** How long a node that has just started waits for the first message of a peer. */
 const FIRST_CONTACT_TIMEOUT_MS = 1500;
+
+/** How long a write waits for receipts before its item is pushed again. */
+const PUSH_RETRY_MS = 500;
 
 /** The settings and callbacks that `Gossip` needs from its replica. */
 export type GossipHost = {
@@ -116,6 +120,7 @@ export class Gossip {
   readonly items: Items;
   readonly metadata: ClusterMetadata;
   readonly clock: NodeClock;
+  readonly receipts: Receipts;
   readonly #host: GossipHost;
   readonly #steps: Subject<ActorStep>;
   /** The other members, and the nodes outside the membership that have contacted this one. */
@@ -132,6 +137,8 @@ export class Gossip {
   #correctionCount = 0;
   /** The latest events of this node whose items are all in `#changedItems`. */
   #issuedSpan: Span | null = null;
+  /** The receipt that the push in progress asks for. */
+  #receipt: number | null = null;
   #epoch: number;
   /** True while merging items from a peer. Changes made by a merge are not pushed on to other peers. */
   #isMerging = false;
@@ -148,6 +155,12 @@ export class Gossip {
       this.#applyMetadata(after, before),
     );
     this.clock = new NodeClock(initialState.clock, this.metadata, host.onClock);
+    this.receipts = new Receipts({
+      timers: host.timers,
+      retryMs: PUSH_RETRY_MS,
+      push: (id) => this.#pushShared(id),
+      endTurn: host.endTurn,
+    });
     this.#tombstones = new Tombstones({
       items: this.items,
       graceMs: host.graceMs,
@@ -299,6 +312,13 @@ export class Gossip {
     this.#changedItems.set(id, readItem(id, this.items.text(id)!));
   }
 
+  #pushShared(id: string): boolean {
+    if (this.items.shared.get(id) === null) return false;
+    const text = this.#changedItems.has(id) ? null : this.items.text(id);
+    if (text !== null) this.#changedItems.set(id, readItem(id, text));
+    return true;
+  }
+
   /** Pushes the items changed locally since the last call to every peer that this node has heard from. */
   endTurn(): void {
     if (this.#changedItems.size === 0) return;
@@ -306,9 +326,10 @@ export class Gossip {
     this.#changedItems.clear();
     // One of several messages may be lost, so none of them may claim the whole span of events.
     if (chunks.length > 1) this.#issuedSpan = null;
-    for (const peer of this.#peers.values()) {
-      if (!this.#replicatesTo(peer)) continue;
-      for (const items of chunks) emit(peer.actor.inbox, { type: 'items.changed', items });
+    for (const items of chunks) {
+      this.#receipt = this.receipts.isWaiting ? this.receipts.request(items.map(buildItemId)) : null;
+      for (const peer of this.#peers.values())
+        if (this.#replicatesTo(peer)) emit(peer.actor.inbox, { type: 'items.changed', items });
     }
     this.#issuedSpan = null;
   }
@@ -428,6 +449,11 @@ export class Gossip {
       case 'gossip.push':
         this.#merge(message);
         if (message.span !== undefined) this.#handleSpan(peer, message.span);
+        if (message.receipt !== undefined)
+          this.#send(peer, { type: 'gossip.stored', receipt: message.receipt });
+        return;
+      case 'gossip.stored':
+        if (this.metadata.members.includes(peer.name)) this.receipts.receive(peer.name, message.receipt);
         return;
       case 'gossip.compare': {
         const { round, step } = message;
@@ -562,6 +588,7 @@ export class Gossip {
           type: 'gossip.push',
           items: effect.items,
           ...(this.#issuedSpan && { span: this.#issuedSpan }),
+          ...(this.#receipt !== null && { receipt: this.#receipt }),
         });
       case 'open':
         return this.#openRound(peer, effect.round);

@@ -61,6 +61,10 @@ export const PARAMETERS = {
   after: ['The `next` of the previous page', TEXT],
   at: ['Lists the keys as they were at this recent index, such as the `index` of the first page', INDEX],
   lease: ['The id of a lease to attach the key to', TEXT],
+  copies: [
+    'The number of nodes that must have the change on disk before the response; 1 by default',
+    { type: 'integer', minimum: 1 },
+  ],
   replay: ['Starts the stream with the earlier progress events of the running attempts', FLAG],
   since: ['Starts the stream or long poll after this index or cursor', CURSOR],
   tag: ['A tag of an active state', TEXT],
@@ -84,6 +88,7 @@ export const QUERIES = {
   key: ['since'],
   keys: ['prefix', 'limit', 'after', 'at', 'since'],
   lease: ['limit', 'after'],
+  conflictWrite: ['copies'],
   conflictKeys: ['prefix', 'limit', 'after'],
   actor: ['state', 'tag', 'status', 'wait', 'since'],
   history: ['limit', 'after'],
@@ -534,11 +539,16 @@ export function conflictOperations(mode: Mode): RouteOperations {
     },
   }[mode];
   const page = fields({ items: listOf(fields({ key: TEXT, ...item })), next: orNull(TEXT) });
+  const query = QUERIES.conflictWrite;
   const members = fields({ store: TEXT, mode: TEXT, nodes: NAMES, unreachable: NAMES });
   return {
     'GET /kv/*': [{ id: 'getKey', summary: 'Reads a key from the local replica', response: read }],
-    'PUT /kv/*': [{ id: 'putKey', summary: 'Writes a key', headers, body: ANY, response: fields(written) }],
-    'DELETE /kv/*': [{ id: 'deleteKey', summary: 'Deletes a key', headers, response: fields(deleted) }],
+    'PUT /kv/*': [
+      { id: 'putKey', summary: 'Writes a key', query, headers, body: ANY, response: fields(written) },
+    ],
+    'DELETE /kv/*': [
+      { id: 'deleteKey', summary: 'Deletes a key', query, headers, response: fields(deleted) },
+    ],
     'GET /kv': [
       { id: 'listKeys', summary: 'Lists the keys of this node', query: QUERIES.conflictKeys, response: page },
     ],

@@ -3,10 +3,13 @@ import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { StoreOperation } from '../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { read } from '../../../machines/register/versions.ts';
+import { monotonicMs } from '../../host/clock.ts';
 import { OVERLOADED_ERROR } from '../../replica/gossip/conflict-store-replica.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';
+import type { CopyRequest } from '../../replica/gossip/receipts.ts';
 import { takePage } from '../actors/actor-service.ts';
 import { parseBody } from '../actors/model/bodies.ts';
+import { parseDeadline } from '../http/deadlines.ts';
 import { parseKey, parseQuery, wantsEvents } from '../http/headers.ts';
 import { addClientResource, type Handler, type RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, parsePage } from '../http/route-helpers.ts';
@@ -20,6 +23,13 @@ import { addRegisterRoute, type Register } from './register-route.ts';
 const PREFIX = '/kv/';
 /** The longest time that a request waits for a node to meet its peers. */
 const MEETING_MS = 1500;
+/** How long a write waits for its copies. With `Actorum-Timeout-Ms`, it leaves a part of that time for the response. */
+const COPIES_TIMEOUT = { defaultMs: 5000, maxMs: 60_000, share: 0.9 } as const;
+const PARAMETERS = {
+  'kv.read': [],
+  'kv.write': QUERIES.conflictWrite,
+  'kv.list': QUERIES.conflictKeys,
+} as const;
 
 const NO_CONDITIONS =
   'nodes accept writes without asking each other. Use Actorum-Context in mode vv, or Raft';
@@ -45,7 +55,7 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
       reply.header('actorum-mode', node.mode);
       checkHeaders(node, request);
       const isList = action === 'kv.list';
-      const { prefix = '' } = parseQuery(request, isList ? QUERIES.conflictKeys : []);
+      const { prefix = '' } = parseQuery(request, PARAMETERS[action]);
       const key = isList ? prefix : parseKey(request, PREFIX);
       await routes.bindHook(request)?.({ action, key });
       const needsPeers = action !== 'kv.write' || !node.hasMetCluster;
@@ -118,12 +128,17 @@ async function readKey(node: ConflictNode, key: string, _request: FastifyRequest
 function writeKey(node: ConflictNode, key: string, request: FastifyRequest) {
   const value = parseBody(request.body);
   const bytes = Buffer.byteLength(request.body as string) + ENVELOPE_BYTES;
-  return change(node, { type: 'kv_write', key, value, context: parseContext(node, key, request) }, bytes);
+  return change(
+    node,
+    request,
+    { type: 'kv_write', key, value, context: parseContext(node, key, request) },
+    bytes,
+  );
 }
 
 async function deleteKey(node: ConflictNode, key: string, request: FastifyRequest) {
   const context = parseContext(node, key, request);
-  const deleted = change(node, { type: 'kv_delete', key, context }, ENVELOPE_BYTES);
+  const deleted = change(node, request, { type: 'kv_delete', key, context }, ENVELOPE_BYTES);
   if (node.mode === 'lww') return deleted;
   const remaining = read(node.versions(key)).length;
   return { ...(await deleted), remaining };
@@ -177,10 +192,47 @@ export async function whenDurable<T>(node: ConflictNode, key: string, state: T):
   return state;
 }
 
-async function change(node: ConflictNode, op: StoreOperation & { readonly key: string }, bytes: number) {
+/**
+ * Parses the parameter `copies`. Returns null if this node's own disk is enough.
+ * @throws HttpError 400 if the cluster has fewer members, and 503 if this node reaches fewer
+ */
+function parseCopies(node: ConflictNode, request: FastifyRequest): CopyRequest | null {
+  const { copies: text = '1' } = parseQuery(request, QUERIES.conflictWrite);
+  if (text === '1') return null;
+  const [copies, members] = [Number(text), node.nodes.length];
+  if (!/^[1-9]\d*$/.test(text) || copies > members)
+    throw malformed(
+      `copies is ${JSON.stringify(text)}; it must be a number from 1 to ${members}, the number of members`,
+    );
+  const unreachable = node.progress
+    .filter(({ contact }) => contact === 'unreachable')
+    .map(({ name }) => name);
+  if (copies > members - unreachable.length)
+    throw unavailable(
+      `copies is ${copies}, and ${node.id} cannot reach ${unreachable.join(', ')}; try another node, or ask for fewer copies`,
+    );
+  const { defaultMs, maxMs, share } = COPIES_TIMEOUT;
+  const leftMs = Math.max(0, parseDeadline(request) - monotonicMs());
+  return { copies, timeoutMs: Number.isFinite(leftMs) ? Math.min(maxMs, share * leftMs) : defaultMs };
+}
+
+async function change(
+  node: ConflictNode,
+  request: FastifyRequest,
+  op: StoreOperation & { readonly key: string },
+  bytes: number,
+) {
+  const wanted = parseCopies(node, request);
   const shortage = node.findShortage(op.key, 'value' in op);
   if (shortage !== null) throw unavailable(shortage);
-  const outcome = await node.request(op, bytes);
+  const written = node.request(op, bytes);
+  const copied = wanted && node.awaitCopies(op.key, wanted);
+  const outcome = await written;
+  if (wanted !== null && outcome.type !== 'error') {
+    const count = await copied;
+    const text = `only ${count} of ${wanted.copies} copies were confirmed in time. The write is on the disk of ${node.id}, and may still reach the others; read the key before you repeat it`;
+    if (count !== wanted.copies) throw operationFailed({ code: ERROR.timeout, text });
+  }
   if (outcome.type === 'stamped') return { ts: outcome.ts };
   if (outcome.type === 'versioned') return { context: node.encodeContext(op.key, outcome.vc) };
   const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;

@@ -3,6 +3,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { join } from 'node:path';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { connect } from '../../../src/client/index.ts';
 import { requestJson } from '../../../src/host/request-json.ts';
 import { MAX_SIBLINGS } from '../../../src/replica/gossip/siblings-limit.ts';
 import { directoryStorage } from '../../../src/replica/open-disk.ts';
@@ -87,6 +88,10 @@ describe('mode vv', () => {
       body: { text: expect.stringContaining('cannot reach n2') },
     });
     expect((await ask(n1, 'GET /members')).body).toMatchObject({ nodes: ['n1', 'n2'], unreachable: ['n2'] });
+    expect(await ask(n1, 'PUT /kv/k?copies=2', 'refused')).toMatchObject({
+      status: 503,
+      body: { applied: false },
+    });
     const a = await ask(n1, 'PUT /kv/k', 'a');
     expect(a).toEqual({ status: 200, body: { context: expect.any(String) } });
     await ask(n1, 'PUT /kv/k', 'b');
@@ -197,6 +202,30 @@ describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
       after = body.next;
     }
     expect(listed).toEqual(keys);
+  });
+
+  it('acknowledges a change with copies when the peer has it, and otherwise says whether it was applied', async () => {
+    // With this interval, a peer counts as unreachable only after minutes.
+    const [n1, n2] = await startPair({ mode, gossipIntervalMs: 20_000 });
+    const client = connect(n1.url, { deadlineMs: PATIENT.timeout });
+    onTestFinished(() => client.close());
+    const { context } = await client.put('k', 'a', { copies: 2 });
+    expect((await ask(n2, 'GET /kv/k')).status).toBe(200);
+    await client.delete('k', { context, copies: 2 });
+    expect((await ask(n2, 'GET /kv/k')).status).toBe(404);
+    for (const copies of ['0', '3', '1.5', '02', 'all', ''])
+      expect((await ask(n1, `PUT /kv/k?copies=${copies}`, 1)).body.text).toContain('from 1 to 2');
+    const tooMany = { copies: 3 };
+    await expect(client.delete('k', tooMany)).rejects.toThrow('from 1 to 2');
+    await expect(
+      mode === 'vv' ? client.merge('k', () => 1, tooMany) : client.put('k', 1, tooMany),
+    ).rejects.toThrow('from 1 to 2');
+    await n2.stop();
+    expect(await ask(n1, 'PUT /kv/k?copies=2', 'b', { 'actorum-timeout-ms': '50' })).toMatchObject({
+      status: 504,
+      body: { applied: 'unknown', text: expect.stringContaining('only 1 of 2 copies') },
+    });
+    expect((await client.get('k')).value).toBe('b');
   });
 
   it('rejects requests that need the Raft store, and explains why', async () => {
@@ -464,6 +493,7 @@ describe('a mismatched cluster', () => {
   it('rejects a context if it runs Raft', async () => {
     const node = await startConflictNode(RAFT);
     expect((await ask(node, 'PUT /kv/k', 1, { 'actorum-context': 'x' })).status).toBe(400);
+    expect((await ask(node, 'PUT /kv/k?copies=1', 1)).status).toBe(400);
     expect((await ask(node, 'GET /registers/k')).body).toMatchObject({
       chart: 'linear-register',
       state: 'absent',

@@ -12,7 +12,8 @@ import { HEAP_LIMIT_BYTES } from '../../../host/heap.ts';
 import type { Line } from '../../../host/lines.ts';
 import { ConflictStoreReplica } from '../../../replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../../replica/gossip/items.ts';
-import type { Readiness } from '../../../replica/gossip/readiness.ts';
+import type { PeerProgress, Readiness } from '../../../replica/gossip/readiness.ts';
+import type { CopyRequest } from '../../../replica/gossip/receipts.ts';
 import type { DirectorySpace } from '../../../replica/open-disk.ts';
 import { type Growth, NodeStreams, type OpenedDisk, type StoreOptions } from '../../../replica/replica.ts';
 import { emit, listen } from '../../../runtime/chart-actor.ts';
@@ -64,7 +65,7 @@ const PROGRESS_MS = 3000;
 
 /**
  * A node of `actorum serve --workload lww-kv`. It connects a conflict store replica to real clocks and sockets, and
- * offers a promise-based API. Requests are served locally and never wait for another node.
+ * offers a promise-based API. Requests are served locally and wait for other nodes only in `awaitCopies`.
  */
 export class ConflictNode {
   readonly id: string;
@@ -335,6 +336,16 @@ export class ConflictNode {
       this.#replica.submit([{ client: CLIENT, msgId: this.#lastId, op, bytes }]);
       this.#endTurnSoon();
     });
+  }
+
+  /** Resolves with the number of nodes that have a write on disk. Call it in the same turn as the write's `request`. */
+  awaitCopies(key: string, request: CopyRequest): Promise<number> {
+    return new Promise((resolve) => this.#replica.awaitCopies(this.mode, canonical(key), request, resolve));
+  }
+
+  /** The state of the exchange with each other member. */
+  get progress(): readonly PeerProgress[] {
+    return this.#replica.peers;
   }
 
   /**
